@@ -8,7 +8,7 @@ import {
   writeEntry,
 } from "../src/api/cache/entries.ts";
 import { beginFill, cancelFill, completeFill, extendFill } from "../src/api/cache/fills.ts";
-import { borrowEntry, keepEntry, loanStatistics, pollLoans } from "../src/api/cache/loans.ts";
+import { readTrackedEntry, keepEntry, nearCacheStatistics, pollRecalls } from "../src/api/cache/tracking.ts";
 import { cacheStatistics } from "../src/api/cache/statistics.ts";
 import type { OperationInput } from "../src/api/operation.ts";
 import type { CacheApi } from "../src/node/server/cache/cache-api.ts";
@@ -42,10 +42,10 @@ export const cacheRoutes: readonly Route[] = [
   route("POST", "/cache-fill/:key/extend", extendFill, ["key"]),
   route("DELETE", "/cache-fill/:key", cancelFill, ["key"]),
 
-  route("GET", "/cache-loan/:key", borrowEntry, ["key"]),
+  route("GET", "/cache-loan/:key", readTrackedEntry, ["key"]),
   route("GET", "/cache-loan/:key/keep", keepEntry, ["key"]),
-  route("POST", "/cache-loan", pollLoans),
-  route("GET", "/cache-loans", loanStatistics),
+  route("POST", "/cache-loan", pollRecalls),
+  route("GET", "/cache-loans", nearCacheStatistics),
 ];
 
 export function cacheRouter(front: Front, cache: CacheApi): Router {

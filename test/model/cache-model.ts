@@ -2,7 +2,7 @@ import { CacheNode } from "../../src/core/cache/cache-node.ts";
 import type { Loaded } from "../../src/core/cache/directory-entry.ts";
 import { homesOf } from "../../src/core/cache/homes.ts";
 import type { Change, Outcome } from "../../src/core/cache/line.ts";
-import type { PollReply } from "../../src/core/cache/loan-messages.ts";
+import type { PollReply } from "../../src/core/cache/tracking-messages.ts";
 import type { CacheMessage, Condition } from "../../src/core/cache/messages.ts";
 import type { CacheEffect } from "../../src/core/cache/cache-context.ts";
 import {
@@ -513,8 +513,8 @@ function check(state: State, looksInside: boolean): void {
 /** Whether a line waits for a client. */
 export function isRecalling({ processes }: State): boolean {
   return processes.some(({ node }) => {
-    for (let line = node.lines.oldestLent; line !== undefined; line = line.next)
-      if (line.loan?.awaited !== 0) return true;
+    for (let line = node.lines.oldestTracked; line !== undefined; line = line.next)
+      if (line.tracked?.awaited !== 0) return true;
     return false;
   });
 }

@@ -1,7 +1,7 @@
 import type { CacheNode } from "../../src/core/cache/cache-node.ts";
 import { LEASE_MS } from "../../src/core/cache/lease.ts";
-import type { Poll, PollReply } from "../../src/core/cache/loan-messages.ts";
-import { Lender, type Moment, NearCopies } from "../../src/core/cache/near-copies.ts";
+import type { Poll, PollReply } from "../../src/core/cache/tracking-messages.ts";
+import { Tracker, type Moment, NearCopies } from "../../src/core/cache/near-copies.ts";
 import { asReceived } from "../../src/sim/workloads/poll-replies.ts";
 import {
   cacheModel,
@@ -22,8 +22,8 @@ interface NearBudget {
   readonly polls?: number;
   readonly rests?: number;
   readonly goodbyes?: number;
-  readonly borrows?: number;
-  /** Requests for loans that a client abandons. They may still arrive. */
+  readonly trackedFetches?: number;
+  /** Requests for tracked copies that a client abandons. They may still arrive. */
   readonly timeouts?: number;
   /** Steps of time. */
   readonly waits?: number;
@@ -41,7 +41,7 @@ export interface NearModelOptions extends CacheModelOptions, NearBudget {
 interface Client {
   readonly copies: NearCopies;
   /** By node. */
-  readonly lenders: ReadonlyMap<number, Lender>;
+  readonly trackers: ReadonlyMap<number, Tracker>;
 }
 
 interface Polling {
@@ -55,19 +55,19 @@ interface Polling {
   readonly reply?: PollReply<string>;
 }
 
-interface Borrowing {
+interface TrackedFetch {
   readonly type: "borrow";
   readonly client: number;
   readonly node: number;
   /** The node's handler reads the value and then lends it. Other events can come between the two. */
   readonly stage: "sent" | "read" | "answered";
   readonly key: string;
-  readonly borrower: number;
+  readonly clientId: number;
   readonly isAbandoned: boolean;
-  readonly value?: Parameters<NearCopies["borrowed"]>[1];
+  readonly value?: Parameters<NearCopies["fetched"]>[1];
 }
 
-type Exchange = Polling | Borrowing;
+type Exchange = Polling | TrackedFetch;
 
 interface State {
   readonly cluster: Cluster;
@@ -91,7 +91,7 @@ export function nearModel(options: NearModelOptions): Model<State> {
     if (state.clients.length === 0) return;
     for (const client of state.clients.keys()) yield* requests(state, client, options.keys);
     for (const exchange of state.exchanges)
-      yield* exchange.type === "poll" ? polling(state, exchange) : borrowing(state, exchange);
+      yield* exchange.type === "poll" ? polling(state, exchange) : trackedFetch(state, exchange);
     yield* timers(state, (options.leaseSteps ?? 1) * STEP_MS);
   }
   return {
@@ -122,13 +122,13 @@ function initialState(cluster: Cluster, options: NearModelOptions, steps: Model<
     polls = 0,
     rests = 0,
     goodbyes = 0,
-    borrows = 0,
+    trackedFetches = 0,
     timeouts = 0,
     waits = 0,
     hits = 0,
   } = options;
   const clients = nodes.map((own) => {
-    return { copies: new NearCopies(1_000_000), lenders: new Map(own.map((node) => [node, new Lender()])) };
+    return { copies: new NearCopies(1_000_000), trackers: new Map(own.map((node) => [node, new Tracker()])) };
   });
   let state: State = { cluster, clients, exchanges: [], left: {}, unticked: [] };
   const play = (budget: Cluster["left"] & NearBudget, first: RegExp): void => {
@@ -140,23 +140,23 @@ function initialState(cluster: Cluster, options: NearModelOptions, steps: Model<
   for (const [client, own] of nodes.entries()) {
     play({ reads: 1 }, new RegExp(`at node ${own[0]}`));
     for (const node of own) play({ polls: 1 }, new RegExp(`client ${client + 1} .* node ${node}`));
-    play({ borrows: 1 }, new RegExp(`client ${client + 1} `));
+    play({ trackedFetches: 1 }, new RegExp(`client ${client + 1} `));
     if (servedCopy(state, client, options.keys[0] ?? "") === undefined)
       throw new Error("a client must start with a copy");
   }
-  const left = { polls, rests, goodbyes, borrows, timeouts, waits, hits };
+  const left = { polls, rests, goodbyes, trackedFetches, timeouts, waits, hits };
   return { ...state, left, cluster: { ...state.cluster, left: cluster.left, transitions: new Map() } };
 }
 
 /** A client may poll while an earlier poll is open, as it does after a timeout. */
 function* requests(state: State, client: number, keys: readonly string[]): Generator<Step<State>> {
   const sentAt = momentOf(state);
-  for (const [node, { borrower }] of state.clients[client]!.lenders) {
+  for (const [node, { clientId }] of state.clients[client]!.trackers) {
     for (const kind of ["polls", "rests", "goodbyes"] as const) {
       if (!has(state, kind)) continue;
       const take = (): State =>
-        onClient(spend(state, kind), client, node, (copies, lender) => {
-          const poll = copies.poll(lender, intents[kind]);
+        onClient(spend(state, kind), client, node, (copies, tracker) => {
+          const poll = copies.poll(tracker, intents[kind]);
           const id = 1_000 * (client + 1) + 100 * node + poll.round;
           return { type: "poll", client, node, id, stage: "sent", poll, sentAt };
         });
@@ -173,12 +173,12 @@ function* requests(state: State, client: number, keys: readonly string[]): Gener
         );
       yield { name: () => `client ${client + 1} reads its copy of ${key}`, take };
     }
-    for (const key of has(state, "borrows") ? keys : []) {
+    for (const key of has(state, "trackedFetches") ? keys : []) {
       // The client need not have missed: it may have evicted its copy.
       const take = (): State =>
-        onClient(spend(state, "borrows"), client, node, (copies, lender) => {
-          if (!copies.borrow(key, lender, sentAt)) return undefined;
-          return { type: "borrow", client, node, stage: "sent", key, borrower, isAbandoned: false };
+        onClient(spend(state, "trackedFetches"), client, node, (copies, tracker) => {
+          if (!copies.fetchTracked(key, tracker, sentAt)) return undefined;
+          return { type: "borrow", client, node, stage: "sent", key, clientId, isAbandoned: false };
         });
       yield { name: () => `client ${client + 1} asks node ${node} for a loan of ${key}`, take };
     }
@@ -190,7 +190,7 @@ function* polling(state: State, exchange: Polling): Generator<Step<State>> {
   if (stage === "sent") {
     const name = (): string => `client ${client + 1} → ${node}: ${JSON.stringify(poll)}`;
     const work = (each: CacheNode): void => {
-      each.loans.setOpen(true);
+      each.tracking.setOpen(true);
       each.poll(id, poll, () => id);
     };
     const take = (): State => {
@@ -202,20 +202,20 @@ function* polling(state: State, exchange: Polling): Generator<Step<State>> {
     yield {
       name: () => `${node} → client ${client + 1}, round ${poll.round}: ${JSON.stringify(reply)}`,
       take: () =>
-        onClient(replaced(state, exchange), client, node, (copies, lender) =>
-          copies.polled(lender, poll, sentAt, reply),
+        onClient(replaced(state, exchange), client, node, (copies, tracker) =>
+          copies.polled(tracker, poll, sentAt, reply),
         ),
     };
   }
 }
 
-function* borrowing(state: State, exchange: Borrowing): Generator<Step<State>> {
-  const { client, node, stage, key, borrower, isAbandoned, value } = exchange;
+function* trackedFetch(state: State, exchange: TrackedFetch): Generator<Step<State>> {
+  const { client, node, stage, key, clientId, isAbandoned, value } = exchange;
   const { cluster } = state;
-  const ended = (next: State, lent: typeof value): State =>
-    onClient(next, client, node, (copies) => copies.borrowed(key, lent));
-  const answered = (lent: typeof value): State =>
-    replaced(state, exchange, isAbandoned ? undefined : { ...exchange, stage: "answered", value: lent });
+  const ended = (next: State, tracked: typeof value): State =>
+    onClient(next, client, node, (copies) => copies.fetched(key, tracked));
+  const answered = (tracked: typeof value): State =>
+    replaced(state, exchange, isAbandoned ? undefined : { ...exchange, stage: "answered", value: tracked });
   if (stage === "sent") {
     // A miss needs no read here, because a budgeted read can fill the line first.
     const take = (): State => {
@@ -223,20 +223,20 @@ function* borrowing(state: State, exchange: Borrowing): Generator<Step<State>> {
         CacheNode["peek"]
       >;
       if (line === undefined) return answered(undefined);
-      const expiresInMs = cluster.processes[node - 1]!.node.loans.copyTtlMs(line.expiresAtMs - cluster.nowMs);
+      const expiresInMs = cluster.processes[node - 1]!.node.tracking.copyTtlMs(line.expiresAtMs - cluster.nowMs);
       const read = { text: "", version: line.copy.version, expiresInMs };
       return replaced(state, exchange, { ...exchange, stage: "read", value: read });
     };
     yield { name: () => `node ${node} reads ${key} for client ${client + 1}`, take };
   } else if (stage === "read") {
     const take = (): State => {
-      const lend = [
+      const track = [
         cluster,
         node - 1,
         knownKey(exchange),
-        (each: CacheNode) => each.lend(key, value!.version, borrower, value!.expiresInMs!),
+        (each: CacheNode) => each.track(key, value!.version, clientId, value!.expiresInMs!),
       ] as const;
-      return withCluster(answered(transition(...lend).result === true ? value : undefined), onNode(...lend));
+      return withCluster(answered(transition(...track).result === true ? value : undefined), onNode(...track));
     };
     yield { name: () => `node ${node} tries to lend ${key} to client ${client + 1}`, take };
   } else {
@@ -253,12 +253,12 @@ function* borrowing(state: State, exchange: Borrowing): Generator<Step<State>> {
 function* timers(state: State, leaseMs: number): Generator<Step<State>> {
   const { cluster, unticked } = state;
   for (const [i, { node, hasLease }] of cluster.processes.entries()) {
-    if (!node.loans.hasDue) continue;
+    if (!node.tracking.hasDue) continue;
     const take = (): State => {
       const leased = hasLease ? { ...cluster, leasesMs: cluster.leasesMs.with(i, leaseMs) } : cluster;
       return withCluster(
         state,
-        onNode(leased, i, "answer", (each) => each.loans.answerDue(hasLease ? leaseMs : 0)),
+        onNode(leased, i, "answer", (each) => each.tracking.answerDue(hasLease ? leaseMs : 0)),
       );
     };
     yield { name: () => `node ${i + 1} answers its polls`, take };
@@ -269,10 +269,10 @@ function* timers(state: State, leaseMs: number): Generator<Step<State>> {
     yield { name: () => `node ${i + 1} ticks`, take };
   }
   if (has(state, "waits")) {
-    const lending = [...cluster.processes.keys()].filter((i) =>
-      state.clients.some(({ lenders }) => lenders.has(i + 1)),
+    const tracking = [...cluster.processes.keys()].filter((i) =>
+      state.clients.some(({ trackers }) => trackers.has(i + 1)),
     );
-    const take = (): State => withCluster({ ...spend(state, "waits"), unticked: lending }, waited(cluster));
+    const take = (): State => withCluster({ ...spend(state, "waits"), unticked: tracking }, waited(cluster));
     yield { name: () => `${STEP_MS} ms pass`, take };
   }
   if (isRecalling(cluster) && isQuiet(cluster))
@@ -313,8 +313,8 @@ function checkCopy(state: State, client: number, key: string, looksInside: boole
   if (version < (floors[key] ?? "")) {
     throw new Error(`C8 no client serves an older value: client ${client + 1} has ${version} after ${floors[key]}`);
   }
-  const { node: lender, hasLease } = processes[node - 1]!;
-  const held = lender.lines.get(key)?.copy;
+  const { node: tracker, hasLease } = processes[node - 1]!;
+  const held = tracker.lines.get(key)?.copy;
   // An invalidation sets the expiry to 0 while it waits for the recall.
   const isHeld = held?.version === version && (held.expiresAtMs > nowMs || held.expiresAtMs === 0);
   if (looksInside && !isHeld && hasLease) {
@@ -328,9 +328,9 @@ function servedCopy(
   key: string,
 ): { version: string; node: number } | undefined {
   // A hit changes the client's counters.
-  const { copies, lenders } = clone(clients[client]!);
+  const { copies, trackers } = clone(clients[client]!);
   const copy = copies.find(key, cluster.nowMs, cluster.nowMs);
-  for (const [node, lender] of lenders) if (lender === copy?.lender) return { version: copy.value!.version, node };
+  for (const [node, tracker] of trackers) if (tracker === copy?.tracker) return { version: copy.value!.version, node };
   return undefined;
 }
 
@@ -339,10 +339,10 @@ function onClient(
   state: State,
   i: number,
   node: number,
-  work: (copies: NearCopies, lender: Lender) => Exchange | void,
+  work: (copies: NearCopies, tracker: Tracker) => Exchange | void,
 ): State {
   const client = clone(state.clients[i]!);
-  const sent = work(client.copies, client.lenders.get(node)!);
+  const sent = work(client.copies, client.trackers.get(node)!);
   const exchanges = sent === undefined ? state.exchanges : [...state.exchanges, sent];
   return { ...state, clients: state.clients.with(i, client), exchanges };
 }

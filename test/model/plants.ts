@@ -4,7 +4,7 @@ import { Homes } from "../../src/core/cache/homes.ts";
 import { LEASE_MS } from "../../src/core/cache/lease.ts";
 import { LineController } from "../../src/core/cache/line-controller.ts";
 import { type LineEvent, type LineState, lineTable, type LineTransition } from "../../src/core/cache/line-table.ts";
-import { Loans } from "../../src/core/cache/loans.ts";
+import { TrackingTable } from "../../src/core/cache/tracking-table.ts";
 import { NearCopies } from "../../src/core/cache/near-copies.ts";
 import { CacheContext } from "../../src/core/cache/cache-context.ts";
 import { type Patch, patch, patchGetter } from "../planted/patch.ts";
@@ -198,7 +198,7 @@ export const modelPlants: Readonly<Record<string, ModelPlant>> = {
     patches: [
       patch(LineController.prototype, LineController.prototype["apply"], (original) => {
         return function apply(line, change) {
-          this.lines.setLoan(line, undefined);
+          this.lines.setTracked(line, undefined);
           return original.call(this, line, change);
         };
       }),
@@ -213,7 +213,7 @@ export const modelPlants: Readonly<Record<string, ModelPlant>> = {
       patch(LineController.prototype, LineController.prototype.receive, (original) => {
         return function receive(message) {
           const line = this.lines.get(message.key);
-          if (message.type === "release" && line?.loan !== undefined) this.lines.setLoan(line, undefined);
+          if (message.type === "release" && line?.tracked !== undefined) this.lines.setTracked(line, undefined);
           original.call(this, message);
         };
       }),
@@ -228,7 +228,7 @@ export const modelPlants: Readonly<Record<string, ModelPlant>> = {
       patch(LineController.prototype, LineController.prototype.giveUp, (original) => {
         return function giveUp(key) {
           const line = this.lines.get(key);
-          if (line?.loan?.awaited === 0) this.lines.setLoan(line, undefined);
+          if (line?.tracked?.awaited === 0) this.lines.setTracked(line, undefined);
           return original.call(this, key);
         };
       }),
@@ -240,10 +240,10 @@ export const modelPlants: Readonly<Record<string, ModelPlant>> = {
     breaks: "a node does not list the keys that it recalled while the client rested",
     promise: STALE_COPY,
     patches: [
-      patch(Loans.prototype, Loans.prototype["answer"], (original) => {
-        return function answer(borrower, ownLeaseMs) {
-          borrower.recalls = borrower.recalls.filter(({ isOpen }) => isOpen);
-          original.call(this, borrower, ownLeaseMs);
+      patch(TrackingTable.prototype, TrackingTable.prototype["answer"], (original) => {
+        return function answer(trackedClient, ownLeaseMs) {
+          trackedClient.recalls = trackedClient.recalls.filter(({ isOpen }) => isOpen);
+          original.call(this, trackedClient, ownLeaseMs);
         };
       }),
     ],
@@ -254,37 +254,37 @@ export const modelPlants: Readonly<Record<string, ModelPlant>> = {
     breaks: "a client keeps a value although its recall arrived first",
     promise: STALE_COPY,
     patches: [
-      patch(NearCopies.prototype, NearCopies.prototype.borrowed, (original) => {
-        return function borrowed(key, value) {
-          this["borrowings"].get(key)!.isRecalled = false;
+      patch(NearCopies.prototype, NearCopies.prototype.fetched, (original) => {
+        return function fetched(key, value) {
+          this["trackedFetches"].get(key)!.isRecalled = false;
           original.call(this, key, value);
         };
       }),
     ],
-    options: { ...alone, writes: 1, polls: 2, borrows: 1 },
+    options: { ...alone, writes: 1, polls: 2, trackedFetches: 1 },
   },
   "lends-what-has-changed": {
     rules: ["C8"],
     breaks: "a node lends a value that was replaced after the handler read it",
     promise: STALE_COPY,
     patches: [
-      patch(LineController.prototype, LineController.prototype.lend, (original) => {
-        return function lend(key, version, borrower, ttlMs) {
-          return original.call(this, key, this.lines.get(key)?.copy?.version ?? version, borrower, ttlMs);
+      patch(LineController.prototype, LineController.prototype.track, (original) => {
+        return function track(key, version, trackedClient, ttlMs) {
+          return original.call(this, key, this.lines.get(key)?.copy?.version ?? version, trackedClient, ttlMs);
         };
       }),
     ],
-    options: { ...alone, writes: 2, polls: 2, borrows: 1 },
+    options: { ...alone, writes: 2, polls: 2, trackedFetches: 1 },
   },
   "believes-a-delayed-rest": {
     rules: ["C8"],
     breaks: "a delayed `resting` poll ends the lease that a later poll has won",
     promise: STALE_COPY,
     patches: [
-      patch(Loans.prototype, Loans.prototype.poll, (original) => {
+      patch(TrackingTable.prototype, TrackingTable.prototype.poll, (original) => {
         return function poll(id, request, newId) {
           original.call(this, id, { ...request, round: Number.MAX_VALUE }, newId);
-          for (const borrower of this["borrowers"].values()) borrower.round = 0;
+          for (const trackedClient of this["trackedClients"].values()) trackedClient.round = 0;
         };
       }),
     ],
@@ -296,8 +296,8 @@ export const modelPlants: Readonly<Record<string, ModelPlant>> = {
     promise: STALE_COPY,
     patches: [
       patch(NearCopies.prototype, NearCopies.prototype.polled, (original) => {
-        return function polled(lender, poll, sentAt, reply) {
-          original.call(this, lender, { ...poll, round: lender.round }, sentAt, reply);
+        return function polled(tracker, poll, sentAt, reply) {
+          original.call(this, tracker, { ...poll, round: tracker.round }, sentAt, reply);
         };
       }),
     ],
@@ -308,7 +308,7 @@ export const modelPlants: Readonly<Record<string, ModelPlant>> = {
     breaks: "a node takes a copy for expired while its client still serves it",
     promise: STALE_COPY,
     patches: [
-      patch(Loans.prototype, Loans.prototype["extend"], (original) => {
+      patch(TrackingTable.prototype, TrackingTable.prototype["extend"], (original) => {
         return function extend(line) {
           original.call(this, line, 0);
         };
@@ -321,9 +321,9 @@ export const modelPlants: Readonly<Record<string, ModelPlant>> = {
     breaks: "a write waits for only one of two borrowers",
     promise: STALE_COPY,
     patches: [
-      patch(Loans.prototype, Loans.prototype.recall, (original) => {
+      patch(TrackingTable.prototype, TrackingTable.prototype.recall, (original) => {
         return function recall(line) {
-          line.loan?.borrowers.splice(1);
+          line.tracked?.trackedClients.splice(1);
           return original.call(this, line);
         };
       }),
@@ -335,7 +335,7 @@ export const modelPlants: Readonly<Record<string, ModelPlant>> = {
     breaks: "a client's lease ends after that of its node",
     promise: STALE_COPY,
     patches: [
-      patch(Loans.prototype, Loans.prototype.answerDue, (original) => {
+      patch(TrackingTable.prototype, TrackingTable.prototype.answerDue, (original) => {
         return function answerDue() {
           original.call(this, LEASE_MS);
         };
@@ -348,10 +348,10 @@ export const modelPlants: Readonly<Record<string, ModelPlant>> = {
     breaks: "a node that shuts down leaves the roster while a client has a copy",
     promise: STALE_COPY,
     patches: [
-      patch(Loans.prototype, Loans.prototype.recallOldest, () => {
+      patch(TrackingTable.prototype, TrackingTable.prototype.recallOldest, () => {
         return function recallOldest() {
-          const line = this["lines"].oldestLent;
-          if (line?.loan?.awaited === 0) this["lines"].setLoan(line, undefined);
+          const line = this["lines"].oldestTracked;
+          if (line?.tracked?.awaited === 0) this["lines"].setTracked(line, undefined);
           return false;
         };
       }),
@@ -370,9 +370,9 @@ export const modelPlants: Readonly<Record<string, ModelPlant>> = {
     promise: STALE_COPY,
     patches: [
       patch(NearCopies.prototype, NearCopies.prototype.polled, (original) => {
-        return function polled(lender, poll, sentAt, reply) {
-          lender.borrower = reply.borrower;
-          original.call(this, lender, poll, sentAt, reply);
+        return function polled(tracker, poll, sentAt, reply) {
+          tracker.clientId = reply.clientId;
+          original.call(this, tracker, poll, sentAt, reply);
         };
       }),
     ],
@@ -383,10 +383,10 @@ export const modelPlants: Readonly<Record<string, ModelPlant>> = {
     breaks: "a node sends a near cache the new value without recording the copy",
     promise: STALE_COPY,
     patches: [
-      patch(Loans.prototype, Loans.prototype["refresh"], (original) => {
-        return function refresh(borrower) {
-          const refreshed = original.call(this, borrower);
-          for (const { key } of refreshed) this["lines"].setLoan(this["lines"].get(key)!, undefined);
+      patch(TrackingTable.prototype, TrackingTable.prototype["refresh"], (original) => {
+        return function refresh(trackedClient) {
+          const refreshed = original.call(this, trackedClient);
+          for (const { key } of refreshed) this["lines"].setTracked(this["lines"].get(key)!, undefined);
           return refreshed;
         };
       }),
@@ -397,7 +397,7 @@ export const modelPlants: Readonly<Record<string, ModelPlant>> = {
     rules: ["C8"],
     breaks: "a recall stays open after the client's lease has ended",
     promise: "no deadlock",
-    patches: [patch(Loans.prototype, Loans.prototype["endLease"], () => function endLease() {})],
+    patches: [patch(TrackingTable.prototype, TrackingTable.prototype["endLease"], () => function endLease() {})],
     options: { ...alone, writes: 1 },
   },
   "forgets-the-release": {

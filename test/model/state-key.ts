@@ -8,7 +8,7 @@ const ignored = new Set([
     "next",
     "used",
     "leaving",
-    "lent",
+    "trackedLines",
     "counts",
     "isUsed",
     "packing",

@@ -2,7 +2,7 @@ import type { Member, Roster } from "../control/roster.ts";
 import { Homes, type ChooseHome } from "./homes.ts";
 import type { Change, Outcome } from "./line.ts";
 import type { CacheBounds } from "./lines.ts";
-import type { PollReply } from "./loan-messages.ts";
+import type { PollReply } from "./tracking-messages.ts";
 import type { CacheMessage, NodeId, ToHome } from "./messages.ts";
 
 export interface CacheOptions {

@@ -6,8 +6,8 @@ import { Directory } from "./directory.ts";
 import type { Change, SeenLine } from "./line.ts";
 import { LineController, type SaveResult } from "./line-controller.ts";
 import type { Lines } from "./lines.ts";
-import type { Poll } from "./loan-messages.ts";
-import type { Loans } from "./loans.ts";
+import type { Poll } from "./tracking-messages.ts";
+import type { TrackingTable } from "./tracking-table.ts";
 import type { CacheMessage, NodeId, ToHome } from "./messages.ts";
 import type { PackedRef, PackedEntries } from "./packed-entries.ts";
 import { type CacheEffect, type CacheOptions, CacheContext } from "./cache-context.ts";
@@ -66,8 +66,8 @@ export class CacheNode {
   }
 
   /** The methods that change lines run through this class instead. */
-  get loans(): Omit<Loans, "lend" | "poll" | "tick" | "recall" | "recallOldest" | "clear"> {
-    return this.controller.loans;
+  get tracking(): Omit<TrackingTable, "track" | "poll" | "tick" | "recall" | "recallOldest" | "clear"> {
+    return this.controller.tracking;
   }
 
   get counts(): LineController["counts"] {
@@ -92,7 +92,7 @@ export class CacheNode {
   begin(nowMs: number, isLeaseAlive: boolean): void {
     const { context } = this;
     context.nowMs = nowMs;
-    this.loans.advance(nowMs);
+    this.tracking.advance(nowMs);
     if (context.isLeaseAlive === isLeaseAlive) return;
     context.isLeaseAlive = isLeaseAlive;
     if (context.isServing) this.run(() => this.controller.resume());
@@ -178,19 +178,19 @@ export class CacheNode {
     return this.run(() => this.controller.giveUp(key));
   }
 
-  /** See {@link LineController.lend}. */
-  lend(key: string, version: string, borrower: number, ttlMs: number): boolean {
-    return this.run(() => this.controller.lend(key, version, borrower, ttlMs));
+  /** See {@link LineController.track}. */
+  track(key: string, version: string, clientId: number, ttlMs: number): boolean {
+    return this.run(() => this.controller.track(key, version, clientId, ttlMs));
   }
 
-  /** See {@link Loans.poll}. */
+  /** See {@link TrackingTable.poll}. */
   poll(id: number, poll: Poll, newId: () => number): void {
-    this.run(() => this.controller.loans.poll(id, poll, newId));
+    this.run(() => this.controller.tracking.poll(id, poll, newId));
   }
 
-  /** See {@link Loans.tick}. */
+  /** See {@link TrackingTable.tick}. */
   tick(): void {
-    this.run(() => this.controller.loans.tick());
+    this.run(() => this.controller.tracking.tick());
   }
 
   /** See {@link LineController.sendHome}. */
@@ -220,7 +220,7 @@ export class CacheNode {
   private run<Value>(work: () => Value): Value {
     const { context } = this;
     const value = work();
-    for (let line = this.loans.returned.pop(); line !== undefined; line = this.loans.returned.pop()) {
+    for (let line = this.tracking.returned.pop(); line !== undefined; line = this.tracking.returned.pop()) {
       this.controller.returned(line);
     }
     while (context.own.length > 0) {

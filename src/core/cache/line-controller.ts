@@ -2,7 +2,7 @@ import { assert, unreachable } from "../kernel/assert.ts";
 import type { Change, Copy, Line, Outcome, Ownership } from "./line.ts";
 import { type LineAction, type LineEvent, lineTable } from "./line-table.ts";
 import { Lines, sizeOf } from "./lines.ts";
-import { Loans } from "./loans.ts";
+import { TrackingTable } from "./tracking-table.ts";
 import type { Condition, FromHome, SentCopy } from "./messages.ts";
 import { PackedLine } from "./packed-line.ts";
 import type { PackedRef } from "./packed-entries.ts";
@@ -26,11 +26,11 @@ export type SaveResult = "saved" | "unsaved" | "unsure";
 /**
  * The caching side of the protocol. It queues client requests on each line, serves them when the line's state allows,
  * and otherwise asks the key's home. Every state change follows {@link lineTable}. An event that would change or drop a
- * lent value waits until {@link Loans} has recalled it (rule C8).
+ * tracked value waits until {@link TrackingTable} has recalled it (rule C8).
  */
 export class LineController {
   readonly lines: Lines;
-  readonly loans: Loans;
+  readonly tracking: TrackingTable;
   /** `writeBacks` counts the evictions that sent the value to its home first. */
   readonly counts = { invalidations: 0, evictions: 0, writeBacks: 0 };
   private readonly savings = new Map<number, Saving>();
@@ -39,7 +39,7 @@ export class LineController {
 
   constructor(private readonly context: CacheContext) {
     this.lines = new Lines(context.options.bounds);
-    this.loans = new Loans(context, this.lines);
+    this.tracking = new TrackingTable(context, this.lines);
   }
 
   read(id: number, key: string): void {
@@ -75,22 +75,22 @@ export class LineController {
     const { isBacked } = this.context;
     // Without a backend the home keeps its copy, because other nodes rely on it after dropping theirs.
     if (!isBacked && this.context.isHome(key)) return true;
-    if (this.loans.recall(line)) this.evict(line);
+    if (this.tracking.recall(line)) this.evict(line);
     // The next read must reach the backend. Without one, the line can stay.
     else if (isBacked) this.lines.expire(line);
     return true;
   }
 
   /** Lends the value to a client if it still has that version. @returns whether the client may keep it */
-  lend(key: string, version: string, borrower: number, ttlMs: number): boolean {
+  track(key: string, version: string, clientId: number, ttlMs: number): boolean {
     const line = this.lines.get(key);
     if (line?.copy?.version !== version || !this.lines.isAtRest(line) || this.hasExpired(line)) return false;
-    return this.context.isServing && !this.context.isLeaving && this.loans.lend(line, borrower, ttlMs);
+    return this.context.isServing && !this.context.isLeaving && this.tracking.track(line, clientId, ttlMs);
   }
 
   /** Resumes what waited for a line's recall. */
   returned(line: Line): void {
-    this.lines.setLoan(line, undefined);
+    this.lines.setTracked(line, undefined);
     this.follow(line);
     const { postponed } = line;
     line.postponed = undefined;
@@ -103,7 +103,7 @@ export class LineController {
     for (let left = maxLines; left > 0; left--) {
       const line = this.lines.coldest(isEvictable);
       if (line === undefined) {
-        if (!this.loans.recallOldest()) return false;
+        if (!this.tracking.recallOldest()) return false;
       } else if (this.context.isBacked) this.remove(line);
       else this.step(line, "evict");
     }
@@ -120,7 +120,7 @@ export class LineController {
     let left = maxLines;
     for (; left > 0 && lines.bytes > maxBytes; left--) {
       const victim = lines.firstToLeave ?? lines.coldest(isEvictable);
-      if (victim === undefined && !this.loans.recallOldest()) break;
+      if (victim === undefined && !this.tracking.recallOldest()) break;
       if (victim === undefined) continue;
       if (victim.state !== "SI") this.counts.evictions++;
       // A write-back would keep the value in memory, and add copies of it, until its home has answered.
@@ -145,7 +145,7 @@ export class LineController {
     if (line.copy === undefined && isOwner(line)) this.step(line, "discard");
     const isRefused = message.type === "release" && line.copy !== undefined && failsCondition(line, message.condition);
     const isAsked = message.type === "share" || message.type === "release";
-    if (isAsked && (!isCurrent || (message.type === "release" && !isRefused && !this.loans.recall(line)))) {
+    if (isAsked && (!isCurrent || (message.type === "release" && !isRefused && !this.tracking.recall(line)))) {
       // Otherwise the move of the key would drop the message later, although it is from the new home.
       this.follow(line);
       line.postponed = message;
@@ -227,7 +227,7 @@ export class LineController {
   clear(): void {
     const waiting = [...this.lines.byKey.allUnpacked()].filter(isAwaited);
     this.lines.clear();
-    this.loans.clear();
+    this.tracking.clear();
     this.stalled.clear();
     for (const { key, readers, changes } of waiting) {
       const line = this.lineOf(key);
@@ -265,7 +265,7 @@ export class LineController {
     // The value was deleted or did not fit.
     if (line.copy === undefined && (isOwner(line) || line.state === "S")) this.step(line, "discard");
     this.lines.tidy(line);
-    this.loans.written(line);
+    this.tracking.written(line);
     if (line.state !== "I" || isAwaited(line)) return;
     this.lines.remove(line);
     this.stalled.delete(line);
@@ -290,7 +290,7 @@ export class LineController {
     }
     if (line.changes.length > 0 && (isSharer || line.state === "I")) {
       // The recall runs while the home invalidates the other nodes.
-      this.loans.recall(line);
+      this.tracking.recall(line);
       this.step(line, "change");
     } else if (line.readers.length > 0 && line.state === "I") this.step(line, "read");
   }
@@ -309,7 +309,7 @@ export class LineController {
       this.refuseFirst(line, line.copy?.version);
       return true;
     }
-    if (!this.loans.recall(line)) return false;
+    if (!this.tracking.recall(line)) return false;
     const existed = line.copy !== undefined || (isChecked && ownership.existed);
     const saving = { line, change, version: versionOf(ownership, ++ownership.writes), existed };
     if (this.context.isStored) {
@@ -391,7 +391,7 @@ export class LineController {
   /** Drops an expired value. @returns false if that must wait for a recall */
   private expire(line: Line): boolean {
     if (!this.hasExpired(line) || line.state === "EM") return true;
-    if (!this.loans.recall(line)) return false;
+    if (!this.tracking.recall(line)) return false;
     this.step(line, "discard");
     return true;
   }

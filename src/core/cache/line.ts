@@ -1,6 +1,6 @@
 import type { Linked } from "../kernel/linked-list.ts";
 import type { LineState } from "./line-table.ts";
-import type { Loan } from "./loans.ts";
+import type { TrackedCopies } from "./tracking-table.ts";
 import type { Condition, FilledBy, FromHome, Value } from "./messages.ts";
 import type { Grant } from "./version.ts";
 
@@ -54,7 +54,7 @@ export interface Line extends Linked<Line> {
   /** A message from the home, deferred during a store write or a recall. The home has at most one outstanding. */
   postponed: FromHome | undefined;
   /** Defined while clients may have copies. The value must neither change nor be dropped until then (rule C8). */
-  loan: Loan | undefined;
+  tracked: TrackedCopies | undefined;
 }
 
 /** The grant under which an owner creates versions. */

@@ -6,7 +6,7 @@ import { utf8Length } from "../kernel/utf8.ts";
 import { ReplyCache } from "./reply-cache.ts";
 import type { Copy, Line, SeenLine } from "./line.ts";
 import type { LineState } from "./line-table.ts";
-import type { Loan } from "./loans.ts";
+import type { TrackedCopies } from "./tracking-table.ts";
 import type { Value } from "./messages.ts";
 import { PackedLine, writeLine } from "./packed-line.ts";
 import { type Packing, type PackedRef, PackedEntries } from "./packed-entries.ts";
@@ -63,8 +63,8 @@ export class Lines implements Packing<Line> {
   private readonly used = new LineList();
   /** Lines in SI, which wait for their write-back to be acknowledged. Oldest first. */
   private readonly leaving = new LineList();
-  /** Lines with a loan, oldest first. Eviction does not visit them, and they are never packed. */
-  private readonly lent = new LineList();
+  /** Lines with a tracked copy, oldest first. Eviction does not visit them, and they are never packed. */
+  private readonly trackedLines = new LineList();
   private readonly replies = new ReplyCache();
 
   /** Number of lines in each state. */
@@ -80,12 +80,12 @@ export class Lines implements Packing<Line> {
 
   /** Number of lines that hold a value, at most `maxEntries`. */
   get entries(): number {
-    return this.used.entries + this.leaving.entries + this.lent.entries;
+    return this.used.entries + this.leaving.entries + this.trackedLines.entries;
   }
 
   /** Never more than `maxBytes`. */
   get bytes(): number {
-    return this.used.bytes + this.leaving.bytes + this.lent.bytes;
+    return this.used.bytes + this.leaving.bytes + this.trackedLines.bytes;
   }
 
   get(key: string): Line | undefined {
@@ -140,7 +140,7 @@ export class Lines implements Packing<Line> {
       readers: NO_READERS,
       changes: NO_CHANGES,
       postponed: undefined,
-      loan: undefined,
+      tracked: undefined,
     };
   }
 
@@ -175,7 +175,7 @@ export class Lines implements Packing<Line> {
 
   empty(line: Line): void {
     if (line.copy === undefined) return;
-    assert(line.loan === undefined, "a lent line must be recalled before it changes");
+    assert(line.tracked === undefined, "a tracked line must be recalled before it changes");
     this.listOf(line).remove(line);
     this.replies.forget(line.key);
     line.copy = undefined;
@@ -201,28 +201,28 @@ export class Lines implements Packing<Line> {
   }
 
   /** At most half of the cache is lent, so that eviction always finds lines that need no recall. */
-  mayLend({ bytes }: Line): boolean {
-    const { lent, bounds } = this;
+  mayTrack({ bytes }: Line): boolean {
+    const { trackedLines, bounds } = this;
     return (
-      2 * (lent.entries + 1) <= Math.min(bounds.maxEntries, 2 * limits.maxLentLines) &&
-      2 * (lent.bytes + bytes) <= this.maxBytes
+      2 * (trackedLines.entries + 1) <= Math.min(bounds.maxEntries, 2 * limits.maxLentLines) &&
+      2 * (trackedLines.bytes + bytes) <= this.maxBytes
     );
   }
 
-  get oldestLent(): Line | undefined {
-    return this.lent.unpacked.first;
+  get oldestTracked(): Line | undefined {
+    return this.trackedLines.unpacked.first;
   }
 
-  /** Makes the line the newest of those with a loan, or the hottest of those without. */
-  setLoan(line: Line, loan: Loan | undefined): void {
+  /** Makes the line the newest of those with a tracked copy, or the hottest of those without. */
+  setTracked(line: Line, tracked: TrackedCopies | undefined): void {
     this.listOf(line).remove(line);
-    line.loan = loan;
+    line.tracked = tracked;
     // Unpin the line.
-    if (loan === undefined) this.byKey.get(line.key);
+    if (tracked === undefined) this.byKey.get(line.key);
     this.listOf(line).add(line);
   }
 
-  /** Makes a lent line's value expire now. */
+  /** Makes a tracked line's value expire now. */
   expire(line: Line): void {
     line.copy = { ...(line.copy as Copy), expiresAtMs: 0 };
     this.replies.forget(line.key);
@@ -275,7 +275,7 @@ export class Lines implements Packing<Line> {
 
   /** Yields lines, starting with those most recently installed or given a second chance. */
   *recent(): Generator<Pick<Line, "key" | "state">> {
-    for (const { unpacked } of [this.lent, this.used, this.leaving]) {
+    for (const { unpacked } of [this.trackedLines, this.used, this.leaving]) {
       for (let line = unpacked.last; line !== undefined; line = line.previous) yield line;
     }
     for (const at of this.byKey.newestPacked()) yield { key: at.map.keyAt(at.place), state: new PackedLine(at).state };
@@ -285,15 +285,15 @@ export class Lines implements Packing<Line> {
     this.byKey.clear();
     this.replies.clear();
     for (const state of Object.keys(this.states) as LineState[]) this.states[state] = 0;
-    for (const list of [this.used, this.leaving, this.lent]) list.clear();
+    for (const list of [this.used, this.leaving, this.trackedLines]) list.clear();
   }
 
   isIdle(line: Line): boolean {
-    return line.loan === undefined && this.isAtRest(line);
+    return line.tracked === undefined && this.isAtRest(line);
   }
 
   isPinned(line: Line): boolean {
-    return line.loan !== undefined;
+    return line.tracked !== undefined;
   }
 
   /** The line has a value, and nothing waits for it. */
@@ -317,7 +317,7 @@ export class Lines implements Packing<Line> {
   }
 
   private listOf(line: Line): LineList {
-    if (line.loan !== undefined) return this.lent;
+    if (line.tracked !== undefined) return this.trackedLines;
     return line.state === "SI" ? this.leaving : this.used;
   }
 }

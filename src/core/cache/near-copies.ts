@@ -1,7 +1,7 @@
 import { assert } from "../kernel/assert.ts";
 import { type Linked, LinkedList } from "../kernel/linked-list.ts";
 import { Lease, LEASE_MS } from "./lease.ts";
-import type { Poll, PollReply } from "./loan-messages.ts";
+import type { Poll, PollReply } from "./tracking-messages.ts";
 
 /** A reading of both of the client's clocks. */
 export interface Moment {
@@ -10,9 +10,9 @@ export interface Moment {
 }
 
 /** What a near cache knows about one node. */
-export class Lender {
+export class Tracker {
   /** The id that the node has given to this client, or 0. */
-  borrower = 0;
+  clientId = 0;
   readonly lease: Lease;
   round = 0;
   acked = 0;
@@ -20,7 +20,7 @@ export class Lender {
   hits = 0;
   /** The keys whose new values the next poll asks for. */
   refresh: string[] = [];
-  /** The client asks this node for no loan before this time, on the monotonic clock. */
+  /** The client asks this node for no tracked copy before this time, on the monotonic clock. */
   barredUntilMs = Number.NEGATIVE_INFINITY;
 
   constructor(leaseMs = LEASE_MS) {
@@ -29,7 +29,7 @@ export class Lender {
 }
 
 /** A value as a node has lent it. */
-export interface LentValue {
+export interface TrackedValue {
   readonly text: string;
   readonly version: string;
   readonly expiresInMs: number | undefined;
@@ -47,10 +47,10 @@ export interface SharedValue {
 export interface NearCopy extends Linked<NearCopy> {
   readonly key: string;
   /** Undefined if there is no copy. */
-  value: LentValue | undefined;
+  value: TrackedValue | undefined;
   shared: SharedValue | undefined;
-  readonly lender: Lender;
-  /** When the loan was asked for. The TTL counts from here. */
+  readonly tracker: Tracker;
+  /** When the tracked copy was asked for. The TTL counts from here. */
   readonly requestedAt: Moment;
   bytes: number;
   /** The copy has had a hit. */
@@ -61,14 +61,14 @@ export interface NearCopy extends Linked<NearCopy> {
   isUsed: boolean;
   /** How many copies in a row were recalled without a hit. */
   wasted: number;
-  /** How many more reads go without a loan because of that. */
+  /** How many more reads go without a tracked copy because of that. */
   skips: number;
 }
 
-/** A request for a loan that is under way. */
-interface Borrowing {
-  readonly lender: Lender;
-  readonly borrower: number;
+/** A request for a tracked copy that is under way. */
+interface TrackedFetch {
+  readonly tracker: Tracker;
+  readonly clientId: number;
   readonly requestedAt: Moment;
   /** A recall of the key has arrived meanwhile. It may have overtaken the reply, so the value must not be kept. */
   isRecalled: boolean;
@@ -76,7 +76,7 @@ interface Borrowing {
 
 /** The approximate memory of a copy without its strings, which take up to two bytes per character. */
 const COPY_BYTES = 480;
-/** After n wasted copies in a row, 2ⁿ − 2 reads of the key go without a loan, up to this n. */
+/** After n wasted copies in a row, 2ⁿ − 2 reads of the key go without a tracked copy, up to this n. */
 const MAX_WASTED = 8;
 /**
  * An unread refresh adds two to a score, because it costs two polls, and one that is read takes one off. From this score
@@ -87,7 +87,7 @@ const REFRESH_PROBE = 32;
 
 /**
  * The client's side of the near cache (rule C8): the copies that nodes have lent, and the leases under which it serves
- * them. The class is pure. Its host sends the polls and the requests for loans, and feeds it the replies and the time.
+ * them. The class is pure. Its host sends the polls and the requests for tracked copies, and feeds it the replies and the time.
  */
 export class NearCopies {
   readonly counts = { invalidations: 0, evictions: 0 };
@@ -97,7 +97,7 @@ export class NearCopies {
   private readonly byKey = new Map<string, NearCopy>();
   /** The copies and records in the order of eviction. */
   private readonly used = new LinkedList<NearCopy>();
-  private readonly borrowings = new Map<string, Borrowing>();
+  private readonly trackedFetches = new Map<string, TrackedFetch>();
   private refreshWaste = 0;
   private skippedRefreshes = 0;
 
@@ -111,35 +111,35 @@ export class NearCopies {
 
   /** Like {@link find}, for a copy that it has returned before. A copy never gets another value. */
   serves(copy: NearCopy, monotonicMs: number, wallMs: number): boolean {
-    if (copy.value === undefined || !copy.lender.lease.isAlive(monotonicMs, wallMs)) return false;
+    if (copy.value === undefined || !copy.tracker.lease.isAlive(monotonicMs, wallMs)) return false;
     if (copy.value.expiresInMs !== undefined && leftMs(copy, monotonicMs, wallMs) <= 0) return false;
     return (copy.isUsed = copy.hasServed = true);
   }
 
-  /** Begins a request for a loan after a miss. @returns false if an ordinary read must do */
-  borrow(key: string, lender: Lender, requestedAt: Moment): boolean {
-    const { borrower } = lender;
-    if (borrower === 0 || requestedAt.monotonicMs < lender.barredUntilMs || this.borrowings.has(key)) return false;
+  /** Begins a request for a tracked copy after a miss. @returns false if an ordinary read must do */
+  fetchTracked(key: string, tracker: Tracker, requestedAt: Moment): boolean {
+    const { clientId } = tracker;
+    if (clientId === 0 || requestedAt.monotonicMs < tracker.barredUntilMs || this.trackedFetches.has(key)) return false;
     const known = this.byKey.get(key);
     if (known !== undefined && known.skips > 0) {
       known.skips--;
       return false;
     }
-    this.borrowings.set(key, { lender, borrower, requestedAt, isRecalled: false });
+    this.trackedFetches.set(key, { tracker, clientId, requestedAt, isRecalled: false });
     return true;
   }
 
-  /** Ends the key's {@link borrow}. @param value undefined unless the node has lent it */
-  borrowed(key: string, value: LentValue | undefined): void {
-    const borrowing = this.borrowings.get(key);
-    assert(borrowing !== undefined, "a request for a loan must end exactly once");
-    const { lender, borrower, requestedAt, isRecalled } = borrowing;
-    this.borrowings.delete(key);
-    if (value !== undefined && !isRecalled && borrower === lender.borrower)
-      this.keep(key, value, lender, requestedAt, false);
+  /** Ends the key's {@link fetchTracked}. @param value undefined unless the node has lent it */
+  fetched(key: string, value: TrackedValue | undefined): void {
+    const trackedFetch = this.trackedFetches.get(key);
+    assert(trackedFetch !== undefined, "a tracked fetch must end exactly once");
+    const { tracker, clientId, requestedAt, isRecalled } = trackedFetch;
+    this.trackedFetches.delete(key);
+    if (value !== undefined && !isRecalled && clientId === tracker.clientId)
+      this.keep(key, value, tracker, requestedAt, false);
   }
 
-  private keep(key: string, value: LentValue, lender: Lender, requestedAt: Moment, isRefreshed: boolean): void {
+  private keep(key: string, value: TrackedValue, tracker: Tracker, requestedAt: Moment, isRefreshed: boolean): void {
     const bytes = COPY_BYTES + 2 * (key.length + value.text.length + value.version.length);
     const known = this.byKey.get(key);
     if (bytes > this.maxBytes) return known && this.remove(known);
@@ -150,7 +150,7 @@ export class NearCopies {
       key,
       value,
       shared: undefined,
-      lender,
+      tracker,
       requestedAt,
       bytes,
       hasServed: false,
@@ -180,33 +180,33 @@ export class NearCopies {
     this.bytes += added;
   }
 
-  /** Makes the lender's next poll. Replies to earlier ones no longer count. */
-  poll(lender: Lender, intent: Poll["intent"]): Poll {
+  /** Makes the tracker's next poll. Replies to earlier ones no longer count. */
+  poll(tracker: Tracker, intent: Poll["intent"]): Poll {
     // The node takes any other intent as a promise that this client serves none of its copies.
-    if (intent !== "reading") lender.lease.end();
-    const { borrower, acked, hits } = lender;
-    const refresh = lender.refresh.length > 0 ? lender.refresh.splice(0) : undefined;
-    lender.hits = 0;
-    return { borrower, round: ++lender.round, acked, intent, hits, refresh };
+    if (intent !== "reading") tracker.lease.end();
+    const { clientId, acked, hits } = tracker;
+    const refresh = tracker.refresh.length > 0 ? tracker.refresh.splice(0) : undefined;
+    tracker.hits = 0;
+    return { clientId, round: ++tracker.round, acked, intent, hits, refresh };
   }
 
-  polled(lender: Lender, poll: Poll, sentAt: Moment, reply: PollReply<string>): void {
-    if (poll.round !== lender.round) return;
-    if (reply.borrower !== lender.borrower) {
-      lender.lease.end();
-      lender.borrower = reply.borrower;
-      for (const copy of this.byKey.values()) if (copy.lender === lender) this.remove(copy);
+  polled(tracker: Tracker, poll: Poll, sentAt: Moment, reply: PollReply<string>): void {
+    if (poll.round !== tracker.round) return;
+    if (reply.clientId !== tracker.clientId) {
+      tracker.lease.end();
+      tracker.clientId = reply.clientId;
+      for (const copy of this.byKey.values()) if (copy.tracker === tracker) this.remove(copy);
     }
     for (const key of reply.recalled) {
       // A value that was never read is not refreshed, so the writes of a key that nobody reads soon cost nothing.
-      if (this.drop(key) && reply.refreshed !== undefined && this.mayRefresh()) lender.refresh.push(key);
+      if (this.drop(key) && reply.refreshed !== undefined && this.mayRefresh()) tracker.refresh.push(key);
     }
     for (const { key, json: text, version, expiresInMs } of reply.refreshed ?? []) {
-      this.keep(key, { text, version, expiresInMs }, lender, sentAt, true);
+      this.keep(key, { text, version, expiresInMs }, tracker, sentAt, true);
     }
-    lender.acked = reply.recalls;
-    if (reply.barredMs > 0) lender.barredUntilMs = sentAt.monotonicMs + reply.barredMs;
-    if (reply.leaseMs > 0) lender.lease.renewed(sentAt.monotonicMs, sentAt.wallMs, reply.leaseMs);
+    tracker.acked = reply.recalls;
+    if (reply.barredMs > 0) tracker.barredUntilMs = sentAt.monotonicMs + reply.barredMs;
+    if (reply.leaseMs > 0) tracker.lease.renewed(sentAt.monotonicMs, sentAt.wallMs, reply.leaseMs);
   }
 
   /**
@@ -215,8 +215,8 @@ export class NearCopies {
    * @returns whether it had a hit
    */
   private drop(key: string): boolean {
-    const borrowing = this.borrowings.get(key);
-    if (borrowing !== undefined) borrowing.isRecalled = true;
+    const trackedFetch = this.trackedFetches.get(key);
+    if (trackedFetch !== undefined) trackedFetch.isRecalled = true;
     const copy = this.byKey.get(key);
     if (copy?.value === undefined) return false;
     const freed = 2 * copy.value.text.length + (copy.shared?.bytes ?? 0);

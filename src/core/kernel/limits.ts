@@ -240,7 +240,7 @@ export const limits = {
   /** Operations on cached values in one request, and bytes of values in its reply. */
   maxCacheOperations: 1_000,
   maxCacheReplyBytes: 16 * 1024 * 1024,
-  /** The clients with a near cache that a node knows, and how long it keeps the loans of one that rests, in ms. */
+  /** The clients with a near cache that a node knows, and how long it keeps the tracked copies of one that rests, in ms. */
   maxBorrowers: 10_000,
   maxBorrowerRestMs: 600_000,
   /** The values that a node has lent to near caches, and all their copies. */

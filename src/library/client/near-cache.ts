@@ -1,13 +1,13 @@
 import { ChurnMap } from "../../core/kernel/churn.ts";
 import { kindOfKey } from "../../core/kernel/namespace-keys.ts";
-import { leftMs, type LentValue, type Moment, type NearCopy, NearCopies } from "../../core/cache/near-copies.ts";
+import { leftMs, type TrackedValue, type Moment, type NearCopy, NearCopies } from "../../core/cache/near-copies.ts";
 import { limits } from "./api/limits.ts";
 import type { CacheEntry, CacheKey } from "./cache.ts";
 import type { Loader } from "./cache/fill.ts";
 import { freezeDeeply } from "./cache/freeze.ts";
 import type { LoadOptions } from "./cache/loads.ts";
 import { requireJsonValue, unlessMiss } from "./cache/replies.ts";
-import { Lenders, momentOf, noteRead } from "./cache/lenders.ts";
+import { Trackers, momentOf, noteRead } from "./cache/trackers.ts";
 import type { Caller, CallOptions, RequestOptions } from "./caller.ts";
 import { inRange, type MufakatError } from "./errors.ts";
 import type { Output } from "./operations.ts";
@@ -36,9 +36,9 @@ export interface NearCacheStats {
   readonly bytes: number;
 }
 
-type Found = (LentValue & { readonly onChecked?: (isCurrent: boolean) => void }) | undefined;
+type Found = (TrackedValue & { readonly onChecked?: (isCurrent: boolean) => void }) | undefined;
 type HandleFactory = (key: string) => CacheKey<unknown>;
-type Json = Pick<LentValue, "text">;
+type Json = Pick<TrackedValue, "text">;
 
 const DEFAULT_MAX_BYTES = 64 * 1024 * 1024;
 /**
@@ -67,9 +67,9 @@ export function nearCache(
 /** Answers a client's cache reads from its own memory, and borrows the values that it misses (rule C8). */
 export class NearCache {
   private readonly copies: NearCopies;
-  private readonly lenders: Lenders;
+  private readonly trackers: Trackers;
   /** The request under way for each key. */
-  private readonly requests = new ChurnMap<string, Promise<LentValue | undefined>>();
+  private readonly requests = new ChurnMap<string, Promise<TrackedValue | undefined>>();
   /** Each read counts once, when it begins. A read that has missed may still use a copy that arrives later. */
   private hits = 0;
   private misses = 0;
@@ -86,12 +86,12 @@ export class NearCache {
     private readonly freezes: boolean,
   ) {
     this.copies = new NearCopies(maxBytes);
-    this.lenders = new Lenders(caller, this.copies);
+    this.trackers = new Trackers(caller, this.copies);
   }
 
   stats(): NearCacheStats {
     const { counts, entries, bytes } = this.copies;
-    return { ...counts, hits: this.hits, misses: this.misses, slowPeriods: this.lenders.slowPeriods, entries, bytes };
+    return { ...counts, hits: this.hits, misses: this.misses, slowPeriods: this.trackers.slowPeriods, entries, bytes };
   }
 
   handle(key: string): CacheKey<unknown> {
@@ -198,12 +198,12 @@ export class NearCache {
    */
   private keep(key: string, value: unknown): void {
     const now = momentOf(this.caller.clock);
-    const isLeased = this.lenders.choose(key, now)?.lease.isAlive(now.monotonicMs, now.wallMs);
+    const isLeased = this.trackers.choose(key, now)?.lease.isAlive(now.monotonicMs, now.wallMs);
     // Without a lease the cache may be down, and such requests would pile up.
     if (value === undefined || isLeased !== true) return;
     const node = this.caller.nodes.choose("cache.keep", undefined, key);
-    // A node of 0.3.0 has only `cache.borrow`, which it counts as a second read.
-    this.borrow(node?.offers("cache.keep") === true ? "cache.keep" : "cache.borrow", key)?.catch(() => {});
+    // A node of 0.3.0 has only `cache.fetchTracked`, which it counts as a second read.
+    this.fetchTracked(node?.offers("cache.keep") === true ? "cache.keep" : "cache.borrow", key)?.catch(() => {});
   }
 
   private find(key: string, options: RequestOptions | undefined): NearCopy | undefined {
@@ -234,7 +234,7 @@ export class NearCache {
     if (hit === undefined) this.misses++;
     else {
       this.hits++;
-      hit.lender.hits++;
+      hit.tracker.hits++;
     }
   }
 
@@ -255,7 +255,7 @@ export class NearCache {
   }
 
   /** The copy's value, with what is left of its TTL. */
-  private withRemainingTtl(copy: NearCopy | undefined): LentValue | undefined {
+  private withRemainingTtl(copy: NearCopy | undefined): TrackedValue | undefined {
     if (copy?.value?.expiresInMs === undefined) return copy?.value;
     const { monotonicMs, wallMs } = momentOf(this.caller.clock);
     return { ...copy.value, expiresInMs: Math.max(1, Math.ceil(leftMs(copy, monotonicMs, wallMs))) };
@@ -266,7 +266,7 @@ export class NearCache {
    * options wait for the request that is under way. They may use the copy that it borrows. They must not use its reply,
    * which the node may have sent before they began (rule C1). If it leaves no copy, they share a second request.
    */
-  private async fetch(key: string, options: RequestOptions | undefined): Promise<LentValue | undefined> {
+  private async fetch(key: string, options: RequestOptions | undefined): Promise<TrackedValue | undefined> {
     if (options !== undefined) return this.request(key, options);
     const { caller, requests } = this;
     const earlier = requests.get(key);
@@ -287,37 +287,37 @@ export class NearCache {
     });
   }
 
-  private startSharedRequest(key: string, options: RequestOptions | undefined): Promise<LentValue | undefined> {
+  private startSharedRequest(key: string, options: RequestOptions | undefined): Promise<TrackedValue | undefined> {
     const request = this.request(key, options).finally(() => this.requests.delete(key));
     this.requests.set(key, request);
     return request;
   }
 
-  private async request(key: string, options: RequestOptions | undefined): Promise<LentValue | undefined> {
+  private async request(key: string, options: RequestOptions | undefined): Promise<TrackedValue | undefined> {
     const reply = await (
-      this.borrow("cache.borrow", key, options) ?? this.caller.call("cache.read", { key }, options)
+      this.fetchTracked("cache.borrow", key, options) ?? this.caller.call("cache.read", { key }, options)
     ).catch(unlessMiss);
     return reply && { text: requireJsonValue(reply).text, version: reply.version, expiresInMs: reply.expires_in_ms };
   }
 
   /** @returns undefined, without sending a request, if the client cannot borrow the key now */
-  private borrow(
+  private fetchTracked(
     operation: "cache.borrow" | "cache.keep",
     key: string,
     options?: RequestOptions,
   ): Promise<Output<"cache.borrow">> | undefined {
     const { caller, copies } = this;
     const now = momentOf(caller.clock);
-    const lender = this.lenders.choose(key, now);
-    if (lender === undefined || !copies.borrow(key, lender, now)) return undefined;
-    return caller.call(operation, { key, borrower: lender.borrower }, options).then(
+    const tracker = this.trackers.choose(key, now);
+    if (tracker === undefined || !copies.fetchTracked(key, tracker, now)) return undefined;
+    return caller.call(operation, { key, borrower: tracker.clientId }, options).then(
       (reply) => {
         const { data, lent, version, expires_in_ms: expiresInMs } = reply;
-        copies.borrowed(key, lent && data ? { text: data.text, version, expiresInMs } : undefined);
+        copies.fetched(key, lent && data ? { text: data.text, version, expiresInMs } : undefined);
         return reply;
       },
       (error: unknown) => {
-        copies.borrowed(key, undefined);
+        copies.fetched(key, undefined);
         throw error;
       },
     );

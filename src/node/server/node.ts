@@ -14,7 +14,7 @@ import type { HostPort } from "../../api/text/addresses.ts";
 import { withPublishedPorts } from "./cluster/published-ports.ts";
 import type { CreateApplication } from "./application.ts";
 import type { NodeCore, NodeReport } from "./assembly/assemble-node.ts";
-import { loanMarkIn } from "./cache/loan-mark.ts";
+import { trackingMarkIn } from "./cache/tracking-mark.ts";
 import type { NodeConfiguration } from "./configuration.ts";
 import { SocketBudget } from "./dispatch/socket-budget.ts";
 import { type HttpServer, startHttpServer } from "./http-server.ts";
@@ -179,7 +179,7 @@ class Node implements RunningNode {
       ...opened.stores,
       validators,
       directory: directory.path,
-      loanMark: loanMarkIn(directory.path, log),
+      trackingMark: trackingMarkIn(directory.path, log),
       openValidator: keys && (() => openValidator(directory, keys, opened.chaos, validatorParts)),
       openPastLedgers,
       openSeriesFiles: (kind) => new SeriesFiles(directory.path, kind, log),

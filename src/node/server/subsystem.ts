@@ -1,6 +1,6 @@
 import type { Logger } from "../../core/kernel/logger.ts";
 import type { Clock } from "../../library/client/clock.ts";
-import type { LoanMark } from "../engine/cache/cache-host.ts";
+import type { TrackingMark } from "../engine/cache/cache-host.ts";
 import type { Engine } from "../engine/engine.ts";
 import type { AnnouncedValidators } from "../engine/ledger/announced-validators.ts";
 import type { NodeClock } from "../io/clocks.ts";
@@ -67,7 +67,7 @@ export interface NodeContext {
   /** The data directory. */
   readonly directory?: string;
   /** Remembers across restarts that a near cache has used this node. */
-  readonly loanMark?: LoanMark;
+  readonly trackingMark?: TrackingMark;
   /** Replaces the shards as the store of the queues. */
   readonly queueStore?: QueueBackend | undefined;
   /** Returns the reason if the nodes disagree about their queue store. */

@@ -1,4 +1,4 @@
-import { CacheHost, type LoanMark } from "../../node/engine/cache/cache-host.ts";
+import { CacheHost, type TrackingMark } from "../../node/engine/cache/cache-host.ts";
 import type { Engine } from "../../node/engine/engine.ts";
 import type { GroupHost } from "../../node/engine/consensus/group-host.ts";
 import type { ControlMachine } from "../../core/control/control-machine.ts";
@@ -33,7 +33,7 @@ export function profileWithCache(profile: Profile, random: Prng): Profile {
   return { ...profile, thinkMs, everyMs };
 }
 
-export class SimLoanMark implements LoanMark {
+export class SimTrackingMark implements TrackingMark {
   isSet = false;
 
   set(): void {
@@ -44,7 +44,7 @@ export class SimLoanMark implements LoanMark {
 /** Adds a cache host to the node's engine, if the run has a cache. */
 export function hostSimCache(
   world: World,
-  { clock, loanMark }: { readonly clock: SimClock; readonly loanMark: LoanMark },
+  { clock, trackingMark }: { readonly clock: SimClock; readonly trackingMark: TrackingMark },
   engine: Engine,
   group: GroupHost<ControlCommand, ControlResult>,
   locks: ControlMachine,
@@ -52,7 +52,15 @@ export function hostSimCache(
   const { cacheBounds: bounds } = world;
   if (bounds === undefined) return undefined;
   const random = { identity: () => world.identity() };
-  const options = { bounds, clock, loanMark, random, group, roster: () => locks.roster.current, leaseMs: SIM_LEASE_MS };
+  const options = {
+    bounds,
+    clock,
+    trackingMark,
+    random,
+    group,
+    roster: () => locks.roster.current,
+    leaseMs: SIM_LEASE_MS,
+  };
   const cache = new CacheHost(options, engine);
   locks.roster.onChange = (roster) => cache.rosterChanged(roster);
   engine.addComponent(cache);

@@ -28,7 +28,7 @@ import { type ObservedGroup, ObservedLog, ObservedMachine } from "../checks/obse
 import { SIM_REPLICAS, SIM_SHARD } from "../profile.ts";
 import type { DiskCorruption } from "../faults/disk-corruption.ts";
 import type { SimEvent } from "../scheduler.ts";
-import { hostSimCache, SimLoanMark } from "./sim-cache.ts";
+import { hostSimCache, SimTrackingMark } from "./sim-cache.ts";
 import { SimClock } from "../fakes/sim-clock.ts";
 import { SimDisk } from "../fakes/sim-disk.ts";
 import { SimMachines } from "./sim-machines.ts";
@@ -78,7 +78,7 @@ export class SimNode {
   /** Totals over all processes. */
   readonly crashes = { process: 0, power: 0 };
   readonly snapshots = { taken: 0, captured: 0, failed: 0, installed: 0, refused: 0, suspended: 0 };
-  readonly loanMark = new SimLoanMark();
+  readonly trackingMark = new SimTrackingMark();
   private readonly journal = new MemoryJournal();
   private readonly machines: SimMachines;
   private turnRequested = false;
@@ -221,7 +221,7 @@ export class SimNode {
     if (cache === undefined || this.paused) return;
     this.world.trace.add(this.id, "shuts down");
     this.isStopping = true;
-    cache.stopLending();
+    cache.stopTracking();
     cache.leave();
     this.later(withinMs, () => this.crash("process"));
   }

@@ -1,6 +1,6 @@
 import type { Copy } from "../../core/cache/line.ts";
-import type { Poll, PollReply } from "../../core/cache/loan-messages.ts";
-import { Lender, type Moment, NearCopies } from "../../core/cache/near-copies.ts";
+import type { Poll, PollReply } from "../../core/cache/tracking-messages.ts";
+import { Tracker, type Moment, NearCopies } from "../../core/cache/near-copies.ts";
 import type { CacheHost } from "../../node/engine/cache/cache-host.ts";
 import type { Prng } from "../../core/kernel/prng.ts";
 import type { CacheJudge } from "../checks/cache-judge.ts";
@@ -10,13 +10,13 @@ import { SIM_LEASE_MS } from "../nodes/sim-cache.ts";
 import type { SimNode } from "../nodes/sim-node.ts";
 import type { World } from "../world.ts";
 
-type LentValue = Parameters<NearCopies["borrowed"]>[1];
+type TrackedValue = Parameters<NearCopies["fetched"]>[1];
 import { asReceived } from "./poll-replies.ts";
 
 /** A node that lends to a client. */
 interface Source {
   readonly node: SimNode;
-  readonly lender: Lender;
+  readonly tracker: Tracker;
   isPolling: boolean;
 }
 
@@ -74,10 +74,10 @@ export class NearClient {
       return true;
     }
     this.state = "reading";
-    const source = this.sources.get(node) ?? { node, lender: new Lender(SIM_LEASE_MS), isPolling: false };
+    const source = this.sources.get(node) ?? { node, tracker: new Tracker(SIM_LEASE_MS), isPolling: false };
     this.sources.set(node, source);
-    if (!source.isPolling && now.monotonicMs >= source.lender.barredUntilMs) this.poll(source, "reading");
-    if (this.copies.borrow(key, source.lender, now)) this.borrow(key, source);
+    if (!source.isPolling && now.monotonicMs >= source.tracker.barredUntilMs) this.poll(source, "reading");
+    if (this.copies.fetchTracked(key, source.tracker, now)) this.fetchTracked(key, source);
     return false;
   }
 
@@ -101,44 +101,44 @@ export class NearClient {
     for (const work of backlog) this.later(0, work);
   }
 
-  /** Ends the process. With `saysGoodbye`, it tells its lenders that it is leaving, as `close()` does. */
+  /** Ends the process. With `saysGoodbye`, it tells its trackers that it is leaving, as `close()` does. */
   end(saysGoodbye: boolean): void {
     this.state = "dead";
     if (saysGoodbye) for (const source of this.sources.values()) this.poll(source, "leaving");
   }
 
   private poll(source: Source, intent: Poll["intent"]): void {
-    const { node, lender } = source;
-    const poll = this.copies.poll(lender, intent);
+    const { node, tracker } = source;
+    const poll = this.copies.poll(tracker, intent);
     const sentAt = this.now();
     source.isPolling = true;
     const onReply = (reply: PollReply | undefined): void => {
       this.note(node, "has a reply to its poll", { poll, reply });
       source.isPolling = false;
       if (reply === undefined) return;
-      this.copies.polled(lender, poll, sentAt, asReceived(reply));
-      if (intent !== "reading" || lender.borrower === 0) return;
+      this.copies.polled(tracker, poll, sentAt, asReceived(reply));
+      if (intent !== "reading" || tracker.clientId === 0) return;
       this.poll(source, reply.barredMs === 0 && this.state === "reading" ? "reading" : "resting");
     };
     this.request<PollReply>(node, (cache, reply) => cache.poll(poll, reply), onReply);
   }
 
-  private borrow(key: string, { node, lender: { borrower } }: Source): void {
+  private fetchTracked(key: string, { node, tracker: { clientId } }: Source): void {
     const floor = this.judge.floor(key);
-    const serve = (cache: CacheHost, reply: (value: LentValue) => void): void => {
-      const lend = ({ version, value, expiresAtMs }: Copy): void => {
-        const expiresInMs = cache.lend(key, version, borrower, cache.leftMs(expiresAtMs));
-        const lent = { text: text.decode(value.body), version, expiresInMs };
-        this.judge.hit(floor, version, lent.text);
-        reply(expiresInMs === undefined ? undefined : lent);
+    const serve = (cache: CacheHost, reply: (value: TrackedValue) => void): void => {
+      const track = ({ version, value, expiresAtMs }: Copy): void => {
+        const expiresInMs = cache.track(key, version, clientId, cache.leftMs(expiresAtMs));
+        const tracked = { text: text.decode(value.body), version, expiresInMs };
+        this.judge.hit(floor, version, tracked.text);
+        reply(expiresInMs === undefined ? undefined : tracked);
       };
       const copy = cache.peek(key)?.copy;
-      if (copy !== undefined) return lend(copy);
-      cache.read(key, (end) => (end.type === "hit" ? node.later(0, () => lend(end.copy)) : reply(undefined)));
+      if (copy !== undefined) return track(copy);
+      cache.read(key, (end) => (end.type === "hit" ? node.later(0, () => track(end.copy)) : reply(undefined)));
     };
     this.request(node, serve, (value) => {
       this.note(node, `has a reply to its request for ${key}`, value);
-      this.copies.borrowed(key, value);
+      this.copies.fetched(key, value);
     });
   }
 

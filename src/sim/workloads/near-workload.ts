@@ -13,8 +13,8 @@ import { FaultSchedule } from "../faults/fault-schedule.ts";
  */
 const CLIENTS = [0, 1, 2, 3];
 const THINK_MS = 8;
-/** The share of hits after which the lending node fails. Random faults seldom meet a node with a loan. */
-const LENDER_FAULTS = 0.03;
+/** The share of hits after which the lending node fails. Random faults seldom meet a node with a tracked copy. */
+const TRACKER_FAULTS = 0.03;
 /** Half of all faults are restarts, because a client that was slow once keeps no copies for the rest of a run. */
 const faults = ["is paused", "sleeps", "is cut off", "rests", "is killed", "is killed", "closes", "closes"] as const;
 
@@ -79,7 +79,7 @@ export class NearWorkload {
       const node = random.chance(0.05) ? random.pick(nodes) : (nodes[(index + offset) % nodes.length] as SimNode);
       const isHit = client.read(simKeys[index] as string, node);
       // Clients outlast the healing if an upgrade ends late. Nothing would end a partition that began then.
-      if (isHit && world.network.isBad && random.chance(LENDER_FAULTS)) this.injectLenderFault(node, client);
+      if (isHit && world.network.isBad && random.chance(TRACKER_FAULTS)) this.injectTrackerFault(node, client);
       this.schedule.after(2 * THINK_MS * random.next(), read);
     };
     read();
@@ -104,7 +104,7 @@ export class NearWorkload {
   }
 
   /** Restarts the node at once, cuts it off from its peers, or shuts it down while the client cannot hear the recalls. */
-  private injectLenderFault(node: SimNode, client: NearClient): void {
+  private injectTrackerFault(node: SimNode, client: NearClient): void {
     const { network, trace } = this.world;
     const fault = this.random.pick(["restart", "partition", "shutdown"]);
     trace.add(node.id, `has lent to ${client.name}, and suffers a ${fault}`);

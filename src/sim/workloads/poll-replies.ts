@@ -1,4 +1,4 @@
-import type { PollReply } from "../../core/cache/loan-messages.ts";
+import type { PollReply } from "../../core/cache/tracking-messages.ts";
 
 const decoder = new TextDecoder();
 

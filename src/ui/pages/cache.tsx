@@ -103,9 +103,9 @@ export function CachePage(): VNode {
 
 function NearCache(): VNode {
   const { members, history } = useView();
-  const lenders = members.flatMap(({ feed }) => feed?.figures?.near_cache ?? []);
+  const trackers = members.flatMap(({ feed }) => feed?.figures?.near_cache ?? []);
   const now = history.at(-1);
-  if (lenders.every(({ clients, hits, slow_clients }) => clients + hits + slow_clients === 0)) {
+  if (trackers.every(({ clients, hits, slow_clients }) => clients + hits + slow_clients === 0)) {
     return <Card title="Near cache" note="No node reports a client with the option nearCache" />;
   }
   return (
@@ -113,17 +113,17 @@ function NearCache(): VNode {
       <Stats
         items={[
           // A client borrows from several nodes, so a sum would count it more than once.
-          ["Clients", count(Math.max(...lenders.map(({ clients }) => clients))), "the most on one node"],
+          ["Clients", count(Math.max(...trackers.map(({ clients }) => clients))), "the most on one node"],
           [
             "Hits",
             rate(overNodes(now, (rates) => rates.near_hits)),
-            `copies lent: ${count(sum(lenders, ({ copies }) => copies))}`,
+            `tracked copies: ${count(sum(trackers, ({ copies }) => copies))}`,
           ],
           ["Invalidations", rate(overNodes(now, (rates) => rates.near_invalidations)), "copies recalled"],
-          ["Slow clients", count(sum(lenders, (each) => each.slow_clients)), "times since the nodes started"],
+          ["Slow clients", count(sum(trackers, (each) => each.slow_clients)), "times since the nodes started"],
         ]}
       />
-      {lenders.some((each) => each.slow_clients > 0) && <SlowClients />}
+      {trackers.some((each) => each.slow_clients > 0) && <SlowClients />}
     </Card>
   );
 }
@@ -133,8 +133,8 @@ function SlowClients(): VNode {
   const read = async ({ id, feed }: Member): Promise<SlowClient[]> => {
     if (!feed?.figures?.near_cache?.slow_clients) return [];
     // A node of 0.3.0 keeps no names, which must not hide those of the other nodes.
-    const loans = await feed.caller.call("cache.loans", {}, POLL).catch(() => undefined);
-    return loans?.slow_clients.map((slow) => ({ ...slow, node: id })) ?? [];
+    const statistics = await feed.caller.call("cache.loans", {}, POLL).catch(() => undefined);
+    return statistics?.slow_clients.map((slow) => ({ ...slow, node: id })) ?? [];
   };
   return (
     <Loaded from={useReading(() => Promise.all(members.map(read)), [])}>

@@ -224,7 +224,7 @@ describe("with TLS and tokens", () => {
     expect(plain.nearCacheStats()).toMatchObject({ hits: 0, entries: 0 });
   });
 
-  test("a rolling restart loses no lent value, and lending resumes", async () => {
+  test("a rolling restart loses no tracked value, and lending resumes", async () => {
     await using near = client({ nearCache });
     const keys = Array.from({ length: 12 }, (_, n) => near.cache(`rolling${n}`));
     const allHit = async (): Promise<void> => {

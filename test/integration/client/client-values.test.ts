@@ -997,7 +997,7 @@ test.each(rows.filter(([method]) => method.startsWith("cache.")))(
   "%s takes odd values with a near cache",
   async (_, row) => {
     await using client = new Observed("connection", { nearCache: { maxBytes: 1_000_000 } });
-    // A read becomes a loan once the client has a lease.
+    // A read becomes a tracked copy once the client has a lease.
     const effectOf = client.effectOf.bind(client);
     client.effectOf = async (id, call) => (await effectOf(id, call)).replace(/\["cache\.read",.*?null\]\]/, "");
     expect(await faultsOf(client, row)).toEqual([]);

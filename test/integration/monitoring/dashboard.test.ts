@@ -321,7 +321,7 @@ describe.if(has("chromium"))("the dashboard in Chromium", () => {
       // A busy machine can make this client slow, which costs it its copies for a minute.
       await eventually(showsRates, { what: "one client, its hits and its invalidations", deadlineMs: 90_000 });
     }
-    // This borrower never acknowledges the recall.
+    // This client never acknowledges the recall.
     await using silent = connect(cluster.url("node1"), {
       ...cluster.credentials,
       discover: false,

@@ -2,11 +2,11 @@ import { Directory } from "../../../src/core/cache/directory.ts";
 import { Lease } from "../../../src/core/cache/lease.ts";
 import { LineController } from "../../../src/core/cache/line-controller.ts";
 import { Link } from "../../../src/core/cache/link.ts";
-import { Loans } from "../../../src/core/cache/loans.ts";
+import { TrackingTable } from "../../../src/core/cache/tracking-table.ts";
 import { NearCopies } from "../../../src/core/cache/near-copies.ts";
 import { CacheHost } from "../../../src/node/engine/cache/cache-host.ts";
 import { RosterKeeper } from "../../../src/node/engine/cache/roster-keeper.ts";
-import type { SimLoanMark } from "../../../src/sim/nodes/sim-cache.ts";
+import type { SimTrackingMark } from "../../../src/sim/nodes/sim-cache.ts";
 import { patch } from "../patch.ts";
 import type { Plants } from "../plant.ts";
 
@@ -188,9 +188,9 @@ export const cachePlants: Plants = {
     breaks: "a lent value changes without a recall",
     check: STALE_COPY,
     patches: [
-      patch(Loans.prototype, Loans.prototype.recall, (original) => {
+      patch(TrackingTable.prototype, TrackingTable.prototype.recall, (original) => {
         return function recall(line) {
-          if (line.loan !== undefined && line.changes.length > 0) line.loan.borrowers = [];
+          if (line.tracked !== undefined && line.changes.length > 0) line.tracked.trackedClients = [];
           return original.call(this, line);
         };
       }),
@@ -222,7 +222,7 @@ export const cachePlants: Plants = {
       patch(CacheHost.prototype, CacheHost.prototype.poll, (original) => {
         return function poll(...inputs) {
           original.apply(this, inputs);
-          (this["options"].loanMark as SimLoanMark).isSet = false;
+          (this["options"].trackingMark as SimTrackingMark).isSet = false;
         };
       }),
     ],
@@ -233,7 +233,7 @@ export const cachePlants: Plants = {
     breaks: "a client's lease outlasts its node's",
     check: STALE_COPY,
     patches: [
-      patch(Loans.prototype, Loans.prototype.answerDue, (original) => {
+      patch(TrackingTable.prototype, TrackingTable.prototype.answerDue, (original) => {
         return function answerDue() {
           original.call(this, this["leaseMs"]);
         };
@@ -248,7 +248,7 @@ export const cachePlants: Plants = {
     patches: [
       patch(NearCopies.prototype, NearCopies.prototype.find, (original) => {
         return function find(key, monotonicMs, wallMs) {
-          const untilWallMs = this["byKey"].get(key)?.lender.lease["untilWallMs"] ?? wallMs;
+          const untilWallMs = this["byKey"].get(key)?.tracker.lease["untilWallMs"] ?? wallMs;
           return original.call(this, key, monotonicMs, Math.min(wallMs, untilWallMs - 1));
         };
       }),
@@ -260,10 +260,10 @@ export const cachePlants: Plants = {
     breaks: "a client keeps a value whose recall has overtaken it",
     check: STALE_COPY,
     patches: [
-      patch(NearCopies.prototype, NearCopies.prototype.borrowed, (original) => {
-        return function borrowed(key, value) {
-          const borrowing = this["borrowings"].get(key);
-          if (borrowing !== undefined) borrowing.isRecalled = false;
+      patch(NearCopies.prototype, NearCopies.prototype.fetched, (original) => {
+        return function fetched(key, value) {
+          const trackedFetch = this["trackedFetches"].get(key);
+          if (trackedFetch !== undefined) trackedFetch.isRecalled = false;
           original.call(this, key, value);
         };
       }),
@@ -275,10 +275,10 @@ export const cachePlants: Plants = {
     breaks: "a node forgets the recalls of a client that has no lease",
     check: STALE_COPY,
     patches: [
-      patch(Loans.prototype, Loans.prototype["endLease"], (original) => {
-        return function endLease(borrower) {
-          original.call(this, borrower);
-          borrower.recalls = [];
+      patch(TrackingTable.prototype, TrackingTable.prototype["endLease"], (original) => {
+        return function endLease(trackedClient) {
+          original.call(this, trackedClient);
+          trackedClient.recalls = [];
         };
       }),
     ],
@@ -293,7 +293,8 @@ export const cachePlants: Plants = {
         return function turn() {
           original.call(this);
           const { lines } = this.node;
-          if (this["self"]?.isLeaving === true && lines.entries === lines["lent"].entries) this["intent"] = "gone";
+          if (this["self"]?.isLeaving === true && lines.entries === lines["trackedLines"].entries)
+            this["intent"] = "gone";
         };
       }),
     ],
@@ -304,10 +305,10 @@ export const cachePlants: Plants = {
     breaks: "a write waits for a dead client beyond its lease",
     check: "liveness",
     patches: [
-      patch(Loans.prototype, Loans.prototype.tick, (original) => {
+      patch(TrackingTable.prototype, TrackingTable.prototype.tick, (original) => {
         return function tick() {
-          for (const borrower of this["active"])
-            if (borrower.leaseEndMs > 0) borrower.leaseEndMs = Number.POSITIVE_INFINITY;
+          for (const trackedClient of this["active"])
+            if (trackedClient.leaseEndMs > 0) trackedClient.leaseEndMs = Number.POSITIVE_INFINITY;
           original.call(this);
         };
       }),

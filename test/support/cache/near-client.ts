@@ -1,12 +1,12 @@
-import type { Poll, PollReply } from "../../../src/core/cache/loan-messages.ts";
-import { Lender, NearCopies } from "../../../src/core/cache/near-copies.ts";
+import type { Poll, PollReply } from "../../../src/core/cache/tracking-messages.ts";
+import { Tracker, NearCopies } from "../../../src/core/cache/near-copies.ts";
 import { asReceived } from "../../../src/sim/workloads/poll-replies.ts";
 import type { CacheHosts } from "./cache-hosts.ts";
 
 /** A near cache on one of the hosts. Unless it is paused, it answers each reply with the next poll. */
 export class NearClient {
   readonly copies: NearCopies;
-  readonly lender = new Lender();
+  readonly tracker = new Tracker();
   readonly replies: PollReply[] = [];
   private held: (() => void) | undefined;
   private isPaused = false;
@@ -30,28 +30,28 @@ export class NearClient {
     return this.copies.find(key, this.now.monotonicMs, this.now.wallMs)?.value?.text;
   }
 
-  /** @param meanwhile runs between the loan and its reply. @returns whether the node lent the value */
-  async borrow(key: string, meanwhile?: () => Promise<unknown>): Promise<boolean> {
-    if (!this.copies.borrow(key, this.lender, this.now)) return false;
+  /** @param meanwhile runs between the tracked copy and its reply. @returns whether the node lent the value */
+  async fetchTracked(key: string, meanwhile?: () => Promise<unknown>): Promise<boolean> {
+    if (!this.copies.fetchTracked(key, this.tracker, this.now)) return false;
     const hit = await this.cluster.answer(this.cluster.caches[this.at]!.read(key));
     if (typeof hit === "string") throw new Error(hit);
     const { version } = hit;
-    const expiresInMs = this.cluster.hosts[this.at]!.lend(key, version, this.lender.borrower, hit.expiresInMs);
+    const expiresInMs = this.cluster.hosts[this.at]!.track(key, version, this.tracker.clientId, hit.expiresInMs);
     const value = { text: new TextDecoder().decode(hit.value.body), version, expiresInMs };
-    const isLent = expiresInMs !== undefined;
+    const isTracked = expiresInMs !== undefined;
     await meanwhile?.();
-    this.copies.borrowed(key, isLent ? value : undefined);
-    return isLent;
+    this.copies.fetched(key, isTracked ? value : undefined);
+    return isTracked;
   }
 
   poll(intent: Poll["intent"]): void {
-    const poll = this.copies.poll(this.lender, intent);
+    const poll = this.copies.poll(this.tracker, intent);
     const sentAt = this.now;
     this.cluster.hosts[this.at]!.poll(poll, (reply) => {
       const take = (): void => {
-        if (poll.round !== this.lender.round) return;
+        if (poll.round !== this.tracker.round) return;
         this.replies.push(reply);
-        this.copies.polled(this.lender, poll, sentAt, asReceived(reply));
+        this.copies.polled(this.tracker, poll, sentAt, asReceived(reply));
         if (intent === "reading") this.poll(reply.barredMs > 0 ? "resting" : "reading");
       };
       if (this.isPaused) this.held = take;

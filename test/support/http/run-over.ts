@@ -18,7 +18,7 @@ import { monitorOperations } from "../../../src/node/server/telemetry/monitor/op
 import { openTimeSeries } from "../../../src/node/server/telemetry/time-series/open.ts";
 import { lockMetrics } from "../../../src/node/server/locks/open.ts";
 import { queueMetrics } from "../../../src/node/server/queues/metrics/queue-metrics.ts";
-import { loanOperations } from "../../../src/node/server/cache/loan-operations.ts";
+import { trackingOperations } from "../../../src/node/server/cache/tracking-operations.ts";
 import { SlowClients } from "../../../src/node/server/cache/slow-clients.ts";
 import { cacheMetrics } from "../../../src/node/server/cache/metrics.ts";
 import { ledgerMetrics } from "../../../src/node/server/ledger/metrics.ts";
@@ -46,9 +46,9 @@ interface Backends {
   readonly tokens?: TokenStore | undefined;
 }
 
-const lendsNothing: Parameters<typeof loanOperations>[2] = {
-  lend: () => undefined,
-  poll: (_, done) => done({ borrower: 0, recalled: [], recalls: 0, leaseMs: 0, barredMs: 1_000 }),
+const tracksNothing: Parameters<typeof trackingOperations>[2] = {
+  track: () => undefined,
+  poll: (_, done) => done({ clientId: 0, recalled: [], recalls: 0, leaseMs: 0, barredMs: 1_000 }),
 };
 
 /** Builds the metrics of every subsystem over the backends of a test. The number of lock observers is fixed at 9. */
@@ -57,7 +57,8 @@ export function metricsOver({ group, cache, ledger }: Backends, http: HttpStatis
   const subsystems = [
     lockMetrics(group, () => 9),
     queueMetrics(() => ({ queues: 0, messages: 0, bytes: 0, inFlight: 0, receivers: 0 }), undefined),
-    cache && cacheMetrics(cache, { counts: { hits: 0, loans: 0, recalls: 0, slowClients: 0 }, clients: 0, copies: 0 }),
+    cache &&
+      cacheMetrics(cache, { counts: { hits: 0, tracked: 0, recalls: 0, slowClients: 0 }, clients: 0, copies: 0 }),
     ledger && ledgerMetrics(ledger),
     gate && accessMetrics(gate),
   ];
@@ -91,7 +92,8 @@ export function runOver({ group, queues, cache, ledger, tokens }: Backends, ...m
         operations(register, { shards: () => topics, reader, counters, admit() {}, wallMs: Date.now });
       }
       if (cache !== undefined) cacheOperations(register, cache, nodeId);
-      if (cache !== undefined) loanOperations(register, cache, lendsNothing, { hits: 0 }, new SlowClients(systemClock));
+      if (cache !== undefined)
+        trackingOperations(register, cache, tracksNothing, { hits: 0 }, new SlowClients(systemClock));
       ledgerOperations(register, { group, ledger });
       tokenOperations(register, tokens);
       monitorOperations(register, run, nodeId, undefined);

@@ -31,7 +31,7 @@ import type { SimNetwork } from "../../../src/sim/fakes/network.ts";
 import { SimDisk } from "../../../src/sim/fakes/sim-disk.ts";
 import { SimSnapshotMaker } from "../../../src/sim/fakes/sim-snapshots.ts";
 import { timedVolume } from "../../../src/sim/fakes/timed-volume.ts";
-import { SimLoanMark } from "../../../src/sim/nodes/sim-cache.ts";
+import { SimTrackingMark } from "../../../src/sim/nodes/sim-cache.ts";
 import { HardStateCopy } from "../../../src/core/wal/hard-state-copy.ts";
 import type { SegmentedLog } from "../../../src/core/wal/log.ts";
 import { openLog } from "../../../src/core/wal/open-log.ts";
@@ -50,7 +50,7 @@ const SEGMENT_BYTES = 512 * 1024;
 export class DataDirectory {
   readonly disk: SimDisk;
   readonly journal = new MemoryJournal();
-  readonly loanMark = new SimLoanMark();
+  readonly trackingMark = new SimTrackingMark();
   readonly incarnation = systemRandom.identity();
   hasMet = false;
   /** Makes each sync of the log take this much longer. */
@@ -126,7 +126,7 @@ export async function startSimulatedNode(
     },
     services() {
       const push = { endpoints: simulatedEndpoints(), clock: timers };
-      return finished({ validators: new Map(), loanMark: directory.loanMark, push });
+      return finished({ validators: new Map(), trackingMark: directory.trackingMark, push });
     },
     application: () => ({ allowedHosts: [] }),
     report: () => ({ ...report, security: configuration.security, queueStoreOf: () => EMBEDDED }),

@@ -231,7 +231,7 @@ export interface CacheOperations {
       lent: boolean;
     };
   };
-  /** Borrow a value that the client has just read or loaded, if this node has it. It does not count as a read. */
+  /** Get a tracked copy of a value that the client has just read or loaded, if this node has it. It does not count as a read. */
   "cache.keep": {
     input: { key: string; borrower: number };
     output: {
@@ -262,7 +262,7 @@ export interface CacheOperations {
       refreshed?: readonly { key: string; data: RawJson; version: string; expires_in_ms?: number }[];
     };
   };
-  /** Get the hits of the near caches that borrow from this node, and the latest clients that delayed a write. */
+  /** Get the hits of the near caches that this node tracks, and the latest clients that delayed a write. */
   "cache.loans": {
     input: Record<string, never>;
     output: { hits: number; slow_clients: readonly { client: string; times: number; age_ms: number }[] };

@@ -12,7 +12,7 @@ export interface Owner {
 
 export interface Part extends LockRequest {
   /** The enclosing hold that already has this lock, and the lock's position in it. */
-  readonly lender?: readonly [hold: Hold, at: number];
+  readonly outerHold?: readonly [hold: Hold, at: number];
 }
 
 /** The user's handle on a lease. */
@@ -72,12 +72,12 @@ export class Hold implements Lock, LockSet, Permits {
 
   /** A lender that ends takes this lease with it. */
   check(): boolean {
-    for (const { lender } of this.parts) lender?.[0].check();
+    for (const { outerHold } of this.parts) outerHold?.[0].check();
     return this.lease.check();
   }
 
   /** Finds the innermost valid hold of the lock, starting with this one. */
-  find(name: string): Part["lender"] {
+  find(name: string): Part["outerHold"] {
     const at = this.parts.findIndex((part) => part.name === name);
     // Hand-over-hand locking would otherwise build an unbounded chain of released holds.
     while (this.outer?.check() === false) this.outer = this.outer.outer;
@@ -85,7 +85,7 @@ export class Hold implements Lock, LockSet, Permits {
   }
 
   private tokenAt(at: number): number {
-    const lender = this.parts[at]?.lender;
-    return lender?.[0].tokenAt(lender[1]) ?? this.lease.answer.grants[at]?.token ?? 0;
+    const outerHold = this.parts[at]?.outerHold;
+    return outerHold?.[0].tokenAt(outerHold[1]) ?? this.lease.answer.grants[at]?.token ?? 0;
   }
 }

@@ -62,7 +62,7 @@ export class Holds implements LeaseHost {
     const outer = this.outerOf(options);
     const parts = outer ? requests.map((request) => nestedPart(request, outer, options)) : requests;
     const sent = parts.map((part: Part) =>
-      part.lender ? { name: privateName(part.name, part.lender), shared: part.shared } : part,
+      part.outerHold ? { name: privateName(part.name, part.outerHold), shared: part.shared } : part,
     );
     return await this.acquire(lockTarget(this.caller, sent, options.value), parts, options, isLeadership);
   }
@@ -83,8 +83,9 @@ export class Holds implements LeaseHost {
     // Nodes know this form, and never drop such an owner's release as late (`mayFreeLaterHold`).
     const owner =
       outer && canShare(outer.principal, target) ? outer.principal : { id: `${caller.name}~${id}`, names: [] };
-    const lenders = outer ? parts.flatMap(({ lender }) => lender?.[0].signal ?? []) : [];
-    const lenderEnded = (): void => revoke(lease, lenders.find((lender) => lender.aborted)?.reason as MufakatError);
+    const outerHolds = outer ? parts.flatMap(({ outerHold }) => outerHold?.[0].signal ?? []) : [];
+    const outerHoldEnded = (): void =>
+      revoke(lease, outerHolds.find((outerHold) => outerHold.aborted)?.reason as MufakatError);
     const onIdle = (isReleased: boolean): void => {
       this.leases.delete(lease);
       for (const stop of stopsFollowing) stop();
@@ -93,13 +94,13 @@ export class Holds implements LeaseHost {
     };
     const lease: Lease = new Lease(this, target, owner.id, onIdle, options.ttlMs, options.timeoutMs);
     const stopListening = onAbort(signal, () => lease.waiting.abort(signal?.reason));
-    const stopsFollowing = lenders.map((lender) => onAbort(lender, lenderEnded));
+    const stopsFollowing = outerHolds.map((outerHold) => onAbort(outerHold, outerHoldEnded));
     const isCutShort = caller.isClosing && waitMs > CLOSING_WAIT_MS;
     lease.isLeadership = isLeadership;
     owner.names.push(...target.names);
     this.leases.add(lease);
     try {
-      for (const lender of lenders) lender.throwIfAborted();
+      for (const outerHold of outerHolds) outerHold.throwIfAborted();
       const releases = target.names.flatMap((name) => this.releases.get(name) ?? []);
       await lease.acquire(isCutShort ? CLOSING_WAIT_MS : inRange("waitMs", waitMs, 0, Infinity), releases);
       const hold = new Hold(id, parts[0]?.name ?? target.names.join(), parts, lease, owner, outer);
@@ -252,19 +253,19 @@ function canShare({ names }: Owner, target: LeaseTarget): boolean {
 }
 
 /** It starts like the name that it stands for, because a token may be limited to a prefix. */
-function privateName(name: string, [hold, at]: NonNullable<Part["lender"]>): string {
+function privateName(name: string, [hold, at]: NonNullable<Part["outerHold"]>): string {
   return `${Array.from(name).slice(0, KEPT_NAME_LENGTH).join("")}~${hold.id}/${at}`;
 }
 
 function nestedPart(request: LockRequest, outer: Hold, { value }: LockOptions): Part {
-  const lender = outer.find(request.name);
-  if (lender === undefined) return request;
+  const outerHold = outer.find(request.name);
+  if (outerHold === undefined) return request;
   if (value !== undefined) throw new MufakatError("bad_request", "Only the outer lock of a name can have a value.");
-  if (lender[0].parts[lender[1]]?.shared && !request.shared) {
+  if (outerHold[0].parts[outerHold[1]]?.shared && !request.shared) {
     throw new MufakatError(
       "upgrade_conflict",
       `Release the shared lock "${request.name}" before locking it exclusively.`,
     );
   }
-  return { ...request, lender };
+  return { ...request, outerHold };
 }

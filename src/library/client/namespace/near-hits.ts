@@ -1,6 +1,6 @@
-import type { LentValue, Moment, NearCopy } from "../../../core/cache/near-copies.ts";
+import type { TrackedValue, Moment, NearCopy } from "../../../core/cache/near-copies.ts";
 import { kindOfKey } from "../../../core/kernel/namespace-keys.ts";
-import { momentOf } from "../cache/lenders.ts";
+import { momentOf } from "../cache/trackers.ts";
 import type { Caller } from "../caller.ts";
 import type { NearCache } from "../near-cache.ts";
 import { parseEntry, valueText } from "./entries.ts";
@@ -19,8 +19,8 @@ interface CheckedEntry {
 
 /** Serves an entry at once if the near cache has all that it depends on. Otherwise the ordinary read decides. */
 export class NearHits {
-  /** The key is the lent value, not its `NearCopy`. A copy outlives its recall, and would keep the text in memory. */
-  private readonly checkedEntries = new WeakMap<LentValue, CheckedEntry>();
+  /** The key is the tracked value, not its `NearCopy`. A copy outlives its recall, and would keep the text in memory. */
+  private readonly checkedEntries = new WeakMap<TrackedValue, CheckedEntry>();
 
   constructor(
     private readonly caller: Caller,
@@ -32,18 +32,23 @@ export class NearHits {
     const { near, caller } = this;
     const now = momentOf(caller.clock);
     const entry = near.peek(key, now);
-    const lent = entry?.value;
-    if (entry === undefined || lent === undefined) return undefined;
-    const checked = this.checkedEntries.get(lent) ?? this.check(namespace, entry, lent, now);
+    const tracked = entry?.value;
+    if (entry === undefined || tracked === undefined) return undefined;
+    const checked = this.checkedEntries.get(tracked) ?? this.check(namespace, entry, tracked, now);
     if (checked === undefined || !tags.every((tag) => checked.tags.includes(tag))) return undefined;
     const hit = near.serve(checked.copies, now, checked, checked.counted);
-    if (hit === undefined) this.checkedEntries.delete(lent);
+    if (hit === undefined) this.checkedEntries.delete(tracked);
     return hit;
   }
 
-  private check(namespace: NamespaceKeys, copy: NearCopy, lent: LentValue, now: Moment): CheckedEntry | undefined {
-    const entry = parseEntry(lent.text);
-    const text = entry && valueText(entry, lent.text);
+  private check(
+    namespace: NamespaceKeys,
+    copy: NearCopy,
+    tracked: TrackedValue,
+    now: Moment,
+  ): CheckedEntry | undefined {
+    const entry = parseEntry(tracked.text);
+    const text = entry && valueText(entry, tracked.text);
     const stamps = entry && namespace.unhashedStamps(entry.tags);
     if (entry === undefined || text === undefined || stamps === undefined) return undefined;
     const others = [namespace.generation, ...stamps].map((key) => this.near.peek(key, now));
@@ -56,7 +61,7 @@ export class NearHits {
       counted,
       copies: [copy, ...others.filter((other) => other !== undefined)],
     };
-    this.checkedEntries.set(lent, checked);
+    this.checkedEntries.set(tracked, checked);
     return checked;
   }
 }

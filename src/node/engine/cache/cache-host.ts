@@ -5,7 +5,7 @@ import type { Loaded } from "../../../core/cache/directory-entry.ts";
 import { Lease, LEASE_MS } from "../../../core/cache/lease.ts";
 import type { SaveResult } from "../../../core/cache/line-controller.ts";
 import type { Change, Outcome, SeenLine } from "../../../core/cache/line.ts";
-import type { Poll, PollReply } from "../../../core/cache/loan-messages.ts";
+import type { Poll, PollReply } from "../../../core/cache/tracking-messages.ts";
 import { unreachable } from "../../../core/kernel/assert.ts";
 import { NEAR_CACHE_LEVEL } from "../../../core/kernel/feature-level.ts";
 import type { Sender } from "../../../core/kernel/interrupt.ts";
@@ -41,7 +41,7 @@ export interface Backing {
 }
 
 /** Says whether a near cache has ever used this node. It outlasts the process (rule C8). */
-export interface LoanMark {
+export interface TrackingMark {
   readonly isSet: boolean;
   /** Sets the mark durably. After a failure it stays unset. */
   set(): void;
@@ -56,7 +56,7 @@ export interface CacheHostOptions {
   readonly roster: () => Roster;
   readonly backing?: Backing | undefined;
   /** Without it, the node assumes that it has lent. */
-  readonly loanMark?: LoanMark | undefined;
+  readonly trackingMark?: TrackingMark | undefined;
   /** Called when this node learns that it was excluded, with the number of values that it discards. */
   readonly onExcluded?: (values: number) => void;
   /** Defaults to {@link LEASE_MS}. Must be the same on all nodes. */
@@ -133,7 +133,7 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
   private readonly keeper: RosterKeeper;
   private readonly requests = new Map<number, CacheRequest>();
   private readonly polls = new Map<number, (reply: PollReply) => void>();
-  private isLending = true;
+  private isTracking = true;
   private lastId = 0;
   /** Applied rosters that the next turn will follow. */
   private rosters: Roster[] = [];
@@ -294,30 +294,30 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
    * @param leftMs the rest of the value's TTL, if it has one
    * @returns the TTL of the client's copy, which may be infinite, or undefined if the client must not keep it
    */
-  lend(key: string, version: string, borrower: number, leftMs = Number.POSITIVE_INFINITY): number | undefined {
+  track(key: string, version: string, clientId: number, leftMs = Number.POSITIVE_INFINITY): number | undefined {
     this.begin();
-    const ttlMs = this.node.loans.copyTtlMs(leftMs);
-    const isLent = this.node.lend(key, version, borrower, ttlMs);
+    const ttlMs = this.node.tracking.copyTtlMs(leftMs);
+    const isTracked = this.node.track(key, version, clientId, ttlMs);
     this.proceed();
-    return isLent ? ttlMs : undefined;
+    return isTracked ? ttlMs : undefined;
   }
 
   /** Takes a near cache's poll. Calls `done` once, possibly synchronously, and within a fifth of a lease. */
   poll(poll: Poll, done: (reply: PollReply) => void): void {
     const id = ++this.lastId;
     this.polls.set(id, done);
-    const mayLend = this.isLending && this.options.group.machine.featureLevel >= NEAR_CACHE_LEVEL;
-    if (mayLend && !this.hasLent) this.options.loanMark?.set();
+    const mayTrack = this.isTracking && this.options.group.machine.featureLevel >= NEAR_CACHE_LEVEL;
+    if (mayTrack && !this.hasTracked) this.options.trackingMark?.set();
     this.begin();
-    this.node.loans.setOpen(mayLend && this.hasLent);
+    this.node.tracking.setOpen(mayTrack && this.hasTracked);
     this.node.poll(id, poll, () => this.options.random.identity());
     this.proceed();
   }
 
-  /** Asks all near caches to give up their leases. `node.loans.clients` counts those that have not. */
-  stopLending(): void {
-    this.isLending = false;
-    this.node.loans.setOpen(false);
+  /** Asks all near caches to give up their leases. `node.tracking.clients` counts those that have not. */
+  stopTracking(): void {
+    this.isTracking = false;
+    this.node.tracking.setOpen(false);
     this.proceed();
   }
 
@@ -392,7 +392,7 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
       if (this.node.lines.entries === 0) this.intent = "gone";
     }
     // Answering here lets the recalls of one turn share a reply.
-    if (this.node.loans.hasDue) this.node.loans.answerDue(this.lease.leftMs(nowMs, this.checkedAtWallMs));
+    if (this.node.tracking.hasDue) this.node.tracking.answerDue(this.lease.leftMs(nowMs, this.checkedAtWallMs));
     this.carryOut();
     this.links.flush(nowMs, (to, parcel) => this.services.send(to, { type: "cache", parcel }));
   }
@@ -402,8 +402,8 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
     return this.node.isSettled || this.links.allKnow(this.node.epoch);
   }
 
-  private get hasLent(): boolean {
-    return this.options.loanMark?.isSet ?? true;
+  private get hasTracked(): boolean {
+    return this.options.trackingMark?.isSet ?? true;
   }
 
   /** Repeats `step` while it returns true. If the time budget runs out first, requests another turn and returns false. */
@@ -474,7 +474,7 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
 
   /** Carries out effects outside a turn, and requests a turn to send any messages. */
   private proceed(): void {
-    if (this.carryOut() || this.node.loans.hasDue) this.services.wakeComponents();
+    if (this.carryOut() || this.node.tracking.hasDue) this.services.wakeComponents();
   }
 
   /** @returns whether any message was queued for a peer */
@@ -605,7 +605,7 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
 
   /** No client serves the values of a node that has never lent, so its last membership can end at once. */
   private predecessorsGoodbye(): LeaseRequest | undefined {
-    if (this.self !== undefined || this.hasLent) return undefined;
+    if (this.self !== undefined || this.hasTracked) return undefined;
     const last = this.roster.members.find(({ node }) => node === this.services.self);
     // The leader ignores a request that is older than the predecessor's own last one.
     return (

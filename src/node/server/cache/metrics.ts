@@ -1,28 +1,28 @@
 import { cacheStateOf } from "../../../api/cache/words.ts";
-import type { Loans } from "../../../core/cache/loans.ts";
+import type { TrackingTable } from "../../../core/cache/tracking-table.ts";
 import { nodeLimits } from "../../limits.ts";
 import type { CacheApi } from "./cache-api.ts";
 import { type Exposition, seriesBy } from "../telemetry/exposition.ts";
 import type { SubsystemMetrics } from "../telemetry/metrics.ts";
 
-type LoanFigures = Pick<Loans, "counts" | "clients" | "copies">;
+type TrackingFigures = Pick<TrackingTable, "counts" | "clients" | "copies">;
 
-export function cacheMetrics(cache: CacheApi, loans: LoanFigures): SubsystemMetrics {
+export function cacheMetrics(cache: CacheApi, tracking: TrackingFigures): SubsystemMetrics {
   return {
     text(page) {
       addCache(page, cache);
-      addLoans(page, loans);
+      addTracking(page, tracking);
     },
     json: (mayShow) => cacheJson(cache, mayShow),
   };
 }
 
-function addLoans(page: Exposition, { counts, clients, copies }: LoanFigures): void {
+function addTracking(page: Exposition, { counts, clients, copies }: TrackingFigures): void {
   page.addAll([
     ["mufakat_near_cache_clients", "gauge", "Clients that serve copies of this node's values.", clients],
-    ["mufakat_near_cache_copies", "gauge", "Copies that this node has lent and not recalled.", copies],
+    ["mufakat_near_cache_copies", "gauge", "Copies in near caches that this node tracks.", copies],
     ["mufakat_near_cache_hits_total", "counter", "Reads that clients served from those copies.", counts.hits],
-    ["mufakat_near_cache_loans_total", "counter", "Copies lent to clients.", counts.loans],
+    ["mufakat_near_cache_loans_total", "counter", "Tracked copies handed to near caches.", counts.tracked],
     ["mufakat_near_cache_invalidations_total", "counter", "Copies recalled from clients.", counts.recalls],
     [
       "mufakat_near_cache_slow_clients_total",

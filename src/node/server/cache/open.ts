@@ -8,7 +8,7 @@ import { cacheBacking } from "./backing.ts";
 import { CacheApi } from "./cache-api.ts";
 import { DEFAULT_CACHE } from "../configuration.ts";
 import type { NodeContext, Subsystem } from "../subsystem.ts";
-import { loanOperations } from "./loan-operations.ts";
+import { trackingOperations } from "./tracking-operations.ts";
 import { cacheMetrics } from "./metrics.ts";
 import { cacheOperations } from "./operations.ts";
 import { SlowClients } from "./slow-clients.ts";
@@ -29,7 +29,7 @@ export interface CacheSubsystem extends Subsystem {
 
 /** Connects a node's cache to its engine, its store or origin, and the API. */
 export function openCache(context: NodeContext): CacheSubsystem {
-  const { configuration, clock, engine, groups, group, cacheStore, loanMark, log } = context;
+  const { configuration, clock, engine, groups, group, cacheStore, trackingMark, log } = context;
   const { maxEntries, maxBytes } = configuration.cache ?? DEFAULT_CACHE;
   const bounds = { maxEntries, maxBytes };
   const machine = group.state;
@@ -42,7 +42,7 @@ export function openCache(context: NodeContext): CacheSubsystem {
       group: groups.control,
       roster: () => machine.roster.current,
       backing: cacheStore && cacheBacking(cacheStore.store, () => machine.featureLevel >= CORRECTIONS_LEVEL),
-      loanMark,
+      trackingMark,
       onExcluded: (values) => log.warn({ values }, EXCLUDED),
     },
     engine,
@@ -61,7 +61,7 @@ export function openCache(context: NodeContext): CacheSubsystem {
     namesFills: () => machine.featureLevel >= WORKER_LEVEL,
   });
   const slowClients = new SlowClients(clock);
-  host.node.loans.onSlow = (client = "unnamed") => {
+  host.node.tracking.onSlow = (client = "unnamed") => {
     slowClients.add(client);
     log.warn({ client }, SLOW_CLIENT);
   };
@@ -70,10 +70,10 @@ export function openCache(context: NodeContext): CacheSubsystem {
     host,
     handlers(register) {
       cacheOperations(register, api, configuration.nodeId);
-      loanOperations(register, api, host, host.node.loans.counts, slowClients);
+      trackingOperations(register, api, host, host.node.tracking.counts, slowClients);
     },
-    metrics: cacheMetrics(api, host.node.loans),
-    refuse: () => stopLending(host),
+    metrics: cacheMetrics(api, host.node.tracking),
+    refuse: () => stopTracking(host),
     leave: () => leave(host),
   };
 }
@@ -82,9 +82,9 @@ export function openCache(context: NodeContext): CacheSubsystem {
  * Call before the connections close, because clients need them to give up their leases. Otherwise writes would wait for
  * those leases to expire.
  */
-async function stopLending(host: CacheHost): Promise<void> {
-  host.stopLending();
-  await waitUntil(() => host.node.loans.clients === 0);
+async function stopTracking(host: CacheHost): Promise<void> {
+  host.stopTracking();
+  await waitUntil(() => host.node.tracking.clients === 0);
 }
 
 /** Writes lines back and leaves the roster, so that other nodes need not wait for this node's lease to expire. */

@@ -30,7 +30,7 @@ describe("the cache model checker", () => {
   );
 
   test.each(Object.entries(modelPlants))("detects the planted fault %s", (_, { patches = [], options, promise }) => {
-    // The first state already has loans, so the fault must be in place while it is built.
+    // The first state already has tracked copies, so the fault must be in place while it is built.
     const model = () => modelOf({ nodes: 3, keys: ["a"], isSeenFromOutside: true, ...options });
     const { violation } = withPatches(patches, () => explore(model(), 100_000));
     expect(violation?.message ?? "nothing was found").toStartWith(promise);

@@ -1,6 +1,6 @@
 /** Rule C8, with the pure cores of both sides and a manual clock. */
 import { describe, expect, test } from "bun:test";
-import { leftMs, Lender, NearCopies } from "../../../../src/core/cache/near-copies.ts";
+import { leftMs, Tracker, NearCopies } from "../../../../src/core/cache/near-copies.ts";
 import { NEAR_CACHE_LEVEL } from "../../../../src/core/kernel/feature-level.ts";
 import { limits } from "../../../../src/core/kernel/limits.ts";
 import { CacheHosts } from "../../../support/cache/cache-hosts.ts";
@@ -9,7 +9,7 @@ import { NearClient } from "../../../support/cache/near-client.ts";
 const valueOf = (text: string) => ({ body: new TextEncoder().encode(text), contentType: "application/json" });
 
 /** Three nodes, and a client of the first with a copy of the key `k`. */
-async function lent(options: ConstructorParameters<typeof CacheHosts>[1] = {}, ttlMs?: number) {
+async function tracked(options: ConstructorParameters<typeof CacheHosts>[1] = {}, ttlMs?: number) {
   const cluster = new CacheHosts(3, options);
   /** @returns how long the write took */
   const write = async (at: number, text: string, key = "k", ttl?: number): Promise<number> => {
@@ -19,9 +19,9 @@ async function lent(options: ConstructorParameters<typeof CacheHosts>[1] = {}, t
   };
   const client = new NearClient(cluster);
   await write(0, "old", "k", ttlMs);
-  expect(await client.borrow("k")).toBe(true);
+  expect(await client.fetchTracked("k")).toBe(true);
   expect(client.served("k")).toBe("old");
-  return { cluster, client, write, loans: cluster.hosts[0]!.node.loans };
+  return { cluster, client, write, tracking: cluster.hosts[0]!.node.tracking };
 }
 
 describe.each([
@@ -29,7 +29,7 @@ describe.each([
   ["another node", 1],
 ])("a write through %s", (_, at) => {
   test("recalls the copy, and waits only for the acknowledgement", async () => {
-    const { cluster, client, write } = await lent();
+    const { cluster, client, write } = await tracked();
     cluster.pass(5_000);
     expect(client.served("k")).toBe("old");
     expect(await write(at, "new")).toBe(0);
@@ -37,9 +37,9 @@ describe.each([
   });
 
   test("waits for the lease of a paused client, and only once", async () => {
-    const { cluster, client, write, loans } = await lent();
+    const { cluster, client, write, tracking } = await tracked();
     await write(0, "old", "other");
-    await client.borrow("other");
+    await client.fetchTracked("other");
     client.pause();
     const waitedMs = await write(at, "new");
     expect(client.served("k")).toBeUndefined();
@@ -47,21 +47,21 @@ describe.each([
     expect(waitedMs).toBeLessThanOrEqual(1_000);
     expect(await write(at, "new", "other")).toBe(0);
     client.resume();
-    expect([client.served("k"), client.served("other"), await client.borrow("k")]).toEqual([
+    expect([client.served("k"), client.served("other"), await client.fetchTracked("k")]).toEqual([
       undefined,
       undefined,
       false,
     ]);
-    expect(loans.counts.slowClients).toBe(1);
+    expect(tracking.counts.slowClients).toBe(1);
     cluster.pass(limits.slowClientMs);
     client.poll("reading");
     cluster.settle();
-    await client.borrow("k");
+    await client.fetchTracked("k");
     expect([client.served("k"), client.served("other")]).toEqual(["new", undefined]);
   });
 
   test("whose condition fails recalls nothing", async () => {
-    const { cluster, client } = await lent();
+    const { cluster, client } = await tracked();
     const written = cluster.answer(cluster.caches[at]!.write("k", valueOf("new"), { condition: "none" }));
     await expect(written).rejects.toMatchObject({ code: "version_mismatch" });
     expect(client.served("k")).toBe("old");
@@ -69,7 +69,7 @@ describe.each([
 });
 
 test("no node shows the new value while a client may serve the old one", async () => {
-  const { cluster, client } = await lent();
+  const { cluster, client } = await tracked();
   client.pause();
   const written = cluster.caches[1]!.write("k", valueOf("new"));
   cluster.pass(300);
@@ -79,11 +79,11 @@ test("no node shows the new value while a client may serve the old one", async (
 });
 
 test("a resting client delays no write, and keeps the copies that did not change", async () => {
-  const { cluster, client, write, loans } = await lent();
+  const { cluster, client, write, tracking } = await tracked();
   await write(0, "same", "other");
-  await client.borrow("other");
+  await client.fetchTracked("other");
   client.poll("resting");
-  expect([client.served("other"), await write(1, "new"), loans.clients]).toEqual([undefined, 0, 0]);
+  expect([client.served("other"), await write(1, "new"), tracking.clients]).toEqual([undefined, 0, 0]);
   cluster.pass(5_000);
   client.poll("reading");
   cluster.settle();
@@ -91,21 +91,21 @@ test("a resting client delays no write, and keeps the copies that did not change
 });
 
 test("a client that has rested too long drops all copies, and its lines are free again", async () => {
-  const { cluster, client, loans } = await lent();
+  const { cluster, client, tracking } = await tracked();
   client.poll("resting");
   for (let passedMs = 0; passedMs < limits.maxBorrowerRestMs + 2_000; passedMs += 90) {
     cluster.nowMs += 80;
     cluster.pass(10);
   }
-  expect(loans.copies).toBe(0);
+  expect(tracking.copies).toBe(0);
   client.poll("reading");
   cluster.settle();
   expect([client.served("k"), client.copies.bytes]).toEqual([undefined, 0]);
 });
 
 test("a delayed goodbye does not end a later lease", async () => {
-  const { cluster, client, write } = await lent();
-  const goodbye = client.copies.poll(client.lender, "resting");
+  const { cluster, client, write } = await tracked();
+  const goodbye = client.copies.poll(client.tracker, "resting");
   client.poll("reading");
   cluster.pass(250);
   cluster.hosts[0]!.poll(goodbye, () => {});
@@ -116,7 +116,7 @@ test("a delayed goodbye does not end a later lease", async () => {
 });
 
 test("a client that polls without acknowledging delays a write by one lease", async () => {
-  const { cluster, client } = await lent();
+  const { cluster, client } = await tracked();
   client.pause();
   let isWritten = false;
   void Promise.resolve(cluster.caches[0]!.write("k", valueOf("new"))).then(() => (isWritten = true));
@@ -129,16 +129,16 @@ test("a client that polls without acknowledging delays a write by one lease", as
 });
 
 test("a value whose recall overtakes it is not kept", async () => {
-  const { client, write } = await lent();
+  const { client, write } = await tracked();
   await write(0, "old", "other");
-  expect(await client.borrow("other", () => write(1, "new", "other"))).toBe(true);
+  expect(await client.fetchTracked("other", () => write(1, "new", "other"))).toBe(true);
   expect(client.served("other")).toBeUndefined();
 });
 
 test("a client's lease ends before its node can be excluded", async () => {
-  const { cluster, write } = await lent();
+  const { cluster, write } = await tracked();
   const client = new NearClient(cluster, 2);
-  await client.borrow("k");
+  await client.fetchTracked("k");
   cluster.silent.add(3);
   while (cluster.hosts[2]!.hasLease) cluster.pass(10);
   expect([client.served("k"), cluster.members]).toEqual([undefined, [1, 2, 3]]);
@@ -149,13 +149,13 @@ test("a client's lease ends before its node can be excluded", async () => {
 });
 
 test("a copy is not served after the machine has slept", async () => {
-  const { cluster, client } = await lent();
+  const { cluster, client } = await tracked();
   cluster.sleptMs += 1_000;
   expect(client.served("k")).toBeUndefined();
 });
 
 test("a pause of the node does not make its clients slow", async () => {
-  const { cluster, client, loans } = await lent();
+  const { cluster, client, tracking } = await tracked();
   client.pause();
   const written = cluster.caches[0]!.write("k", valueOf("new"));
   cluster.settle();
@@ -163,11 +163,11 @@ test("a pause of the node does not make its clients slow", async () => {
   cluster.pass(10);
   client.resume();
   await cluster.answer(written);
-  expect(loans.counts.slowClients).toBe(0);
+  expect(tracking.counts.slowClients).toBe(0);
 });
 
 test("a copy ends with its TTL, and no node serves the value afterwards", async () => {
-  const { cluster, client } = await lent({}, 500);
+  const { cluster, client } = await tracked({}, 500);
   cluster.pass(360);
   expect(client.served("k")).toBe("old");
   cluster.pass(140);
@@ -178,11 +178,11 @@ test("a copy ends with its TTL, and no node serves the value afterwards", async 
 describe.each([300, 1_200, 1_300, 30_000])("a value with a TTL of %d ms, whose near cache is paused", (ttlMs) => {
   /** The client keeps its copy fresh until 150 ms before the expiry. */
   async function expired() {
-    const all = await lent({}, ttlMs);
+    const all = await tracked({}, ttlMs);
     const { cluster, client } = all;
     const expiresAtMs = cluster.nowMs + ttlMs;
     for (; cluster.nowMs < expiresAtMs - 150; cluster.pass(10)) {
-      if (client.served("k") === undefined) await client.borrow("k");
+      if (client.served("k") === undefined) await client.fetchTracked("k");
       expect(client.served("k")).toBe("old");
     }
     client.pause();
@@ -204,37 +204,37 @@ describe.each([300, 1_200, 1_300, 30_000])("a value with a TTL of %d ms, whose n
 });
 
 test("a write that waits for a paused client waits no longer than the copy lives", async () => {
-  const { client, write } = await lent({}, 300);
+  const { client, write } = await tracked({}, 300);
   client.pause();
   expect(await write(1, "new")).toBeLessThanOrEqual(300);
   expect(client.served("k")).toBeUndefined();
 });
 
 test("a jump of the node's clock expires a value, but a write still waits for its copy", async () => {
-  const { cluster, client, write } = await lent({}, 600);
+  const { cluster, client, write } = await tracked({}, 600);
   client.pause();
   cluster.nowMs += 700;
   expect(await write(0, "new")).toBeGreaterThanOrEqual(400);
 });
 
-test("a full node keeps its lent lines, and lends at most half of its cache", async () => {
-  const { cluster, client, write, loans } = await lent({ bounds: { maxEntries: 8, maxBytes: 100_000 } });
+test("a full node keeps its tracked lines, and lends at most half of its cache", async () => {
+  const { cluster, client, write, tracking } = await tracked({ bounds: { maxEntries: 8, maxBytes: 100_000 } });
   for (let n = 0; n < 50; n++) await write(0, "x", `cold${n}`);
   expect(cluster.caches[0]!.peek("k")?.value).toEqual(valueOf("old"));
   for (let n = 0; n < 20; n++) {
     await write(0, "x", `hot${n}`);
-    await client.borrow(`hot${n}`);
+    await client.fetchTracked(`hot${n}`);
     cluster.settle();
-    expect(loans.copies).toBeLessThanOrEqual(4);
+    expect(tracking.copies).toBeLessThanOrEqual(4);
   }
   expect([client.served("k"), client.served("hot18") ?? client.served("hot19")]).toEqual([undefined, "x"]);
 });
 
 test("a node leaves only after its copies are recalled, and hands their values on", async () => {
-  const { cluster } = await lent();
+  const { cluster } = await tracked();
   const client = new NearClient(cluster, 2);
   await cluster.answer(cluster.caches[2]!.write("own", valueOf("kept")));
-  await client.borrow("own");
+  await client.fetchTracked("own");
   client.pause();
   cluster.hosts[2]!.leave();
   while (!cluster.hosts[2]!.hasLeft) cluster.pass(10);
@@ -243,18 +243,18 @@ test("a node leaves only after its copies are recalled, and hands their values o
 });
 
 test("a stopping node asks its clients to rest", async () => {
-  const { cluster, client, loans } = await lent();
-  cluster.hosts[0]!.stopLending();
+  const { cluster, client, tracking } = await tracked();
+  cluster.hosts[0]!.stopTracking();
   cluster.settle();
-  expect([client.served("k"), loans.clients, loans.counts.slowClients]).toEqual([undefined, 0, 0]);
+  expect([client.served("k"), tracking.clients, tracking.counts.slowClients]).toEqual([undefined, 0, 0]);
 });
 
-test("an invalidation of a lent value makes the next read ask the origin", async () => {
+test("an invalidation of a tracked value makes the next read ask the origin", async () => {
   let loads = 0;
   const load = async () => ({ value: valueOf(`load ${++loads}`), expiresInMs: undefined });
   const cluster = new CacheHosts(3, { origin: { servedBy: "origin", load } as never });
   const client = new NearClient(cluster);
-  await client.borrow("k");
+  await client.fetchTracked("k");
   expect([client.served("k"), await cluster.caches[0]!.invalidate("k")]).toEqual(["load 1", true]);
   expect(await cluster.answer(cluster.caches[0]!.read("k"))).toMatchObject({ value: valueOf("load 2") });
   expect(client.served("k")).not.toBe("load 1");
@@ -263,30 +263,30 @@ test("an invalidation of a lent value makes the next read ask the origin", async
 test("a node lends nothing below the feature level", async () => {
   const cluster = new CacheHosts(3);
   cluster.machine.featureLevel = NEAR_CACHE_LEVEL - 1;
-  expect(new NearClient(cluster).replies[0]).toMatchObject({ borrower: 0, leaseMs: 0, barredMs: 1_000 });
+  expect(new NearClient(cluster).replies[0]).toMatchObject({ clientId: 0, leaseMs: 0, barredMs: 1_000 });
 });
 
 test("a client stops borrowing a key whose copies are recalled unread, and begins again when they pay", async () => {
-  const { client, write } = await lent();
-  let loans = 0;
+  const { client, write } = await tracked();
+  let tracking = 0;
   for (let n = 0; n < 200; n++) {
     await write(0, `v${n}`);
-    if (await client.borrow("k")) loans++;
+    if (await client.fetchTracked("k")) tracking++;
   }
-  expect(loans).toBeLessThan(10);
-  while (!(await client.borrow("k")));
+  expect(tracking).toBeLessThan(10);
+  while (!(await client.fetchTracked("k")));
   expect(client.served("k")).toBe("v199");
   await write(0, "next");
-  expect(await client.borrow("k")).toBe(true);
+  expect(await client.fetchTracked("k")).toBe(true);
 });
 
 test("a near cache stays within maxBytes, and keeps the keys that are read", async () => {
-  const { cluster, write } = await lent();
+  const { cluster, write } = await tracked();
   const client = new NearClient(cluster, 0, 3_000);
-  await client.borrow("k");
+  await client.fetchTracked("k");
   for (let n = 0; n < 40; n++) {
     await write(0, "x".repeat(n === 20 ? 2_000 : 10 * n), `key${n}`);
-    await client.borrow(`key${n}`);
+    await client.fetchTracked(`key${n}`);
     expect(client.copies.bytes).toBeLessThanOrEqual(3_000);
     expect(client.served("k")).toBe("old");
   }
@@ -298,12 +298,12 @@ test("a lease that ends in the tick of a sweep leaves the lines in order", async
   const [host, cache, client] = [cluster.hosts[0]!, cluster.caches[0]!, new NearClient(cluster)];
   for (const key of ["a", "b"]) {
     await cache.write(key, valueOf("old"));
-    await client.borrow(key);
+    await client.fetchTracked(key);
   }
   client.pause();
   const writes = [cache.remove("a"), cache.write("b", valueOf("x".repeat(7_800)))];
-  while (host.node.lines.oldestLent !== undefined) {
-    Object.assign(host.node.loans, { tidyAtMs: 0, needsSweep: true });
+  while (host.node.lines.oldestTracked !== undefined) {
+    Object.assign(host.node.tracking, { tidyAtMs: 0, needsSweep: true });
     cluster.pass(10);
   }
   await cluster.answer(Promise.all(writes));
@@ -319,14 +319,14 @@ describe("a node that crashes and restarts at once", () => {
   });
 
   test.each([1, 2])("serves without waiting for its old lease, if it has never lent (node %d)", (node) => {
-    const cluster = new CacheHosts(3, { loanMark: newMark() });
+    const cluster = new CacheHosts(3, { trackingMark: newMark() });
     cluster.restart(node);
     cluster.pass(500);
     expect(cluster.hosts.map(({ hasLease }) => hasLease)).toEqual([true, true, true]);
   });
 
   test("lets no write pass a copy that it has lent", async () => {
-    const { cluster, client, write } = await lent({ loanMark: newMark() });
+    const { cluster, client, write } = await tracked({ trackingMark: newMark() });
     client.pause();
     cluster.restart(1);
     expect(await write(0, "new")).toBeGreaterThan(1_000);
@@ -334,9 +334,9 @@ describe("a node that crashes and restarts at once", () => {
   });
 
   test("has lent nothing if it could not record that", async () => {
-    const cluster = new CacheHosts(1, { loanMark: newMark(false) });
+    const cluster = new CacheHosts(1, { trackingMark: newMark(false) });
     await cluster.caches[0]!.write("k", valueOf("old"));
-    expect(await new NearClient(cluster).borrow("k")).toBe(false);
+    expect(await new NearClient(cluster).fetchTracked("k")).toBe(false);
   });
 });
 
@@ -345,7 +345,7 @@ describe("the new value of a recalled copy", () => {
   const POLL_MS = 250;
 
   test("arrives at once without a request, and is recalled in turn", async () => {
-    const { cluster, client, write } = await lent();
+    const { cluster, client, write } = await tracked();
     for (const text of ["second", "third"]) {
       await write(0, text);
       expect(client.served("k")).toBe(text);
@@ -354,10 +354,10 @@ describe("the new value of a recalled copy", () => {
   });
 
   test("shares the reply to the next recall while writes are frequent", async () => {
-    const { client, write } = await lent();
+    const { client, write } = await tracked();
     for (const key of ["a", "b"]) {
       await write(0, "old", key);
-      await client.borrow(key);
+      await client.fetchTracked(key);
       client.served(key);
     }
     await write(0, "new");
@@ -368,21 +368,21 @@ describe("the new value of a recalled copy", () => {
   });
 
   test("is sent only once if the client never reads it", async () => {
-    const { cluster, client, write, loans } = await lent();
+    const { cluster, client, write, tracking } = await tracked();
     for (const text of ["second", "third", "fourth", "fifth"]) {
       await write(0, text);
       cluster.pass(POLL_MS);
     }
     expect(client.replies.flatMap(({ refreshed = [] }) => refreshed)).toHaveLength(1);
-    expect(loans.copies).toBe(0);
+    expect(tracking.copies).toBe(0);
   });
 
   test("is seldom sent while most go unread, and again once they are read", async () => {
-    const { cluster, client, write } = await lent();
+    const { cluster, client, write } = await tracked();
     const sent = () => client.replies.splice(0).flatMap(({ refreshed = [] }) => refreshed).length;
     const readAndWrite = async (writes: number) => {
       cluster.pass(50);
-      if (client.served("k") === undefined) await client.borrow("k");
+      if (client.served("k") === undefined) await client.fetchTracked("k");
       client.served("k");
       for (let i = 0; i < writes; i++) await write(0, "new");
     };
@@ -395,9 +395,9 @@ describe("the new value of a recalled copy", () => {
   });
 
   test("keeps its TTL, although the poll has waited for another client's recall", async () => {
-    const { cluster, client } = await lent();
+    const { cluster, client } = await tracked();
     const slow = new NearClient(cluster);
-    await slow.borrow("k");
+    await slow.fetchTracked("k");
     slow.pause();
     const written = cluster.caches[0]!.write("k", valueOf("new"), { ttlMs: 10_000 });
     cluster.pass(150);
@@ -418,17 +418,17 @@ describe("the new value of a recalled copy", () => {
     ["may be served stale", { ...valueOf("new"), contentType: "application/json; mufakat-stale-ms=9000" }, 10_000],
     ["is about to expire", valueOf("new"), 1_000],
   ])("is not sent if it %s", async (_, value, ttlMs) => {
-    const { cluster, client, loans } = await lent();
+    const { cluster, client, tracking } = await tracked();
     await cluster.answer(cluster.caches[0]!.write("k", value, { ttlMs }));
     cluster.pass(POLL_MS);
     expect(client.served("k")).toBeUndefined();
-    expect(loans.copies).toBe(0);
+    expect(tracking.copies).toBe(0);
   });
 
   test("is not sent for a key that the client has never borrowed", async () => {
-    const { cluster, client, write } = await lent();
+    const { cluster, client, write } = await tracked();
     await write(0, "secret", "other");
-    client.lender.refresh.push("other");
+    client.tracker.refresh.push("other");
     await write(0, "new");
     cluster.pass(POLL_MS);
     expect(client.served("other")).toBeUndefined();
@@ -436,14 +436,14 @@ describe("the new value of a recalled copy", () => {
 
   test("is not asked of a node that does not offer it", () => {
     const copies = new NearCopies(10_000);
-    const lender = new Lender();
+    const tracker = new Tracker();
     const now = { monotonicMs: 0, wallMs: 0 };
-    const released = { borrower: 7, recalled: [], recalls: 0, leaseMs: 500, barredMs: 0 };
-    copies.polled(lender, copies.poll(lender, "reading"), now, released);
-    copies.borrow("k", lender, now);
-    copies.borrowed("k", { text: "1", version: "v", expiresInMs: undefined });
+    const released = { clientId: 7, recalled: [], recalls: 0, leaseMs: 500, barredMs: 0 };
+    copies.polled(tracker, copies.poll(tracker, "reading"), now, released);
+    copies.fetchTracked("k", tracker, now);
+    copies.fetched("k", { text: "1", version: "v", expiresInMs: undefined });
     expect(copies.find("k", 0, 0)).toBeDefined();
-    copies.polled(lender, copies.poll(lender, "reading"), now, { ...released, recalled: ["k"], recalls: 1 });
-    expect(copies.poll(lender, "reading").refresh).toBeUndefined();
+    copies.polled(tracker, copies.poll(tracker, "reading"), now, { ...released, recalled: ["k"], recalls: 1 });
+    expect(copies.poll(tracker, "reading").refresh).toBeUndefined();
   });
 });

@@ -22,7 +22,7 @@ test("a reader that shares another's request keeps its own time limit", async ()
   for (const durationMs of durationsMs) expect(durationMs).toBeWithin(950, 1_010);
 });
 
-test("loads that fail open leave no requests for loans behind", async () => {
+test("loads that fail open leave no requests for tracked copies behind", async () => {
   const { cluster, clock, end, outputs, sent } = scripted({ a: "ok", b: "ok", c: "ok" }, { nearCache });
   // A node without a lease of its own answers polls, but grants nothing and serves nothing.
   const poll = { borrower: 7, recalled: [], recalls: 0, lease_ms: 0, barred_ms: 0 };

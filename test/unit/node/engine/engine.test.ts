@@ -290,14 +290,14 @@ describe("a frame", () => {
     const node = new FakeNode(2, [1, 2, 3]);
     const others = new FakeNode(1, [1, 2, 3]);
     others.engine.send(2, append(0, [entry(1, 1)], 1));
-    let borrowed = new Uint8Array(0);
+    let fetched = new Uint8Array(0);
     others.network.send = (_peer, frame) => {
-      borrowed = frame.slice();
+      fetched = frame.slice();
       return true;
     };
     others.turn();
-    node.engine.onFrame(1, borrowed);
-    borrowed.fill(0xff);
+    node.engine.onFrame(1, fetched);
+    fetched.fill(0xff);
     node.turn();
     expect(node.machine.applied).toEqual(["c1"]);
   });

@@ -122,7 +122,7 @@ export class Monitor {
 
   private processCounters(): Pick<Figures, Exclude<keyof Counters, "cache" | "ledger">> {
     const { flushMs, turnMs } = this.sources.statistics();
-    const { clients, copies, counts } = this.sources.cache.host.node.loans;
+    const { clients, copies, counts } = this.sources.cache.host.node.tracking;
     const { user, system } = process.cpuUsage();
     return {
       started_at_ms: Math.round(performance.timeOrigin),

@@ -11,7 +11,7 @@ export const NEAR_CACHE_GRANT = "near-cache:*";
 const Count = integer(0, Number.MAX_SAFE_INTEGER);
 const { data, content, version, expires_in_ms } = entryFields;
 
-export const borrowEntry = operation({
+export const readTrackedEntry = operation({
   name: "cache.borrow",
   summary: "Read a value for a near cache. If it is `lent`, the client may keep it until a poll recalls it.",
   input: z.strictObject({ key: CacheKey, borrower: Count }),
@@ -25,9 +25,10 @@ export const borrowEntry = operation({
 
 export const keepEntry = operation({
   name: "cache.keep",
-  summary: "Borrow a value that the client has just read or loaded, if this node has it. It does not count as a read.",
-  input: borrowEntry.input,
-  output: borrowEntry.output,
+  summary:
+    "Get a tracked copy of a value that the client has just read or loaded, if this node has it. It does not count as a read.",
+  input: readTrackedEntry.input,
+  output: readTrackedEntry.output,
   errors: ["absent"],
   access: { role: "reader", scope: "cache", names: ({ key }) => [key] },
   retry: "read",
@@ -35,17 +36,17 @@ export const keepEntry = operation({
   returnsPayload: true,
 });
 
-export const pollLoans = operation({
+export const pollRecalls = operation({
   name: "cache.poll",
   summary: "Renew a near cache's lease, acknowledge its recalls, and wait up to 200 ms for more.",
   input: z.strictObject({
-    /** The borrower id from the last reply, or 0 to ask for one. */
+    /** The client id from the last reply, or 0 to ask for one. */
     borrower: Count.default(0),
     /** The number of this poll. It must rise with each poll, so that the node can ignore a delayed one. */
     round: integer(1, Number.MAX_SAFE_INTEGER).default(1),
     /** The `recalls` of the last reply. It confirms that the client has dropped those keys. */
     acked: Count.default(0),
-    /** `resting` gives up the lease and keeps the loans. `leaving` gives up both. */
+    /** `resting` gives up the lease and keeps the tracked copies. `leaving` gives up both. */
     intent: z.enum(["reading", "resting", "leaving"], { error: "must be reading, resting or leaving" }),
     /** The reads that the client has served since the last poll. The node only counts them. */
     hits: integer(0, 2 ** 32).default(0),
@@ -55,7 +56,7 @@ export const pollLoans = operation({
     refresh: z.array(CacheKey).max(limits.maxRecalls).readonly().optional(),
   }),
   output: z.strictObject({
-    /** The client's borrower id. If it differs from the request's, the client must drop all copies from this node. */
+    /** The client's client id. If it differs from the request's, the client must drop all copies from this node. */
     borrower: z.int(),
     /** The client must drop these keys before it uses the lease. */
     recalled: z.array(z.string()).readonly(),
@@ -63,7 +64,7 @@ export const pollLoans = operation({
     /** The length of the lease, counted from when the request was sent. 0 leaves the current lease unchanged. */
     lease_ms: z.int(),
     /**
-     * If positive, the client gets neither a loan nor a lease for this long. That happens if the client was slow, the
+     * If positive, the client gets neither a tracked copy nor a lease for this long. That happens if the client was slow, the
      * node is stopping, or the feature level is below 13.
      */
     barred_ms: z.int(),
@@ -82,9 +83,9 @@ export const pollLoans = operation({
   returnsPayload: true,
 });
 
-export const loanStatistics = operation({
+export const nearCacheStatistics = operation({
   name: "cache.loans",
-  summary: "Get the hits of the near caches that borrow from this node, and the latest clients that delayed a write.",
+  summary: "Get the hits of the near caches that this node tracks, and the latest clients that delayed a write.",
   input: z.strictObject({}),
   output: z.strictObject({
     hits: z.number(),

@@ -5,14 +5,14 @@ import type { CacheContext } from "./cache-context.ts";
 import { DRIFT, LEASE_MS } from "./lease.ts";
 import type { Copy, Line } from "./line.ts";
 import type { Lines } from "./lines.ts";
-import type { Poll, PollReply, Refreshed } from "./loan-messages.ts";
+import type { Poll, PollReply, Refreshed } from "./tracking-messages.ts";
 
 /** The clients that have a copy of a line. */
-export interface Loan {
-  borrowers: number[];
+export interface TrackedCopies {
+  trackedClients: number[];
   /** The recalls that are still open. While there is one, the line is not lent again. */
   awaited: number;
-  /** The time by which every copy has reached the end of its own TTL, on the clock of {@link Loans}. */
+  /** The time by which every copy has reached the end of its own TTL, on the clock of {@link TrackingTable}. */
   lapsesAtMs: number;
   /** The scheduled recall, if a client's copy could outlast the value's TTL. */
   earlyRecall: EarlyRecall | undefined;
@@ -33,8 +33,8 @@ interface Recall {
   isOpen: boolean;
 }
 
-/** A client's near cache. Its times are on the clock of {@link Loans}. */
-interface Borrower {
+/** A client's near cache. Its times are on the clock of {@link TrackingTable}. */
+interface TrackedClient {
   readonly id: number;
   client: string | undefined;
   round: number;
@@ -64,14 +64,14 @@ const LAST_STRETCH = 1.25;
 const TTL_SLACK = 0.01;
 /** A client that asks for refreshes more often than this gets them with its next recalls, which saves a poll for each. */
 const FREQUENT_REFRESH = 0.02;
-/** The most loans that a tick takes back from forgotten borrowers, and the most that it recalls early (rule D10). */
+/** The most tracked copies that a tick takes back from forgotten clients, and the most that it recalls early (rule D10). */
 const MAX_SWEPT = 2_000;
 
 /**
  * The node's side of the near cache (rule C8). It lends lines to clients, recalls them before they change, and grants the
  * leases under which clients serve their copies.
  *
- * A recall ends when its borrower acknowledges it or has no lease. In the second case the key stays on the borrower's
+ * A recall ends when its client acknowledges it or has no lease. In the second case the key stays on the client's
  * list, and every reply that grants a lease carries the whole list.
  *
  * An expiry waits for no client. A copy that is lent in the value's last stretch gets a shorter TTL, so that it ends
@@ -80,21 +80,21 @@ const MAX_SWEPT = 2_000;
  * A client that acknowledges a recall may ask for a *refresh*. The reply after the write then lends it the new value, so
  * that its next read is a hit. A client that misses meanwhile borrows as usual.
  */
-export class Loans {
-  readonly counts = { hits: 0, loans: 0, recalls: 0, slowClients: 0 };
-  /** Lines whose last recall has ended. They keep their loans, and so their places, until the node takes them. */
+export class TrackingTable {
+  readonly counts = { hits: 0, tracked: 0, recalls: 0, slowClients: 0 };
+  /** Lines whose last recall has ended. They keep their tracked copies, and so their places, until the node takes them. */
   returned: Line[] = [];
   /** Copies that clients may hold. */
   copies = 0;
   /** Called when a client is barred for delaying a recall. */
   onSlow: ((client: string | undefined) => void) | undefined;
-  private readonly borrowers = new Map<number, Borrower>();
-  /** The borrowers that have a lease or a waiting poll. */
-  private readonly active = new Set<Borrower>();
-  /** The ids of the borrowers whose poll must be answered in this turn. */
+  private readonly trackedClients = new Map<number, TrackedClient>();
+  /** The clients that have a lease or a waiting poll. */
+  private readonly active = new Set<TrackedClient>();
+  /** The ids of the clients whose poll must be answered in this turn. */
   private readonly due = new Set<number>();
-  /** The borrowers whose refreshes are worth a reply of their own. */
-  private readonly refreshing = new Set<Borrower>();
+  /** The clients whose refreshes are worth a reply of their own. */
+  private readonly refreshing = new Set<TrackedClient>();
   private earlyRecalls = new Heap(isEarlier);
   private isOpen = false;
   private needsSweep = false;
@@ -133,7 +133,7 @@ export class Loans {
     this.isOpen = isOpen;
   }
 
-  /** The TTL for a copy of a value that expires in `leftMs`. It is 0 if a loan is no longer worthwhile. */
+  /** The TTL for a copy of a value that expires in `leftMs`. It is 0 if a tracked copy is no longer worthwhile. */
   copyTtlMs(leftMs: number): number {
     if (leftMs > LAST_STRETCH * this.leaseMs) return Math.floor(leftMs);
     return Math.max(0, Math.floor(leftMs - this.driftMs(leftMs) - TTL_SLACK * this.leaseMs));
@@ -145,19 +145,20 @@ export class Loans {
    * @param ttlMs the TTL that the client is told
    * @returns false if the client must not keep the copy
    */
-  lend(line: Line, id: number, ttlMs: number): boolean {
-    const borrower = this.borrowers.get(id);
-    if (borrower === undefined || this.barredMs(borrower) > 0 || (line.loan?.awaited ?? 0) > 0) return false;
+  track(line: Line, id: number, ttlMs: number): boolean {
+    const trackedClient = this.trackedClients.get(id);
+    if (trackedClient === undefined || this.barredMs(trackedClient) > 0 || (line.tracked?.awaited ?? 0) > 0)
+      return false;
     if (ttlMs <= 0) return false;
-    if (line.loan?.borrowers.includes(id) !== true) {
+    if (line.tracked?.trackedClients.includes(id) !== true) {
       if (!this.hasRoomFor(line)) {
         this.recallOldest();
         return false;
       }
-      if (line.loan !== undefined) line.loan.borrowers.push(id);
-      else this.lines.setLoan(line, { borrowers: [id], awaited: 0, lapsesAtMs: 0, earlyRecall: undefined });
+      if (line.tracked !== undefined) line.tracked.trackedClients.push(id);
+      else this.lines.setTracked(line, { trackedClients: [id], awaited: 0, lapsesAtMs: 0, earlyRecall: undefined });
       this.copies++;
-      this.counts.loans++;
+      this.counts.tracked++;
     }
     this.extend(line, ttlMs + this.driftMs(ttlMs));
     return true;
@@ -169,66 +170,72 @@ export class Loans {
    * @returns whether no client can serve the line any more. Otherwise it will appear in {@link returned}.
    */
   recall(line: Line): boolean {
-    const { key, loan } = line;
-    if (loan === undefined) return true;
-    assert(loan.awaited === 0 || loan.borrowers.length === 0, "a line must not be lent during its recall");
-    const { lapsesAtMs, earlyRecall } = loan;
+    const { key, tracked } = line;
+    if (tracked === undefined) return true;
+    assert(
+      tracked.awaited === 0 || tracked.trackedClients.length === 0,
+      "a line must not be handed out during its recall",
+    );
+    const { lapsesAtMs, earlyRecall } = tracked;
     if (earlyRecall !== undefined) this.earlyRecalls.remove(earlyRecall);
-    loan.earlyRecall = undefined;
-    for (const id of loan.borrowers) {
-      const borrower = this.borrowers.get(id);
-      if (borrower === undefined || lapsesAtMs <= this.nowMs) continue;
-      const isOpen = borrower.leaseEndMs > this.nowMs;
-      borrower.recalls.push({ key, atMs: this.nowMs, lapsesAtMs, isOpen });
+    tracked.earlyRecall = undefined;
+    for (const id of tracked.trackedClients) {
+      const trackedClient = this.trackedClients.get(id);
+      if (trackedClient === undefined || lapsesAtMs <= this.nowMs) continue;
+      const isOpen = trackedClient.leaseEndMs > this.nowMs;
+      trackedClient.recalls.push({ key, atMs: this.nowMs, lapsesAtMs, isOpen });
       this.counts.recalls++;
-      if (isOpen) loan.awaited++;
-      if (borrower.poll !== 0) this.due.add(id);
-      else if (!this.active.has(borrower) && borrower.recalls.length > limits.maxRecalls) this.forget(borrower);
+      if (isOpen) tracked.awaited++;
+      if (trackedClient.poll !== 0) this.due.add(id);
+      else if (!this.active.has(trackedClient) && trackedClient.recalls.length > limits.maxRecalls)
+        this.forget(trackedClient);
     }
-    this.uncountCopies(loan.borrowers.length);
-    loan.borrowers = [];
-    this.lines.setLoan(line, loan.awaited === 0 ? undefined : loan);
-    return loan.awaited === 0;
+    this.uncountCopies(tracked.trackedClients.length);
+    tracked.trackedClients = [];
+    this.lines.setTracked(line, tracked.awaited === 0 ? undefined : tracked);
+    return tracked.awaited === 0;
   }
 
-  /** @returns false if there is no loan, or the oldest is already being recalled */
+  /** @returns false if there is no tracked copy, or the oldest is already being recalled */
   recallOldest(): boolean {
-    const line = this.lines.oldestLent;
-    if (line === undefined || line.loan?.awaited !== 0) return false;
+    const line = this.lines.oldestTracked;
+    if (line === undefined || line.tracked?.awaited !== 0) return false;
     this.recall(line);
     return true;
   }
 
-  /** Takes a poll, which gets exactly one `polled` effect. @param newId names the borrower if the poll's id is unknown */
+  /** Takes a poll, which gets exactly one `polled` effect. @param newId names the client if the poll's id is unknown */
   poll(id: number, poll: Poll, newId: () => number): void {
-    const known = this.borrowers.get(poll.borrower);
-    const mayJoin = this.isOpen && poll.intent === "reading" && this.borrowers.size < limits.maxBorrowers;
-    const borrower = known ?? (mayJoin ? this.admit(newId()) : undefined);
+    const known = this.trackedClients.get(poll.clientId);
+    const mayJoin = this.isOpen && poll.intent === "reading" && this.trackedClients.size < limits.maxBorrowers;
+    const trackedClient = known ?? (mayJoin ? this.admit(newId()) : undefined);
     this.counts.hits += poll.hits;
-    if (borrower === undefined) return this.refuse(id);
+    if (trackedClient === undefined) return this.refuse(id);
     // A delayed `resting` would otherwise end a lease that a later poll has won.
-    if (poll.round <= borrower.round) return this.answerEmpty(id, borrower);
-    if (borrower.poll !== 0) this.answerEmpty(borrower.poll, borrower);
-    borrower.round = poll.round;
-    borrower.client = poll.client;
-    borrower.polledAtMs = this.nowMs;
-    borrower.poll = 0;
-    const acked = borrower.recalls.splice(0, known === undefined ? 0 : poll.acked - borrower.acked);
-    borrower.acked += acked.length;
+    if (poll.round <= trackedClient.round) return this.answerEmpty(id, trackedClient);
+    if (trackedClient.poll !== 0) this.answerEmpty(trackedClient.poll, trackedClient);
+    trackedClient.round = poll.round;
+    trackedClient.client = poll.client;
+    trackedClient.polledAtMs = this.nowMs;
+    trackedClient.poll = 0;
+    const acked = trackedClient.recalls.splice(0, known === undefined ? 0 : poll.acked - trackedClient.acked);
+    trackedClient.acked += acked.length;
     this.close(acked);
     if (poll.intent === "reading") {
-      if (poll.refresh !== undefined) this.noteRefreshes(borrower, acked, poll.refresh);
-      borrower.poll = id;
-      this.active.add(borrower);
-      const isNew = borrower.leaseEndMs <= this.nowMs && this.context.isServing;
+      if (poll.refresh !== undefined) this.noteRefreshes(trackedClient, acked, poll.refresh);
+      trackedClient.poll = id;
+      this.active.add(trackedClient);
+      const isNew = trackedClient.leaseEndMs <= this.nowMs && this.context.isServing;
       const hasRefresh =
-        this.refreshing.has(borrower) && [...borrower.refreshes].some((key) => this.isRefreshable(this.lines.get(key)));
-      if (isNew || hasRefresh || borrower.recalls.length > 0 || this.barredMs(borrower) > 0) this.due.add(borrower.id);
+        this.refreshing.has(trackedClient) &&
+        [...trackedClient.refreshes].some((key) => this.isRefreshable(this.lines.get(key)));
+      if (isNew || hasRefresh || trackedClient.recalls.length > 0 || this.barredMs(trackedClient) > 0)
+        this.due.add(trackedClient.id);
       return;
     }
-    this.endLease(borrower);
-    this.answerEmpty(id, borrower);
-    if (poll.intent === "leaving") this.forget(borrower);
+    this.endLease(trackedClient);
+    this.answerEmpty(id, trackedClient);
+    if (poll.intent === "leaving") this.forget(trackedClient);
   }
 
   /** Marks the polls that wait for the line's new value. */
@@ -240,8 +247,8 @@ export class Loans {
   /** Answers the polls that are due. @param ownLeaseMs what is left of this node's lease */
   answerDue(ownLeaseMs: number): void {
     for (const id of this.due) {
-      const borrower = this.borrowers.get(id);
-      if (borrower !== undefined && borrower.poll !== 0) this.answer(borrower, ownLeaseMs);
+      const trackedClient = this.trackedClients.get(id);
+      if (trackedClient !== undefined && trackedClient.poll !== 0) this.answer(trackedClient, ownLeaseMs);
     }
     this.due.clear();
   }
@@ -250,45 +257,49 @@ export class Loans {
   tick(): void {
     const { nowMs, leaseMs } = this;
     this.recallEarly();
-    for (const borrower of this.active) {
-      if (borrower.recalls.length > 0) this.close(borrower.recalls.filter(({ lapsesAtMs }) => lapsesAtMs <= nowMs));
-      const waitedMs = nowMs - this.waitsSinceMs(borrower);
-      if (waitedMs >= SLOW * leaseMs && borrower.barredUntilMs <= nowMs) {
-        borrower.barredUntilMs = nowMs + (limits.slowClientMs / LEASE_MS) * leaseMs;
+    for (const trackedClient of this.active) {
+      if (trackedClient.recalls.length > 0)
+        this.close(trackedClient.recalls.filter(({ lapsesAtMs }) => lapsesAtMs <= nowMs));
+      const waitedMs = nowMs - this.waitsSinceMs(trackedClient);
+      if (waitedMs >= SLOW * leaseMs && trackedClient.barredUntilMs <= nowMs) {
+        trackedClient.barredUntilMs = nowMs + (limits.slowClientMs / LEASE_MS) * leaseMs;
         this.counts.slowClients++;
-        this.onSlow?.(borrower.client);
+        this.onSlow?.(trackedClient.client);
       }
-      if (borrower.poll !== 0 && nowMs - borrower.polledAtMs >= POLL * leaseMs) this.due.add(borrower.id);
-      if (borrower.leaseEndMs <= nowMs) this.endLease(borrower);
+      if (trackedClient.poll !== 0 && nowMs - trackedClient.polledAtMs >= POLL * leaseMs)
+        this.due.add(trackedClient.id);
+      if (trackedClient.leaseEndMs <= nowMs) this.endLease(trackedClient);
     }
     if (nowMs < this.tidyAtMs) return;
     this.tidyAtMs = nowMs + leaseMs;
-    for (const borrower of this.borrowers.values()) {
-      if (nowMs - borrower.polledAtMs > (limits.maxBorrowerRestMs / LEASE_MS) * leaseMs) this.forget(borrower);
+    for (const trackedClient of this.trackedClients.values()) {
+      if (nowMs - trackedClient.polledAtMs > (limits.maxBorrowerRestMs / LEASE_MS) * leaseMs)
+        this.forget(trackedClient);
     }
     if (this.needsSweep) this.sweep();
   }
 
-  /** Forgets all borrowers when this node's membership ends. Their leases end before another node can write. */
+  /** Forgets all clients when this node's membership ends. Their leases end before another node can write. */
   clear(): void {
     for (const { poll } of this.active) if (poll !== 0) this.refuse(poll);
-    for (const each of [this.borrowers, this.active, this.due, this.refreshing]) each.clear();
+    for (const each of [this.trackedClients, this.active, this.due, this.refreshing]) each.clear();
     this.earlyRecalls = new Heap(isEarlier);
     this.returned = [];
     this.copies = 0;
   }
 
   private hasRoomFor(line: Line): boolean {
-    return this.copies < limits.maxLoans && (line.loan !== undefined || this.lines.mayLend(line));
+    return this.copies < limits.maxLoans && (line.tracked !== undefined || this.lines.mayTrack(line));
   }
 
-  /** Only a key that was lent to the borrower counts, so that a poll cannot serve as a read. */
-  private noteRefreshes(borrower: Borrower, acked: readonly Recall[], keys: readonly string[]): void {
-    const { refreshes } = borrower;
+  /** Only a key that was lent to the client counts, so that a poll cannot serve as a read. */
+  private noteRefreshes(trackedClient: TrackedClient, acked: readonly Recall[], keys: readonly string[]): void {
+    const { refreshes } = trackedClient;
     const wanted = new Set(keys);
     for (const { key } of acked) if (wanted.has(key) && refreshes.size < limits.maxRecalls) refreshes.add(key);
-    if (this.nowMs - borrower.refreshRequestedAtMs >= FREQUENT_REFRESH * this.leaseMs) this.refreshing.add(borrower);
-    borrower.refreshRequestedAtMs = this.nowMs;
+    if (this.nowMs - trackedClient.refreshRequestedAtMs >= FREQUENT_REFRESH * this.leaseMs)
+      this.refreshing.add(trackedClient);
+    trackedClient.refreshRequestedAtMs = this.nowMs;
   }
 
   /** Whether the line's value is worth a copy that the client may never read. */
@@ -300,26 +311,26 @@ export class Loans {
     return isLasting && value.body.length <= limits.maxRefreshBytes && value.contentType === "application/json";
   }
 
-  /** Lends the new values that the borrower has asked for, as far as their writes have ended. */
-  private refresh(borrower: Borrower): Refreshed<Uint8Array>[] {
-    const { id, refreshes, polledAtMs } = borrower;
+  /** Lends the new values that the client has asked for, as far as their writes have ended. */
+  private refresh(trackedClient: TrackedClient): Refreshed<Uint8Array>[] {
+    const { id, refreshes, polledAtMs } = trackedClient;
     const refreshed: Refreshed<Uint8Array>[] = [];
     let roomBytes: number = limits.maxReplyRefreshBytes;
     for (const key of refreshes) {
       const line = this.lines.get(key);
       if (line !== undefined && line.changes.length > 0) continue;
       refreshes.delete(key);
-      if (!this.isRefreshable(line) || line.loan?.borrowers.includes(id) === true) continue;
+      if (!this.isRefreshable(line) || line.tracked?.trackedClients.includes(id) === true) continue;
       const { value, version, expiresAtMs } = line.copy;
       const ttlMs = Math.floor(expiresAtMs - this.context.nowMs);
-      // Without room, `lend` would begin a recall that this reply does not list.
-      if (value.body.length > roomBytes || !this.hasRoomFor(line) || !this.lend(line, id, ttlMs)) continue;
+      // Without room, `track` would begin a recall that this reply does not list.
+      if (value.body.length > roomBytes || !this.hasRoomFor(line) || !this.track(line, id, ttlMs)) continue;
       roomBytes -= value.body.length;
       // The client counts the TTL from its poll, which has waited here. Its clock may be slow.
       const expiresInMs = ttlMs + Math.floor((this.nowMs - polledAtMs) / (1 + DRIFT));
       refreshed.push({ key, json: value.body, version, expiresInMs: Number.isFinite(ttlMs) ? expiresInMs : undefined });
     }
-    if (refreshes.size === 0) this.refreshing.delete(borrower);
+    if (refreshes.size === 0) this.refreshing.delete(trackedClient);
     return refreshed;
   }
 
@@ -330,13 +341,13 @@ export class Loans {
 
   /** Notes that a copy of the line may be served for `forMs` from now. */
   private extend(line: Line, forMs: number): void {
-    const { loan, copy } = line;
-    assert(loan !== undefined && copy !== undefined, "a lent line must have a loan and a value");
+    const { tracked, copy } = line;
+    assert(tracked !== undefined && copy !== undefined, "a tracked line must have its copies and a value");
     const { expiresAtMs } = copy;
-    loan.lapsesAtMs = Math.max(loan.lapsesAtMs, this.nowMs + forMs);
-    if (loan.earlyRecall !== undefined || this.context.nowMs + forMs <= expiresAtMs) return;
-    loan.earlyRecall = { key: line.key, atMs: expiresAtMs - LAST_STRETCH * this.leaseMs, heapIndex: -1 };
-    this.earlyRecalls.push(loan.earlyRecall);
+    tracked.lapsesAtMs = Math.max(tracked.lapsesAtMs, this.nowMs + forMs);
+    if (tracked.earlyRecall !== undefined || this.context.nowMs + forMs <= expiresAtMs) return;
+    tracked.earlyRecall = { key: line.key, atMs: expiresAtMs - LAST_STRETCH * this.leaseMs, heapIndex: -1 };
+    this.earlyRecalls.push(tracked.earlyRecall);
   }
 
   private recallEarly(): void {
@@ -344,19 +355,19 @@ export class Loans {
       const first = this.earlyRecalls.peek();
       if (first === undefined || first.atMs > this.context.nowMs) return;
       const line = this.lines.get(first.key);
-      assert(line?.loan?.earlyRecall === first, "an early recall must end with its loan");
+      assert(line?.tracked?.earlyRecall === first, "an early recall must end with its tracked copies");
       this.recall(line);
     }
   }
 
   private uncountCopies(count: number): void {
-    assert(count <= this.copies, "every copy must have been counted when it was lent");
+    assert(count <= this.copies, "every copy must have been counted when it was handed out");
     this.copies -= count;
   }
 
-  private admit(id: number): Borrower {
+  private admit(id: number): TrackedClient {
     const times = { polledAtMs: 0, leaseEndMs: 0, barredUntilMs: 0, refreshRequestedAtMs: Number.NEGATIVE_INFINITY };
-    const borrower = {
+    const trackedClient = {
       id,
       client: undefined,
       round: 0,
@@ -366,36 +377,36 @@ export class Loans {
       refreshes: new Set<string>(),
       ...times,
     };
-    this.borrowers.set(id, borrower);
-    return borrower;
+    this.trackedClients.set(id, trackedClient);
+    return trackedClient;
   }
 
-  private answer(borrower: Borrower, ownLeaseMs: number): void {
-    assert(this.active.has(borrower), "only an active borrower may get a lease, because ticks end no others");
-    const { id, poll, polledAtMs, recalls } = borrower;
+  private answer(trackedClient: TrackedClient, ownLeaseMs: number): void {
+    assert(this.active.has(trackedClient), "only an active client may get a lease, because ticks end no others");
+    const { id, poll, polledAtMs, recalls } = trackedClient;
     const recalled = recalls.slice(0, limits.maxRecalls).map(({ key }) => key);
-    const barredMs = this.barredMs(borrower);
+    const barredMs = this.barredMs(trackedClient);
     const mayGrant = barredMs === 0 && recalled.length === recalls.length && this.context.isServing;
     // A recall waits for one lease at most, even for a client that polls without acknowledging.
-    const remainingGraceMs = this.waitsSinceMs(borrower) + this.leaseMs - polledAtMs;
+    const remainingGraceMs = this.waitsSinceMs(trackedClient) + this.leaseMs - polledAtMs;
     const grantedMs = mayGrant ? Math.min(ownLeaseMs, remainingGraceMs) : 0;
     const leaseMs = Math.max(0, Math.floor(grantedMs - DRIFT * this.leaseMs));
-    if (leaseMs > 0) borrower.leaseEndMs = Math.max(borrower.leaseEndMs, polledAtMs + grantedMs);
+    if (leaseMs > 0) trackedClient.leaseEndMs = Math.max(trackedClient.leaseEndMs, polledAtMs + grantedMs);
     // Without a lease to grant, a client that has none would otherwise poll in a tight loop.
     else if (barredMs === 0 && recalls.length === 0 && this.nowMs - polledAtMs < POLL * this.leaseMs) return;
-    borrower.poll = 0;
+    trackedClient.poll = 0;
     // Without a lease the client could not serve the new values, and an unlisted older recall would drop them.
-    const refreshed = leaseMs > 0 && !this.context.isLeaving ? this.refresh(borrower) : [];
-    const count = borrower.acked + recalled.length;
-    this.reply(poll, { borrower: id, recalled, recalls: count, leaseMs, barredMs, refreshed });
+    const refreshed = leaseMs > 0 && !this.context.isLeaving ? this.refresh(trackedClient) : [];
+    const count = trackedClient.acked + recalled.length;
+    this.reply(poll, { clientId: id, recalled, recalls: count, leaseMs, barredMs, refreshed });
   }
 
-  private answerEmpty(poll: number, { id, acked }: Borrower): void {
-    this.reply(poll, { borrower: id, recalled: [], recalls: acked, leaseMs: 0, barredMs: 0 });
+  private answerEmpty(poll: number, { id, acked }: TrackedClient): void {
+    this.reply(poll, { clientId: id, recalled: [], recalls: acked, leaseMs: 0, barredMs: 0 });
   }
 
   private refuse(poll: number): void {
-    this.reply(poll, { borrower: 0, recalled: [], recalls: 0, leaseMs: 0, barredMs: this.leaseMs });
+    this.reply(poll, { clientId: 0, recalled: [], recalls: 0, leaseMs: 0, barredMs: this.leaseMs });
   }
 
   private reply(id: number, reply: PollReply): void {
@@ -403,21 +414,21 @@ export class Loans {
     this.context.effects.push({ type: "polled", id, reply });
   }
 
-  private barredMs({ barredUntilMs }: Borrower): number {
+  private barredMs({ barredUntilMs }: TrackedClient): number {
     return Math.max(this.isOpen ? 0 : this.leaseMs, Math.ceil(barredUntilMs - this.nowMs));
   }
 
-  /** When the borrower's oldest open recall began, or the present time if it has none. */
-  private waitsSinceMs({ recalls }: Borrower): number {
+  /** When the client's oldest open recall began, or the present time if it has none. */
+  private waitsSinceMs({ recalls }: TrackedClient): number {
     return recalls.find(({ isOpen }) => isOpen)?.atMs ?? this.nowMs;
   }
 
-  private endLease(borrower: Borrower): void {
-    borrower.leaseEndMs = 0;
-    borrower.refreshes.clear();
-    this.refreshing.delete(borrower);
-    this.close(borrower.recalls);
-    if (borrower.poll === 0) this.active.delete(borrower);
+  private endLease(trackedClient: TrackedClient): void {
+    trackedClient.leaseEndMs = 0;
+    trackedClient.refreshes.clear();
+    this.refreshing.delete(trackedClient);
+    this.close(trackedClient.recalls);
+    if (trackedClient.poll === 0) this.active.delete(trackedClient);
   }
 
   private close(recalls: readonly Recall[]): void {
@@ -425,29 +436,29 @@ export class Loans {
       if (!recall.isOpen) continue;
       recall.isOpen = false;
       const line = this.lines.get(recall.key);
-      assert(line?.loan !== undefined && line.loan.awaited > 0, "a line must wait for each of its open recalls");
-      if (--line.loan.awaited === 0) this.returned.push(line);
+      assert(line?.tracked !== undefined && line.tracked.awaited > 0, "a line must wait for each of its open recalls");
+      if (--line.tracked.awaited === 0) this.returned.push(line);
     }
   }
 
-  private forget({ id, leaseEndMs }: Borrower): void {
-    assert(leaseEndMs === 0, "a borrower must not be forgotten while it has a lease");
-    this.borrowers.delete(id);
+  private forget({ id, leaseEndMs }: TrackedClient): void {
+    assert(leaseEndMs === 0, "a client must not be forgotten while it has a lease");
+    this.trackedClients.delete(id);
     this.needsSweep = true;
   }
 
-  /** Ends the loans of forgotten borrowers, so that their lines can be evicted again. */
+  /** Ends the tracked copies of forgotten clients, so that their lines can be evicted again. */
   private sweep(): void {
     let left = MAX_SWEPT;
-    for (let line = this.lines.oldestLent; line !== undefined && left > 0;) {
+    for (let line = this.lines.oldestTracked; line !== undefined && left > 0;) {
       const next: Line | undefined = line.next;
-      const loan: Loan | undefined = line.loan;
-      assert(loan !== undefined, "every line in the list of lent lines must have a loan");
-      const known = loan.borrowers.filter((id) => this.borrowers.has(id));
-      const forgotten = loan.borrowers.length - known.length;
+      const tracked: TrackedCopies | undefined = line.tracked;
+      assert(tracked !== undefined, "every line in the list of tracked lines must have tracked copies");
+      const known = tracked.trackedClients.filter((id) => this.trackedClients.has(id));
+      const forgotten = tracked.trackedClients.length - known.length;
       this.uncountCopies(forgotten);
-      loan.borrowers = known;
-      // A line without borrowers is being recalled, and keeps its loan until it has been returned.
+      tracked.trackedClients = known;
+      // A line without clients is being recalled, and keeps its tracked copy until it has been returned.
       if (forgotten > 0 && known.length === 0 && this.recall(line)) left--;
       line = next;
     }

@@ -1,8 +1,14 @@
-import { borrowEntry, keepEntry, loanStatistics, NEAR_CACHE_GRANT, pollLoans } from "../../../api/cache/loans.ts";
+import {
+  readTrackedEntry,
+  keepEntry,
+  nearCacheStatistics,
+  NEAR_CACHE_GRANT,
+  pollRecalls,
+} from "../../../api/cache/tracking.ts";
 import { ApiError } from "../../../api/errors.ts";
 import { type JsonBytes, JsonText } from "../../../api/json-text.ts";
 import type { OperationOutput } from "../../../api/operation.ts";
-import type { PollReply } from "../../../core/cache/loan-messages.ts";
+import type { PollReply } from "../../../core/cache/tracking-messages.ts";
 import type { CacheHit } from "../../engine/cache/cache-backend.ts";
 import type { CacheHost } from "../../engine/cache/cache-host.ts";
 import type { Register, RunContext } from "../dispatch/handler.ts";
@@ -11,44 +17,49 @@ import { shownValue } from "./operations.ts";
 import type { SlowClients } from "./slow-clients.ts";
 
 /** Registers the handlers that serve clients' near caches (rule C8). */
-export function loanOperations(
+export function trackingOperations(
   register: Register,
   cache: CacheApi,
-  host: Pick<CacheHost, "lend" | "poll">,
+  host: Pick<CacheHost, "track" | "poll">,
   counts: { readonly hits: number },
   slowClients: SlowClients,
 ): void {
-  const lend = (
+  const track = (
     key: string,
-    borrower: number,
+    clientId: number,
     { value, version, expiresInMs }: CacheHit,
-  ): OperationOutput<typeof borrowEntry> => {
-    const copyMs = host.lend(key, version, borrower, expiresInMs);
+  ): OperationOutput<typeof readTrackedEntry> => {
+    const copyMs = host.track(key, version, clientId, expiresInMs);
     const ttlMs = expiresInMs && (copyMs ?? Math.floor(expiresInMs));
     return { ...shownValue(value), version, expires_in_ms: ttlMs, lent: copyMs !== undefined };
   };
 
-  register(borrowEntry, async ({ key, borrower }, context) =>
-    lend(key, borrower, cache.peek(key) ?? (await cache.read(key, context.signal))),
+  register(readTrackedEntry, async ({ key, borrower }, context) =>
+    track(key, borrower, cache.peek(key) ?? (await cache.read(key, context.signal))),
   );
 
   register(keepEntry, async ({ key, borrower }) => {
     const hit = cache.peekUncounted(key);
     if (hit === undefined)
-      throw new ApiError("absent", { message: "This node has no copy to lend: read the key again.", details: { key } });
-    return lend(key, borrower, hit);
+      throw new ApiError("absent", {
+        message: "This node has no copy to track: read the key again.",
+        details: { key },
+      });
+    return track(key, borrower, hit);
   });
 
-  register(loanStatistics, async (_, { requester }) => ({
+  register(nearCacheStatistics, async (_, { requester }) => ({
     hits: counts.hits,
     slow_clients: requester?.rights?.isRestricted === true ? [] : slowClients.latestFirst(),
   }));
 
-  register(pollLoans, async (poll, context) => {
+  register(pollRecalls, async (poll, context) => {
     requireNearCacheRight(context);
     const client = poll.client ?? describeUnnamed(context);
-    const reply = await new Promise<PollReply>((resolve) => host.poll({ ...poll, client }, resolve));
-    const { borrower, recalled, recalls, leaseMs, barredMs } = reply;
+    const reply = await new Promise<PollReply>((resolve) =>
+      host.poll({ ...poll, clientId: poll.borrower, client }, resolve),
+    );
+    const { clientId: borrower, recalled, recalls, leaseMs, barredMs } = reply;
     const refreshed = reply.refreshed?.map(({ key, json, version, expiresInMs }) => {
       // The cast is safe: only JSON is refreshed.
       return { key, data: new JsonText(json as JsonBytes), version, expires_in_ms: expiresInMs };

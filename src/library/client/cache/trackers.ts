@@ -1,6 +1,6 @@
 import { LEASE_MS } from "../../../core/cache/lease.ts";
-import type { Poll } from "../../../core/cache/loan-messages.ts";
-import { Lender, type Moment, type NearCopies, type NearCopy } from "../../../core/cache/near-copies.ts";
+import type { Poll } from "../../../core/cache/tracking-messages.ts";
+import { Tracker, type Moment, type NearCopies, type NearCopy } from "../../../core/cache/near-copies.ts";
 import type { Caller } from "../caller.ts";
 import type { Clock } from "../clock.ts";
 import type { MufakatError } from "../errors.ts";
@@ -8,21 +8,21 @@ import { type Output, routes } from "../operations.ts";
 import type { RemoteNode } from "../remote-node.ts";
 import { warnOnce } from "../warnings.ts";
 
-class PolledLender extends Lender {
+class PolledTracker extends Tracker {
   /** A copy was read since the last poll ended. `hits` cannot tell, because the reads of tags do not count there. */
   wasRead = false;
 }
 
-/** Keeps the lease of a copy's lender alive. */
-export function noteRead({ lender }: NearCopy): void {
-  // The cast is safe: `Lenders` creates all of a client's lenders.
-  (lender as PolledLender).wasRead = true;
+/** Keeps the lease of a copy's tracker alive. */
+export function noteRead({ tracker }: NearCopy): void {
+  // The cast is safe: `Trackers` creates all of a client's trackers.
+  (tracker as PolledTracker).wasRead = true;
 }
 
 /** A node that lends copies of cached values to this client. */
 interface Source {
   readonly node: RemoteNode;
-  readonly lender: PolledLender;
+  readonly tracker: PolledTracker;
   isPolling: boolean;
   /** About when the application last read one of the node's keys. */
   readAtMs: number;
@@ -42,7 +42,7 @@ export function momentOf(clock: Clock): Moment {
 }
 
 /** Polls the nodes that lend to a near cache, for as long as the application reads. */
-export class Lenders {
+export class Trackers {
   slowPeriods = 0;
   private readonly sources = new Map<RemoteNode, Source>();
   private isClosed = false;
@@ -54,8 +54,8 @@ export class Lenders {
     caller.closers.leases.add(() => this.close());
   }
 
-  /** Returns the lender for the node that gets the key's requests, and starts to poll that node if necessary. */
-  choose(key: string, { monotonicMs }: Moment): Lender | undefined {
+  /** Returns the tracker for the node that gets the key's requests, and starts to poll that node if necessary. */
+  choose(key: string, { monotonicMs }: Moment): Tracker | undefined {
     const node = this.isClosed ? undefined : this.caller.nodes.choose("cache.borrow", undefined, key);
     if (node === undefined) return undefined;
     // The near cache needs a WebSocket. Over HTTP, a load balancer could send each poll to a different node.
@@ -65,54 +65,57 @@ export class Lenders {
     }
     let source = this.sources.get(node);
     if (source === undefined) {
-      this.sources.set(node, (source = { node, lender: new PolledLender(), isPolling: false, readAtMs: 0 }));
+      this.sources.set(node, (source = { node, tracker: new PolledTracker(), isPolling: false, readAtMs: 0 }));
     }
     source.readAtMs = monotonicMs;
-    if (!source.isPolling && monotonicMs >= source.lender.barredUntilMs) void this.keepPolling(source);
-    return source.lender;
+    if (!source.isPolling && monotonicMs >= source.tracker.barredUntilMs) void this.keepPolling(source);
+    return source.tracker;
   }
 
   private async keepPolling(source: Source): Promise<void> {
     const { clock } = this.caller;
-    const { lender } = source;
+    const { tracker } = source;
     source.isPolling = true;
     try {
       for (let isReading = true; isReading && !this.isClosed;) {
         const { barred_ms: barredMs } = await this.poll(source, "reading", POLL_TIMEOUT_MS);
         const nowMs = clock.monotonicMs();
-        if (lender.wasRead) source.readAtMs = nowMs;
-        lender.wasRead = false;
+        if (tracker.wasRead) source.readAtMs = nowMs;
+        tracker.wasRead = false;
         if (barredMs > LEASE_MS) this.wasSlow();
         isReading = barredMs === 0 && nowMs - source.readAtMs < IDLE_MS;
       }
-      if (lender.borrower !== 0 && !this.isClosed) await this.poll(source, "resting", POLL_TIMEOUT_MS);
+      if (tracker.clientId !== 0 && !this.isClosed) await this.poll(source, "resting", POLL_TIMEOUT_MS);
     } catch (cause) {
       const { code, message } = cause as MufakatError;
       // End the lease, so that the next read misses and polls again. Otherwise the node could not reach this client to
       // recall a copy, and would wait for the lease to expire.
-      lender.lease.end();
-      if (code !== "no_connection") lender.barredUntilMs = clock.monotonicMs() + REFUSED_MS;
+      tracker.lease.end();
+      if (code !== "no_connection") tracker.barredUntilMs = clock.monotonicMs() + REFUSED_MS;
       if (code === "forbidden") warnOnce(`the near cache is off. ${message}`);
     }
     source.isPolling = false;
   }
 
   private async poll(
-    { node, lender }: Source,
+    { node, tracker }: Source,
     intent: Poll["intent"],
     timeoutMs: number,
   ): Promise<Output<"cache.poll">> {
-    const poll = this.copies.poll(lender, intent);
+    const poll = this.copies.poll(tracker, intent);
     const sentAt = momentOf(this.caller.clock);
+    const { clientId: borrower, ...fields } = poll;
     // Nodes of 0.3.0 refuse a poll with a client name. They can be recognized by their lack of `cache.keep`.
-    const input = node.offers("cache.keep") ? { ...poll, client: this.caller.name } : { ...poll };
+    const input = node.offers("cache.keep")
+      ? { borrower, ...fields, client: this.caller.name }
+      : { borrower, ...fields };
     const request = { name: "cache.poll", route: routes["cache.poll"], input };
     const reply = (await node.send(request, timeoutMs)) as Output<"cache.poll">;
-    const { borrower, recalled, recalls, lease_ms: leaseMs, barred_ms: barredMs } = reply;
+    const { borrower: clientId, recalled, recalls, lease_ms: leaseMs, barred_ms: barredMs } = reply;
     const refreshed = reply.refreshed?.map(({ key, data, version, expires_in_ms: expiresInMs }) => {
       return { key, json: data.text, version, expiresInMs };
     });
-    this.copies.polled(lender, poll, sentAt, { borrower, recalled, recalls, leaseMs, barredMs, refreshed });
+    this.copies.polled(tracker, poll, sentAt, { clientId, recalled, recalls, leaseMs, barredMs, refreshed });
     return reply;
   }
 

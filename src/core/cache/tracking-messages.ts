@@ -1,12 +1,12 @@
 /** What a near cache sends to a node, one poll at a time. It renews the lease and acknowledges recalls (rule C8). */
 export interface Poll {
   /** The id from the last reply, or 0 to ask for one. */
-  readonly borrower: number;
+  readonly clientId: number;
   /** Rises with each poll, so that the node can ignore a delayed one. */
   readonly round: number;
   /** The `recalls` of the last reply. The client has dropped those keys. */
   readonly acked: number;
-  /** `resting` gives up the lease and keeps the loans. `leaving` gives up both. */
+  /** `resting` gives up the lease and keeps the tracked copies. `leaving` gives up both. */
   readonly intent: "reading" | "resting" | "leaving";
   /** The hits since the last poll. The node only counts them. */
   readonly hits: number;
@@ -28,14 +28,14 @@ export interface Refreshed<Json> {
 /** A node has its values as bytes, and a client has them as text. */
 export interface PollReply<Json = Uint8Array> {
   /** If it differs from the poll's, the node does not know the client's copies, and the client must drop them all. */
-  readonly borrower: number;
+  readonly clientId: number;
   /** The keys that the client must drop before it uses the lease. */
   readonly recalled: readonly string[];
-  /** How many keys the node has recalled from this borrower so far, up to the last of `recalled`. */
+  /** How many keys the node has recalled from this client so far, up to the last of `recalled`. */
   readonly recalls: number;
   /** Counts from when the poll was sent. With 0, the present lease stays as it is. */
   readonly leaseMs: number;
-  /** If positive, the client must rest, and gets neither a loan nor a lease for this long. */
+  /** If positive, the client must rest, and gets neither a tracked copy nor a lease for this long. */
   readonly barredMs: number;
   /** They are newer than every recall in this reply. Nodes before 0.7.0 omit the field, and refuse `refresh`. */
   readonly refreshed?: readonly Refreshed<Json>[] | undefined;

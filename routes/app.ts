@@ -2,7 +2,7 @@ import { Hono } from "hono";
 import { ApiError } from "../src/api/errors.ts";
 import { sqsError } from "../src/api/sqs/errors.ts";
 import { isSqsRequest, sqsErrorResponse } from "../src/api/sqs/replies.ts";
-import type { ApplicationOptions } from "../src/node/server/application.ts";
+import type { ApplicationDependencies } from "../src/node/server/application.ts";
 import { Dispatcher } from "../src/node/server/dispatch/dispatcher.ts";
 import { parseTraceparent } from "../src/node/server/telemetry/tracing/trace.ts";
 import { cacheRouter, cacheRoutes, readRoute, writeRoute } from "./cache.ts";
@@ -33,12 +33,12 @@ import { topicRouter } from "./topics.ts";
  * Each route maps a method and path to an operation of `src/api/`, and hands its requests to the dispatcher. The
  * application uses only Web-standard interfaces, so the edge gateway runs it too.
  */
-export function createApp(options: ApplicationOptions): Router {
-  const dispatcher = new Dispatcher(options);
-  const front: Front = { dispatcher, guard: createGuard(options.allowedHosts), withoutHead: new Set() };
-  const { sqs } = options;
+export function createApp(deps: ApplicationDependencies): Router {
+  const dispatcher = new Dispatcher(deps);
+  const front: Front = { dispatcher, guard: createGuard(deps.allowedHosts), withoutHead: new Set() };
+  const { sqs } = deps;
   const app = new Hono<HttpEnv>({ getPath });
-  const routers = routersOf(front, options);
+  const routers = routersOf(front, deps);
   for (const base of ["/", "/v1"]) for (const router of routers) app.route(base, router);
   if (sqs !== undefined) app.route("/", sqsRouter(front, sqs));
 
@@ -64,10 +64,10 @@ export function createApp(options: ApplicationOptions): Router {
     return c.req.method === "HEAD" ? withContentLength(response) : response;
   });
 
-  if (options.cache !== undefined) {
+  if (deps.cache !== undefined) {
     const { fetch } = app;
     const fastPath = new CacheFastPath(
-      options.cache,
+      deps.cache,
       new HttpEndpoint(front, readRoute),
       new HttpEndpoint(front, writeRoute),
     );
@@ -76,8 +76,8 @@ export function createApp(options: ApplicationOptions): Router {
   return app;
 }
 
-function routersOf(front: Front, options: ApplicationOptions): Router[] {
-  const { cache, status, dashboard, allowedHosts } = options;
+function routersOf(front: Front, deps: ApplicationDependencies): Router[] {
+  const { cache, status, dashboard, allowedHosts } = deps;
   const offered = registry.filter((route) => cache !== undefined || !cacheRoutes.includes(route));
   const forMembers = createGuard(allowedHosts, (request) => isFromMember(request, dashboard?.addresses() ?? []));
   return [
@@ -88,13 +88,13 @@ function routersOf(front: Front, options: ApplicationOptions): Router[] {
     cache && cacheRouter(front, cache),
     rateLimitRouter(front),
     ledgerRouter(front),
-    clusterRouter(front, options),
+    clusterRouter(front, deps),
     tokenRouter(front),
     monitorRouter(front),
     status &&
       connectionRouter({ ...front, guard: forMembers }, new Connections(front.dispatcher, offered, status, { cache })),
     dashboard && dashboardRouter({ ...front, guard: createGuard(allowedHosts, isNavigation) }, dashboard),
-    docsRouter(front, offered, options.assets),
+    docsRouter(front, offered, deps.assets),
   ].filter((router) => router !== undefined);
 }
 

@@ -3,7 +3,7 @@ import { clusterStatus, health, nodeStatus, readiness, recordBackup, transferLea
 import { downloadBackup, readMetrics } from "../src/api/documents.ts";
 import { readsOnlyFirstBackups } from "../src/api/first-release.ts";
 import { addNode, recoverShard, removeNode, setReplicas } from "../src/api/members.ts";
-import type { ApplicationOptions } from "../src/node/server/application.ts";
+import type { ApplicationDependencies } from "../src/node/server/application.ts";
 import { MOMENT_HEADER, UNAUDITED_HEADER } from "../src/node/server/backup/backup-caveats.ts";
 import { contentTypes, type TextFormat } from "../src/node/server/telemetry/exposition.ts";
 import type { Metrics } from "../src/node/server/telemetry/metrics.ts";
@@ -36,7 +36,7 @@ export const clusterRoutes: readonly Route[] = [
   route("POST", "/cluster/shards/:shard/recover", recoverShard, ["shard"]),
 ];
 
-export function clusterRouter(front: Front, { backups, metrics }: ApplicationOptions): Router {
+export function clusterRouter(front: Front, { backups, metrics }: ApplicationDependencies): Router {
   const routes = [...nodeRoutes, ...clusterRoutes];
   if (backups !== undefined) routes.push(backupRoute(front, backups));
   if (metrics !== undefined) routes.push(metricsRoute(front, metrics));
@@ -46,7 +46,7 @@ export function clusterRouter(front: Front, { backups, metrics }: ApplicationOpt
 /** Idle timeout of a backup download. It allows for taking a snapshot first, and for a slow client. */
 const SILENCE_SECONDS = 240;
 
-function backupRoute({ dispatcher }: Front, backups: NonNullable<ApplicationOptions["backups"]>): Route {
+function backupRoute({ dispatcher }: Front, backups: NonNullable<ApplicationDependencies["backups"]>): Route {
   return documentRoute("/cluster/backup", downloadBackup, async (input, { request, controls, requester }) => {
     controls?.timeout?.(request, SILENCE_SECONDS);
     const { stream, isOneMoment, unaudited } = await backups.open({

@@ -9,7 +9,7 @@ import {
   queueHistory,
   queueOverview,
 } from "../src/api/monitor.ts";
-import type { ApplicationOptions } from "../src/node/server/application.ts";
+import type { ApplicationDependencies } from "../src/node/server/application.ts";
 import type { Front } from "./http/exchange.ts";
 import { documentRoute, type Route, route } from "./http/route.ts";
 import { type Router, routerOf } from "./http/router.ts";
@@ -32,7 +32,7 @@ export function monitorRouter(front: Front): Router {
   return routerOf(front, monitorRoutes);
 }
 
-export function dashboardRouter(front: Front, dashboard: NonNullable<ApplicationOptions["dashboard"]>): Router {
+export function dashboardRouter(front: Front, dashboard: NonNullable<ApplicationDependencies["dashboard"]>): Router {
   const page = documentRoute("/ui", readDashboard, async (_, { request }) => {
     const { html, gzipped, policy } = await dashboard.page();
     const members = dashboard.addresses().filter((address) => POLICY_HOST.test(address));

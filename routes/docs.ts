@@ -1,6 +1,6 @@
 import { readDocs } from "../src/api/documents.ts";
 import { ApiError } from "../src/api/errors.ts";
-import type { ApplicationOptions } from "../src/node/server/application.ts";
+import type { ApplicationDependencies } from "../src/node/server/application.ts";
 import type { Front } from "./http/exchange.ts";
 import { openApi } from "./http/openapi.ts";
 import { documentRoute, type Route } from "./http/route.ts";
@@ -22,7 +22,7 @@ const PAGE = `<!doctype html>
 const START = `SwaggerUIBundle({ url: "openapi.json", dom_id: "#swagger-ui", validatorUrl: null, deepLinking: true });\n`;
 
 /** Serves the OpenAPI document and Swagger UI. */
-export function docsRouter(front: Front, offered: readonly Route[], assets: ApplicationOptions["assets"]): Router {
+export function docsRouter(front: Front, offered: readonly Route[], assets: ApplicationDependencies["assets"]): Router {
   // These routes need no token, so each reply is built once. Slow readers share the bytes of a Blob.
   let described: Blob | undefined;
   const loaded = new Map<string, Blob>();

@@ -32,7 +32,7 @@ export interface CallEndpoint extends Endpoint {
 }
 
 /** What a call needs of its connection. */
-export interface CallHost {
+export interface CallDependencies {
   readonly dispatcher: Dispatcher;
   readonly token: string | undefined;
   readonly requester: Requester | undefined;
@@ -73,7 +73,7 @@ export class Call implements Exchange<Call> {
    * @param isCrowded only the connection's reserved capacity is left
    */
   constructor(
-    private readonly host: CallHost,
+    private readonly deps: CallDependencies,
     readonly endpoint: CallEndpoint,
     readonly id: number,
     private frame: RequestFrame | undefined,
@@ -83,8 +83,8 @@ export class Call implements Exchange<Call> {
   ) {
     this.options = frame?.requests[at]?.[3] ?? undefined;
     this.hasAttachment = frame?.hasAttachment(at) === true;
-    this.requester = host.requester;
-    this.isOld = host.doubt?.isOld === true;
+    this.requester = deps.requester;
+    this.isOld = deps.doubt?.isOld === true;
   }
 
   get label(): string {
@@ -104,15 +104,15 @@ export class Call implements Exchange<Call> {
   }
 
   get token(): string | undefined {
-    return this.host.token;
+    return this.deps.token;
   }
 
   get hasTls(): boolean {
-    return this.host.hasTls;
+    return this.deps.hasTls;
   }
 
   get isBusy(): boolean {
-    return this.isCrowded || !this.hasRoom || this.host.dispatcher.isBusy;
+    return this.isCrowded || !this.hasRoom || this.deps.dispatcher.isBusy;
   }
 
   /** Created lazily, since many operations never read it. */
@@ -123,7 +123,7 @@ export class Call implements Exchange<Call> {
   get onWaiting(): () => void {
     return () => {
       this.isWaiting = true;
-      if (this.status === 0) this.host.reply(this);
+      if (this.status === 0) this.deps.reply(this);
     };
   }
 
@@ -132,7 +132,7 @@ export class Call implements Exchange<Call> {
   }
 
   check(): void {
-    this.host.check(this, this.frame?.requests[this.at]?.[1] ?? "");
+    this.deps.check(this, this.frame?.requests[this.at]?.[1] ?? "");
   }
 
   read(): RawInput {
@@ -143,7 +143,7 @@ export class Call implements Exchange<Call> {
   hold(_: Stalls, overwrites: boolean): Promise<void> | undefined {
     // The dispatcher drops a held write that has been cancelled.
     if (overwrites && this.isAbandoned) return Promise.resolve();
-    return this.host.doubt?.hold(overwrites, this);
+    return this.deps.doubt?.hold(overwrites, this);
   }
 
   execute(input: unknown, run: Run): unknown {
@@ -160,7 +160,7 @@ export class Call implements Exchange<Call> {
   }
 
   end(): void {
-    if (this.workBytes > 0) this.host.ended(this);
+    if (this.workBytes > 0) this.deps.ended(this);
   }
 
   /** Ends a wait, and makes a write late once it has waited (rule Q5). Other operations finish and reply as usual. */
@@ -192,7 +192,7 @@ export class Call implements Exchange<Call> {
     this.frame = this.options = undefined;
     this.status = status;
     this.body = body;
-    this.host.reply(this);
+    this.deps.reply(this);
     return this;
   }
 }

@@ -13,7 +13,7 @@ import type { ClientSocket, SocketHandler, WireFrame } from "../../src/node/serv
 import type { Requester } from "../../src/node/server/dispatch/handler.ts";
 import type { Dispatcher } from "../../src/node/server/dispatch/dispatcher.ts";
 import type { ClientLimit } from "../../src/node/server/telemetry/http-statistics.ts";
-import { Call, type CallEndpoint, type CallHost, errorReply } from "./call.ts";
+import { Call, type CallEndpoint, type CallDependencies, errorReply } from "./call.ts";
 import { CallTable } from "./call-table.ts";
 import { OldFrameDetector } from "./old-frame-detector.ts";
 import { earlyText, mayCancel, ProtocolError, readHello, RequestFrame, textLength } from "./frames.ts";
@@ -21,7 +21,7 @@ import { Outbox } from "./outbox.ts";
 import { type FrameTarget, Throttle } from "./throttle.ts";
 
 /** What the connections of a node share. */
-export interface ConnectionHost {
+export interface ConnectionDependencies {
   readonly dispatcher: Dispatcher;
   readonly endpoints: ReadonlyMap<string, CallEndpoint>;
   /** Stands for every other name, which is the client's input and so stays out of metrics, spans and logs. */
@@ -52,7 +52,7 @@ const CALL_BYTES = 512;
  * frames that have arrived, so their requests share one write to the log. While the client does not read, its further
  * frames are held back. While the node has no memory for them, they wait in the {@link Throttle}.
  */
-export class Connection implements SocketHandler, CallHost, FrameTarget {
+export class Connection implements SocketHandler, CallDependencies, FrameTarget {
   readonly dispatcher: Dispatcher;
   token: string | undefined;
   requester: Requester | undefined;
@@ -74,10 +74,10 @@ export class Connection implements SocketHandler, CallHost, FrameTarget {
 
   constructor(
     private readonly socket: ClientSocket,
-    private readonly host: ConnectionHost,
+    private readonly deps: ConnectionDependencies,
     readonly hasTls: boolean,
   ) {
-    this.dispatcher = host.dispatcher;
+    this.dispatcher = deps.dispatcher;
     const { stalls } = this.dispatcher;
     this.doubt = stalls && new OldFrameDetector(stalls, socket, (isProbing) => this.throttle?.readAhead(isProbing));
     this.throttle = this.dispatcher.intake && new Throttle(this.dispatcher.intake, socket, this);
@@ -89,7 +89,7 @@ export class Connection implements SocketHandler, CallHost, FrameTarget {
         paused: () => this.setTimer(nodeLimits.maxStallMs, slowReader),
         dropped: slowReader,
       },
-      host.beforeFlush,
+      deps.beforeFlush,
     );
     this.setTimer(nodeLimits.helloTimeoutMs, () =>
       this.reject(
@@ -114,7 +114,7 @@ export class Connection implements SocketHandler, CallHost, FrameTarget {
   private cancelEarly(frame: WireFrame): void {
     if (this.state === "closed" || !mayCancel(frame)) return;
     try {
-      for (const [id, name] of new RequestFrame(frame, this.host.endpoints).requests) {
+      for (const [id, name] of new RequestFrame(frame, this.deps.endpoints).requests) {
         if (name !== "cancel") continue;
         this.calls.get(id)?.cancel();
         this.withdrawn.add(id);
@@ -148,8 +148,8 @@ export class Connection implements SocketHandler, CallHost, FrameTarget {
   }
 
   stores(frame: WireFrame): boolean {
-    return new RequestFrame(frame, this.host.endpoints).requests.some(([, name, input]) =>
-      storesData(this.host.endpoints.get(name), input),
+    return new RequestFrame(frame, this.deps.endpoints).requests.some(([, name, input]) =>
+      storesData(this.deps.endpoints.get(name), input),
     );
   }
 
@@ -157,7 +157,7 @@ export class Connection implements SocketHandler, CallHost, FrameTarget {
     if (this.state === "closed") return;
     if (typeof frame !== "string") this.outbox.isBinary = true;
     try {
-      this.outbox.gather(() => this.startAll(new RequestFrame(frame, this.host.endpoints), frame.length, hasRoom));
+      this.outbox.gather(() => this.startAll(new RequestFrame(frame, this.deps.endpoints), frame.length, hasRoom));
     } catch (error) {
       this.rejectFor(error);
     }
@@ -182,13 +182,13 @@ export class Connection implements SocketHandler, CallHost, FrameTarget {
     clearTimeout(this.timer);
     this.takeHeldBack();
     this.throttle?.close();
-    this.host.greeting.delete(this);
+    this.deps.greeting.delete(this);
     if (this.quota !== undefined) this.quota.connections--;
     if (wasOpen) this.dispatcher.statistics.insecureConnections.add(this.token !== undefined, this.hasTls, -1);
     if (this.watch !== undefined) this.dispatcher.access?.watches.delete(this.watch);
     this.doubt?.close();
     this.outbox.close();
-    this.host.leave(this.outbox);
+    this.deps.leave(this.outbox);
     this.abandon((call) => !mayRetry || call.endpoint.operation.keepsPlace !== true);
     if (this.calls.size > 0) this.setTimer(limits.waiterGraceMs, () => this.abandon(() => true));
   }
@@ -233,14 +233,14 @@ export class Connection implements SocketHandler, CallHost, FrameTarget {
     const early = this.takeHeldBack();
     this.quota = rights?.quota;
     if (this.quota !== undefined) this.quota.connections++;
-    this.host.greeting.delete(this);
+    this.deps.greeting.delete(this);
     this.watch = rights && { operation: greet, rights, end: (refusal) => void this.expel(refusal) };
     if (this.watch !== undefined) access?.watches.add(this.watch);
     clearTimeout(this.timer);
     this.state = "open";
     this.token = token;
     this.dispatcher.statistics.insecureConnections.add(token !== undefined, this.hasTls);
-    this.host.join(this.outbox);
+    this.deps.join(this.outbox);
     for (const frame of early) this.take(frame);
   }
 
@@ -310,7 +310,7 @@ export class Connection implements SocketHandler, CallHost, FrameTarget {
 
   /** @returns whether all calls have finished at once */
   private startAll(frame: RequestFrame, length: number, hasRoom: boolean): boolean {
-    const { calls, host, throttle, withdrawn } = this;
+    const { calls, deps, throttle, withdrawn } = this;
     const workBytes = CALL_BYTES + Math.ceil(length / frame.requests.length);
     this.doubt?.frameStarted();
     const startMs = performance.now();
@@ -322,7 +322,7 @@ export class Connection implements SocketHandler, CallHost, FrameTarget {
       }
       if (calls.get(id)) throw new ProtocolError(closeCodes.malformed, `request ${id} is already under way`);
       const isCrowded = calls.size >= UNRESERVED_CALLS;
-      const call = new Call(this, host.endpoints.get(name) ?? host.unknown, id, frame, at, startMs, isCrowded);
+      const call = new Call(this, deps.endpoints.get(name) ?? deps.unknown, id, frame, at, startMs, isCrowded);
       calls.add(call);
       if (withdrawn.size > 0 && withdrawn.has(id) && call.endpoint.operation.overwrites !== undefined) call.cancel();
       if (throttle !== undefined && storesData(call.endpoint, input)) {
@@ -338,7 +338,7 @@ export class Connection implements SocketHandler, CallHost, FrameTarget {
 
   check({ endpoint, isCrowded, hasRoom }: Call, name: string): void {
     if (this.state === "stopping") throw stoppingError();
-    if (endpoint === this.host.unknown) {
+    if (endpoint === this.deps.unknown) {
       throw new ApiError("not_found", { message: `Unknown operation ${shownName(name)}.` });
     }
     // An operation with a reserve sees `isBusy`, and then lets only its renewals and acks through.

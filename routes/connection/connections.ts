@@ -17,7 +17,7 @@ import { documentRoute, type Route } from "../http/route.ts";
 import { type Router, routerOf } from "../http/router.ts";
 import { entryReads, valueReads } from "./cache-reads.ts";
 import { type CallEndpoint, printPayload } from "./call.ts";
-import { Connection, type ConnectionHost } from "./connection.ts";
+import { Connection, type ConnectionDependencies } from "./connection.ts";
 import { afterMicrotasks, type Outbox } from "./outbox.ts";
 
 /** How often the view is compared with the last announcement. Until then a former leader forwards requests. */
@@ -44,18 +44,18 @@ export function connectionRouter(front: Front, connections: Connections): Router
 }
 
 /** The in-memory node uses `beforeFlush` and `hasFixedLeaders` to do without the global timers, which a test may have faked. */
-interface ConnectionsOptions extends Partial<Pick<ConnectionHost, "beforeFlush">> {
+interface ConnectionsOptions extends Partial<Pick<ConnectionDependencies, "beforeFlush">> {
   readonly hasFixedLeaders?: boolean;
   /** Enables the cheaper path for its reads, and announces its homes. */
   readonly cache?: CacheApi | undefined;
 }
 
 /** The WebSocket connections of a node: the operations that they offer, and the announcements that they all get. */
-export class Connections implements ConnectionHost {
+export class Connections implements ConnectionDependencies {
   readonly endpoints: ReadonlyMap<string, CallEndpoint>;
   readonly unknown: CallEndpoint;
   readonly greeting: FairPool<Connection> = new FairPool(nodeLimits.maxGreetingConnections);
-  readonly beforeFlush: ConnectionHost["beforeFlush"];
+  readonly beforeFlush: ConnectionDependencies["beforeFlush"];
   private readonly listeners = new Set<Outbox>();
   private announced = "";
   private timer: ReturnType<typeof setInterval> | undefined;

@@ -1,6 +1,6 @@
 import { createHash } from "node:crypto";
 import type { Engine } from "../node/engine/engine.ts";
-import { LedgerHost, type LedgerPorts } from "../node/engine/ledger/ledger-host.ts";
+import { LedgerHost, type LedgerHostDependencies } from "../node/engine/ledger/ledger-host.ts";
 import { ledgerTiming } from "../node/engine/ledger/ledger-settings.ts";
 import type { KeptBatch, LedgerStore } from "../node/engine/ledger/ledger-store.ts";
 import type { Clock } from "../node/engine/ports.ts";
@@ -23,7 +23,7 @@ export function openMemoryLedger(
   clock: Clock,
   cluster: string,
   { nodeId: node, peerAddress }: NodeFacts,
-  nodes: LedgerPorts["nodes"],
+  nodes: LedgerHostDependencies["nodes"],
 ): { readonly ledger: LedgerService; readonly genesis: string } {
   const seed = crypto.getRandomValues(new Uint8Array(32));
   const publicKey = publicKeyOf(seed);
@@ -43,7 +43,7 @@ export function openMemoryLedger(
     bounds: limits,
     timing: ledgerTiming,
   };
-  const ports = {
+  const deps = {
     engine,
     validators: new Map(),
     nodes,
@@ -52,7 +52,7 @@ export function openMemoryLedger(
     checks,
     maySign: () => true,
   };
-  const host = new LedgerHost(settings, ports);
+  const host = new LedgerHost(settings, deps);
   engine.addComponent(host);
   return { ledger: new LedgerService(host, checks, undefined, { isClosed: false, reason: "" }), genesis };
 }

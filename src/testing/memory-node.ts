@@ -7,7 +7,7 @@ import { FEATURE_LEVEL } from "../core/kernel/feature-level.ts";
 import { finished, runAtOnce } from "../core/kernel/steps.ts";
 import { QueueMachine } from "../core/queue/queue-machine.ts";
 import type { NodeFacts } from "../core/raft/types.ts";
-import { assembleNode, type NodePorts } from "../node/server/assembly/assemble-node.ts";
+import { assembleNode, type AssemblyDependencies } from "../node/server/assembly/assemble-node.ts";
 import type { NodeStatus } from "../node/server/cluster/control-group.ts";
 import type { HostedGroups } from "../node/server/cluster/hosted-groups.ts";
 import { clusterId, firstConfiguration } from "../node/server/cluster/membership.ts";
@@ -151,7 +151,7 @@ function boot(engine: Engine, { all }: HostedGroups, isReady: () => boolean): vo
   engine.tick();
 }
 
-function basePorts(clock: MemoryClock): Omit<NodePorts<undefined>, "services"> {
+function basePorts(clock: MemoryClock): Omit<AssemblyDependencies<undefined>, "services"> {
   let engine: Engine | undefined;
   let isTurnDue = false;
   const turn = (): void => {

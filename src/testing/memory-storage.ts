@@ -1,6 +1,6 @@
 /** The storage ports of a node that has no peers and never restarts, so it needs neither recovery nor snapshots. */
 import type { ApplyJournal } from "../node/engine/consensus/apply-journal.ts";
-import type { SnapshotPorts } from "../node/engine/snapshots/group-snapshots.ts";
+import type { SnapshotDependencies } from "../node/engine/snapshots/group-snapshots.ts";
 import { assert } from "../core/kernel/assert.ts";
 import { limits } from "../core/kernel/limits.ts";
 import type { GroupLog } from "../core/raft/storage.ts";
@@ -49,7 +49,7 @@ export const snapshotLimits = {
   snapshotEveryBytes: Infinity,
 };
 
-export function emptySnapshots(): SnapshotPorts {
+export function emptySnapshots(): SnapshotDependencies {
   const reads = { list: () => [], size: noSnapshots, read: noSnapshots };
   const writes = { create: noSnapshots, write: noSnapshots, sync: noSnapshots, rename: noSnapshots };
   return { store: new SnapshotStore({ ...reads, ...writes, remove: noSnapshots }), maker: { make: noSnapshots } };

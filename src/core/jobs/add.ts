@@ -55,7 +55,7 @@ export function payloadBytes({ name, data, options }: Pick<NewJob, "name" | "dat
 /** Checks every limit before the first change (rule J4). A duplicate counts as a new job. */
 function checkLimits(queues: Queues, jobs: readonly NewJob[]): JobResult | undefined {
   const { table } = queues;
-  const { maxJobBytes, maxJobChildren } = table.host.limits;
+  const { maxJobBytes, maxJobChildren } = table.deps.limits;
   const children = new Map<string, number>();
   let bytes = 0;
   let records = 0;
@@ -98,7 +98,7 @@ export function addOne(queue: Queue, job: NewJob): Added {
 
 /** Every job uses up a number, as in BullMQ, even if it has an id of its own. */
 export function countId(queue: Queue): void {
-  queue.change({ lastId: (queue.head.lastId || queue.table.host.jobIdFloor) + 1 });
+  queue.change({ lastId: (queue.head.lastId || queue.table.deps.jobIdFloor) + 1 });
 }
 
 /** An id that exists adds nothing (rule J1), but its job may get a parent. */

@@ -91,7 +91,7 @@ const handlers: { readonly [Type in Exclude<JobCommand["type"], "add">]: Handler
  */
 export function execute(table: JobTable, prefix: string, command: JobCommand): JobResult | undefined {
   if (addFlowStep(table)) return undefined;
-  const queues = new Queues(table, prefix, table.host.nowMs);
+  const queues = new Queues(table, prefix, table.deps.nowMs);
   table.work += 1;
   const sizeBefore = table.tables.jobs.size;
   const result =

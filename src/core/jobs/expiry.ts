@@ -16,14 +16,14 @@ export function planExpiry(
   const { scope, table, name, siblings } = queue;
   const oldestMs = table.tables.jobs.firstScore({ scope, list: state });
   if (oldestMs === undefined) return;
-  const clock = { wallMs, atMs: table.host.nowMs };
+  const clock = { wallMs, atMs: table.deps.nowMs };
   const expiry = { type: "expiry", prefix: siblings.prefix, queue: name, scope, state, keepMs, ...clock } as const;
   table.scheduleTask(`expiry:${scope}:${state}`, expiry, Math.max(1, oldestMs + keepMs - wallMs));
 }
 
 export function expire(table: JobTable, id: string, expiry: TaskOf<"expiry">): void {
   table.tables.tasks.delete(0, id);
-  const { nowMs } = table.host;
+  const { nowMs } = table.deps;
   const queues = new Queues(table, expiry.prefix, nowMs);
   const queue = queues.open(expiry.queue);
   // The queue may have been obliterated, and created again.

@@ -60,7 +60,7 @@ function newFlow({ table, siblings: { prefix } }: Queue, wallMs: number): Flow {
 }
 
 function awaitSender(table: JobTable, id: string, flow: Flow): void {
-  table.scheduleTask(id, flow, table.host.limits.maxJobStepGapMs);
+  table.scheduleTask(id, flow, table.deps.limits.maxJobStepGapMs);
 }
 
 /** @param bytes the size of the new part. The store's size already includes the earlier parts. */
@@ -104,7 +104,7 @@ export function addFlowStep(table: JobTable): boolean {
   const flow = row.head;
   assert(flow.type === "flow" && flow.isCommitted, "only a committed flow is urgent");
   const { scope } = flow;
-  const queues = new Queues(table, flow.prefix, table.host.nowMs);
+  const queues = new Queues(table, flow.prefix, table.deps.nowMs);
   const part = flowParts.first({ scope, list: "jobs" });
   if (part !== undefined) {
     const newJobs = decode(partBody, flowParts.body(part));

@@ -7,14 +7,14 @@ const GRACE_ID = "grace";
 
 /** Runs when a flow is committed. If the grace of an earlier flow still lasts, it goes on. */
 export function beginGrace(table: JobTable): void {
-  const { nowMs } = table.host;
+  const { nowMs } = table.deps;
   const sinceMs = table.task("grace", GRACE_ID)?.sinceMs ?? nowMs;
   table.scheduleTask(GRACE_ID, { type: "grace", sinceMs, committedMs: nowMs }, remainingMs(table));
 }
 
 /** Runs when the flow is whole. */
 export function scheduleGraceEnd(table: JobTable): void {
-  const { nowMs, limits } = table.host;
+  const { nowMs, limits } = table.deps;
   const grace = table.task("grace", GRACE_ID);
   // No entry deletes the grace early, but restoring a snapshot checks each row only by itself.
   if (grace === undefined) return;
@@ -22,12 +22,12 @@ export function scheduleGraceEnd(table: JobTable): void {
   table.scheduleTask(GRACE_ID, grace, Math.max(tookMs, remainingMs(table)));
 }
 
-function remainingMs({ tables, host }: JobTable): number {
-  return Math.max(0, (tables.tasks.get(0, GRACE_ID)?.score ?? 0) - host.nowMs);
+function remainingMs({ tables, deps }: JobTable): number {
+  return Math.max(0, (tables.tasks.get(0, GRACE_ID)?.score ?? 0) - deps.nowMs);
 }
 
 /** The lease time up to which locks have ended. It lags by at most `maxJobStepGapMs`, however many flows follow. */
 export function lockTimeMs(table: JobTable, nowMs: number): number {
   const grace = table.task("grace", GRACE_ID);
-  return grace === undefined ? nowMs : Math.max(grace.sinceMs, nowMs - table.host.limits.maxJobStepGapMs);
+  return grace === undefined ? nowMs : Math.max(grace.sinceMs, nowMs - table.deps.limits.maxJobStepGapMs);
 }

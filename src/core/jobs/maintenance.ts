@@ -10,7 +10,7 @@ export function runMaintenance(table: JobTable): void {
   const { tasks } = table.tables;
   if (tasks.size === 0 || addFlowStep(table)) return;
   for (const isSpent = table.budget(); !isSpent(); table.work++) {
-    const row = tasks.first({ scope: 0, list: "timed", maxScore: table.host.nowMs });
+    const row = tasks.first({ scope: 0, list: "timed", maxScore: table.deps.nowMs });
     if (row === undefined) return;
     const { id, head } = row;
     if (head.type === "flow") dropFlow(table, id, head);
@@ -23,8 +23,8 @@ export function runMaintenance(table: JobTable): void {
 /** @returns whether the scope is empty */
 function clearScope(table: JobTable, scope: number): boolean {
   const { logs, children, clients, flowParts, flowNotes } = table.tables;
-  let left = table.host.limits.maxJobsPerStep;
+  let left = table.deps.limits.maxJobsPerStep;
   for (const rows of [logs, children, clients, flowParts, flowNotes]) left -= rows.deleteFirst({ scope }, left);
-  table.work += table.host.limits.maxJobsPerStep - left;
+  table.work += table.deps.limits.maxJobsPerStep - left;
   return left > 0;
 }

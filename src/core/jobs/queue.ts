@@ -55,7 +55,7 @@ export class Queues {
   get fit(): boolean {
     let missing = 0;
     for (const queue of this.opened.values()) if (!queue.exists) missing += 1;
-    return missing === 0 || this.table.tables.queues.size + missing <= this.table.host.limits.maxJobQueues;
+    return missing === 0 || this.table.tables.queues.size + missing <= this.table.deps.limits.maxJobQueues;
   }
 
   /** Writes the changed queue rows. Every command must call this at its end. */
@@ -82,7 +82,7 @@ export class Queue {
     this.key = `${siblings.prefix}:${name}`;
     this.table = siblings.table;
     this.tables = this.table.tables;
-    this.limits = this.table.host.limits;
+    this.limits = this.table.deps.limits;
     this.nowMs = siblings.nowMs;
     this.head = this.stored = this.tables.queues.get(0, this.key)?.head ?? MISSING;
   }
@@ -110,7 +110,7 @@ export class Queue {
 
   /** Whether the queue refuses new jobs (rule J10). The request that crosses the bound is still taken whole. */
   get isFull(): boolean {
-    const { jobBoundBytes } = this.table.host;
+    const { jobBoundBytes } = this.table.deps;
     return jobBoundBytes > 0 && this.tables.jobs.bytesOf(this.scope) >= jobBoundBytes;
   }
 
@@ -135,7 +135,7 @@ export class Queue {
   }
 
   countTotal(total: "added" | "retried"): void {
-    if (this.table.host.featureLevel >= LEVEL_0_7) this.change({ [total]: this.head[total] + 1 });
+    if (this.table.deps.featureLevel >= LEVEL_0_7) this.change({ [total]: this.head[total] + 1 });
   }
 
   save(): void {

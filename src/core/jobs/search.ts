@@ -25,7 +25,7 @@ import { toJobView, viewBytes } from "./views.ts";
 type PositionOf<Type extends SearchPosition["type"]> = Extract<SearchPosition, { type: Type }>;
 
 export function search(queue: Queue, query: QueryOf<"search">): AnswerOf<"search"> {
-  return queue.table.host.withOwnPageCache((loadedBytes) => new SearchStep(queue, query, loadedBytes).run());
+  return queue.table.deps.withOwnPageCache((loadedBytes) => new SearchStep(queue, query, loadedBytes).run());
 }
 
 class SearchStep {

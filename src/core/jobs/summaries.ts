@@ -59,7 +59,7 @@ export function readStats(queue: Queue, { type, wallMs }: QueryOf<"stats">): Ans
     overview: overviewOf(queue, wallMs),
     exists: queue.exists,
     bytes: queue.tables.jobs.bytesOf(queue.scope),
-    maxBytes: queue.table.host.jobBoundBytes,
+    maxBytes: queue.table.deps.jobBoundBytes,
     concurrency,
     rateMax,
     rateMs,

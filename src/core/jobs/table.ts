@@ -15,7 +15,7 @@ import {
   schedulerHead,
 } from "./records.ts";
 import { beyond, type JobLimit, type ResultOf } from "./results.ts";
-import { JobStore, type StoreHost } from "./store/store.ts";
+import { JobStore, type StoreDependencies } from "./store/store.ts";
 
 export type JobLimits = Readonly<
   Record<
@@ -25,8 +25,8 @@ export type JobLimits = Readonly<
   >
 >;
 
-export interface JobHost extends StoreHost {
-  readonly limits: StoreHost["limits"] & JobLimits;
+export interface JobTableDependencies extends StoreDependencies {
+  readonly limits: StoreDependencies["limits"] & JobLimits;
   /** The lease time of the entry that is being applied. */
   readonly nowMs: number;
   /** The automatic ids of a new queue begin above this number. */
@@ -91,19 +91,19 @@ export class JobTable {
   /** The `PREFIX:QUEUE` of each queue that a command may have changed. The host clears it. */
   readonly touched = new Set<string>();
 
-  constructor(readonly host: JobHost) {
-    this.store = new JobStore(host);
+  constructor(readonly deps: JobTableDependencies) {
+    this.store = new JobStore(deps);
     this.tables = declareTables(this.store);
   }
 
   /** Below this level, every command must do exactly what it did in 0.3.0 (rule R7). */
   get hasLevelOf04(): boolean {
-    return this.host.featureLevel >= LEVEL_0_4;
+    return this.deps.featureLevel >= LEVEL_0_4;
   }
 
   /** Below this level, every command must do exactly what it did in 0.4.0. */
   get hasLevelOf05(): boolean {
-    return this.host.featureLevel >= LEVEL_0_5;
+    return this.deps.featureLevel >= LEVEL_0_5;
   }
 
   /** The lease time at which `runMaintenance` has work. */
@@ -119,7 +119,7 @@ export class JobTable {
 
   scheduleTask(id: string, head: MaintenanceTask, afterMs: number): void {
     assert(this.hasLevelOf04, "a snapshot of this level has no maintenance tasks");
-    this.tables.tasks.put({ scope: 0, id, list: "timed", score: this.host.nowMs + afterMs, head });
+    this.tables.tasks.put({ scope: 0, id, list: "timed", score: this.deps.nowMs + afterMs, head });
   }
 
   /** Lets later entries delete the rows of a scope that nothing refers to any more. */
@@ -130,9 +130,9 @@ export class JobTable {
 
   /** The largest share that the shard uses of its limits on jobs, records and bytes, or a job queue of its bound. */
   get fill(): number {
-    const { maxJobs, maxJobRecords, maxKeptJobBytes } = this.host.limits;
+    const { maxJobs, maxJobRecords, maxKeptJobBytes } = this.deps.limits;
     const { jobs } = this.tables;
-    const ofBound = jobs.largestScopeBytes / (this.host.jobBoundBytes || Infinity);
+    const ofBound = jobs.largestScopeBytes / (this.deps.jobBoundBytes || Infinity);
     return Math.max(jobs.size / maxJobs, this.records / maxJobRecords, this.store.bytes / maxKeptJobBytes, ofBound);
   }
 
@@ -157,7 +157,7 @@ export class JobTable {
 
   /** Returns a function that tells whether the work since this call is as much as one entry may do (rule J5). */
   budget(): () => boolean {
-    const end = this.work + this.host.limits.maxJobsPerStep;
+    const end = this.work + this.deps.limits.maxJobsPerStep;
     return () => this.work >= end;
   }
 
@@ -171,7 +171,7 @@ export class JobTable {
     usesReserve = false,
   ): ResultOf<"limit"> | undefined {
     const fraction = usesReserve ? 1.1 : 1;
-    const { maxJobs, maxJobRecords, maxKeptJobBytes } = this.host.limits;
+    const { maxJobs, maxJobRecords, maxKeptJobBytes } = this.deps.limits;
     if (adds.jobs && this.tables.jobs.size + adds.jobs > maxJobs * fraction) return beyond("maxJobs");
     if (this.store.bytes + adds.bytes > maxKeptJobBytes * fraction) return beyond("maxKeptJobBytes");
     if (!adds.records) return undefined;

@@ -33,7 +33,7 @@ export function removeTree(queue: Queue, command: CommandOf<"remove">): JobResul
 
 /** Takes over from a sender that has given up. Otherwise the bookmarked job could wait without any child. */
 export function resumeRemoval(table: JobTable, id: string, bookmark: Bookmark): void {
-  const queues = new Queues(table, bookmark.prefix, table.host.nowMs);
+  const queues = new Queues(table, bookmark.prefix, table.deps.nowMs);
   const queue = queues.open(bookmark.root.queue);
   const root = locate(queue, bookmark.root);
   if (root !== undefined && bookmarkId(root, bookmark.isWhole) === id) step(root, bookmark.isWhole, 0);

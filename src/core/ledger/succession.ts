@@ -31,7 +31,7 @@ export interface SuccessionSettings {
   readonly clientBounds?: ClientBounds;
 }
 
-export interface SuccessionPorts {
+export interface SuccessionDependencies {
   readonly history: SettledHistory;
   /** Executes the settled batches up to `last`, as far as they are stored. See {@link replay}. */
   readonly replay: (ledger: Ledger, last: number) => void;
@@ -72,19 +72,19 @@ export class Succession<Ticket> {
   /** @param lostIn if records were lost, the newest set in which this node may have signed */
   constructor(
     private readonly settings: SuccessionSettings,
-    private readonly ports: SuccessionPorts,
+    private readonly deps: SuccessionDependencies,
     logged: readonly LedgerRecord[],
     lostIn?: ValidatorSet,
   ) {
     const { genesis: initialValidators, sha256, program, bounds, clientBounds = limits } = settings;
     const onExecuted = (execution: BatchExecution): void => {
-      ports.onExecuted(execution);
+      deps.onExecuted(execution);
       this.pending.execute(execution);
     };
     this.ledger = new Ledger({ sha256, initialValidators, program, bounds: clientBounds, onExecuted });
-    this.ended = new EndedSets(ports.history, bounds);
+    this.ended = new EndedSets(deps.history, bounds);
     const { number, start, records } = lostIn === undefined ? newestSet(logged) : { ...lostIn, records: [] };
-    ports.replay(this.ledger, Math.max(start, settledBefore(records)));
+    deps.replay(this.ledger, Math.max(start, settledBefore(records)));
     if (this.ledger.set.number < number) this.ledger.handOver();
     assert(this.ledger.set.number === number, "the stored batches lead to the validator set of the records");
     this.term = this.open(records, lostIn !== undefined);
@@ -92,9 +92,9 @@ export class Succession<Ticket> {
   }
 
   private open(records: readonly LedgerRecord[], observes: boolean): Term {
-    const { settings, ports, ledger } = this;
+    const { settings, deps, ledger } = this;
     const { sha256, bounds, timing } = settings;
-    const { history, mayEnd, isClosed, clock } = ports;
+    const { history, mayEnd, isClosed, clock } = deps;
     const { set } = ledger;
     const realm = { clusterId: settings.genesis.clusterId, validatorSet: set.number };
     const shared = { replicas: set.nodes.length, realm, start: set.start, sha256, bounds, timing, history, mayEnd };
@@ -127,7 +127,7 @@ export class Succession<Ticket> {
   }
 
   receive(node: string, frame: Uint8Array): void {
-    const { term, settings, ports } = this;
+    const { term, settings, deps } = this;
     const { replica, set } = term;
     const from = term.idOf(node);
     const number = setOfFrame(frame) ?? 0;
@@ -138,7 +138,7 @@ export class Succession<Ticket> {
     else if (!replica.evidence.has(from)) {
       for (const message of messagesIn(frame, settings.sha256)) {
         if (message === undefined) replica.suspect(from, "badMessage");
-        else if (term.accepts(from, message)) ports.onMessage(from, message);
+        else if (term.accepts(from, message)) deps.onMessage(from, message);
       }
     }
   }
@@ -148,7 +148,7 @@ export class Succession<Ticket> {
     const answers = messagesIn(frame, this.settings.sha256).flatMap((message) => {
       return message === undefined ? [] : this.ended.answer(node, last, message);
     });
-    if (answers.length > 0) this.ports.send(node, frameOf(answers, set));
+    if (answers.length > 0) this.deps.send(node, frameOf(answers, set));
   }
 
   private keepEarly(node: string, set: number, frame: Uint8Array): void {
@@ -179,7 +179,7 @@ export class Succession<Ticket> {
    * signing. A new key inherits neither.
    */
   private handOver(): void {
-    const { ledger, ports, settings } = this;
+    const { ledger, deps, settings } = this;
     const { set: before, replica } = this.term;
     ledger.handOver();
     const { set } = ledger;
@@ -193,12 +193,12 @@ export class Succession<Ticket> {
     }
     const isSilenced = keepsKey(before, set, settings.node)
       ? replica.isSilenced
-      : set.nodes.includes(settings.node) && !ports.mayUseNewKey(set);
+      : set.nodes.includes(settings.node) && !deps.mayUseNewKey(set);
     this.term = this.open(records, isSilenced);
     this.term.replica.renew();
     this.term.replica.hurry();
     this.isStored = false;
-    ports.onTerm();
+    deps.onTerm();
     const early = [...this.early];
     this.early.clear();
     for (const [node, { frames }] of early) for (const frame of frames) this.receive(node, frame);

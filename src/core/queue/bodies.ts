@@ -1,5 +1,5 @@
 import { Heap, type HeapElement } from "../kernel/heap.ts";
-import type { PageHost } from "./paged-list.ts";
+import type { PageDependencies } from "./paged-list.ts";
 import type { Message } from "./records.ts";
 
 /** The part of a queue that a message counts towards. A purge drops a whole part. */
@@ -17,7 +17,7 @@ export class BodyPage {
   readonly usedBytes: Record<Part, number> = { live: 0, flight: 0, dead: 0 };
 
   constructor(
-    readonly host: PageHost,
+    readonly deps: PageDependencies,
     readonly id: number,
     readonly size: number,
   ) {}
@@ -43,7 +43,7 @@ export type Body = Uint8Array | PagedBody;
 export function bytesOf(body: Body): Uint8Array {
   if (!(body instanceof PagedBody)) return body;
   const { page, offset, length } = body;
-  return new Uint8Array(page.host.loadBodies(page.id).subarray(offset, offset + length));
+  return new Uint8Array(page.deps.loadBodies(page.id).subarray(offset, offset + length));
 }
 
 /** A message's element in the heap of bodies that can be paged out. */
@@ -65,13 +65,13 @@ export class Bodies {
   /** Newest first, because the oldest messages are usually needed next. */
   private readonly hot = new Heap<HotBody>((a, b) => a.message.number > b.message.number);
 
-  constructor(private readonly host: PageHost) {}
+  constructor(private readonly deps: PageDependencies) {}
 
   /** Call for each new `Message`, once it has its state. */
   add(message: Message): void {
     const { body } = message;
     if (body instanceof PagedBody) body.page.usedBytes[partOf(message)] += body.length;
-    else if (body.length >= this.host.minPagedBodyBytes) {
+    else if (body.length >= this.deps.minPagedBodyBytes) {
       message.hotBody = new HotBody(message);
       this.hot.push(message.hotBody);
       this.hotBytes += body.length;
@@ -118,9 +118,9 @@ export class Bodies {
       content.set(bytesOf(body), offset);
       offset += body.length;
     }
-    const page = new BodyPage(this.host, this.host.store(content), size);
+    const page = new BodyPage(this.deps, this.deps.store(content), size);
     this.pages.set(page.id, page);
-    this.host.countHot(0, -size);
+    this.deps.countHot(0, -size);
     offset = 0;
     for (const message of messages) {
       message.body = new PagedBody(page, offset, message.body.length);
@@ -139,7 +139,7 @@ export class Bodies {
   private dropIfUnused(page: BodyPage): void {
     if (page.isUsed) return;
     this.pages.delete(page.id);
-    this.host.drop(page.id);
+    this.deps.drop(page.id);
   }
 }
 

@@ -5,7 +5,7 @@ import { decodePage, encodePage, type Page, type PagedMessage } from "./pages.ts
 import type { Message } from "./records.ts";
 
 /** The part of the shard's state that paging uses. */
-export interface PageHost {
+export interface PageDependencies {
   /** A list of at most this length is never paged. */
   readonly headMessages: number;
   /** A shorter body is paged out only with its message. */
@@ -39,7 +39,7 @@ export class PagedList {
 
   /** @param revive rebuilds a `Message` from its paged form */
   constructor(
-    private readonly host: PageHost,
+    private readonly deps: PageDependencies,
     private readonly revive: (paged: PagedMessage) => Message,
   ) {}
 
@@ -68,7 +68,7 @@ export class PagedList {
 
   push(message: Message): void {
     this.size += 1;
-    if (this.pageCount === 0 && this.tail.size === 0 && this.head.size < this.host.headMessages)
+    if (this.pageCount === 0 && this.tail.size === 0 && this.head.size < this.deps.headMessages)
       this.head.push(message);
     else this.pushTail(message);
   }
@@ -107,7 +107,7 @@ export class PagedList {
     for (const message of messages) this.tail.remove(message);
     this.tailBytes -= bytes;
     this.pages.push(this.store(messages));
-    for (const message of messages) this.host.countHot(-1, -message.queue.bodies.remove(message));
+    for (const message of messages) this.deps.countHot(-1, -message.queue.bodies.remove(message));
     return true;
   }
 
@@ -244,7 +244,7 @@ export class PagedList {
     for (const { id, count, bytes } of this.allPages()) {
       paged += count;
       pagedBytes += bytes;
-      this.host.drop(id);
+      this.deps.drop(id);
     }
     this.head = new LinkedList();
     this.tail = new LinkedList();
@@ -270,7 +270,7 @@ export class PagedList {
 
   /** Decodes a page without changing the list. Bodies are views into its content. */
   read(page: Page): Generator<PagedMessage> {
-    return decodePage(this.host.load(page.id));
+    return decodePage(this.deps.load(page.id));
   }
 
   private removeFrom(part: LinkedList<Message>, message: Message): void {
@@ -292,8 +292,8 @@ export class PagedList {
     const rest = messages.filter(({ number }) => !numbers.has(number));
     if (rest.length === 0) this.pages.splice(index, 1);
     else this.pages[index] = this.store(rest);
-    this.host.drop(page.id);
-    for (const { body } of found) this.host.countHot(1, body.length);
+    this.deps.drop(page.id);
+    for (const { body } of found) this.deps.countHot(1, body.length);
     this.size -= found.length;
     // Copy the body: a view would keep the whole page alive.
     return found.map((each) => this.revive({ ...each, body: bytesOf(each.body).slice() }));
@@ -313,7 +313,7 @@ export class PagedList {
   /** @param messages at least one */
   private store(messages: readonly (Message | PagedMessage)[]): Page {
     const content = encodePage(messages);
-    const id = this.host.store(content);
+    const id = this.deps.store(content);
     const numbers = messages.map(({ number }) => number);
     return {
       id,
@@ -342,8 +342,8 @@ export class PagedList {
     }
     for (const paged of this.read(page)) this.head.push(this.revive(paged));
     assert(this.head.size === page.count, "a page's message count must match its metadata");
-    this.host.countHot(page.count, page.bytes);
-    this.host.drop(page.id);
+    this.deps.countHot(page.count, page.bytes);
+    this.deps.drop(page.id);
     this.firstPage += 1;
     // Compact only when half of the array is consumed, for amortized O(1).
     if (this.firstPage * 2 > this.pages.length) {

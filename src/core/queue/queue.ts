@@ -4,7 +4,7 @@ import { type Linked, LinkedList } from "../kernel/linked-list.ts";
 import type { Timed } from "../machine/deadlines.ts";
 import { Bodies } from "./bodies.ts";
 import type { MoveTask, OpenMove } from "./move-fields.ts";
-import { PagedList, type PageHost } from "./paged-list.ts";
+import { PagedList, type PageDependencies } from "./paged-list.ts";
 import type { PagedMessage } from "./pages.ts";
 import type { StoredPush } from "./push-fields.ts";
 import { RateLog } from "./rate-log.ts";
@@ -132,12 +132,12 @@ export class Queue implements Hashed<Queue>, Timed, Linked<Queue> {
   constructor(
     readonly key: string,
     readonly serial: number,
-    host: PageHost,
+    deps: PageDependencies,
   ) {
     this.hash = hashText(key);
-    this.bodies = new Bodies(host);
-    this.ready = new ReadyMessages(host, (paged) => this.revive(paged, "ready"));
-    this.dead = new PagedList(host, (paged) => this.revive(paged, "dead"));
+    this.bodies = new Bodies(deps);
+    this.ready = new ReadyMessages(deps, (paged) => this.revive(paged, "ready"));
+    this.dead = new PagedList(deps, (paged) => this.revive(paged, "dead"));
   }
 
   /** Includes messages that wait for the head of their group. */

@@ -1,7 +1,7 @@
 import { HashTable } from "../kernel/hash-table.ts";
 import { Heap } from "../kernel/heap.ts";
 import { limits } from "../kernel/limits.ts";
-import { PagedList, type PageHost } from "./paged-list.ts";
+import { PagedList, type PageDependencies } from "./paged-list.ts";
 import type { PagedMessage } from "./pages.ts";
 import { isUnpageable, type Message } from "./records.ts";
 import { ReleasedMessages } from "./released.ts";
@@ -23,8 +23,8 @@ class Lane {
   private released: ReleasedMessages | undefined = undefined;
   private retries: ReorderedMessages | undefined = undefined;
 
-  constructor(host: PageHost, revive: (paged: PagedMessage) => Message) {
-    this.fresh = new PagedList(host, revive);
+  constructor(deps: PageDependencies, revive: (paged: PagedMessage) => Message) {
+    this.fresh = new PagedList(deps, revive);
   }
 
   get size(): number {
@@ -121,12 +121,12 @@ export class ReadyMessages {
   size = 0;
 
   constructor(
-    private readonly host: PageHost,
+    private readonly deps: PageDependencies,
     private readonly revive: (paged: PagedMessage) => Message,
   ) {}
 
   lane(priority: number): Lane {
-    return (this.lanes[priority] ??= new Lane(this.host, this.revive));
+    return (this.lanes[priority] ??= new Lane(this.deps, this.revive));
   }
 
   /** @param fresh whether it has the highest number of its priority */

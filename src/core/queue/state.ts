@@ -1,4 +1,4 @@
-import { type JobHost, JobTable } from "../jobs/table.ts";
+import { type JobTableDependencies, JobTable } from "../jobs/table.ts";
 import { ChurnMap } from "../kernel/churn.ts";
 import {
   CONTINUITY_LEVEL,
@@ -19,12 +19,12 @@ import type { SnapshotPage } from "../kernel/snapshot-pages.ts";
 import { Deadlines } from "../machine/deadlines.ts";
 import { KeyTable } from "../machine/deduplication.ts";
 import { type MachineLimits, MachineState, type MachineTypes } from "../machine/state.ts";
-import { type TopicHost, TopicTable } from "../topics/table.ts";
+import { type TopicTableDependencies, TopicTable } from "../topics/table.ts";
 import { NO_BOUNDS, type QueueBounds } from "./bounds.ts";
 import type { OwnQueueCommand } from "./commands.ts";
 import { MoveTable } from "./move-table.ts";
 import { isKept, noteResult, type QueueResult } from "./results.ts";
-import type { PageHost } from "./paged-list.ts";
+import type { PageDependencies } from "./paged-list.ts";
 import type { PageStore } from "./pages.ts";
 import { PinnedPages } from "./pinned-pages.ts";
 import { Queue } from "./queue.ts";
@@ -40,8 +40,8 @@ import {
 } from "./records.ts";
 import { type Change, changes, type Transitions } from "./transitions.ts";
 
-export type QueueLimits = JobHost["limits"] &
-  TopicHost["limits"] &
+export type QueueLimits = JobTableDependencies["limits"] &
+  TopicTableDependencies["limits"] &
   MachineLimits<
     | "maxQueues"
     | "maxMessages"
@@ -79,7 +79,10 @@ export interface QueueTypes extends MachineTypes {
 }
 
 /** The whole state of one shard. The other files in this folder are mostly functions over it. */
-export class QueueState extends MachineState<QueueTypes> implements PageHost, JobHost, TopicHost {
+export class QueueState
+  extends MachineState<QueueTypes>
+  implements PageDependencies, JobTableDependencies, TopicTableDependencies
+{
   /**
    * Shards start at this level, which every release that has shards supports (rule R7). At level 1, a shard that lost
    * a replica before it had reported its level could never rise, and so could never remove that replica.
@@ -100,7 +103,7 @@ export class QueueState extends MachineState<QueueTypes> implements PageHost, Jo
   requestResults = 0;
   /** The bounds of the queues that have none of their own. Every shard has a copy. */
   defaultBounds: QueueBounds = NO_BOUNDS;
-  /** See `JobHost`. Every shard has a copy. */
+  /** See `JobTableDependencies`. Every shard has a copy. */
   jobBoundBytes = 0;
   /** Wall time minus lease time, or 0 if it is unknown: see `wall-clock.ts`. */
   clockOffsetMs = 0;

@@ -26,7 +26,7 @@ export function findInbox({ tables }: TopicTable, key: SubscriptionKey): Inbox {
 /** Creates the inbox or raises its version. A closed one stays as it is. */
 export function openInbox(table: TopicTable, key: SubscriptionKey, wallMs: number): Inbox | TopicLimit {
   const { inboxes } = table.tables;
-  const { maxSubscriptionsPerQueue, maxShardSubscriptions } = table.host.limits;
+  const { maxSubscriptionsPerQueue, maxShardSubscriptions } = table.deps.limits;
   const known = findInbox(table, key);
   if (known.state === "closed") return known;
   if (known.state === "missing") {

@@ -16,7 +16,7 @@ export function appendEvents(
   events: readonly NewEvent[],
   wallMs: number,
 ): number | TopicLimit | "topicMaxBytes" {
-  const { limits, nowMs } = table.host;
+  const { limits, nowMs } = table.deps;
   const { batches } = table.tables;
   scratch.reset();
   newEvents.write(scratch, events);
@@ -44,6 +44,6 @@ export function appendEvents(
 function isFull(table: TopicTable, head: TopicHead, addedBytes: number): boolean {
   const cursor = lowestCursor(table, head);
   const oldest = batchAfter(table, head, cursor);
-  if (oldest === undefined || table.host.nowMs - oldest.head.leaseTimeMs < DELIVERY_MS) return false;
+  if (oldest === undefined || table.deps.nowMs - oldest.head.leaseTimeMs < DELIVERY_MS) return false;
   return backlogAfter(table, head, cursor).bytes + addedBytes > settingsOf(head).maxBytes;
 }

@@ -12,7 +12,7 @@ export function settingsOf(head: TopicHead | undefined): TopicSettings {
 /** The head of an existing or a new topic. Only {@link saveTopic} stores it. @returns undefined if the shard is full */
 export function openTopic(table: TopicTable, topic: string): TopicHead | undefined {
   const known = table.find(topic);
-  if (known !== undefined || table.tables.topics.size >= table.host.limits.maxTopics) return known;
+  if (known !== undefined || table.tables.topics.size >= table.deps.limits.maxTopics) return known;
   const floor = table.vanishedFloor;
   const serial = table.store.nextSerial();
   return { serial, floor, last: floor, keepUntilMs: 0, published: NOTHING, dropped: NOTHING, settings: undefined };
@@ -48,10 +48,10 @@ export function saveTopic(
   table: TopicTable,
   topic: string,
   given: TopicHead,
-  budget = table.host.limits.maxTopicStep,
+  budget = table.deps.limits.maxTopicStep,
 ): number {
   const { topics, batches, subscriptions } = table.tables;
-  const { nowMs } = table.host;
+  const { nowMs } = table.deps;
   const scope = given.serial;
   const cursor = lowestCursor(table, given);
   let head = given;
@@ -91,10 +91,10 @@ function dropTimeMs(head: TopicHead, oldest: Batch, cursor: number): number {
 /** Applies the retention of the topics that are due, up to one log entry's work budget. */
 export function expireTopics(table: TopicTable): void {
   const { topics } = table.tables;
-  let budget = table.host.limits.maxTopicStep;
+  let budget = table.deps.limits.maxTopicStep;
   for (const list of ["subscribed", "plain"] as const) {
     while (budget > 0) {
-      const due = topics.first({ scope: 0, list, maxScore: table.host.nowMs });
+      const due = topics.first({ scope: 0, list, maxScore: table.deps.nowMs });
       if (due === undefined) break;
       budget -= 1 + saveTopic(table, due.id, due.head, budget);
     }

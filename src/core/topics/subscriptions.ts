@@ -53,7 +53,7 @@ export function subscribe(
   keys: readonly string[] | undefined,
 ): TopicLimit | undefined {
   const { subscriptions } = table.tables;
-  const { maxSubscriptionsPerTopic, maxShardSubscriptions, maxFilterChanges } = table.host.limits;
+  const { maxSubscriptionsPerTopic, maxShardSubscriptions, maxFilterChanges } = table.deps.limits;
   const head = openTopic(table, topic);
   if (head === undefined) return "maxTopics";
   const known = findSubscription(table, head, queue);

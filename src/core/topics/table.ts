@@ -16,7 +16,7 @@
  *   bring a position from an earlier cluster.
  */
 import type { Row } from "../jobs/store/rows.ts";
-import { JobStore, type StoreHost } from "../jobs/store/store.ts";
+import { JobStore, type StoreDependencies } from "../jobs/store/store.ts";
 import { ChurnMap } from "../kernel/churn.ts";
 import type { limits } from "../kernel/limits.ts";
 import type { BlockReader, Frozen } from "../kernel/snapshot-blocks.ts";
@@ -35,8 +35,8 @@ export type TopicLimit =
   | "maxShardSubscriptions"
   | "maxFilterChanges";
 
-export interface TopicHost extends StoreHost {
-  readonly limits: StoreHost["limits"] &
+export interface TopicTableDependencies extends StoreDependencies {
+  readonly limits: StoreDependencies["limits"] &
     Readonly<Record<TopicLimit | keyof Pick<typeof limits, "maxTopicStep">, number>>;
   /** The lease time of the entry that is being applied. */
   readonly nowMs: number;
@@ -117,8 +117,8 @@ export class TopicTable {
    */
   sizes: ChurnMap<string, number> | undefined = new ChurnMap();
 
-  constructor(readonly host: TopicHost) {
-    this.store = new JobStore(host);
+  constructor(readonly deps: TopicTableDependencies) {
+    this.store = new JobStore(deps);
     this.tables = declareTables(this.store);
   }
 
@@ -156,7 +156,7 @@ export class TopicTable {
   skipPositionsTo(position: number): void {
     this.resumedAt = this.lastPosition = Math.max(this.lastPosition + 1, position);
     this.isInterrupted = false;
-    this.host.note(this.generation, 0, this.resumedAt);
+    this.deps.note(this.generation, 0, this.resumedAt);
   }
 
   /** Fixes the state as it is now. The host must keep its pages until the result has been written. */

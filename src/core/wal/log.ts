@@ -40,7 +40,7 @@ export interface Oldest {
   readonly needed: number;
 }
 
-export interface SegmentedLogParts {
+export interface SegmentedLogDependencies {
   readonly volume: Volume;
   readonly entries: EntryLog;
   readonly pool: SegmentPool;
@@ -106,17 +106,17 @@ export class SegmentedLog implements WriteAheadLog, LogRoom {
   private unwritten: { readonly error: Error; readonly again: () => void } | undefined;
 
   /** Use `openLog`. */
-  constructor(parts: SegmentedLogParts) {
-    const { volume, oldest } = parts;
+  constructor(deps: SegmentedLogDependencies) {
+    const { volume, oldest } = deps;
     this.volume = volume;
-    this.entries = parts.entries;
-    this.pool = parts.pool;
-    this.copy = parts.copy;
-    this.repair = parts.repair;
-    this.recovered = parts.recovered;
-    this.segment = parts.segment;
-    this.end = parts.end;
-    this.durable = parts.flush;
+    this.entries = deps.entries;
+    this.pool = deps.pool;
+    this.copy = deps.copy;
+    this.repair = deps.repair;
+    this.recovered = deps.recovered;
+    this.segment = deps.segment;
+    this.end = deps.end;
+    this.durable = deps.flush;
     this.oldestKept = oldest.kept;
     this.headedFrom = oldest.headed;
     this.cleaner = new SegmentCleaner({ volume, lowest: oldest.kept, removed: (number) => this.removed(number) });

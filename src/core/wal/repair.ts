@@ -13,7 +13,7 @@ export interface RepairOptions {
   readonly groups: readonly GroupId[];
 }
 
-export interface RepairParts {
+export interface RepairDependencies {
   readonly volume: Volume;
   readonly identity: () => number;
   readonly segmentBytes: number;
@@ -26,12 +26,12 @@ export interface RepairParts {
  * then resends the entries. Fails with {@link AmnesiaError} if a vote may have been lost.
  */
 export function repairLog(
-  parts: RepairParts,
+  deps: RepairDependencies,
   options: RepairOptions,
   damage: LogDamageError,
   done: (error: Error | undefined, log: SegmentedLog | undefined) => void,
 ): void {
-  const { volume, copy } = parts;
+  const { volume, copy } = deps;
   const survey = surveyLog(volume);
   const hardStates = planRepair(survey, copy?.found, options.groups);
   if (hardStates === undefined) {
@@ -39,7 +39,7 @@ export function repairLog(
     return;
   }
   const sequence = Math.max(survey.lastSequence, copy?.found?.flush ?? 0) + 1;
-  resetLog({ ...parts, ...survey, hardStates, sequence }, (error, empty) => {
+  resetLog({ ...deps, ...survey, hardStates, sequence }, (error, empty) => {
     if (empty === undefined) {
       done(error, undefined);
       return;

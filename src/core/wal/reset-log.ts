@@ -9,7 +9,7 @@ import { SEGMENT_HEAD_BYTES, type Segment, encodeSegmentHead, segmentName } from
 import { SegmentPool } from "./segment-pool.ts";
 import type { Volume } from "./volume.ts";
 
-export interface ResetOptions {
+export interface ResetDependencies {
   readonly volume: Volume;
   readonly identity: () => number;
   readonly segmentBytes: number;
@@ -38,13 +38,13 @@ type ResetDone = (error: Error | undefined, empty: EmptyLog | undefined) => void
  * Starts an empty log after a damaged one, which is left untouched. The switch is atomic: a restart finds the damaged
  * log until the single frame written here is durable, and ignores it afterwards.
  */
-export function resetLog(options: ResetOptions, done: ResetDone): void {
-  const { volume, identity, segmentBytes, numbers, lastUsed, hardStates } = options;
+export function resetLog(deps: ResetDependencies, done: ResetDone): void {
+  const { volume, identity, segmentBytes, numbers, lastUsed, hardStates } = deps;
   const blank = numbers
     .filter((number) => number > lastUsed)
     .map((number) => ({ number, name: segmentName(number) }))
     .map(({ number, name }) => ({ number, name, bytes: volume.size(name), salt: identity() }));
-  const entries = new EntryLog(volume, options.pathOf);
+  const entries = new EntryLog(volume, deps.pathOf);
   for (const [group, hardState] of hardStates) entries.absorbHardState(group, hardState);
   const unit = new ByteWriter();
   unit.skip(UNIT_HEAD_BYTES);
@@ -71,7 +71,7 @@ export function resetLog(options: ResetOptions, done: ResetDone): void {
         }
         unit.patchU32(oldestAt, segment.number);
         entries.addSegment(segment);
-        writeFirst(options, unit.written(), { entries, pool, segment }, done);
+        writeFirst(deps, unit.written(), { entries, pool, segment }, done);
       });
     });
   });
@@ -90,7 +90,7 @@ function writeHeads(volume: Volume, segments: Segment[], done: (error?: Error) =
 }
 
 function writeFirst(
-  { volume, sequence }: ResetOptions,
+  { volume, sequence }: ResetDependencies,
   unit: Uint8Array,
   log: Pick<EmptyLog, "entries" | "pool" | "segment">,
   done: ResetDone,

@@ -48,7 +48,7 @@ export interface Scan {
   readonly remains: readonly Remains[];
 }
 
-export interface ScanOptions {
+export interface ScanDependencies {
   readonly volume: Volume;
   /** Maps a file name to the path shown in messages. */
   readonly pathOf: (name: string) => string;
@@ -68,8 +68,8 @@ const PIECE_BYTES = 1024 * 1024;
  * @throws {LogCorruptError}
  * @throws {LogFormatError}
  */
-export function scanLog(options: ScanOptions): Steps<Scan> {
-  return new Scanner(options).run();
+export function scanLog(deps: ScanDependencies): Steps<Scan> {
+  return new Scanner(deps).run();
 }
 
 class Scanner {
@@ -85,7 +85,7 @@ class Scanner {
   /** Holds one segment after another. Otherwise a start would make as much garbage as the log has bytes. */
   private buffer = new Uint8Array(0);
 
-  constructor(private readonly options: ScanOptions) {}
+  constructor(private readonly deps: ScanDependencies) {}
 
   *run(): Steps<Scan> {
     this.loadHeads();
@@ -97,7 +97,7 @@ class Scanner {
   }
 
   private loadHeads(): void {
-    const { volume } = this.options;
+    const { volume } = this.deps;
     const numbers: number[] = [];
     for (const name of volume.list()) {
       const number = segmentNumber(name);
@@ -116,7 +116,7 @@ class Scanner {
 
   /** Whether a repair reset the log at this segment. Earlier segments are then obsolete, but may still exist. */
   private startsWithReset(number: number): boolean {
-    const { volume } = this.options;
+    const { volume } = this.deps;
     const name = segmentName(number);
     const head = decodeSegmentHead(volume.read(name, 0, SEGMENT_HEAD_BYTES));
     if (head === undefined || head.number !== number || head.format > LOG_FORMAT) return false;
@@ -129,7 +129,7 @@ class Scanner {
   }
 
   private loadHead(number: number): void {
-    const { volume, pathOf } = this.options;
+    const { volume, pathOf } = this.deps;
     const name = segmentName(number);
     const bytes = volume.size(name);
     const head = decodeSegmentHead(volume.read(name, 0, SEGMENT_HEAD_BYTES));
@@ -153,7 +153,7 @@ class Scanner {
     if (this.buffer.length !== segment.bytes) this.buffer = new Uint8Array(segment.bytes);
     const bytes = this.buffer;
     for (let at = 0; at < bytes.length; at += PIECE_BYTES) {
-      const piece = this.options.volume.read(segment.name, at, PIECE_BYTES, bytes.subarray(at));
+      const piece = this.deps.volume.read(segment.name, at, PIECE_BYTES, bytes.subarray(at));
       if (piece.buffer !== bytes.buffer) bytes.set(piece, at);
       yield;
     }
@@ -164,7 +164,7 @@ class Scanner {
       this.begin(bytes, at, segment, frame.sequence);
       if (frame.sequence !== this.flush.sequence + 1) throw this.gapBefore(segment, at);
       this.checkMark(bytes, at, segment);
-      this.options.onFrame(bytes, frame, segment, at);
+      this.deps.onFrame(bytes, frame, segment, at);
       // The sequence continues here, so earlier bytes that looked torn were not a flush.
       this.remains.length = 0;
       this.last = { segment, offset: at, before: this.flush };
@@ -230,7 +230,7 @@ class Scanner {
   }
 
   private corrupt(name: string, offset: number, what: string): LogCorruptError {
-    return new LogCorruptError(this.options.pathOf(name), offset, what);
+    return new LogCorruptError(this.deps.pathOf(name), offset, what);
   }
 }
 

@@ -1,7 +1,7 @@
 import type { Volume } from "./volume.ts";
 import { segmentName } from "./segment.ts";
 
-export interface SegmentCleanerOptions {
+export interface SegmentCleanerDependencies {
   readonly volume: Volume;
   /** The oldest existing segment. */
   readonly lowest: number;
@@ -20,9 +20,9 @@ export class SegmentCleaner {
   private oldestNeeded: number;
   private removing = false;
 
-  constructor(private readonly options: SegmentCleanerOptions) {
-    this.lowest = options.lowest;
-    this.oldestNeeded = options.lowest;
+  constructor(private readonly deps: SegmentCleanerDependencies) {
+    this.lowest = deps.lowest;
+    this.oldestNeeded = deps.lowest;
   }
 
   /** Allows deleting the segments before `oldestNeeded`. Their content must be obsolete or durable elsewhere. */
@@ -45,12 +45,12 @@ export class SegmentCleaner {
     if (this.removing || this.lowest >= this.oldestNeeded || this.lowest >= Math.min(...this.pins.values())) return;
     this.removing = true;
     const number = this.lowest;
-    this.options.volume.remove(segmentName(number), (error) => {
+    this.deps.volume.remove(segmentName(number), (error) => {
       this.removing = false;
       // A failed deletion is retried on the next release.
       if (error !== undefined) return;
       this.lowest = number + 1;
-      this.options.removed(number);
+      this.deps.removed(number);
       this.proceed();
     });
   }

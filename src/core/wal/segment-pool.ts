@@ -3,7 +3,7 @@ import { tryWrite, UnwrittenError } from "./errors.ts";
 import { SEGMENT_HEAD_BYTES, type Segment, encodeSegmentHead, segmentName } from "./segment.ts";
 import type { Volume } from "./volume.ts";
 
-export interface SegmentPoolOptions {
+export interface SegmentPoolDependencies {
   readonly volume: Volume;
   /** The normal segment size. */
   readonly segmentBytes: number;
@@ -45,9 +45,9 @@ export class SegmentPool {
   /** A disk error from writing a header. It is fatal for the log even if space remains (rule D9). */
   failure: Error | undefined;
 
-  constructor(private readonly options: SegmentPoolOptions) {
-    this.blank = [...options.blank];
-    this.nextNumber = options.nextNumber;
+  constructor(private readonly deps: SegmentPoolDependencies) {
+    this.blank = [...deps.blank];
+    this.nextNumber = deps.nextNumber;
   }
 
   /** Whether the reserve segment exists. */
@@ -63,7 +63,7 @@ export class SegmentPool {
   /** Starts creating a segment, unless enough are ready or the last attempt failed. */
   prepare(): void {
     if (this.blank.length >= READY || this.creating || this.paused || this.failure !== undefined) return;
-    this.create(this.options.segmentBytes);
+    this.create(this.deps.segmentBytes);
   }
 
   /** Resumes creating segments after the disk was full. */
@@ -76,7 +76,7 @@ export class SegmentPool {
   /** Calls back when a blank segment is ready or its creation has failed. */
   demand(done: (error: Error | undefined) => void): void {
     if (this.blank.length > 0) done(undefined);
-    else this.create(this.options.segmentBytes, done);
+    else this.create(this.deps.segmentBytes, done);
   }
 
   /**
@@ -110,12 +110,12 @@ export class SegmentPool {
       return;
     }
     if (this.creating || this.paused) return;
-    const { segmentBytes } = this.options;
+    const { segmentBytes } = this.deps;
     this.create(this.blank.some(fits) ? segmentBytes : Math.max(segmentBytes, SEGMENT_HEAD_BYTES + unitBytes));
   }
 
   private create(bytes: number, done: (error: Error | undefined) => void = () => {}): void {
-    const { volume, identity } = this.options;
+    const { volume, identity } = this.deps;
     const number = this.nextNumber;
     const { headless } = this;
     const segment = headless ?? { number, name: segmentName(number), bytes, salt: identity() };

@@ -8,7 +8,7 @@ import type { Budget } from "./namespace/cells.ts";
 import { parseEntry, parseMark, printEntry, printMark, valueOf } from "./namespace/entries.ts";
 import { NamespaceKeys, readKey, readTags } from "./namespace/keys.ts";
 import { counts, type NamespaceMark, type PresentMark, Stamps, VOID_MARK } from "./namespace/stamps.ts";
-import { type NamespaceParts, TaggedLoad, type TaggedLoader, type Tags } from "./namespace/tagged-load.ts";
+import { type NamespaceDependencies, TaggedLoad, type TaggedLoader, type Tags } from "./namespace/tagged-load.ts";
 import { type OptionReaders, readOptions, requestOptions } from "./options.ts";
 import { readFlag, readForHandle, readListener, readNumber, readText } from "./values.ts";
 
@@ -125,7 +125,7 @@ export interface CacheNamespace<T> {
 
 /** The steps below the public methods, on which `mufakat/next` builds. They do not check their arguments. */
 export interface NamespaceProtocol {
-  readonly parts: Pick<NamespaceParts, "stamps" | "nearHits">;
+  readonly deps: Pick<NamespaceDependencies, "stamps" | "nearHits">;
   mark(options: MarkOptions): Promise<PresentMark>;
   budget(options: NamespaceReadOptions): Budget;
   change<Result>(options: RequestOptions, run: (budget: Budget) => Promise<Result>): Promise<Result>;
@@ -146,7 +146,7 @@ const markOptions: OptionReaders<MarkOptions> = { ...readingOptions, tags: readT
 const setOptions: OptionReaders<NamespaceSetOptions> = { ...markOptions, ttlMs: readNumber, mark: readText };
 const taggedLoadOptions: OptionReaders<NamespaceLoadOptions> = { ...loadOptions, tags: readTags };
 
-export function cacheNamespace<T>(shared: Omit<NamespaceParts, "stamps">, name: string): CacheNamespace<T> {
+export function cacheNamespace<T>(shared: Omit<NamespaceDependencies, "stamps">, name: string): CacheNamespace<T> {
   const open = (given: unknown, what: string): Namespace => new Namespace(shared, readText(given, what));
   const namespace = readForHandle(open, name, "The namespace's name");
   const handle: CacheNamespace<T> & { [PROTOCOL]: () => NamespaceProtocol } = {
@@ -189,11 +189,11 @@ function rejecting<Result>(call: () => Promise<unknown>): Promise<Result> {
 /** The methods of a namespace, for arguments that have been read. */
 class Namespace implements NamespaceProtocol {
   private readonly keys: NamespaceKeys;
-  readonly parts: NamespaceParts;
+  readonly deps: NamespaceDependencies;
 
-  constructor(shared: Omit<NamespaceParts, "stamps">, name: string) {
+  constructor(shared: Omit<NamespaceDependencies, "stamps">, name: string) {
     this.keys = new NamespaceKeys(name);
-    this.parts = { ...shared, stamps: new Stamps(shared.cells, this.keys) };
+    this.deps = { ...shared, stamps: new Stamps(shared.cells, this.keys) };
   }
 
   get(key: string, options: NamespaceReadOptions): Promise<unknown> {
@@ -207,15 +207,15 @@ class Namespace implements NamespaceProtocol {
   }
 
   private nearHit(key: EntryKey, tags: readonly string[], { signal }: RequestOptions): Promise<unknown> | undefined {
-    return typeof key === "string" && !signal?.aborted ? this.parts.nearHits?.find(this.keys, key, tags) : undefined;
+    return typeof key === "string" && !signal?.aborted ? this.deps.nearHits?.find(this.keys, key, tags) : undefined;
   }
 
   private likeHit(miss: Promise<unknown>): Promise<unknown> {
-    return this.parts.nearHits?.near.likeHit(miss) ?? miss;
+    return this.deps.nearHits?.near.likeHit(miss) ?? miss;
   }
 
   private async read(key: EntryKey, options: NamespaceReadOptions): Promise<unknown> {
-    const { caller, cells, stamps } = this.parts;
+    const { caller, cells, stamps } = this.deps;
     const budget = this.budget(options);
     try {
       const [cell] = await cells.read([await key], budget);
@@ -229,7 +229,7 @@ class Namespace implements NamespaceProtocol {
   }
 
   async set(key: string, value: unknown, options: NamespaceSetOptions): Promise<boolean> {
-    const { caller, cells, stamps } = this.parts;
+    const { caller, cells, stamps } = this.deps;
     const budget = this.budget(options);
     const tags = tagsOf(options);
     const ttl = ttlOf(options);
@@ -264,38 +264,38 @@ class Namespace implements NamespaceProtocol {
         onFailOpen = () => {};
       },
     };
-    return new TaggedLoad(this.parts, { ...request, key: await key }).run();
+    return new TaggedLoad(this.deps, { ...request, key: await key }).run();
   }
 
   delete(key: string, options: RequestOptions): Promise<boolean> {
-    return this.change(options, async (budget) => this.parts.cells.remove(await this.keys.entry(key), budget));
+    return this.change(options, async (budget) => this.deps.cells.remove(await this.keys.entry(key), budget));
   }
 
   invalidate(tags: readonly string[], options: RequestOptions): Promise<void> {
-    return this.change(options, (budget) => this.parts.stamps.invalidate(tags, budget));
+    return this.change(options, (budget) => this.deps.stamps.invalidate(tags, budget));
   }
 
   clear(options: RequestOptions): Promise<void> {
-    return this.change(options, (budget) => this.parts.stamps.clear(budget));
+    return this.change(options, (budget) => this.deps.stamps.clear(budget));
   }
 
   mark(options: MarkOptions): Promise<PresentMark> {
-    const marked = this.parts.stamps.mark(tagsOf(options), this.budget(options));
+    const marked = this.deps.stamps.mark(tagsOf(options), this.budget(options));
     return marked.catch((error: unknown) => survive(options, error) ?? VOID_MARK);
   }
 
   isCurrent(mark: NamespaceMark, options: MarkOptions): Promise<boolean> {
-    const checked = this.parts.stamps.isCurrent(mark, tagsOf(options), this.budget(options));
+    const checked = this.deps.stamps.isCurrent(mark, tagsOf(options), this.budget(options));
     return checked.catch((error: unknown) => survive(options, error) ?? false);
   }
 
   /** An invalidation never fails open, even if the application passes that option. `close()` waits for it. */
   change<Result>({ signal, timeoutMs }: RequestOptions, run: (budget: Budget) => Promise<Result>): Promise<Result> {
-    return this.parts.caller.closeAfter(run(this.budget({ signal, timeoutMs })));
+    return this.deps.caller.closeAfter(run(this.budget({ signal, timeoutMs })));
   }
 
   budget({ signal, failOpen, timeoutMs }: NamespaceReadOptions): Budget {
-    const { caller } = this.parts;
+    const { caller } = this.deps;
     const requestMs = failOpen && timeoutMs === undefined ? Math.min(caller.timeoutMs, FAIL_OPEN_MS) : undefined;
     const dueMs =
       caller.clock.monotonicMs() + inRange("timeoutMs", timeoutMs ?? caller.timeoutMs, 1, limits.maxRetryMs);

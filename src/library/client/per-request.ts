@@ -41,7 +41,7 @@ export function perRequest(create: (isShared?: boolean) => Caller, createForTake
   const requests: { readonly caller: Caller; readonly socket: { readonly readyState: number } }[] = [];
   const choose: Choose = (options) => {
     // A nested lock needs the client of the outer one, however old its request is.
-    const holder = options?.within?.lease?.host.caller;
+    const holder = options?.within?.lease?.deps.caller;
     if (holder !== undefined && own.has(holder)) return holder;
     const known = requests.find(({ socket }) => undefinedIfThrows(() => socket.readyState));
     if (known !== undefined) return known.caller;

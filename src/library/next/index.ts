@@ -7,7 +7,7 @@ import { readObject } from "../client/values.ts";
 import { warnOnce } from "../client/warnings.ts";
 import { MAX_TAG_LENGTH, TESTED_VERSIONS, usesOwnCache, warnIfUntested } from "./internals.ts";
 import { revalidate } from "./revalidate.ts";
-import { host } from "./shared-store.ts";
+import { deps } from "./shared-store.ts";
 
 export { functionCacheHandler } from "./function-handler.ts";
 export { PageCacheHandler } from "./page-handler.ts";
@@ -31,8 +31,8 @@ export interface CacheSettings {
  */
 export function withCache<Config extends object>(config: Config = {} as Config): Config & CacheSettings {
   const { cacheHandlers } = readObject(config, "The configuration of Next.js") as Partial<CacheSettings>;
-  if (host.pathOf === undefined) throw new MufakatError("bad_request", "withCache belongs in next.config.");
-  const version = host.nextVersion?.() ?? OLDEST_NEXT;
+  if (deps.pathOf === undefined) throw new MufakatError("bad_request", "withCache belongs in next.config.");
+  const version = deps.nextVersion?.() ?? OLDEST_NEXT;
   if (version.localeCompare(OLDEST_NEXT, "en", { numeric: true }) < 0) {
     const why = "With a shared cache, earlier versions answer 404 for some pages and keep others stale";
     throw new MufakatError(
@@ -41,10 +41,10 @@ export function withCache<Config extends object>(config: Config = {} as Config):
     );
   }
   warnIfUntested(version);
-  const functions = host.pathOf("function-handler.mjs");
+  const functions = deps.pathOf("function-handler.mjs");
   return {
     ...config,
-    cacheHandler: host.pathOf("page-handler.mjs"),
+    cacheHandler: deps.pathOf("page-handler.mjs"),
     cacheHandlers: { ...cacheHandlers, default: functions, remote: functions },
     cacheMaxMemorySize: 0,
   };

@@ -5,11 +5,11 @@ import { fileURLToPath } from "node:url";
 // oxlint-disable-next-line import/no-unassigned-import -- it gives the client Node's network
 import "../client/node.ts";
 import { readVariables } from "../client/node/variables.ts";
-import { host } from "./shared-store.ts";
+import { deps } from "./shared-store.ts";
 
-host.readVariables = readVariables;
-host.pathOf = (file) => join(dirname(ownPath()), file);
-host.nextVersion = () => {
+deps.readVariables = readVariables;
+deps.pathOf = (file) => join(dirname(ownPath()), file);
+deps.nextVersion = () => {
   try {
     return (createRequire(ownPath())("next/package.json") as { version: string }).version;
   } catch {

@@ -53,7 +53,7 @@ export class PathStamps {
     private readonly protocol: NamespaceProtocol,
     private readonly report: (error: unknown) => void,
   ) {
-    this.stamps = protocol.parts.stamps;
+    this.stamps = protocol.deps.stamps;
   }
 
   /** Like the namespace's `isCurrent`, but a path needs no stamp. @throws if the cache is unavailable */
@@ -71,7 +71,7 @@ export class PathStamps {
     if (doubtful.some(({ tag, stamp }) => !isListable(tag) || isFromInvalidation(stamp))) return false;
     // A near cache holds no missing keys, so every later hit for this URL would need a request.
     const missing = doubtful.filter(({ stamp }) => stamp === undefined).map(({ tag }) => tag);
-    if (this.protocol.parts.nearHits && missing.length > 0) this.stamps.stamp(missing, budget).catch(this.report);
+    if (this.protocol.deps.nearHits && missing.length > 0) this.stamps.stamp(missing, budget).catch(this.report);
     // The buckets must be read after the stamps. Otherwise a path could be listed and lose its stamp in between.
     const hashes = doubtful.map(({ tag }) => hashOf(tag));
     return this.areUnlisted(hashes, since, budget);

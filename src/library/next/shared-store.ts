@@ -11,7 +11,7 @@ import { isLocal, variable } from "./internals.ts";
 import { LocalStore } from "./local-store.ts";
 import type { Store } from "./store.ts";
 
-interface Host {
+interface RuntimeDependencies {
   /** Reads the variables, and the files that they name. */
   readVariables?: () => ClientSettings | undefined;
   /** Returns the path of a file beside the entry point. */
@@ -20,7 +20,7 @@ interface Host {
 }
 
 /** What only Node can do. The Edge runtime loads the handlers too, so `node.ts` fills this in. */
-export const host: Host = {};
+export const deps: RuntimeDependencies = {};
 
 /** The symbol is global, because Next.js loads the handlers from their files, and bundles a second copy for routes. */
 const STORE = Symbol.for("mufakat.nextStore");
@@ -61,14 +61,14 @@ function brokenStore(error: unknown): Store {
 
 function openStore(): Store {
   if (isLocal()) return new LocalStore();
-  const { urls, ...settings } = host.readVariables?.() ?? {};
+  const { urls, ...settings } = deps.readVariables?.() ?? {};
   const name = "MUFAKAT_NEXT_NEAR_CACHE_MB";
   const megabytes = inRange(name, readNumber(variable(name) ?? 0, name), 0, libraryLimits.maxNearCacheBytes / MIB);
   const cluster = connect(urls, {
     ...settings,
     // A server's Edge routes share its variables.
     nearCache: megabytes > 0 && isServerRuntime ? { maxBytes: megabytes * MIB } : undefined,
-    transport: host.readVariables === undefined ? "http" : undefined,
+    transport: deps.readVariables === undefined ? "http" : undefined,
   });
   const store = new ClusterStore(cluster.cacheNamespace(variable("MUFAKAT_NEXT_NAMESPACE") ?? "next"));
   return {

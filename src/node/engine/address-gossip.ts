@@ -1,6 +1,6 @@
 import { CORRECTIONS_LEVEL } from "../../core/kernel/feature-level.ts";
 import type { NodeFacts, ReplicaId } from "../../core/raft/types.ts";
-import type { GroupServices } from "./consensus/group-services.ts";
+import type { GroupDependencies } from "./consensus/group-dependencies.ts";
 import type { ReplicaAddress } from "./peer-messages.ts";
 import type { PeerNetwork } from "./ports.ts";
 
@@ -16,7 +16,7 @@ export class AddressGossip {
   constructor(
     /** The facts that each connected peer has announced. */
     private readonly announcements: ReadonlyMap<ReplicaId, NodeFacts>,
-    private readonly services: Pick<GroupServices, "features" | "send">,
+    private readonly deps: Pick<GroupDependencies, "features" | "send">,
     private readonly network: Pick<PeerNetwork, "told">,
   ) {}
 
@@ -26,8 +26,8 @@ export class AddressGossip {
     const places = [...this.announcements].map(([replica, { peerAddress: address }]) => ({ replica, address }));
     for (const peer of this.announcements.keys()) {
       const others = places.filter(({ replica }) => replica !== peer);
-      if (others.length === 0 || !this.services.features.knows(peer, CORRECTIONS_LEVEL)) continue;
-      this.services.send(peer, { type: "places", places: others });
+      if (others.length === 0 || !this.deps.features.knows(peer, CORRECTIONS_LEVEL)) continue;
+      this.deps.send(peer, { type: "places", places: others });
     }
   }
 

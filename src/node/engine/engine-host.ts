@@ -5,18 +5,18 @@ import type { GroupStop } from "./consensus/group-stop.ts";
 import type { DiskState } from "./disk-report.ts";
 import type { Clock, PeerNetwork, TurnScheduler } from "./ports.ts";
 import type { ShardOptions } from "./shards/shards.ts";
-import type { SnapshotEvent, SnapshotPorts } from "./snapshots/group-snapshots.ts";
+import type { SnapshotEvent, SnapshotDependencies } from "./snapshots/group-snapshots.ts";
 import type { SyncTimes } from "./sync-times.ts";
 import type { LongTurn } from "./turn-watch.ts";
 
 /** The engine's dependencies, supplied by the server or the simulator. */
-export interface EnginePorts {
+export interface EngineDependencies {
   readonly clock: Clock;
   readonly network: PeerNetwork;
   readonly scheduler: TurnScheduler;
   readonly heartbeatIntervalMs: number;
   readonly log: WriteAheadLog;
-  readonly snapshots: SnapshotPorts;
+  readonly snapshots: SnapshotDependencies;
   /** The host records the duration of each log sync here. */
   readonly syncTimes: SyncTimes;
   /** The facts that this node announces about itself, if any. */

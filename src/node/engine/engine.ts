@@ -8,12 +8,12 @@ import { CommitNotices } from "./commit-notices.ts";
 import { Components } from "./components.ts";
 import { FeatureLevels } from "./consensus/feature-levels.ts";
 import type { AnyGroup } from "./consensus/group-host.ts";
-import type { GroupServices } from "./consensus/group-services.ts";
+import type { GroupDependencies } from "./consensus/group-dependencies.ts";
 import type { GroupStop } from "./consensus/group-stop.ts";
 import type { Members } from "./consensus/members.ts";
 import { ConsistentSnapshots } from "./consistent-snapshots/consistent-snapshots.ts";
 import { DiskWatch } from "./disk-watch.ts";
-import type { EngineEvents, EnginePorts } from "./engine-host.ts";
+import type { EngineEvents, EngineDependencies } from "./engine-host.ts";
 import { HealthWatch } from "./health/health-watch.ts";
 import { Flushes } from "./flushes.ts";
 import type { LoopComponent } from "./loop-component.ts";
@@ -34,7 +34,7 @@ import { AppliedPositions } from "./applied-positions.ts";
 import type { ShardReport } from "./shards/shard-reports.ts";
 import { Shards } from "./shards/shards.ts";
 import { ChunkQueue } from "./snapshots/chunk-queue.ts";
-import type { SnapshotEvent, SnapshotPorts } from "./snapshots/group-snapshots.ts";
+import type { SnapshotEvent, SnapshotDependencies } from "./snapshots/group-snapshots.ts";
 import { keepReplayBudget } from "./snapshots/replay-budget.ts";
 import { EngineStatistics } from "./statistics.ts";
 import { TickSchedule } from "./tick-schedule.ts";
@@ -48,7 +48,7 @@ const isWaiting = (group: AnyGroup): boolean => group.isWaiting;
  * A node's event loop for all its Raft groups and components. The engine has no clock, socket or disk of its own. Its
  * host calls {@link pacedTurn} when a turn was requested or a tick is due. Start reading at {@link runSteps}.
  */
-export class Engine implements PeerEvents, GroupServices {
+export class Engine implements PeerEvents, GroupDependencies {
   readonly statistics = new EngineStatistics();
   readonly disk: DiskWatch;
   readonly health: HealthWatch;
@@ -86,23 +86,23 @@ export class Engine implements PeerEvents, GroupServices {
 
   constructor(
     readonly self: ReplicaId,
-    private readonly ports: EnginePorts,
+    private readonly deps: EngineDependencies,
     private readonly events: EngineEvents,
   ) {
-    this.disk = new DiskWatch(self, ports.log.room, ports.syncTimes);
-    this.health = new HealthWatch(this, Math.max(0, Math.floor(ports.clock.wallMs())));
+    this.disk = new DiskWatch(self, deps.log.room, deps.syncTimes);
+    this.health = new HealthWatch(this, Math.max(0, Math.floor(deps.clock.wallMs())));
     this.progress = new AppliedPositions(this.groups);
     this.memory = new MemoryReports(self);
-    this.features = new FeatureLevels(ports.featureLevel ?? FEATURE_LEVEL);
+    this.features = new FeatureLevels(deps.featureLevel ?? FEATURE_LEVEL);
     this.turns = new TurnWatch(() => this.nowMs());
-    this.ticks = new TickSchedule(ports.heartbeatIntervalMs);
-    this.frames = new PeerFrames(ports.network, this.notices);
+    this.ticks = new TickSchedule(deps.heartbeatIntervalMs);
+    this.frames = new PeerFrames(deps.network, this.notices);
     this.flushes = new Flushes(this.groups, this, this.notices, this.turns);
     this.reports = new NodeReports(this, events);
-    this.gossip = new AddressGossip(this.announcements, this, ports.network);
-    this.shards = new Shards(this.groups, this, ports.shards);
-    this.consistentSnapshots = new ConsistentSnapshots(this, ports.snapshots.store);
-    ports.snapshots.store.stored = (group, error, snapshot, bytes) => {
+    this.gossip = new AddressGossip(this.announcements, this, deps.network);
+    this.shards = new Shards(this.groups, this, deps.shards);
+    this.consistentSnapshots = new ConsistentSnapshots(this, deps.snapshots.store);
+    deps.snapshots.store.stored = (group, error, snapshot, bytes) => {
       this.groups.get(group)?.snapshotStored(error, snapshot, bytes);
     };
   }
@@ -371,7 +371,7 @@ export class Engine implements PeerEvents, GroupServices {
   }
 
   private followPeers(members: Members): void {
-    const { network } = this.ports;
+    const { network } = this.deps;
     network.follow(members);
     for (const replica of members.replicas.keys()) if (replica !== this.self) this.frames.open(replica);
     for (const peer of this.frames.peers()) {
@@ -385,11 +385,11 @@ export class Engine implements PeerEvents, GroupServices {
   }
 
   get log(): WriteAheadLog {
-    return this.ports.log;
+    return this.deps.log;
   }
 
-  get snapshots(): SnapshotPorts {
-    return this.ports.snapshots;
+  get snapshots(): SnapshotDependencies {
+    return this.deps.snapshots;
   }
 
   addGroup(group: AnyGroup): void {
@@ -428,15 +428,15 @@ export class Engine implements PeerEvents, GroupServices {
   }
 
   nowMs(): number {
-    return this.ports.clock.monotonicMs();
+    return this.deps.clock.monotonicMs();
   }
 
   announced(replica: ReplicaId): NodeFacts | undefined {
-    return replica === this.self ? this.ports.node?.() : this.announcements.get(replica);
+    return replica === this.self ? this.deps.node?.() : this.announcements.get(replica);
   }
 
   isConnected(peer: ReplicaId): boolean {
-    return this.ports.network.isConnected(peer);
+    return this.deps.network.isConnected(peer);
   }
 
   heardAtMs(peer: ReplicaId): number {
@@ -444,7 +444,7 @@ export class Engine implements PeerEvents, GroupServices {
   }
 
   resetConnection(peer: ReplicaId): void {
-    this.ports.network.reset?.(peer);
+    this.deps.network.reset?.(peer);
   }
 
   leaderChanged(group: GroupId, term: number, leader: ReplicaId, wasHandedOver: boolean): void {
@@ -484,7 +484,7 @@ export class Engine implements PeerEvents, GroupServices {
       this.inbox.push({ peer, message });
       if (!isRoutine(message)) this.isFullTurnDue = true;
     }
-    this.ports.scheduler.requestTurn();
+    this.deps.scheduler.requestTurn();
     return true;
   }
 
@@ -520,13 +520,13 @@ export class Engine implements PeerEvents, GroupServices {
   /** Requests a full turn. */
   wake(): void {
     this.isFullTurnDue = true;
-    this.ports.scheduler.requestTurn();
+    this.deps.scheduler.requestTurn();
   }
 
   /** Requests a turn for the components only. */
   wakeComponents(): void {
     this.components.wake();
-    this.ports.scheduler.requestTurn();
+    this.deps.scheduler.requestTurn();
   }
 
   /** Requests a tick outside the schedule, for a host that moves the clock itself and calls {@link turn}. */

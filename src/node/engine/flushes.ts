@@ -4,11 +4,14 @@ import type { GroupId, Message } from "../../core/raft/types.ts";
 import type { LogRecord } from "../../core/wal/records.ts";
 import type { CommitNotices } from "./commit-notices.ts";
 import type { AnyGroup } from "./consensus/group-host.ts";
-import type { GroupServices } from "./consensus/group-services.ts";
+import type { GroupDependencies } from "./consensus/group-dependencies.ts";
 import type { JoinedFlush } from "./loop-component.ts";
 import type { TurnWatch } from "./turn-watch.ts";
 
-type FlushServices = Pick<GroupServices, "self" | "log" | "disk" | "statistics" | "nowMs" | "send" | "wake" | "fail">;
+type FlushDependencies = Pick<
+  GroupDependencies,
+  "self" | "log" | "disk" | "statistics" | "nowMs" | "send" | "wake" | "fail"
+>;
 
 /** The records of one log write, and the work that waits for it to be durable. */
 interface Flush extends JoinedFlush {
@@ -46,7 +49,7 @@ export class Flushes {
 
   constructor(
     private readonly groups: ReadonlyMap<GroupId, AnyGroup>,
-    private readonly services: FlushServices,
+    private readonly deps: FlushDependencies,
     private readonly notices: CommitNotices,
     private readonly turns: TurnWatch,
   ) {}
@@ -63,14 +66,14 @@ export class Flushes {
 
   /** Whether a {@link tick} still has to settle the log. */
   get isBusy(): boolean {
-    return this.services.statistics.flushes !== this.settledFlushes;
+    return this.deps.statistics.flushes !== this.settledFlushes;
   }
 
   /** Settles the log if no flush has run since the previous tick. */
   tick(): void {
-    const { flushes } = this.services.statistics;
+    const { flushes } = this.deps.statistics;
     if (flushes === this.flushesAtTick && this.flushing === undefined) {
-      this.services.log.settle();
+      this.deps.log.settle();
       this.settledFlushes = flushes;
     }
     this.flushesAtTick = flushes;
@@ -84,7 +87,7 @@ export class Flushes {
     if (hardState !== undefined) {
       dropHardState(records, id);
       records.push({ type: "hardState", group: id, hardState });
-      if (hardState.vote === this.services.self) this.services.statistics.elections++;
+      if (hardState.vote === this.deps.self) this.deps.statistics.elections++;
     }
     if (logStart !== undefined) records.push({ type: "logStart", group: id, ...logStart });
     if (truncateFrom !== undefined) records.push({ type: "truncate", group: id, fromIndex: truncateFrom });
@@ -103,7 +106,7 @@ export class Flushes {
   /** Starts the next flush, or postpones it for one turn at most. */
   write(): void {
     this.isPostponed = !this.isPostponed && this.shouldReplyFirst();
-    if (this.isPostponed) this.services.wake();
+    if (this.isPostponed) this.deps.wake();
     else this.start();
   }
 
@@ -112,18 +115,18 @@ export class Flushes {
    */
   release(): void {
     if (this.durable.length === 0) return;
-    const { durable, services } = this;
+    const { durable, deps } = this;
     this.durable = [];
     for (const flush of durable) {
       for (const written of flush.written) written();
       for (const { group, mark } of flush.marks) {
         const { commitIndex } = group.raft.log;
         group.persisted(mark);
-        if (group.raft.log.commitIndex > commitIndex) services.wake();
+        if (group.raft.log.commitIndex > commitIndex) deps.wake();
       }
       for (const message of flush.deferred) {
         if (this.groups.get(message.group)?.raft.stillHolds(message) !== true) continue;
-        services.send(message.to, { type: "raft", message });
+        deps.send(message.to, { type: "raft", message });
       }
     }
   }
@@ -149,24 +152,24 @@ export class Flushes {
       return;
     }
     this.flushing = flush;
-    const { services } = this;
-    const startMs = services.nowMs();
-    services.statistics.flushes++;
+    const { deps } = this;
+    const startMs = deps.nowMs();
+    deps.statistics.flushes++;
     for (const record of flush.records) {
-      if (record.type === "entries") services.statistics.flushedEntries += record.entries.length;
+      if (record.type === "entries") deps.statistics.flushedEntries += record.entries.length;
     }
-    services.disk.handedOver();
+    deps.disk.handedOver();
     this.notices.flushed();
-    services.log.flush(flush.records, (error) => {
+    deps.log.flush(flush.records, (error) => {
       if (error !== undefined) {
-        services.fail(error);
+        deps.fail(error);
         return;
       }
-      services.statistics.flushMs.observe(services.nowMs() - startMs);
+      deps.statistics.flushMs.observe(deps.nowMs() - startMs);
       this.flushing = undefined;
       this.durable.push(flush);
       this.isBlocking = this.turns.isRunning;
-      if (!this.turns.isRunning) services.wake();
+      if (!this.turns.isRunning) deps.wake();
     });
   }
 }

@@ -1,13 +1,13 @@
 import { CONTINUITY_LEVEL, LEVEL_0_4, LEVEL_0_6, LEVEL_0_7 } from "../../core/kernel/feature-level.ts";
 import type { ReplicaId } from "../../core/raft/types.ts";
-import type { GroupServices } from "./consensus/group-services.ts";
+import type { GroupDependencies } from "./consensus/group-dependencies.ts";
 import type { DiskReport, DiskState } from "./disk-report.ts";
 import type { HealthReport } from "./health/health-report.ts";
 import type { MemoryReports } from "./memory-reports.ts";
 import type { AppliedPositions } from "./applied-positions.ts";
 import type { EngineEvents } from "./engine-host.ts";
 
-interface ReportServices extends Pick<GroupServices, "disk" | "health" | "features" | "send" | "wake"> {
+interface ReportDependencies extends Pick<GroupDependencies, "disk" | "health" | "features" | "send" | "wake"> {
   readonly memory: MemoryReports;
   readonly progress: AppliedPositions;
   peers(): Iterable<ReplicaId>;
@@ -22,7 +22,7 @@ export class NodeReports {
   private hasDiskChange = false;
 
   constructor(
-    private readonly services: ReportServices,
+    private readonly deps: ReportDependencies,
     private readonly events: Pick<EngineEvents, "diskChanged">,
   ) {}
 
@@ -35,7 +35,7 @@ export class NodeReports {
   }
 
   heardDisk(peer: ReplicaId, report: DiskReport, nowMs: number): void {
-    const { disk } = this.services;
+    const { disk } = this.deps;
     const hadRoom = disk.allHaveRoom;
     disk.heard(peer, report, nowMs);
     if (!hadRoom || !disk.allHaveRoom) this.diskChanged();
@@ -50,56 +50,56 @@ export class NodeReports {
 
   /** Expires the peers' old reports, and repeats this node's report while it is short of memory. */
   tick(nowMs: number): void {
-    const { services } = this;
-    const { disk, features, memory } = services;
+    const { deps } = this;
+    const { disk, features, memory } = deps;
     disk.tick(nowMs);
     if (!memory.tick(nowMs)) return;
-    for (const peer of services.peers()) {
-      if (features.knows(peer, LEVEL_0_4)) services.send(peer, { type: "memoryShort", holders: memory.holders });
-      else if (features.knows(peer, CONTINUITY_LEVEL)) services.send(peer, { type: "memoryShort" });
+    for (const peer of deps.peers()) {
+      if (features.knows(peer, LEVEL_0_4)) deps.send(peer, { type: "memoryShort", holders: memory.holders });
+      else if (features.knows(peer, CONTINUITY_LEVEL)) deps.send(peer, { type: "memoryShort" });
     }
   }
 
   /** Sends the reports and the feature level periodically and when they change. New peers get the disk and the level. */
   sendDue(nowMs: number): void {
-    const { services } = this;
-    const { disk, features } = services;
+    const { deps } = this;
+    const { disk, features } = deps;
     if (disk.state !== this.diskState) {
       this.diskState = disk.state;
       this.diskChanged();
       this.events.diskChanged(disk.state, disk.refusal);
     }
     const due = disk.due(nowMs);
-    if (due !== undefined || services.health.report !== this.sentHealth) this.sendHealth();
+    if (due !== undefined || deps.health.report !== this.sentHealth) this.sendHealth();
     if (due !== undefined) this.sendProgress();
     if (due === undefined && this.newPeers.size === 0) return;
-    for (const peer of due === undefined ? this.newPeers : services.peers()) {
-      services.send(peer, { type: "disk", ...(due ?? disk.report) });
-      services.send(peer, { type: "features", level: features.announced });
+    for (const peer of due === undefined ? this.newPeers : deps.peers()) {
+      deps.send(peer, { type: "disk", ...(due ?? disk.report) });
+      deps.send(peer, { type: "features", level: features.announced });
     }
     this.newPeers.clear();
   }
 
   private sendHealth(): void {
-    const { services } = this;
-    const { report } = services.health;
+    const { deps } = this;
+    const { report } = deps.health;
     this.sentHealth = report;
-    for (const peer of services.peers()) {
-      if (services.features.knows(peer, LEVEL_0_7)) services.send(peer, report);
-      else if (services.features.knows(peer, LEVEL_0_6)) services.send(peer, { ...report, details: undefined });
+    for (const peer of deps.peers()) {
+      if (deps.features.knows(peer, LEVEL_0_7)) deps.send(peer, report);
+      else if (deps.features.knows(peer, LEVEL_0_6)) deps.send(peer, { ...report, details: undefined });
     }
   }
 
   private sendProgress(): void {
-    const { services } = this;
-    const positions = services.progress.applied();
-    for (const peer of services.peers()) {
-      if (services.features.knows(peer, LEVEL_0_7)) services.send(peer, { type: "progress", positions });
+    const { deps } = this;
+    const positions = deps.progress.applied();
+    for (const peer of deps.peers()) {
+      if (deps.features.knows(peer, LEVEL_0_7)) deps.send(peer, { type: "progress", positions });
     }
   }
 
   private diskChanged(): void {
     this.hasDiskChange = true;
-    this.services.wake();
+    this.deps.wake();
   }
 }

@@ -1,14 +1,14 @@
 import type { Backups } from "./backup/backups.ts";
 import type { CacheApi } from "./cache/cache-api.ts";
 import type { NodeStatus } from "./cluster/control-group.ts";
-import type { DispatcherOptions } from "./dispatch/dispatcher.ts";
+import type { DispatcherDependencies } from "./dispatch/dispatcher.ts";
 import type { DashboardPage } from "./pages/dashboard.ts";
 import type { RequestControls } from "./request-controls.ts";
 import type { SqsCredentials } from "./sqs/credentials.ts";
 import type { Metrics } from "./telemetry/metrics.ts";
 
 /** The dependencies of the HTTP application. */
-export interface ApplicationOptions extends DispatcherOptions {
+export interface ApplicationDependencies extends DispatcherDependencies {
   /** Enables `/connect`, which announces the members and leaders. */
   readonly status?: () => NodeStatus;
   /** Enables `/metrics`. */
@@ -28,6 +28,6 @@ export interface ApplicationOptions extends DispatcherOptions {
 }
 
 /** Implemented in `routes/` and injected by `main.ts`, so that the server does not depend on the routes. */
-export type CreateApplication = (options: ApplicationOptions) => {
+export type CreateApplication = (deps: ApplicationDependencies) => {
   fetch(request: Request, server: RequestControls): Response | Promise<Response>;
 };

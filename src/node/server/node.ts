@@ -23,7 +23,7 @@ import { openPastLedgers } from "./ledger/open-past-ledgers.ts";
 import { openValidator } from "./ledger/open-validator.ts";
 import { succeedLedger } from "./ledger/succession.ts";
 import type { OnClose, Reloaded, RunningNode } from "./running-node.ts";
-import { ServingNode, type ServingPorts } from "./assembly/serving-node.ts";
+import { ServingNode, type ServingDependencies } from "./assembly/serving-node.ts";
 import { ClusterBootstrap } from "./startup/cluster-bootstrap.ts";
 import { NodeFiles } from "./startup/node-files.ts";
 import { NodePeers } from "./startup/node-peers.ts";
@@ -38,14 +38,14 @@ import { SeriesFiles } from "./telemetry/time-series/series-files.ts";
 
 const DIRECTORY_CHECK_MS = 1_000;
 
-export interface NodeParts {
+export interface NodeDependencies {
   readonly createApp: CreateApplication;
   readonly log: Logger;
   readonly signal?: AbortSignal | undefined;
 }
 
 /** What a node has opened before it builds its engine. */
-interface Opened extends Opening, Pick<ServingPorts, "tracer" | "http"> {
+interface Opened extends Opening, Pick<ServingDependencies, "tracer" | "http"> {
   readonly peers: NodePeers;
   readonly storage: Storage;
   readonly stores: Awaited<ReturnType<typeof openStores>>;
@@ -61,8 +61,8 @@ interface Opened extends Opening, Pick<ServingPorts, "tracer" | "http"> {
  *
  * @throws {StartError} with one sentence that tells the operator what to change
  */
-export async function startNode(configuration: NodeConfiguration, parts: NodeParts): Promise<RunningNode> {
-  const node = new Node(configuration, parts);
+export async function startNode(configuration: NodeConfiguration, deps: NodeDependencies): Promise<RunningNode> {
+  const node = new Node(configuration, deps);
   try {
     await node.start();
     return node;
@@ -92,14 +92,14 @@ class Node implements RunningNode {
 
   constructor(
     private readonly configuration: NodeConfiguration,
-    private readonly parts: NodeParts,
+    private readonly deps: NodeDependencies,
   ) {
-    this.bootstrap = new ClusterBootstrap(configuration, parts.log, parts.signal);
-    this.files = new NodeFiles(configuration, parts.log);
+    this.bootstrap = new ClusterBootstrap(configuration, deps.log, deps.signal);
+    this.files = new NodeFiles(configuration, deps.log);
     this.onClose(this.files.follow());
     const limit = descriptorLimit();
     this.sockets =
-      limit === undefined ? undefined : new SocketBudget(limit, openDescriptors, configuration.nodeId, parts.log);
+      limit === undefined ? undefined : new SocketBudget(limit, openDescriptors, configuration.nodeId, deps.log);
   }
 
   get address(): HostPort {
@@ -112,7 +112,7 @@ class Node implements RunningNode {
 
   async start(): Promise<void> {
     const { configuration, bootstrap, files, onClose } = this;
-    const { log, signal, createApp } = this.parts;
+    const { log, signal, createApp } = this.deps;
     // The tracer opens first and so closes last, after the spans of all requests have ended.
     const tracer = await openTracer(configuration, log, onClose);
     if (bootstrap.waitsForCluster) this.listenForClients();
@@ -160,14 +160,14 @@ class Node implements RunningNode {
     peers.start(node.context.engine);
   }
 
-  private *hosting(opened: Opened, engine: Engine): ReturnType<ServingPorts["hosting"]> {
+  private *hosting(opened: Opened, engine: Engine): ReturnType<ServingDependencies["hosting"]> {
     const { directory, storage } = opened;
     const { ledger: keys } = this.configuration;
     if (keys !== undefined) yield succeedLedger(directory, keys, engine, storage.log);
     return { journal: openJournal(opened), suspectsFile: join(directory.path, SUSPECTS_FILE) };
   }
 
-  private *services(opened: Opened, core: NodeCore): ReturnType<ServingPorts["services"]> {
+  private *services(opened: Opened, core: NodeCore): ReturnType<ServingDependencies["services"]> {
     const { configuration, files, onClose } = this;
     const { directory, peers, http, tracer, log } = opened;
     const { engine, groups, group } = core;
@@ -235,7 +235,7 @@ class Node implements RunningNode {
 
   private listenForPeers(directory: DataDirectory): NodePeers {
     const peers = new NodePeers(this.configuration, directory, {
-      log: this.parts.log,
+      log: this.deps.log,
       files: this.files,
       control: () => this.serving?.context?.groups.control,
       engine: () => this.serving?.context?.engine,
@@ -256,7 +256,7 @@ class Node implements RunningNode {
   private listenForClients(): HttpServer {
     if (this.http !== undefined) return this.http;
     const { listen, idleSeconds } = this.configuration;
-    const onError = logInternalError(this.parts.log);
+    const onError = logInternalError(this.deps.log);
     const http = this.files.clientPort.listen((tls) =>
       startHttpServer(listen, answerStarting, onError, idleSeconds, tls),
     );

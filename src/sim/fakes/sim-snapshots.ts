@@ -40,8 +40,8 @@ export class SimSnapshotMaker implements SnapshotMaker {
     const { machine, made } = this.options.machine(order.group);
     const checkpoints = this.options.checkpoints();
     const entries = new ExcerptReader(volume, order.excerpt);
-    const parts = { machine, files, checkpoints, entries, afterEntry: (): void => {} };
-    const build = new SnapshotBuild(order, parts, (failure, snapshot) => {
+    const deps = { machine, files, checkpoints, entries, afterEntry: (): void => {} };
+    const build = new SnapshotBuild(order, deps, (failure, snapshot) => {
       // A capture's build has decoded the state without its pages, so the check reads what it has written.
       if (snapshot !== undefined && order.captured !== undefined) {
         const content = contentOf({ files, checkpoints }, order.group, snapshot, order.target?.database);

@@ -2,7 +2,7 @@ import type { PeerNetwork } from "../../node/engine/ports.ts";
 import { BUSY_TICK_MS, IDLE_TICK_MS } from "../../node/engine/tick-schedule.ts";
 import type { Prng } from "../../core/kernel/prng.ts";
 import type { RequestResult } from "../../core/ledger/ledger.ts";
-import { replay, Succession, type SuccessionPorts } from "../../core/ledger/succession.ts";
+import { replay, Succession, type SuccessionDependencies } from "../../core/ledger/succession.ts";
 import type { Term } from "../../core/ledger/term.ts";
 import { firstSet, type ValidatorSet } from "../../core/ledger/validator-sets.ts";
 import type { Adversary } from "../../core/pbft/adversary.ts";
@@ -154,7 +154,7 @@ export class LedgerNode {
     this.tick();
   }
 
-  private ports(): SuccessionPorts {
+  private ports(): SuccessionDependencies {
     const { world, clock, index } = this;
     const { settled } = this.disk;
     const history = {

@@ -51,7 +51,7 @@ export const cachePlants: Plants = {
     patches: [
       patch(CacheHost.prototype, CacheHost.prototype["granted"], (original) => {
         return function granted(grant) {
-          const { clock } = this["options"];
+          const { clock } = this["deps"];
           if (this["asked"].has(grant.id)) this["asked"].set(grant.id, [clock.monotonicMs(), clock.wallMs()]);
           original.call(this, grant);
         };
@@ -222,7 +222,7 @@ export const cachePlants: Plants = {
       patch(CacheHost.prototype, CacheHost.prototype.poll, (original) => {
         return function poll(...inputs) {
           original.apply(this, inputs);
-          (this["options"].trackingMark as SimTrackingMark).isSet = false;
+          (this["deps"].trackingMark as SimTrackingMark).isSet = false;
         };
       }),
     ],

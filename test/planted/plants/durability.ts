@@ -88,7 +88,7 @@ export const durabilityPlants: Plants = {
     patches: [
       patchGetter(Applier.prototype, "applicable", () => {
         return function applicable() {
-          return this["options"].log.commitIndex;
+          return this["deps"].log.commitIndex;
         };
       }),
     ],

@@ -1,4 +1,4 @@
-import { CacheHost, type CacheHostOptions } from "../../../src/node/engine/cache/cache-host.ts";
+import { CacheHost, type CacheHostDependencies } from "../../../src/node/engine/cache/cache-host.ts";
 import type { CacheBackend } from "../../../src/node/engine/cache/cache-backend.ts";
 import type { CacheStore } from "../../../src/node/engine/cache/cache-store.ts";
 import { EngineCache } from "../../../src/node/engine/cache/engine-cache.ts";
@@ -31,7 +31,10 @@ export class CacheHosts {
   private roster = emptyRoster;
   private readonly network: { readonly from: number; readonly to: number; readonly message: PeerMessage }[] = [];
 
-  constructor(count: number, { origin, ...others }: Partial<CacheHostOptions> & { readonly origin?: CacheStore } = {}) {
+  constructor(
+    count: number,
+    { origin, ...others }: Partial<CacheHostDependencies> & { readonly origin?: CacheStore } = {},
+  ) {
     const options = { ...others, ...(origin !== undefined && { backing: cacheBacking(origin, () => true) }) };
     const voters = Array.from({ length: count }, (_, i) => i + 1);
     const log = { lastIndex: 0, appliedIndex: 0 };

@@ -3,7 +3,7 @@ import type { ErrorBody } from "../../../src/api/errors.ts";
 import { ApiError } from "../../../src/api/errors.ts";
 import type { CacheBackend } from "../../../src/node/engine/cache/cache-backend.ts";
 import type { QueueBackend } from "../../../src/node/server/queues/backend.ts";
-import type { ApplicationOptions } from "../../../src/node/server/application.ts";
+import type { ApplicationDependencies } from "../../../src/node/server/application.ts";
 import { CacheApi } from "../../../src/node/server/cache/cache-api.ts";
 import type { ControlGroup } from "../../../src/node/server/cluster/control-group.ts";
 import { HttpStatistics } from "../../../src/node/server/telemetry/http-statistics.ts";
@@ -15,7 +15,7 @@ const NO_BACKUPS = { open: () => Promise.reject(new ApiError("backup_failed")) }
 /** Builds the HTTP API over a group and collects its internal errors. */
 export function appOver(
   group: ControlGroup,
-  backups: ApplicationOptions["backups"] = NO_BACKUPS,
+  backups: ApplicationDependencies["backups"] = NO_BACKUPS,
   queues?: QueueBackend,
   cached?: CacheBackend,
   ledger?: LedgerService,

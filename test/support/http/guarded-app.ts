@@ -4,7 +4,7 @@ import type { AccessRole } from "../../../src/core/control/roles.ts";
 import { AccessGate } from "../../../src/node/server/access/gate.ts";
 import type { AdministrativeAct, Denial } from "../../../src/node/server/access/observer.ts";
 import { adminToken, bearerHeaders, generateToken } from "../../../src/node/server/access/secret.ts";
-import { TokenStore, type TokenStoreOptions } from "../../../src/node/server/access/token-store.ts";
+import { TokenStore, type TokenStoreDependencies } from "../../../src/node/server/access/token-store.ts";
 import { CacheApi } from "../../../src/node/server/cache/cache-api.ts";
 import { queueStore } from "../../../src/node/server/queues/operations/store.ts";
 import { SqsKey } from "../../../src/node/server/sqs/key.ts";
@@ -25,7 +25,7 @@ export class GuardedApp implements AsyncDisposable {
   readonly first = generateToken();
   readonly acts: AdministrativeAct[] = [];
   readonly denials: Denial[] = [];
-  readonly options: TokenStoreOptions;
+  readonly options: TokenStoreDependencies;
   readonly gate: AccessGate;
   readonly app: ReturnType<typeof createApp>;
   private readonly directory = temporaryDirectory();

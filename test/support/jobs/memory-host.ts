@@ -1,10 +1,10 @@
 import { assert } from "../../../src/core/kernel/assert.ts";
 import { FEATURE_LEVEL } from "../../../src/core/kernel/feature-level.ts";
 import { limits } from "../../../src/core/kernel/limits.ts";
-import type { StoreHost } from "../../../src/core/jobs/store/host.ts";
+import type { StoreDependencies } from "../../../src/core/jobs/store/dependencies.ts";
 
 /** A host for a store outside of a shard. */
-export function memoryHost(bounds: StoreHost["limits"] = limits): StoreHost {
+export function memoryHost(bounds: StoreDependencies["limits"] = limits): StoreDependencies {
   const pages = new Map<number, Uint8Array>();
   const load = (id: number): Uint8Array => pages.get(id) ?? (assert(false, "no such page") as never);
   const host = {

@@ -6,7 +6,7 @@ import type { Claim, JobState, JobView, NewJob, ParentLink } from "../../../src/
 import { type AnswerOf, jobAnswer, type JobQuery, jobQuery } from "../../../src/core/jobs/queries.ts";
 import { type JobResult, jobResult, type ResultOf } from "../../../src/core/jobs/results.ts";
 import { memoryHost } from "./memory-host.ts";
-import { type JobHost, JobTable } from "../../../src/core/jobs/table.ts";
+import { type JobTableDependencies, JobTable } from "../../../src/core/jobs/table.ts";
 import { BlockRestoration, encodeHead } from "../../../src/core/kernel/block-restoration.ts";
 import { FEATURE_LEVEL } from "../../../src/core/kernel/feature-level.ts";
 import { limits } from "../../../src/core/kernel/limits.ts";
@@ -95,11 +95,16 @@ function encodeAndDecode<Value>(field: Field<Value>, value: Value): Value {
 /** A job table under the prefix `bull`. Everything that enters or leaves it passes through its encoding. */
 export class TestTable {
   readonly hash = new TransitionHash<0>();
-  readonly host: JobHost & { nowMs: number; pageCounter: number; featureLevel: number; jobBoundBytes: number };
+  readonly host: JobTableDependencies & {
+    nowMs: number;
+    pageCounter: number;
+    featureLevel: number;
+    jobBoundBytes: number;
+  };
   readonly table: JobTable;
 
   constructor(
-    private readonly bounds: Partial<JobHost["limits"]> = {},
+    private readonly bounds: Partial<JobTableDependencies["limits"]> = {},
     featureLevel: number = FEATURE_LEVEL,
   ) {
     const all = { ...limits, ...bounds };

@@ -1,4 +1,4 @@
-import { LedgerHost, type LedgerPorts } from "../../../src/node/engine/ledger/ledger-host.ts";
+import { LedgerHost, type LedgerHostDependencies } from "../../../src/node/engine/ledger/ledger-host.ts";
 import { type LedgerSettings, ledgerTiming } from "../../../src/node/engine/ledger/ledger-settings.ts";
 import type { JoinedFlush } from "../../../src/node/engine/loop-component.ts";
 import type { PeerMessage } from "../../../src/node/engine/peer-messages.ts";
@@ -143,7 +143,7 @@ export class LedgerHosts {
         const payload = message.payload.slice();
         if (this.isConnected(place, peer - 1)) this.arriving.push({ to: peer - 1, from: place + 1, payload });
       },
-    } as unknown as LedgerPorts["engine"];
+    } as unknown as LedgerHostDependencies["engine"];
     const clock = { monotonicMs: () => this.time, wallMs: () => this.time };
     const { bounds, timing } = this.options;
     const settings = {

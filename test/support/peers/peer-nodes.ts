@@ -86,7 +86,7 @@ export class TestNode {
     this.network = new TcpPeerNetwork({
       self: () => this.identity,
       listen: { host: options.host ?? "127.0.0.1", port: options.port ?? 0 },
-      host: {
+      deps: {
         knownIncarnation: (peer) => this.known.get(`node${peer}`),
         rememberIncarnation: (peer, value) => this.remember(`node${peer}`, value),
         rememberAlone: (alone) => {

@@ -9,7 +9,7 @@ changeLimits({ maxReplayWork: 10_000 });
 // oxlint-disable-next-line typescript/unbound-method -- it is called with its object below
 const { make } = WorkerSnapshotMaker.prototype;
 WorkerSnapshotMaker.prototype.make = function (order, done) {
-  const data = join(this["options"].snapshotDirectory, "..");
+  const data = join(this["deps"].snapshotDirectory, "..");
   if (existsSync(`${data}.hold-builds`)) setTimeout(() => this.make(order, done), 100);
   else make.call(this, order, done);
 };

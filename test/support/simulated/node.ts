@@ -21,7 +21,7 @@ import {
 import { startHttpServer } from "../../../src/node/server/http-server.ts";
 import { AllowedTargets } from "../../../src/node/server/push/allowed-targets.ts";
 import type { OnClose, RunningNode } from "../../../src/node/server/running-node.ts";
-import { ServingNode, type ServingPorts } from "../../../src/node/server/assembly/serving-node.ts";
+import { ServingNode, type ServingDependencies } from "../../../src/node/server/assembly/serving-node.ts";
 import { NEW_CLUSTER_SHARDS } from "../../../src/node/server/startup/cluster-bootstrap.ts";
 import { StartProgress } from "../../../src/node/server/startup/start-progress.ts";
 import { answerStarting } from "../../../src/node/server/startup/starting.ts";
@@ -190,7 +190,7 @@ function slowed(directory: DataDirectory, process: SimProcess): Volume {
 async function openStorage({
   process,
   directory,
-}: Machine): Promise<Pick<ServingPorts["engine"], "log" | "snapshots" | "syncTimes">> {
+}: Machine): Promise<Pick<ServingDependencies["engine"], "log" | "snapshots" | "syncTimes">> {
   const { disk } = directory;
   const { world } = process;
   const checkpoints = (): ReturnType<typeof openCheckpoints> => openCheckpoints(disk.checkpoints);

@@ -10,7 +10,7 @@ patch(
   Pusher.prototype.wake,
   (original) =>
     function () {
-      const { endpoints } = this["host"];
+      const { endpoints } = this["deps"];
       if (!changed.has(endpoints)) hideRetryAfter(endpoints);
       original.call(this);
     },

@@ -2,7 +2,7 @@ import { describe, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { historyLines } from "../../../src/cli/commands/sim/history-lines.ts";
-import { seedSteps, type SimHost } from "../../../src/cli/commands/sim/run-seeds.ts";
+import { seedSteps, type SeedRunDependencies } from "../../../src/cli/commands/sim/run-seeds.ts";
 import { StartError } from "../../../src/core/kernel/start-error.ts";
 import { runSeed } from "../../../src/sim/run-seed.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
@@ -20,7 +20,7 @@ function historyOf(seed: number): HistoryRecord[] {
   return historyLines(history, seed).map((line) => JSON.parse(line) as HistoryRecord);
 }
 
-const host: SimHost = { run: (options) => runSeed(options), command: "sim", write: () => {} };
+const host: SeedRunDependencies = { run: (options) => runSeed(options), command: "sim", write: () => {} };
 const flags = {
   seed: 7,
   events: EVENTS,
@@ -72,7 +72,7 @@ describe("the history of a simulated run", () => {
     const [first, second] = ["first", "second"].map((name) => join(directory.path, name)) as [string, string];
     expect(runAtOnce(seedSteps({ ...flags, history: first }, host))).toBe(false);
     const failure = { rule: "r", message: "m", stack: "", events: [], trace: [], replay: "" };
-    const failing: SimHost = { ...host, run: (options) => ({ ...runSeed(options), failure }) };
+    const failing: SeedRunDependencies = { ...host, run: (options) => ({ ...runSeed(options), failure }) };
     expect(runAtOnce(seedSteps({ ...flags, history: second }, failing))).toBe(true);
     expect(readFileSync(second, "utf8")).toBe(readFileSync(first, "utf8"));
     expect(readHistory(first).at(-1)?.type).toBe("end");

@@ -24,7 +24,7 @@ export async function runWhileRead(steps: SeedSteps, outputTaken: () => Promise<
   return step.value;
 }
 
-export interface SimHost<Options = SimOptions, Result = SimResult> {
+export interface SeedRunDependencies<Options = SimOptions, Result = SimResult> {
   readonly run: (options: Options) => Result;
   /** The prefix of the printed replay command. */
   readonly command: string;
@@ -42,29 +42,32 @@ interface Series<Result extends SimResult | LedgerRunResult> {
 }
 
 /** Runs consecutive seeds and stops at the first failure. */
-export function seedSteps(flags: SimFlags, host: SimHost): SeedSteps {
+export function seedSteps(flags: SimFlags, deps: SeedRunDependencies): SeedSteps {
   const { history, seeds = 1, nodes, events, queues, workers, jobs, cache, losses, upgradeFrom } = flags;
   requireOdd(nodes);
   if (history !== undefined && seeds !== 1) throw new StartError("--history records one seed: omit --seeds.");
   const run = (seed: number): SimResult => {
-    const result = host.run({ seed, nodes, events, queues, workers, jobs, cache, losses, upgradeFrom });
+    const result = deps.run({ seed, nodes, events, queues, workers, jobs, cache, losses, upgradeFrom });
     if (history === undefined) return result;
     const text = `${historyLines(result.history, seed).join("\n")}\n`;
-    if (host.writeHistory === undefined) save(history, text);
-    else host.writeHistory(text);
+    if (deps.writeHistory === undefined) save(history, text);
+    else deps.writeHistory(text);
     return result;
   };
-  if (flags.json) return runAsJson(flags, host, run);
-  return runAsText(flags, host, { run, summary, report: reportOf, totals: new Totals() });
+  if (flags.json) return runAsJson(flags, deps, run);
+  return runAsText(flags, deps, { run, summary, report: reportOf, totals: new Totals() });
 }
 
 /** Like {@link seedSteps}, for the ledger. */
-export function ledgerSeedSteps(flags: SimFlags, host: SimHost<LedgerRunOptions, LedgerRunResult>): SeedSteps {
+export function ledgerSeedSteps(
+  flags: SimFlags,
+  deps: SeedRunDependencies<LedgerRunOptions, LedgerRunResult>,
+): SeedSteps {
   const { nodes, events, adversary, changes, upgradeFrom } = flags;
   if (upgradeFrom !== undefined) throw new CliError("usage", "--pbft simulates no upgrade: omit --upgrade-from.");
-  const run = (seed: number): LedgerRunResult => host.run({ seed, nodes, events, adversary, changes });
-  if (flags.json) return runAsJson(flags, host, run);
-  return runAsText(flags, host, { run, summary: ledgerSummary, report: ledgerReportOf });
+  const run = (seed: number): LedgerRunResult => deps.run({ seed, nodes, events, adversary, changes });
+  if (flags.json) return runAsJson(flags, deps, run);
+  return runAsText(flags, deps, { run, summary: ledgerSummary, report: ledgerReportOf });
 }
 
 function save(path: string, text: string): void {
@@ -77,7 +80,7 @@ function save(path: string, text: string): void {
 
 function* runAsText<Result extends SimResult | LedgerRunResult>(
   { seed: first, seeds = 1 }: SimFlags,
-  { command, write }: Pick<SimHost, "command" | "write">,
+  { command, write }: Pick<SeedRunDependencies, "command" | "write">,
   series: Series<Result>,
 ): SeedSteps {
   const startMs = performance.now();
@@ -108,7 +111,7 @@ function* runAsText<Result extends SimResult | LedgerRunResult>(
 /** Prints each run as it ends, so that memory does not grow with the number of seeds. */
 function* runAsJson(
   { seed: first, seeds = 1 }: SimFlags,
-  { write }: Pick<SimHost, "write">,
+  { write }: Pick<SeedRunDependencies, "write">,
   run: (seed: number) => SimResult | LedgerRunResult,
 ): SeedSteps {
   for (let seed = first; seed < first + seeds; seed++) {

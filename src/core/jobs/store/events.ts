@@ -5,7 +5,7 @@ import type { SnapshotPiece } from "../../kernel/snapshot-pages.ts";
 import type { Steps } from "../../kernel/steps.ts";
 import type { Field } from "../../machine/fields.ts";
 import { readCounter } from "../../machine/snapshot.ts";
-import type { StoreHost } from "./host.ts";
+import type { StoreDependencies } from "./dependencies.ts";
 import { type Range, Rows } from "./rows.ts";
 
 /** The most events that one append drops. A ring whose bound was lowered shrinks over several appends. */
@@ -38,10 +38,10 @@ export class Events<Event> {
   private readonly extents = new Map<number, Extent>();
 
   constructor(
-    private readonly host: StoreHost,
+    private readonly deps: StoreDependencies,
     private readonly field: Field<Event>,
   ) {
-    this.rows = new Rows(host, field, ["ring"]);
+    this.rows = new Rows(deps, field, ["ring"]);
   }
 
   get size(): number {
@@ -74,7 +74,7 @@ export class Events<Event> {
     extent.count += 1;
     extent.last = number;
     if (extent.count > maxCount * (1 + SLACK)) this.trim(scope, Math.max(1, maxCount), MAX_DROPS);
-    const { limits, featureLevel } = this.host;
+    const { limits, featureLevel } = this.deps;
     const maxScore = number - limits.maxJobEventBytes;
     if (extent.first <= maxScore && (featureLevel < LEVEL_0_4 || rows.bytes > limits.maxShardEventBytes)) {
       this.drop({ scope, list: "ring", maxScore }, MAX_DROPS);

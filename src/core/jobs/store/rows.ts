@@ -6,7 +6,7 @@ import type { SnapshotPiece } from "../../kernel/snapshot-pages.ts";
 import type { Steps } from "../../kernel/steps.ts";
 import type { Field } from "../../machine/fields.ts";
 import { readCounter } from "../../machine/snapshot.ts";
-import type { StoreHost } from "./host.ts";
+import type { StoreDependencies } from "./dependencies.ts";
 import { type Cursor, Order } from "./order.ts";
 import { type Slot, RowSlots } from "./slots.ts";
 import { Values } from "./values.ts";
@@ -88,13 +88,13 @@ export class Rows<Head, List extends string = string> {
   private scopeBytes: Map<number, number> | undefined;
 
   constructor(
-    private readonly host: StoreHost,
+    private readonly deps: StoreDependencies,
     private readonly field: Field<Head>,
     private readonly lists: readonly List[],
   ) {
     assert(lists.length <= MAX_LISTS, "a table has too many lists");
-    this.heads = new Values(host, this.slots, host.limits.pageBytes * HEAD_PAGE_FRACTION);
-    this.bodies = new Values(host, this.slots, host.limits.pageBytes);
+    this.heads = new Values(deps, this.slots, deps.limits.pageBytes * HEAD_PAGE_FRACTION);
+    this.bodies = new Values(deps, this.slots, deps.limits.pageBytes);
   }
 
   get size(): number {
@@ -404,7 +404,7 @@ export class Rows<Head, List extends string = string> {
     assert(Number.isSafeInteger(score) && score >= 0, "a score must be an integer in 0…2^53-1");
     this.sequence += 1;
     this.order.insert(slot, line, score, front ? -this.sequence : this.sequence);
-    this.host.note(this.slots.hashOf(slot), front ? ~line : line, score);
+    this.deps.note(this.slots.hashOf(slot), front ? ~line : line, score);
   }
 
   private fill(slot: Slot, id: string, head: Head, body: Uint8Array | undefined): void {
@@ -420,12 +420,12 @@ export class Rows<Head, List extends string = string> {
     this.heads.set(slot, scratch.buffer, scratch.length);
     if (body !== undefined) this.bodies.set(slot, body);
     this.weigh(slot, bytesBefore);
-    this.host.note(this.slots.hashOf(slot), checksum(scratch), body?.length ?? -1);
+    this.deps.note(this.slots.hashOf(slot), checksum(scratch), body?.length ?? -1);
   }
 
   /** Frees a row's slot. The caller removes it from the order. */
   private clear(slot: Slot): void {
-    this.host.note(this.slots.hashOf(slot), -1, -1);
+    this.deps.note(this.slots.hashOf(slot), -1, -1);
     if (slot === this.recentSlot) this.recentSlot = 0;
     const bytesBefore = this.bytes;
     this.heads.delete(slot);

@@ -4,10 +4,10 @@ import type { Steps } from "../../kernel/steps.ts";
 import { readUpTo } from "../../machine/codec.ts";
 import type { Field } from "../../machine/fields.ts";
 import { Events } from "./events.ts";
-import type { StoreHost } from "./host.ts";
+import type { StoreDependencies } from "./dependencies.ts";
 import { Rows } from "./rows.ts";
 
-export type { StoreHost };
+export type { StoreDependencies };
 
 /** More than any real serial reaches, and low enough that a scope with its list is an exact number. */
 const MAX_SERIAL = 2 ** 48;
@@ -24,7 +24,7 @@ export class JobStore {
   /** The feature level from which a snapshot has a table. */
   private readonly levels = new Map<Part, number>();
 
-  constructor(private readonly host: StoreHost) {}
+  constructor(private readonly deps: StoreDependencies) {}
 
   get rows(): number {
     return this.parts.reduce((sum, { size }) => sum + size, 0);
@@ -52,14 +52,14 @@ export class JobStore {
    * @param since the feature level below which the table stays empty
    */
   table<Head, const List extends string>(head: Field<Head>, lists: readonly List[], since = 0): Rows<Head, List> {
-    const rows = new Rows(this.host, head, lists);
+    const rows = new Rows(this.deps, head, lists);
     this.parts.push(rows);
     this.levels.set(rows, since);
     return rows;
   }
 
   events<Event>(event: Field<Event>): Events<Event> {
-    const events = new Events(this.host, event);
+    const events = new Events(this.deps, event);
     this.parts.push(events);
     return events;
   }
@@ -83,6 +83,6 @@ export class JobStore {
   }
 
   private storedParts(): Part[] {
-    return this.parts.filter((part) => (this.levels.get(part) ?? 0) <= this.host.featureLevel);
+    return this.parts.filter((part) => (this.levels.get(part) ?? 0) <= this.deps.featureLevel);
   }
 }

@@ -12,7 +12,7 @@ import {
 import { readPageContent, type SnapshotPiece } from "../../kernel/snapshot-pages.ts";
 import type { Steps } from "../../kernel/steps.ts";
 import { FloatColumn, IntColumn } from "./columns.ts";
-import type { StoreHost } from "./host.ts";
+import type { StoreDependencies } from "./dependencies.ts";
 import type { Slot, RowSlots } from "./slots.ts";
 
 /** A position is a page's number times this, plus an offset. A value starts below `pageBytes`, so its offset fits. */
@@ -64,7 +64,7 @@ export class Values {
   private buffer: Uint8Array = new Uint8Array(0);
 
   constructor(
-    private readonly host: StoreHost,
+    private readonly deps: StoreDependencies,
     private readonly slots: RowSlots,
     private readonly pageBytes: number,
   ) {
@@ -82,7 +82,7 @@ export class Values {
     const position = this.positions.get(slot);
     const page = this.pageAt(position);
     const offset = (position - page.number * PAGE_SPAN) | 0;
-    const content = page === this.open ? this.buffer : this.host.loadBodies(page.id);
+    const content = page === this.open ? this.buffer : this.deps.loadBodies(page.id);
     return new ByteReader(content, offset + HEADER_BYTES, offset + size);
   }
 
@@ -103,7 +103,7 @@ export class Values {
     // A rewrite frees more than it copies, so an entry's work is in proportion to what it deletes (rule D10).
     if (this.sealedBytes <= 2 * (this.bytes - this.open.liveBytes) + SLACK_PAGES * this.pageBytes) return;
     const emptiest = this.emptiest.peek() as Page;
-    const content = this.host.load(emptiest.id);
+    const content = this.deps.load(emptiest.id);
     this.drop(emptiest);
     this.rewrite(emptiest, content);
   }
@@ -120,15 +120,15 @@ export class Values {
     for (const id of ids) {
       const page = byId.get(id);
       if (page === undefined) yield this.readable(this.open, this.buffer.subarray(0, this.open.size));
-      else if (wanted?.has(page.number) !== false) yield this.readable(page, this.host.loadBodies(id));
+      else if (wanted?.has(page.number) !== false) yield this.readable(page, this.deps.loadBodies(id));
     }
   }
 
   /** The values as they are now, for a snapshot. Later changes do not reach the result. */
   freeze(): FrozenValues {
-    const { host, open, buffer, sealed, positions, sizes } = this;
+    const { deps, open, buffer, sealed, positions, sizes } = this;
     return new FrozenValues(
-      host,
+      deps,
       buffer.subarray(0, open.size),
       [...sealed.values()],
       positions.freeze(),
@@ -145,7 +145,7 @@ export class Values {
     for (let left = input.bytes.varint(); left > 0; left--) {
       if (input.isEmpty) yield;
       const id = input.bytes.varint();
-      demand(id > lastId && id <= this.host.pageCounter && !ids.has(id), "a page's id is out of order or taken");
+      demand(id > lastId && id <= this.deps.pageCounter && !ids.has(id), "a page's id is out of order or taken");
       demand(Number.isSafeInteger(2 * id * PAGE_SPAN), "a page's id is too large");
       const page = new Page(id);
       page.id = lastId = id;
@@ -193,7 +193,7 @@ export class Values {
       const content = yield* readPageContent(input, page);
       if (content === undefined) continue;
       verify(page, content);
-      this.host.pages.put(page.id, content);
+      this.deps.pages.put(page.id, content);
     }
     if (this.sealed.size === 0) return;
     yield;
@@ -238,7 +238,7 @@ export class Values {
     this.open = new Page(open.number + 1);
     // A mostly dead page is compacted instead of stored, so short-lived values rarely cost a stored page.
     if (2 * open.liveBytes < content.length) return this.rewrite(open, content);
-    open.id = this.host.store(content);
+    open.id = this.deps.store(content);
     this.sealed.set(open.number, open);
     this.sealedBytes += open.size;
     this.emptiest.push(open);
@@ -255,7 +255,7 @@ export class Values {
     this.sealed.delete(page.number);
     this.sealedBytes -= page.size;
     this.emptiest.remove(page);
-    this.host.drop(page.id);
+    this.deps.drop(page.id);
   }
 
   private rewrite(page: Page, content: Uint8Array): void {
@@ -287,7 +287,7 @@ export class FrozenValues {
   private readonly ids = new Map<number, number>();
 
   constructor(
-    private readonly host: StoreHost,
+    private readonly deps: StoreDependencies,
     private readonly open: Uint8Array,
     private readonly sealed: readonly Pick<Page, "number" | "id" | "size">[],
     private readonly positions: Pick<FloatColumn, "get">,
@@ -320,7 +320,7 @@ export class FrozenValues {
     yield* writeBytes(out, this.open);
     if (this.sealed.length === 0) return;
     yield out.take();
-    for (const { id } of this.sealed) yield { id, load: () => this.host.load(id) };
+    for (const { id } of this.sealed) yield { id, load: () => this.deps.load(id) };
     // Otherwise the snapshot's last block could be empty.
     out.bytes.u8(0);
   }

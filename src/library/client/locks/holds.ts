@@ -10,7 +10,7 @@ import { warn } from "../warnings.ts";
 import { refuseGenerator } from "../values.ts";
 import { type LeaseTarget, lockTarget, type LockRequest } from "./lease-target.ts";
 import { Hold, type Owner, type Part } from "./hold.ts";
-import { Lease, type LeaseHost } from "./lease.ts";
+import { Lease, type LeaseDependencies } from "./lease.ts";
 import type { ClaimOptions, HandlerOptions, HoldOptions, LockOptions } from "./types.ts";
 
 const DEFAULT_WAIT_MS = 10_000;
@@ -20,7 +20,7 @@ const MAX_OWNER_NAMES = 1_000;
 const KEPT_NAME_LENGTH = 100;
 
 /** The locks and permits of one client: it chooses their owners, runs their handlers and releases them on close. */
-export class Holds implements LeaseHost {
+export class Holds implements LeaseDependencies {
   generation = 0;
   /** Chosen at the first use, because workerd forbids random numbers at module scope. */
   private prefix: string | undefined;
@@ -209,7 +209,7 @@ export class Holds implements LeaseHost {
     }
     const { within } = options;
     if (within === undefined) return undefined;
-    if (!(within instanceof Hold) || within.lease.host !== this) {
+    if (!(within instanceof Hold) || within.lease.deps !== this) {
       throw new MufakatError("bad_request", "within must be a lock or permits of the same client.");
     }
     within.assertHeld();

@@ -33,7 +33,7 @@ interface Answer {
 }
 
 /** What the leases of one client share. */
-export interface LeaseHost {
+export interface LeaseDependencies {
   readonly caller: Caller;
   /** How often the cluster has been replaced. */
   readonly generation: number;
@@ -73,14 +73,14 @@ export class Lease {
 
   /** @param onIdle called when the lease is lost, and when its release has finished */
   constructor(
-    readonly host: LeaseHost,
+    readonly deps: LeaseDependencies,
     private readonly target: LeaseTarget,
     private readonly owner: string,
     private readonly onIdle: (isReleased: boolean) => void,
     private readonly ttlMs: number = DEFAULT_TTL_MS,
     private readonly timeoutMs?: number,
   ) {
-    this.caller = host.caller;
+    this.caller = deps.caller;
     this.usableMs = inRange("ttlMs", ttlMs, MIN_TTL_MS, limits.maxTtlMs) * (1 - DRIFT) - JUMP_MS;
   }
 
@@ -189,7 +189,7 @@ export class Lease {
   }
 
   private get isOrphan(): boolean {
-    return this.generation !== this.host.generation;
+    return this.generation !== this.deps.generation;
   }
 
   private get renewInMs(): number {
@@ -202,7 +202,7 @@ export class Lease {
     let attempts = 0;
     const onSend = (): void => {
       if (this.hasEnded) throw this.reason();
-      this.generation = this.host.generation;
+      this.generation = this.deps.generation;
       attempts++;
       this.unanswered++;
       answer.monotonicMs = clock.monotonicMs();

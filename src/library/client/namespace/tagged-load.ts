@@ -23,7 +23,7 @@ export type TaggedLoader<T> = (
   addTags: (...tags: Tags[]) => void,
 ) => T | RawJson | PromiseLike<T | RawJson>;
 
-export interface NamespaceParts {
+export interface NamespaceDependencies {
   readonly caller: Caller;
   readonly loads: Loads;
   readonly cells: Cells;
@@ -60,12 +60,12 @@ export class TaggedLoad implements LoadSteps {
   private learned: readonly string[] = [];
 
   constructor(
-    private readonly parts: NamespaceParts,
+    private readonly deps: NamespaceDependencies,
     private readonly request: TaggedLoadRequest,
   ) {}
 
   async run(): Promise<unknown> {
-    const { caller, cells, loads } = this.parts;
+    const { caller, cells, loads } = this.deps;
     const { key, ttl, options, newBudget, survive } = this.request;
     const untilMs = caller.clock.monotonicMs() + inRange("waitMs", options.waitMs ?? DEFAULT_WAIT_MS, 0, Infinity);
     const load = (signal: AbortSignal): Promise<RawJson | undefined> => this.load(signal);
@@ -80,7 +80,7 @@ export class TaggedLoad implements LoadSteps {
         if (cell && isUsable) return valueOf(caller, entry, cell.text);
         if (round === MAX_OUTDATED) break;
         this.expected = entry?.tags ?? [];
-        if (waitedFor) this.asked ??= await this.parts.stamps.mark([], budget);
+        if (waitedFor) this.asked ??= await this.deps.stamps.mark([], budget);
         // The condition keeps this delete from voiding the fill of a caller that was faster.
         if (cell) await cells.removeVersion(key, cell.version, budget);
       } catch (error) {
@@ -102,7 +102,7 @@ export class TaggedLoad implements LoadSteps {
   async beforeLoad(): Promise<void> {
     const { tags, newBudget, survive } = this.request;
     try {
-      this.mark = await this.parts.stamps.mark([...new Set([...tags, ...this.expected])], newBudget());
+      this.mark = await this.deps.stamps.mark([...new Set([...tags, ...this.expected])], newBudget());
     } catch (error) {
       survive(error as MufakatError);
     }
@@ -112,7 +112,7 @@ export class TaggedLoad implements LoadSteps {
     const { mark, learned } = this;
     if (mark === VOID_MARK) return false;
     // Like the store itself, this goes on after the call's signal has aborted.
-    if (learned.length > 0) await this.parts.stamps.stamp(learned, { ...this.request.newBudget(), signal: undefined });
+    if (learned.length > 0) await this.deps.stamps.stamp(learned, { ...this.request.newBudget(), signal: undefined });
     return true;
   }
 
@@ -123,7 +123,7 @@ export class TaggedLoad implements LoadSteps {
       if (entry.since >= asked.since) return true;
     }
     const more = this.request.tags.filter((tag) => !entry.tags.includes(tag));
-    return this.parts.stamps.isCurrent(entry, more.length === 0 ? entry.tags : [...entry.tags, ...more], budget);
+    return this.deps.stamps.isCurrent(entry, more.length === 0 ? entry.tags : [...entry.tags, ...more], budget);
   }
 
   private async load(signal: AbortSignal): Promise<RawJson | undefined> {
@@ -139,10 +139,10 @@ export class TaggedLoad implements LoadSteps {
     const tags = distinctTags(given);
     const stamped = new Set([...this.request.tags, ...this.expected]);
     this.learned = tags.filter((tag) => !stamped.has(tag));
-    return printEntry(this.mark, tags, this.parts.caller.stringify(value));
+    return printEntry(this.mark, tags, this.deps.caller.stringify(value));
   }
 
   private toValue(text: string): unknown {
-    return valueOf(this.parts.caller, JSON.parse(text) as Entry, text);
+    return valueOf(this.deps.caller, JSON.parse(text) as Entry, text);
   }
 }

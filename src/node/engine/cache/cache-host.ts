@@ -24,7 +24,7 @@ import { PastHomes } from "./past-homes.ts";
 import { type ControlGroup, RosterKeeper } from "./roster-keeper.ts";
 
 /** The engine services that the cache host uses. */
-export interface CacheServices {
+export interface CacheEngineDependencies {
   readonly self: ReplicaId;
   /** Requests a turn that skips the Raft groups. */
   wakeComponents(): void;
@@ -47,7 +47,7 @@ export interface TrackingMark {
   set(): void;
 }
 
-export interface CacheHostOptions {
+export interface CacheHostDependencies {
   readonly bounds: CacheOptions["bounds"];
   readonly clock: Clock;
   readonly random: Pick<Random, "identity">;
@@ -156,31 +156,31 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
   private wasExcluded = false;
 
   constructor(
-    private readonly options: CacheHostOptions,
-    private readonly services: CacheServices,
+    private readonly deps: CacheHostDependencies,
+    private readonly engine: CacheEngineDependencies,
   ) {
-    const { bounds, backing, random } = options;
-    const leaseMs = (this.leaseMs = options.leaseMs ?? LEASE_MS);
+    const { bounds, backing, random } = deps;
+    const leaseMs = (this.leaseMs = deps.leaseMs ?? LEASE_MS);
     this.node = new CacheNode({
-      self: services.self,
+      self: engine.self,
       bounds,
       place: homeRing(),
       backing: backing?.kind ?? "none",
       leaseMs,
     });
-    this.pastHomes = new PastHomes(services.self, homeRing());
+    this.pastHomes = new PastHomes(engine.self, homeRing());
     this.limitBytes = bounds.maxBytes;
     this.identity = random.identity();
     this.lease = new Lease(this.leaseMs);
     this.keeper = new RosterKeeper(
-      options.group,
-      options.roster,
+      deps.group,
+      deps.roster,
       (to, grant) => {
-        if (to === services.self) this.granted(grant);
-        else services.send(to, { type: "leaseGrant", grant });
+        if (to === engine.self) this.granted(grant);
+        else engine.send(to, { type: "leaseGrant", grant });
       },
       this.leaseMs,
-      () => firstEpochAt(options.clock.wallMs()),
+      () => firstEpochAt(deps.clock.wallMs()),
     );
   }
 
@@ -192,7 +192,7 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
 
   /** Whether lines may be served locally. */
   get hasLease(): boolean {
-    const { clock } = this.options;
+    const { clock } = this.deps;
     return this.self !== undefined && this.lease.isAlive(clock.monotonicMs(), clock.wallMs());
   }
 
@@ -236,7 +236,7 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
 
   /** The time left until `untilMs` on this node's monotonic clock. */
   leftMs(untilMs: number): number {
-    return Math.max(0, untilMs - this.options.clock.monotonicMs());
+    return Math.max(0, untilMs - this.deps.clock.monotonicMs());
   }
 
   /** The line, if it may be served without asking another node. */
@@ -306,11 +306,11 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
   poll(poll: Poll, done: (reply: PollReply) => void): void {
     const id = ++this.lastId;
     this.polls.set(id, done);
-    const mayTrack = this.isTracking && this.options.group.machine.featureLevel >= NEAR_CACHE_LEVEL;
-    if (mayTrack && !this.hasTracked) this.options.trackingMark?.set();
+    const mayTrack = this.isTracking && this.deps.group.machine.featureLevel >= NEAR_CACHE_LEVEL;
+    if (mayTrack && !this.hasTracked) this.deps.trackingMark?.set();
     this.begin();
     this.node.tracking.setOpen(mayTrack && this.hasTracked);
-    this.node.poll(id, poll, () => this.options.random.identity());
+    this.node.poll(id, poll, () => this.deps.random.identity());
     this.proceed();
   }
 
@@ -325,13 +325,13 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
   leave(): void {
     if (this.intent === "staying") this.intent = this.self === undefined ? "gone" : "leaving";
     this.sendAtMs = 0;
-    this.services.wakeComponents();
+    this.engine.wakeComponents();
   }
 
   /** @param bytes at most the `maxBytes` of the bounds */
   limitTo(bytes: number): void {
     this.limitBytes = bytes;
-    this.services.wakeComponents();
+    this.engine.wakeComponents();
   }
 
   /** The size of the values that are on their way to other nodes. */
@@ -394,7 +394,7 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
     // Answering here lets the recalls of one turn share a reply.
     if (this.node.tracking.hasDue) this.node.tracking.answerDue(this.lease.leftMs(nowMs, this.checkedAtWallMs));
     this.carryOut();
-    this.links.flush(nowMs, (to, parcel) => this.services.send(to, { type: "cache", parcel }));
+    this.links.flush(nowMs, (to, parcel) => this.engine.send(to, { type: "cache", parcel }));
   }
 
   /** Whether all members have learned of this epoch. Those that do not greet with it show that only by moving their lines. */
@@ -403,16 +403,16 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
   }
 
   private get hasTracked(): boolean {
-    return this.options.trackingMark?.isSet ?? true;
+    return this.deps.trackingMark?.isSet ?? true;
   }
 
   /** Repeats `step` while it returns true. If the time budget runs out first, requests another turn and returns false. */
   private repeat(step: () => boolean): boolean {
-    const { clock } = this.options;
+    const { clock } = this.deps;
     const untilMs = clock.monotonicMs() + STEPS_MS;
     while (step()) {
       if (clock.monotonicMs() < untilMs) continue;
-      this.services.wakeComponents();
+      this.engine.wakeComponents();
       return false;
     }
     return true;
@@ -420,7 +420,7 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
 
   /** Checks the lease against a clock read now, after the client's request arrived (rule C3). */
   private checkLease(): void {
-    const wallMs = this.options.clock.wallMs();
+    const wallMs = this.deps.clock.wallMs();
     const sinceMs = wallMs - this.checkedAtWallMs;
     // The wall clock alone suffices if both clocks were read recently. After a pause, read the monotonic clock too: the
     // wall clock may have been set back.
@@ -429,7 +429,7 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
   }
 
   private begin(): number {
-    const { clock } = this.options;
+    const { clock } = this.deps;
     const nowMs = clock.monotonicMs();
     const wallMs = clock.wallMs();
     this.checkedAtWallMs = wallMs;
@@ -455,7 +455,7 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
       isDropping = true;
       this.end(id, { type: "unreachable", isDefinite: true, isLate: true });
     }
-    if (isDropping) this.services.wakeComponents();
+    if (isDropping) this.engine.wakeComponents();
   }
 
   private request(
@@ -474,7 +474,7 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
 
   /** Carries out effects outside a turn, and requests a turn to send any messages. */
   private proceed(): void {
-    if (this.carryOut() || this.node.tracking.hasDue) this.services.wakeComponents();
+    if (this.carryOut() || this.node.tracking.hasDue) this.engine.wakeComponents();
   }
 
   /** @returns whether any message was queued for a peer */
@@ -490,7 +490,7 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
   }
 
   private act(effect: CacheEffect): void {
-    const { backing } = this.options;
+    const { backing } = this.deps;
     switch (effect.type) {
       case "send":
         this.links.send(effect.to, effect.epoch, effect.message);
@@ -528,7 +528,7 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
     const request = this.requests.get(id);
     if (request === undefined) return;
     this.requests.delete(id);
-    const tookMs = this.options.clock.monotonicMs() - request.startMs;
+    const tookMs = this.deps.clock.monotonicMs() - request.startMs;
     if (end.type === "hit" && end.by !== "local") this.latenciesMs.remoteFill.observe(tookMs);
     else if (end.type === "written" && end.isTransfer) this.latenciesMs.ownershipTransfer.observe(tookMs);
     request.done(end);
@@ -545,7 +545,7 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
   }
 
   private follow(roster: Roster, nowMs: number): void {
-    const self = roster.members.find(({ node, identity }) => node === this.services.self && identity === this.identity);
+    const self = roster.members.find(({ node, identity }) => node === this.engine.self && identity === this.identity);
     const isNext = this.self === undefined ? self?.since === roster.epoch : roster.epoch === this.roster.epoch + 1;
     const isThere = new Set(roster.members.map(({ id }) => id));
     for (const { id } of this.roster.members) if (!isThere.has(id)) this.departures++;
@@ -554,13 +554,13 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
     // epochs, or which homes its peers used in them.
     const isMember = self !== undefined && isNext;
     if (!isMember && (this.self ?? self) !== undefined) {
-      if (this.intent === "staying" && this.self !== undefined) this.options.onExcluded?.(this.node.lines.entries);
+      if (this.intent === "staying" && this.self !== undefined) this.deps.onExcluded?.(this.node.lines.entries);
       this.wasExcluded = true;
       this.onMembershipChange?.("excluded");
       this.node.leave();
       this.pastHomes.leave();
       this.lease.end();
-      this.identity = this.options.random.identity();
+      this.identity = this.deps.random.identity();
       this.sendAtMs = 0;
     }
     this.self = isMember ? self : undefined;
@@ -578,17 +578,17 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
 
   private greet(): void {
     const parcel = greeting(this.roster.epoch);
-    for (const peer of this.services.peers()) this.services.send(peer, { type: "cache", parcel });
+    for (const peer of this.engine.peers()) this.engine.send(peer, { type: "cache", parcel });
   }
 
   private renew(nowMs: number): void {
-    const { services, options, links } = this;
+    const { engine, deps, links } = this;
     this.sendAtMs = nowMs + RENEW * this.leaseMs;
     this.greet();
-    const { leader } = options.group.raft;
+    const { leader } = deps.group.raft;
     if (leader === 0 || (this.intent === "gone" && this.self === undefined)) return;
     const id = ++this.lastRequest;
-    this.asked.set(id, [nowMs, options.clock.wallMs()]);
+    this.asked.set(id, [nowMs, deps.clock.wallMs()]);
     for (const old of this.asked.keys()) if (old <= id - MAX_ASKED) this.asked.delete(old);
     const isOverdue = nowMs - (this.movingSinceMs ?? nowMs) > MOVE_MS;
     const request: LeaseRequest = this.predecessorsGoodbye() ?? {
@@ -599,14 +599,14 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
       intent: this.intent,
       hears: links.heard(SILENT * this.leaseMs, nowMs),
     };
-    if (leader === services.self) this.keeper.asked(leader, request, nowMs);
-    else services.send(leader, { type: "leaseRequest", request });
+    if (leader === engine.self) this.keeper.asked(leader, request, nowMs);
+    else engine.send(leader, { type: "leaseRequest", request });
   }
 
   /** No client serves the values of a node that has never lent, so its last membership can end at once. */
   private predecessorsGoodbye(): LeaseRequest | undefined {
     if (this.self !== undefined || this.hasTracked) return undefined;
-    const last = this.roster.members.find(({ node }) => node === this.services.self);
+    const last = this.roster.members.find(({ node }) => node === this.engine.self);
     // The leader ignores a request that is older than the predecessor's own last one.
     return (
       last && { id: Number.MAX_SAFE_INTEGER, identity: last.identity, member: 0, epoch: 0, intent: "gone", hears: [] }

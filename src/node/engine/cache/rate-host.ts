@@ -4,7 +4,7 @@ import type { ReplicaId } from "../../../core/raft/types.ts";
 import { nodeLimits } from "../../limits.ts";
 import type { LoopComponent } from "../loop-component.ts";
 import type { Clock, Random } from "../ports.ts";
-import type { CacheHost, CacheServices } from "./cache-host.ts";
+import type { CacheHost, CacheEngineDependencies } from "./cache-host.ts";
 import type { RateMessage, RateRequest } from "./rate-messages.ts";
 
 /** After `unreachable`, nothing was counted. After `unknown`, the home may have counted the cost. */
@@ -31,7 +31,7 @@ export class RateHost implements LoopComponent<RateMessage["type"]> {
 
   constructor(
     private readonly cache: Pick<CacheHost, "homeOf" | "hasLease" | "hasTakenOver" | "epoch" | "isHomeSince">,
-    private readonly services: CacheServices,
+    private readonly deps: CacheEngineDependencies,
     private readonly clock: Clock,
     random: Pick<Random, "identity">,
   ) {
@@ -41,21 +41,21 @@ export class RateHost implements LoopComponent<RateMessage["type"]> {
 
   /** Answers at once if this node is the home. */
   request(request: RateRequest): RateResult | Promise<RateResult> {
-    const { services } = this;
+    const { deps } = this;
     const home = this.cache.homeOf(request.key);
-    if (home === services.self) return this.decide(request) ?? "unreachable";
-    if (home === undefined || !services.isConnected(home)) return "unreachable";
+    if (home === deps.self) return this.decide(request) ?? "unreachable";
+    if (home === undefined || !deps.isConnected(home)) return "unreachable";
     const id = ++this.lastId;
-    services.send(home, { type: "rateRequest", id, request });
-    services.wakeComponents();
+    deps.send(home, { type: "rateRequest", id, request });
+    deps.wakeComponents();
     return new Promise((done) => this.forwarded.set(id, { home, sentAtMs: this.clock.monotonicMs(), done }));
   }
 
   receive(peer: ReplicaId, message: RateMessage): void {
     const { id } = message;
     if (message.type === "rateRequest") {
-      const isHome = this.cache.homeOf(message.request.key) === this.services.self;
-      this.services.send(peer, { type: "rateReply", id, decision: isHome ? this.decide(message.request) : undefined });
+      const isHome = this.cache.homeOf(message.request.key) === this.deps.self;
+      this.deps.send(peer, { type: "rateReply", id, decision: isHome ? this.decide(message.request) : undefined });
     } else if (this.forwarded.get(id)?.home === peer) this.end(id, message.decision ?? "unreachable");
   }
 

@@ -14,12 +14,12 @@ const APPLY_BUDGET_MS = 8;
 /** An entry's approximate overhead in the log. */
 const ENTRY_BYTES = 24;
 
-export interface ApplierOptions<Result> {
+export interface ApplierDependencies<Result> {
   readonly group: GroupId;
   readonly log: RaftLog;
   readonly machine: StateMachine<Result>;
   readonly journal: ApplyJournal;
-  /** {@link ApplierOptions.onHashDue} is called at each index that is a multiple of this. */
+  /** {@link ApplierDependencies.onHashDue} is called at each index that is a multiple of this. */
   readonly stateHashEvery: number;
   /** The highest feature level that this release supports. */
   readonly supportedLevel: number;
@@ -43,14 +43,14 @@ export class Applier<Result> {
   private suspect: Suspect | undefined;
   private readonly emit: (outcome: Outcome<Result>) => void;
 
-  constructor(private readonly options: ApplierOptions<Result>) {
-    this.suspect = options.journal.suspect(options.group);
-    this.emit = (outcome) => options.onOutcome(outcome);
+  constructor(private readonly deps: ApplierDependencies<Result>) {
+    this.suspect = deps.journal.suspect(deps.group);
+    this.emit = (outcome) => deps.onOutcome(outcome);
     this.forgetSuspect();
   }
 
   get hasMore(): boolean {
-    return this.stopped === undefined && this.options.log.appliedIndex < this.applicable;
+    return this.stopped === undefined && this.deps.log.appliedIndex < this.applicable;
   }
 
   /**
@@ -59,14 +59,14 @@ export class Applier<Result> {
    * @throws {ApplyError} if the process must exit
    */
   run(fraction = 1): void {
-    if (!this.hasMore || this.isOutdated(this.options.log.appliedIndex)) return;
-    const { log, journal, nowMs } = this.options;
+    if (!this.hasMore || this.isOutdated(this.deps.log.appliedIndex)) return;
+    const { log, journal, nowMs } = this.deps;
     const startMs = nowMs();
     do {
       const first = log.appliedIndex + 1;
       if (this.isPoisoned(first)) break;
       const entries = log.slice(first, this.lastOfSlice(first), APPLY_BYTES);
-      journal.begin(this.options.group, first, first + entries.length - 1);
+      journal.begin(this.deps.group, first, first + entries.length - 1);
       this.apply(entries);
       this.forgetSuspect();
     } while (this.hasMore && nowMs() - startMs <= fraction * APPLY_BUDGET_MS);
@@ -81,12 +81,12 @@ export class Applier<Result> {
   stop(stop: GroupStop): void {
     if (this.stopped !== undefined) return;
     this.stopped = stop;
-    this.options.onStopped(stop);
+    this.deps.onStopped(stop);
   }
 
   /** The last index that is both committed and locally durable (rule D3). */
   private get applicable(): number {
-    return Math.min(this.options.log.commitIndex, this.options.log.durableIndex);
+    return Math.min(this.deps.log.commitIndex, this.deps.log.durableIndex);
   }
 
   /** Suspect entries are applied one per slice, so that the next crash identifies the entry. */
@@ -99,7 +99,7 @@ export class Applier<Result> {
 
   /** Stops the group if the entries after `index` need an unsupported feature level. */
   private isOutdated(index: number): boolean {
-    const { machine, supportedLevel: supported } = this.options;
+    const { machine, supportedLevel: supported } = this.deps;
     const level = machine.featureLevel;
     if (level <= supported) return false;
     this.stop({ reason: "outdated", index, level, supported });
@@ -114,7 +114,7 @@ export class Applier<Result> {
   }
 
   private apply(entries: readonly Entry[]): void {
-    const { log, machine, stateHashEvery } = this.options;
+    const { log, machine, stateHashEvery } = this.deps;
     try {
       for (const entry of entries) {
         assert(entry.index === log.appliedIndex + 1, "entries are applied in order, each once");
@@ -122,9 +122,9 @@ export class Applier<Result> {
         log.appliedIndex = entry.index;
         this.appliedBytes += ENTRY_BYTES + entry.payload.length;
         if (entry.kind === "feature" && this.isOutdated(entry.index)) return;
-        this.options.onApplied?.(entry, this.appliedBytes);
+        this.deps.onApplied?.(entry, this.appliedBytes);
         if (entry.index % stateHashEvery !== 0) continue;
-        this.options.onHashDue(entry.index);
+        this.deps.onHashDue(entry.index);
         if (this.stopped !== undefined) return;
       }
     } catch (error) {
@@ -133,15 +133,15 @@ export class Applier<Result> {
   }
 
   private threw(index: number, error: unknown): void {
-    const { group, journal } = this.options;
+    const { group, journal } = this.deps;
     const { deaths, error: message } = journal.threw(group, index, String(error));
     if (deaths < POISON_DEATHS) throw new ApplyError(group, index, deaths, error);
     this.stop({ reason: "poisoned", index, deaths, error: message });
   }
 
   private forgetSuspect(): void {
-    if (this.suspect === undefined || this.options.log.appliedIndex < this.suspect.to) return;
+    if (this.suspect === undefined || this.deps.log.appliedIndex < this.suspect.to) return;
     this.suspect = undefined;
-    this.options.journal.cleared(this.options.group);
+    this.deps.journal.cleared(this.deps.group);
   }
 }

@@ -10,7 +10,7 @@ import { restoreNewest } from "../snapshots/restore-newest.ts";
 import type { SnapshotPace } from "../snapshots/snapshot-points.ts";
 import type { ApplyJournal } from "./apply-journal.ts";
 import { GroupHost } from "./group-host.ts";
-import type { GroupServices } from "./group-services.ts";
+import type { GroupDependencies } from "./group-dependencies.ts";
 import { Ingress, type OperationProtocol } from "./ingress.ts";
 import { ReadBarriers } from "./read-barriers.ts";
 import type { StateMachine } from "./state-machine.ts";
@@ -48,7 +48,7 @@ export interface GroupOptions<Command, Result> {
  */
 export function createGroup<Command, Result>(
   options: GroupOptions<Command, Result>,
-  services: GroupServices,
+  deps: GroupDependencies,
   log: WriteAheadLog,
   random: Random,
   before?: GroupHost<Command, Result>,
@@ -57,13 +57,13 @@ export function createGroup<Command, Result>(
   const { group, machine, journal, stateHashEvery = defaults.stateHashEvery, snapshotLimits = defaults } = options;
   if (before !== undefined) machine.reset?.();
   const recovered = before === undefined ? log.recovered.get(group) : undefined;
-  const { newest, incoming } = (before === undefined ? services.snapshots.store.recovered.get(group) : undefined) ?? {};
-  if (newest !== undefined) restoreNewest(machine, services.snapshots.store, group, newest);
+  const { newest, incoming } = (before === undefined ? deps.snapshots.store.recovered.get(group) : undefined) ?? {};
+  if (newest !== undefined) restoreNewest(machine, deps.snapshots.store, group, newest);
   const bounds: GroupBounds = { ...defaults, ...options.bounds };
   const raft = new Raft(
     {
       group,
-      self: services.self,
+      self: deps.self,
       configuration: options.configuration,
       electionTimeoutMs: options.electionTimeoutMs,
       heartbeatIntervalMs: options.heartbeatIntervalMs,
@@ -72,22 +72,22 @@ export function createGroup<Command, Result>(
       maxUncommittedBytes: bounds.maxUncommittedBytes,
       maxAppendBytes: bounds.maxAppendBytes,
       maxInflightAppends: bounds.maxInflightAppends,
-      room: services.disk,
+      room: deps.disk,
       snapshotLimits,
     },
     new RaftLog(group, log, recovered, bounds.maxLogCacheBytes, newest, before !== undefined),
     before === undefined ? (recovered?.hardState ?? { term: 0, vote: 0 }) : promisesOf(before.raft),
     recovered?.leaseTimeMs ?? 0,
-    services.nowMs(),
+    deps.nowMs(),
   );
   if (incoming !== undefined) raft.snapshots.resume(incoming.snapshot, incoming.durableBytes);
   const identity = random.identity();
   const ingress = before?.ingress ?? new Ingress<Command, Result>(identity, options.protocol);
   const barriers = new ReadBarriers(identity);
-  const transfers = new Transfers(raft, services.statistics, identity);
+  const transfers = new Transfers(raft, deps.statistics, identity);
   const apply = { journal, stateHashEvery, snapshotPace: snapshotLimits };
-  const renew = (host: GroupHost<Command, Result>) => createGroup(options, services, log, random, host);
-  return new GroupHost(group, raft, machine, ingress, barriers, transfers, services, { ...apply, renew });
+  const renew = (host: GroupHost<Command, Result>) => createGroup(options, deps, log, random, host);
+  return new GroupHost(group, raft, machine, ingress, barriers, transfers, deps, { ...apply, renew });
 }
 
 /** A replica that discards its log is treated as one that lost it (rule D7). */

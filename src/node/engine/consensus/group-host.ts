@@ -13,18 +13,18 @@ import { StateCaptures } from "../snapshots/state-captures.ts";
 import { Applier } from "./applier.ts";
 import type { ApplyJournal } from "./apply-journal.ts";
 import { GroupDisks } from "./group-disks.ts";
-import type { GroupServices } from "./group-services.ts";
+import type { GroupDependencies } from "./group-dependencies.ts";
 import type { GroupStop } from "./group-stop.ts";
 import type { Ingress } from "./ingress.ts";
 import { LeaderEntries } from "./leader-entries.ts";
 import { type Members, MembersInForce } from "./members.ts";
 import type { MembershipChange } from "./membership-change.ts";
-import { Membership, type MembershipDone, type MembershipServices } from "./membership.ts";
+import { Membership, type MembershipDone, type MembershipDependencies } from "./membership.ts";
 import type { Answered } from "./queries.ts";
 import type { BarrierDone, ReadBarriers } from "./read-barriers.ts";
 import { GroupReplica } from "./replica.ts";
 import { Router } from "./router.ts";
-import { type ExchangeOptions, StateExchange } from "./state-agreement.ts";
+import { type ExchangeDependencies, StateExchange } from "./state-agreement.ts";
 import type { StateMachine } from "./state-machine.ts";
 import type { TransferResult, Transfers } from "./transfers.ts";
 
@@ -84,23 +84,23 @@ export class GroupHost<Command, Result> {
     readonly ingress: Ingress<Command, Result>,
     barriers: ReadBarriers,
     private readonly transfers: Transfers,
-    private readonly services: GroupServices,
+    private readonly deps: GroupDependencies,
     private readonly options: ApplyOptions<Command, Result>,
   ) {
     const { journal, stateHashEvery: every, snapshotPace: pace } = options;
     this.inForce = new MembersInForce(raft);
     this.members = this.inForce.current;
-    this.disks = new GroupDisks(services.self, services.disk);
-    this.successors = new Successors(raft, services);
-    this.entries = new LeaderEntries(raft, machine, this.disks, services);
-    const replica = new GroupReplica(group, raft, machine, this.disks, this.entries, services);
-    this.router = new Router(ingress, barriers, replica, services);
-    this.lagging = new LaggingReplicas(group, raft, this.router, services);
+    this.disks = new GroupDisks(deps.self, deps.disk);
+    this.successors = new Successors(raft, deps);
+    this.entries = new LeaderEntries(raft, machine, this.disks, deps);
+    const replica = new GroupReplica(group, raft, machine, this.disks, this.entries, deps);
+    this.router = new Router(ingress, barriers, replica, deps);
+    this.lagging = new LaggingReplicas(group, raft, this.router, deps);
     this.refilling = raft.repairing;
-    const link: Pick<ExchangeOptions, "group" | "self" | "send"> = {
+    const link: Pick<ExchangeDependencies, "group" | "self" | "send"> = {
       group,
-      self: services.self,
-      send: (peer, message) => services.send(peer, message),
+      self: deps.self,
+      send: (peer, message) => deps.send(peer, message),
     };
     this.exchange = new StateExchange({
       ...link,
@@ -115,19 +115,19 @@ export class GroupHost<Command, Result> {
       machine,
       journal,
       stateHashEvery: every,
-      supportedLevel: services.features.own,
+      supportedLevel: deps.features.own,
       onOutcome: this.router.deliverOutcome,
       onHashDue: (index) => this.exchange.announce(index, machine.stateHash(), raft.log.commitIndex),
       onApplied: (entry, appliedBytes) => this.snapshots.applied(entry, appliedBytes),
       onStopped: (stop) => this.stop(stop),
-      nowMs: () => services.nowMs(),
+      nowMs: () => deps.nowMs(),
     });
     this.follow(this.members);
     this.membership = new Membership(raft, this.membershipServices(), ingress.identity);
-    const { log, snapshots, statistics } = services;
+    const { log, snapshots, statistics } = deps;
     this.snapshots = new GroupSnapshots({
       group,
-      self: services.self,
+      self: deps.self,
       captures: this.captures,
       raft,
       machine,
@@ -136,14 +136,14 @@ export class GroupHost<Command, Result> {
       statistics,
       ...snapshots,
       appliedBytes: () => this.applier.appliedBytes,
-      nowMs: () => services.nowMs(),
-      wake: () => services.wake(),
+      nowMs: () => deps.nowMs(),
+      wake: () => deps.wake(),
       isOutside: () => this.isOutside,
-      news: (news) => services.snapshotEvent(group, news),
+      news: (news) => deps.snapshotEvent(group, news),
       requestPoint: (after) => this.requestPoint(after),
       lagging: this.lagging,
       jumped: () => this.jumped(),
-      failed: (error) => services.fail(error),
+      failed: (error) => deps.fail(error),
     });
   }
 
@@ -151,8 +151,8 @@ export class GroupHost<Command, Result> {
   followMembers(): Members {
     const { current } = this.inForce;
     if (current.configuration !== this.members.configuration) {
-      this.services.statistics.configurationChanges++;
-      this.services.clusterChanged();
+      this.deps.statistics.configurationChanges++;
+      this.deps.clusterChanged();
       this.follow(current);
     }
     this.members = current;
@@ -192,7 +192,7 @@ export class GroupHost<Command, Result> {
    */
   isRefilled(entries: number): boolean {
     if (!this.refilling) return false;
-    this.services.statistics.refilledEntries += entries;
+    this.deps.statistics.refilledEntries += entries;
     this.refilling = this.raft.repairing;
     return !this.refilling;
   }
@@ -238,10 +238,10 @@ export class GroupHost<Command, Result> {
         this.transferFor(peer, message.id, message.to);
         return;
       case "membershipRequest":
-        this.membership.asked(peer, message, this.services.nowMs());
+        this.membership.asked(peer, message, this.deps.nowMs());
         return;
       case "membershipReply":
-        this.membership.answered(message, this.services.nowMs());
+        this.membership.answered(message, this.deps.nowMs());
         return;
       case "transferRefused":
         this.transfers.refused(message.id, message.reason);
@@ -280,8 +280,8 @@ export class GroupHost<Command, Result> {
     this.raft.disconnected(peer);
     this.exchange.connected(peer);
     this.captures.exchange.connected(peer);
-    if (peer === this.raft.leader) this.membership.leaderChanged(this.services.nowMs());
-    this.router.connected(peer, this.services.nowMs());
+    if (peer === this.raft.leader) this.membership.leaderChanged(this.deps.nowMs());
+    this.router.connected(peer, this.deps.nowMs());
   }
 
   peerDisconnected(peer: ReplicaId): void {
@@ -331,7 +331,7 @@ export class GroupHost<Command, Result> {
     if (generationOf(term) <= generationOf(raft.term) || raft.log.lastIndex === 0) return true;
     if (!this.canReset) return false;
     this.router.failReads();
-    this.services.renew(this.group);
+    this.deps.renew(this.group);
     return true;
   }
 
@@ -351,7 +351,7 @@ export class GroupHost<Command, Result> {
   persisted(mark: FlushMark): void {
     this.raft.persisted(mark);
     // The reset of the log is now durable, so recovery no longer needs the old snapshots.
-    if (this.hasLeftovers) this.services.snapshots.store.forget(this.group);
+    if (this.hasLeftovers) this.deps.snapshots.store.forget(this.group);
     this.hasLeftovers = false;
   }
 
@@ -359,7 +359,7 @@ export class GroupHost<Command, Result> {
   takeSnapshot(done: SnapshotMade): void {
     const { log } = this.raft;
     this.markSnapshot(log.appliedIndex, log.term(log.appliedIndex) ?? 0).build(done);
-    this.services.wake();
+    this.deps.wake();
   }
 
   /** Reserves a snapshot of exactly this entry. The mark fails if this replica has already applied a later one. */
@@ -384,11 +384,11 @@ export class GroupHost<Command, Result> {
    */
   transferLeadership(to: ReplicaId, nowMs: number, done: (end: TransferResult) => void): void {
     const { leader } = this.raft;
-    if (leader === this.services.self) this.handOver(to, nowMs, done);
-    else if (leader === 0 || !this.services.isConnected(leader)) done("notLeader");
+    if (leader === this.deps.self) this.handOver(to, nowMs, done);
+    else if (leader === 0 || !this.deps.isConnected(leader)) done("notLeader");
     else {
       const id = this.transfers.add(to, nowMs, done);
-      if (id !== undefined) this.services.send(leader, { type: "transferRequest", group: this.group, id, to });
+      if (id !== undefined) this.deps.send(leader, { type: "transferRequest", group: this.group, id, to });
     }
   }
 
@@ -414,14 +414,14 @@ export class GroupHost<Command, Result> {
     const { log } = this.raft;
     const before = log.appliedIndex;
     this.applier.run(fraction);
-    this.services.statistics.appliedEntries += log.appliedIndex - before;
+    this.deps.statistics.appliedEntries += log.appliedIndex - before;
     this.router.flushOutcomes();
     const isSettled = this.snapshots.proceed(fraction);
     if (log.appliedIndex > before) log.evictSpent(this.raft.leads?.replicatedIndex ?? log.lastIndex);
     log.trimCache();
     this.router.releaseReads(log.appliedIndex);
     // Reply in this turn: a node that asked for its own removal is disconnected when the turn ends.
-    if (this.membership.hasWork) this.membership.carryOut(this.services.nowMs());
+    if (this.membership.hasWork) this.membership.carryOut(this.deps.nowMs());
     const isTimeDue = this.stopped === undefined && this.entries.isTimeDue;
     return isSettled && !this.applier.hasMore && !isTimeDue;
   }
@@ -438,12 +438,12 @@ export class GroupHost<Command, Result> {
 
   /** Reads a chunk into a message. Returns undefined if the snapshot is gone or leadership has changed. */
   snapshotChunk({ to, term, snapshot, offset, bytes: length }: ChunkOrder): SnapshotChunk | undefined {
-    const { raft, group, services } = this;
+    const { raft, group, deps } = this;
     if (raft.role !== "leader" || raft.term !== term) return undefined;
     const bytes = length === 0 ? EMPTY : this.snapshots.read(snapshot, offset, length);
     if (bytes === undefined) return undefined;
-    services.statistics.snapshotBytesSent += length;
-    return { type: "snapshotChunk", group, from: services.self, to, term, snapshot, offset, bytes };
+    deps.statistics.snapshotBytesSent += length;
+    return { type: "snapshotChunk", group, from: deps.self, to, term, snapshot, offset, bytes };
   }
 
   readReady(id: number, index: number): void {
@@ -460,32 +460,32 @@ export class GroupHost<Command, Result> {
     this.disks.follow(configuration);
   }
 
-  private membershipServices(): MembershipServices {
-    const { services, group, machine } = this;
+  private membershipServices(): MembershipDependencies {
+    const { deps, group, machine } = this;
     return {
-      self: services.self,
+      self: deps.self,
       group,
-      features: services.features,
+      features: deps.features,
       featureLevel: () => machine.featureLevel,
-      send: (peer, message) => services.send(peer, message),
-      isConnected: (peer) => services.isConnected(peer),
-      announced: (replica) => services.announced(replica),
-      announcesLeaving: () => services.shards.announcesLeaving(group),
-      mayLeave: (replica, isLost) => services.shards.mayLeave(group, replica, isLost),
-      acceptLoss: (shard) => services.shards.acceptLoss(shard),
-      promotesLearners: () => services.shards.promotesLearners(group),
+      send: (peer, message) => deps.send(peer, message),
+      isConnected: (peer) => deps.isConnected(peer),
+      announced: (replica) => deps.announced(replica),
+      announcesLeaving: () => deps.shards.announcesLeaving(group),
+      mayLeave: (replica, isLost) => deps.shards.mayLeave(group, replica, isLost),
+      acceptLoss: (shard) => deps.shards.acceptLoss(shard),
+      promotesLearners: () => deps.shards.promotesLearners(group),
       giveWay: () => {
         const to = this.successors.best();
-        if (to !== 0) this.handOver(to, services.nowMs(), () => {});
+        if (to !== 0) this.handOver(to, deps.nowMs(), () => {});
         return to !== 0;
       },
     };
   }
 
   private requestPoint(after: number): void {
-    const { raft, services, group } = this;
-    if (raft.leader === services.self) this.proposePoint(after);
-    else services.send(raft.leader, { type: "pointRequest", group, after });
+    const { raft, deps, group } = this;
+    if (raft.leader === deps.self) this.proposePoint(after);
+    else deps.send(raft.leader, { type: "pointRequest", group, after });
   }
 
   private proposePoint(after: number): void {
@@ -495,47 +495,47 @@ export class GroupHost<Command, Result> {
   /** Called when a snapshot from the leader has replaced the state. */
   private jumped(): void {
     this.applier.jumped();
-    if (this.stopped === undefined) this.router.snapshotInstalled(this.services.nowMs());
+    if (this.stopped === undefined) this.router.snapshotInstalled(this.deps.nowMs());
   }
 
   private stop(stop: GroupStop): void {
     this.raft.avoidLeading();
     this.router.stop();
-    this.services.groupStopped(this.group, stop);
+    this.deps.groupStopped(this.group, stop);
   }
 
   private tickStopped(nowMs: number): void {
     if (this.stopped?.reason === "split") this.exchange.repeat(nowMs);
-    const { raft, services } = this;
+    const { raft, deps } = this;
     const { voters } = raft.configuration;
     if (raft.role !== "leader" || raft.transferee !== 0) return;
     // Try the voters in rotation, because one that has also stopped will not take over.
     this.requestedAt = (this.requestedAt + 1) % voters.length;
     const target = voters[this.requestedAt] ?? 0;
-    if (target !== services.self && services.isConnected(target)) raft.transferTo(target);
+    if (target !== deps.self && deps.isConnected(target)) raft.transferTo(target);
   }
 
   private transferFor(peer: ReplicaId, id: number, to: ReplicaId): void {
-    this.handOver(to, this.services.nowMs(), (end) => {
+    this.handOver(to, this.deps.nowMs(), (end) => {
       // The peer detects success when it sees the new leader.
       if (end === "transferred") return;
-      this.services.send(peer, { type: "transferRefused", group: this.group, id, reason: end });
+      this.deps.send(peer, { type: "transferRefused", group: this.group, id, reason: end });
     });
   }
 
   private handOver(to: ReplicaId, nowMs: number, done: (end: TransferResult) => void): void {
-    const { raft, services } = this;
+    const { raft, deps } = this;
     const before = raft.transferee;
     const target = to !== 0 ? to : before !== 0 ? before : this.successors.best();
     if (raft.role !== "leader") done("notLeader");
-    else if (to === services.self) done("transferred");
-    else if (target === 0 || !services.isConnected(target)) done("unreachable");
+    else if (to === deps.self) done("transferred");
+    else if (target === 0 || !deps.isConnected(target)) done("unreachable");
     else {
       const start = raft.transferTo(target);
       if (start !== "started") done(start === "unknown" ? "notVoter" : start);
       else {
         if (before === 0) this.transfers.begun();
-        if (before === 0) services.handingOver(this.group, raft.term, target);
+        if (before === 0) deps.handingOver(this.group, raft.term, target);
         this.transfers.add(to, nowMs, done);
       }
     }
@@ -548,13 +548,13 @@ export class GroupHost<Command, Result> {
       this.transfers.leads(leader, this.lastLeader);
       this.lastLeader = leader;
     }
-    if (leader !== this.seenLeader && leader !== 0) this.services.statistics.leaderChanges++;
+    if (leader !== this.seenLeader && leader !== 0) this.deps.statistics.leaderChanges++;
     this.seenTerm = term;
     this.seenLeader = leader;
-    this.entries.leaderChanged(this.services.nowMs());
-    this.services.leaderChanged(this.group, term, leader, this.raft.wasHandedOver);
+    this.entries.leaderChanged(this.deps.nowMs());
+    this.deps.leaderChanged(this.group, term, leader, this.raft.wasHandedOver);
     if (leader === 0) return;
-    const nowMs = this.services.nowMs();
+    const nowMs = this.deps.nowMs();
     this.membership.leaderChanged(nowMs);
     this.router.resend(nowMs);
   }

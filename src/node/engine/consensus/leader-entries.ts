@@ -9,7 +9,7 @@ import {
 import type { Raft } from "../../../core/raft/raft.ts";
 import type { GroupId } from "../../../core/raft/types.ts";
 import type { GroupDisks } from "./group-disks.ts";
-import type { GroupServices } from "./group-services.ts";
+import type { GroupDependencies } from "./group-dependencies.ts";
 import type { StateMachine } from "./state-machine.ts";
 
 /** The longest interval between time entries while the state depends on time, in ms. A restart loses that much (rule T1). */
@@ -36,7 +36,7 @@ export class LeaderEntries {
     private readonly raft: Raft,
     private readonly machine: StateMachine<unknown>,
     private readonly disks: Pick<GroupDisks, "takesTime">,
-    private readonly node: Pick<GroupServices, "self" | "features" | "nowMs">,
+    private readonly node: Pick<GroupDependencies, "self" | "features" | "nowMs">,
   ) {}
 
   leaderChanged(nowMs: number): void {

@@ -17,7 +17,7 @@ import {
   withLeaver,
 } from "./membership-change.ts";
 
-export interface MembershipServices {
+export interface MembershipDependencies {
   readonly self: ReplicaId;
   readonly group: GroupId;
   readonly features: FeatureLevels;
@@ -104,7 +104,7 @@ export class Membership {
   /** @param seed unique to this process, so that a late reply to an earlier process matches no request */
   constructor(
     private readonly raft: Raft,
-    private readonly services: MembershipServices,
+    private readonly deps: MembershipDependencies,
     seed: number,
   ) {
     this.nextId = Math.floor(seed / 2) + 1;
@@ -173,7 +173,7 @@ export class Membership {
   }
 
   private sendRequest(nowMs: number): void {
-    const { raft, services } = this;
+    const { raft, deps } = this;
     const { leader, term } = raft;
     for (const request of this.requests.filter(({ sendAtMs }) => sendAtMs <= nowMs)) {
       request.sendAtMs = nowMs + RETRY_MS;
@@ -183,15 +183,15 @@ export class Membership {
       const { id, triedFrom } = request;
       const change = this.understands(leader, CORRECTIONS_LEVEL) ? request.change : withoutLostFlag(request.change);
       const query = { id, term, triedFrom, change };
-      if (leader === services.self) this.asked(leader, query, nowMs);
-      else services.send(leader, { type: "membershipRequest", group: services.group, ...query });
+      if (leader === deps.self) this.asked(leader, query, nowMs);
+      else deps.send(leader, { type: "membershipRequest", group: deps.group, ...query });
     }
   }
 
   private understands(leader: ReplicaId, level: number): boolean {
-    const { self, features } = this.services;
+    const { self, features } = this.deps;
     if (leader === self) return true;
-    return this.services.isConnected(leader) && features.knows(leader, level);
+    return this.deps.isConnected(leader) && features.knows(leader, level);
   }
 
   private expire(nowMs: number): void {
@@ -203,7 +203,7 @@ export class Membership {
 
   private get unsentEnd(): MembershipResult["type"] {
     const { leader } = this.raft;
-    return leader !== 0 && this.services.isConnected(leader) ? "outdated" : "timedOut";
+    return leader !== 0 && this.deps.isConnected(leader) ? "outdated" : "timedOut";
   }
 
   /** Advances each change that this leader is carrying out. */
@@ -224,8 +224,8 @@ export class Membership {
 
   /** @returns the result, or undefined while the change is in progress */
   private step(work: Work, nowMs: number): MembershipResult | undefined {
-    const { raft, services } = this;
-    const { self } = services;
+    const { raft, deps } = this;
+    const { self } = deps;
     const { change, term } = work.query;
     if (raft.role !== "leader" || raft.term !== term) return { type: "notLeader", replica: 0 };
     const isLost = change.type === "remove" && change.isLost === true;
@@ -233,16 +233,16 @@ export class Membership {
     const isLate = nowMs - work.createdAtMs >= WORK_MS;
     // The pending entry may be this change's own and still commit, so a definite refusal would be wrong (rule Q2).
     if (!this.isIdle) return isLate ? unfinished(work.query, work.proposed) : undefined;
-    if (services.featureLevel() < MEMBERSHIP_LEVEL) {
+    if (deps.featureLevel() < MEMBERSHIP_LEVEL) {
       if (nowMs - work.createdAtMs < WORK_MS / 2) return undefined;
-      return { type: "outdated", replica: services.features.lagging(raft.configuration, self, MEMBERSHIP_LEVEL) };
+      return { type: "outdated", replica: deps.features.lagging(raft.configuration, self, MEMBERSHIP_LEVEL) };
     }
     if (change.type === "acceptLoss") return this.acceptLoss(work, change, isLate);
     if (change.type === "replicas") return this.setReplicas(work, change, isLate);
     // A voter under repair does not count. If one of two remaining voters were under repair and the other restarted, no
     // leader could ever be elected (rule D7).
     const isSound = (replica: ReplicaId): boolean =>
-      replica === self || (services.isConnected(replica) && raft.follower(replica)?.repairing !== true);
+      replica === self || (deps.isConnected(replica) && raft.follower(replica)?.repairing !== true);
     const next = nextStep(change, raft.configuration, isSound);
     if (next.type === "end" && next.end.type === "done") return next.end;
     if (isInDoubt(work.query, raft.configuration)) return { type: "timedOut", replica: 0 };
@@ -253,7 +253,7 @@ export class Membership {
     const isInSync = (replica: ReplicaId): boolean => replica === self || (isSound(replica) && raft.isInSync(replica));
     if (nextStep(change, raft.configuration, isInSync).type === "end") return undefined;
     if (change.type === "remove" && this.isNeeded(change.replica)) return undefined;
-    if (change.type === "remove" && services.announcesLeaving()) {
+    if (change.type === "remove" && deps.announcesLeaving()) {
       if (this.waitsForLeaver(change.replica)) return undefined;
       const announced = withLeaver(raft.configuration, change.replica);
       if (announced !== undefined) {
@@ -262,7 +262,7 @@ export class Membership {
       }
     }
     // Wait for the shards to release the node. One in which it is one of two voters would never commit again (rule R6).
-    if (change.type === "remove" && !services.mayLeave(change.replica, isLost)) return undefined;
+    if (change.type === "remove" && !deps.mayLeave(change.replica, isLost)) return undefined;
     if (change.type === "remove" && change.replica === self && this.givesWay(work)) return undefined;
     if (raft.proposeConfiguration(next.configuration) === "accepted") work.proposed = true;
     return undefined;
@@ -279,14 +279,14 @@ export class Membership {
   }
 
   private isThere(replica: ReplicaId): boolean {
-    return replica === this.services.self || this.services.isConnected(replica);
+    return replica === this.deps.self || this.deps.isConnected(replica);
   }
 
   /** Tries one leadership transfer per request. If no other node takes over, the leader removes itself. */
   private givesWay(work: Work): boolean {
     if (work.gaveWay) return false;
     work.gaveWay = true;
-    return this.services.giveWay();
+    return this.deps.giveWay();
   }
 
   private setReplicas(
@@ -294,15 +294,15 @@ export class Membership {
     { count, isDefault }: Extract<MembershipChange, { readonly type: "replicas" }>,
     isLate: boolean,
   ): MembershipResult | undefined {
-    const { raft, services } = this;
+    const { raft, deps } = this;
     const { configuration } = raft;
     const { facts } = configuration;
     const before = facts?.replicaCount;
     // An idle leader's proposal has committed. Proposing it again could undo the change of a concurrent request.
     if (work.proposed || before === count || (isDefault && before !== undefined)) return { type: "done", replica: 0 };
     if (isLate) return unfinished(work.query, false);
-    if (facts === undefined || services.featureLevel() < LEVEL_0_6) {
-      return { type: "outdated", replica: services.features.lagging(configuration, services.self, LEVEL_0_6) };
+    if (facts === undefined || deps.featureLevel() < LEVEL_0_6) {
+      return { type: "outdated", replica: deps.features.lagging(configuration, deps.self, LEVEL_0_6) };
     }
     if (facts.leaving !== undefined) return undefined;
     work.proposed =
@@ -315,15 +315,15 @@ export class Membership {
     { group, generation }: Extract<MembershipChange, { readonly type: "acceptLoss" }>,
     isLate: boolean,
   ): MembershipResult | undefined {
-    const { raft, services } = this;
+    const { raft, deps } = this;
     const { configuration } = raft;
     const before = revivalOf(configuration, group);
     if (before !== undefined && before.generation >= generation) return { type: "done", replica: before.replica };
     if (isLate && work.proposed) return unfinished(work.query, true);
-    if (services.featureLevel() < CORRECTIONS_LEVEL) {
-      return { type: "outdated", replica: services.features.lagging(configuration, services.self, CORRECTIONS_LEVEL) };
+    if (deps.featureLevel() < CORRECTIONS_LEVEL) {
+      return { type: "outdated", replica: deps.features.lagging(configuration, deps.self, CORRECTIONS_LEVEL) };
     }
-    const acceptance = services.acceptLoss(group);
+    const acceptance = deps.acceptLoss(group);
     if (acceptance === undefined || configuration.facts === undefined) return { type: "notLost", replica: 0 };
     // Wait: each node reports its copy once it notices that the shard has no leader.
     if (acceptance.type === "unreached" && !isLate) return undefined;
@@ -372,20 +372,20 @@ export class Membership {
 
   /** Makes the changes that need no request: records announced facts and promotes learners that have caught up. */
   private proceed(nowMs: number): void {
-    const { raft, services } = this;
-    if (raft.role !== "leader" || !this.isIdle || services.featureLevel() < MEMBERSHIP_LEVEL) return;
+    const { raft, deps } = this;
+    if (raft.role !== "leader" || !this.isIdle || deps.featureLevel() < MEMBERSHIP_LEVEL) return;
     const { configuration } = raft;
     if (this.clearAbandonedRemoval(nowMs)) return;
-    const told = withAnnounced(configuration, (replica) => services.announced(replica));
+    const told = withAnnounced(configuration, (replica) => deps.announced(replica));
     if (told !== undefined) {
       raft.proposeConfiguration(told);
       return;
     }
-    if (!services.promotesLearners()) return;
+    if (!deps.promotesLearners()) return;
     for (const learner of configuration.learners) {
-      if (!services.isConnected(learner) || !raft.isCaughtUp(learner)) continue;
+      if (!deps.isConnected(learner) || !raft.isCaughtUp(learner)) continue;
       // A learner with an old release cannot apply the entries, and would displace a voter that can (rule R7).
-      if (!services.features.knows(learner, services.featureLevel())) continue;
+      if (!deps.features.knows(learner, deps.featureLevel())) continue;
       raft.proposeConfiguration(promoted(configuration, learner));
       return;
     }
@@ -399,9 +399,9 @@ export class Membership {
   }
 
   private answer(peer: ReplicaId, { id, term }: MembershipQuery, end: MembershipResult, nowMs: number): void {
-    const { self, group } = this.services;
+    const { self, group } = this.deps;
     if (peer === self) this.answered({ id, term, end }, nowMs);
-    else this.services.send(peer, { type: "membershipReply", group, id, term, end });
+    else this.deps.send(peer, { type: "membershipReply", group, id, term, end });
   }
 
   /**

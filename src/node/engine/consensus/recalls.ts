@@ -1,7 +1,7 @@
 import type { Sender } from "../../../core/kernel/interrupt.ts";
 import type { ReplicaId } from "../../../core/raft/types.ts";
 import { nodeLimits } from "../../limits.ts";
-import type { GroupServices } from "./group-services.ts";
+import type { GroupDependencies } from "./group-dependencies.ts";
 
 interface Forwarded {
   readonly peer: ReplicaId;
@@ -19,7 +19,7 @@ export class Recalls {
   private forwarded: Forwarded[] = [];
 
   constructor(
-    private readonly services: Pick<GroupServices, "heardAtMs" | "resetConnection">,
+    private readonly deps: Pick<GroupDependencies, "heardAtMs" | "resetConnection">,
     private readonly isOutstanding: (sequence: number) => boolean,
   ) {}
 
@@ -32,12 +32,12 @@ export class Recalls {
     if (this.forwarded.length === 0) return;
     this.forwarded = this.forwarded.filter(({ sequence }) => this.isOutstanding(sequence));
     const silent = this.forwarded.filter(({ peer, sender, atMs }) => {
-      const silenceMs = nowMs - Math.max(atMs, this.services.heardAtMs(peer));
+      const silenceMs = nowMs - Math.max(atMs, this.deps.heardAtMs(peer));
       return silenceMs >= nodeLimits.maxRecallSilenceMs || (silenceMs >= nodeLimits.recallSilenceMs && sender.isLate);
     });
     for (const peer of new Set(silent.map((each) => each.peer))) {
       this.disconnected(peer);
-      this.services.resetConnection(peer);
+      this.deps.resetConnection(peer);
     }
   }
 

@@ -1,7 +1,7 @@
 import type { Raft } from "../../../core/raft/raft.ts";
 import type { GroupId, ReplicaId } from "../../../core/raft/types.ts";
 import type { GroupDisks } from "./group-disks.ts";
-import type { GroupServices } from "./group-services.ts";
+import type { GroupDependencies } from "./group-dependencies.ts";
 import type { Proposal, ProposalRefusal } from "./ingress.ts";
 import type { LeaderEntries } from "./leader-entries.ts";
 import type { StateMachine } from "./state-machine.ts";
@@ -27,12 +27,12 @@ export class GroupReplica {
     private readonly machine: StateMachine<unknown>,
     private readonly disks: GroupDisks,
     private readonly entries: Pick<LeaderEntries, "awaitsFirstLevel">,
-    private readonly services: Pick<GroupServices, "disk" | "statistics">,
+    private readonly deps: Pick<GroupDependencies, "disk" | "statistics">,
   ) {}
 
   /** Appends the proposal if this replica leads and the disks have room (rule D9). A refusal is definite. */
   propose({ payload, reserved }: Proposal): "accepted" | ProposalRefusal {
-    const { disk, statistics } = this.services;
+    const { disk, statistics } = this.deps;
     if (this.entries.awaitsFirstLevel()) return "notLeader";
     statistics.proposals++;
     const admission = this.raft.role === "leader" ? this.disks.admission(reserved) : "elsewhere";
@@ -48,7 +48,7 @@ export class GroupReplica {
     const read = this.nextRead++;
     if (!this.raft.read(read)) return false;
     this.reads.set(read, { peer, id });
-    this.services.statistics.readRounds++;
+    this.deps.statistics.readRounds++;
     return true;
   }
 

@@ -6,7 +6,7 @@ import { nodeLimits } from "../../limits.ts";
 import type { PeerMessage } from "../peer-messages.ts";
 import type { RelayedOutcome } from "../shards/shard-messages.ts";
 import type { ShardLeader } from "../shards/shard-reports.ts";
-import type { GroupServices } from "./group-services.ts";
+import type { GroupDependencies } from "./group-dependencies.ts";
 import type { AttemptResult, Ingress, Proposal, ProposalRefusal, RefusedAttempt } from "./ingress.ts";
 import { OutcomeRelay } from "./outcome-relay.ts";
 import { type Answered, Queries } from "./queries.ts";
@@ -57,12 +57,12 @@ export class Router<Command, Result> {
     private readonly ingress: Ingress<Command, Result>,
     private readonly barriers: ReadBarriers,
     private readonly replica: GroupReplica,
-    private readonly services: GroupServices,
+    private readonly deps: GroupDependencies,
   ) {
     this.queries = new Queries(ingress.identity);
-    this.recalls = new Recalls(services, (sequence) => ingress.isOutstanding(sequence));
+    this.recalls = new Recalls(deps, (sequence) => ingress.isOutstanding(sequence));
     this.relay = new OutcomeRelay(replica.group, ingress.protocol.encodeResult, (peer, message) => {
-      services.send(peer, message);
+      deps.send(peer, message);
     });
   }
 
@@ -102,16 +102,16 @@ export class Router<Command, Result> {
 
   /** Asks the leader to relay this node's outcomes. */
   follow(leader: ReplicaId): void {
-    this.services.send(leader, { type: "follow", group: this.replica.group, ingress: this.ingress.identity });
+    this.deps.send(leader, { type: "follow", group: this.replica.group, ingress: this.ingress.identity });
   }
 
   pump(nowMs: number): void {
-    const { services, replica } = this;
+    const { deps, replica } = this;
     this.updateRoute(nowMs);
     if (!this.ingress.hasUnsent && !this.barriers.hasUnsent && !this.queries.isAsking) return;
     const leader = this.relayer?.leader ?? replica.raft.leader;
-    if (leader === services.self) this.pumpHere(nowMs);
-    else if (leader !== 0 && services.isConnected(leader)) this.pumpTo(leader, nowMs);
+    if (leader === deps.self) this.pumpHere(nowMs);
+    else if (leader !== 0 && deps.isConnected(leader)) this.pumpTo(leader, nowMs);
   }
 
   private pumpHere(nowMs: number): void {
@@ -127,26 +127,26 @@ export class Router<Command, Result> {
     return proposed === "notLeader" ? "unsent" : proposed;
   };
 
-  private readonly readHere = (id: number): boolean => this.replica.startRead(this.services.self, id);
+  private readonly readHere = (id: number): boolean => this.replica.startRead(this.deps.self, id);
 
   private readonly answerHere = (id: number, query: Uint8Array): void => {
-    this.answerFor(this.services.self, id, query);
+    this.answerFor(this.deps.self, id, query);
   };
 
   private pumpTo(leader: ReplicaId, nowMs: number): void {
-    const { services, isRelayed } = this;
+    const { deps, isRelayed } = this;
     const { group } = this.replica;
     let proposals: Proposal[] = [];
     let bytes = 0;
     const flush = (): void => {
       if (proposals.length === 0) return;
       if (isRelayed) this.follow(leader);
-      services.send(leader, { type: "proposals", group, proposals });
+      deps.send(leader, { type: "proposals", group, proposals });
       proposals = [];
       bytes = 0;
     };
     const forward = (proposal: Proposal): AttemptResult => {
-      services.statistics.forwarded++;
+      deps.statistics.forwarded++;
       const { sequence, sender } = proposal;
       if (sender !== undefined) this.recalls.note({ peer: leader, sequence, sender, atMs: nowMs });
       proposals.push(proposal);
@@ -156,10 +156,10 @@ export class Router<Command, Result> {
     };
     this.ingress.pump(nowMs, forward, nowMs < this.pausedUntilMs);
     flush();
-    this.queries.pump(nowMs, (id, query) => services.send(leader, { type: "query", group, id, query }));
+    this.queries.pump(nowMs, (id, query) => deps.send(leader, { type: "query", group, id, query }));
     if (isRelayed) return;
     this.barriers.pump(nowMs, (id) => {
-      services.send(leader, { type: "readRequest", group, id });
+      deps.send(leader, { type: "readRequest", group, id });
       return true;
     });
   }
@@ -167,18 +167,18 @@ export class Router<Command, Result> {
   // Requests of peers, and their replies to ours.
 
   receive(peer: ReplicaId, message: RouterMessage): void {
-    const { ingress, services } = this;
+    const { ingress, deps } = this;
     switch (message.type) {
       case "proposals":
-        this.relay.proposed(peer, services.nowMs());
+        this.relay.proposed(peer, deps.nowMs());
         if (this.replica.raft.isPaused || this.held.length > 0) this.held.push({ peer, proposals: message.proposals });
         else this.proposeFor(peer, message.proposals);
         return;
       case "refused":
-        if (message.ingress === ingress.identity) ingress.refused(message.attempts, message.reason, services.nowMs());
+        if (message.ingress === ingress.identity) ingress.refused(message.attempts, message.reason, deps.nowMs());
         return;
       case "follow":
-        this.relay.follow(peer, message.ingress, services.nowMs());
+        this.relay.follow(peer, message.ingress, deps.nowMs());
         return;
       case "outcomes":
         if (message.ingress === ingress.identity) for (const outcome of message.outcomes) this.relayed(outcome);
@@ -187,13 +187,13 @@ export class Router<Command, Result> {
         if (!this.replica.startRead(peer, message.id)) this.deliverReadIndex(peer, message.id, 0);
         return;
       case "readReply":
-        this.deliverReadIndex(services.self, message.id, message.index);
+        this.deliverReadIndex(deps.self, message.id, message.index);
         return;
       case "query":
         this.answerFor(peer, message.id, message.query);
         return;
       case "answer":
-        this.queries.answered(message.id, message.answer, services.nowMs());
+        this.queries.answered(message.id, message.answer, deps.nowMs());
         return;
       default:
         unreachable(message);
@@ -208,7 +208,7 @@ export class Router<Command, Result> {
   }
 
   private proposeFor(peer: ReplicaId, proposals: readonly Proposal[]): void {
-    const { replica, services } = this;
+    const { replica, deps } = this;
     const ingress = proposals[0]?.ingress ?? 0;
     let seen = this.attempts.get(peer);
     if (seen?.ingress !== ingress) this.attempts.set(peer, (seen = { ingress, last: 0 }));
@@ -224,18 +224,18 @@ export class Router<Command, Result> {
       else attempts.push(proposal);
     }
     for (const [reason, attempts] of refusals) {
-      services.send(peer, { type: "refused", group: replica.group, reason, ingress, attempts });
+      deps.send(peer, { type: "refused", group: replica.group, reason, ingress, attempts });
     }
   }
 
   /** Answers after a read barrier, so that the answer is linearizable. `peer` may be this node. */
   private answerFor(peer: ReplicaId, id: number, query: Uint8Array): void {
-    const { replica, services } = this;
-    this.barriers.add(services.nowMs(), (index) => {
+    const { replica, deps } = this;
+    this.barriers.add(deps.nowMs(), (index) => {
       const canAnswer = index !== undefined && !this.isRelayed;
       const answer = canAnswer ? unlessMalformed(() => replica.answer(query)) : undefined;
-      if (peer === services.self) this.queries.answered(id, answer, services.nowMs());
-      else services.send(peer, { type: "answer", group: replica.group, id, answer });
+      if (peer === deps.self) this.queries.answered(id, answer, deps.nowMs());
+      else deps.send(peer, { type: "answer", group: replica.group, id, answer });
     });
   }
 
@@ -264,10 +264,10 @@ export class Router<Command, Result> {
   }
 
   private deliverReadIndex(to: ReplicaId, id: number, index: number): void {
-    const { services } = this;
-    if (to !== services.self) services.send(to, { type: "readReply", group: this.replica.group, id, index });
+    const { deps } = this;
+    if (to !== deps.self) deps.send(to, { type: "readReply", group: this.replica.group, id, index });
     else if (index > 0) this.barriers.answered(id, index);
-    else this.barriers.refused(id, services.nowMs());
+    else this.barriers.refused(id, deps.nowMs());
   }
 
   private relayed({ sequence, result: encoded }: RelayedOutcome): void {
@@ -328,7 +328,7 @@ export class Router<Command, Result> {
   private updateRoute(nowMs: number): void {
     const { relayer } = this;
     const { role, leader, term } = this.replica.raft;
-    const reported = this.services.shards.leaderOutside(this.replica);
+    const reported = this.deps.shards.leaderOutside(this.replica);
     this.isOutside = reported !== undefined;
     const now = reported ?? (nowMs < this.relayedUntilMs && role !== "leader" ? { leader, term } : undefined);
     if (now?.leader === relayer?.leader && now?.term === relayer?.term) return;

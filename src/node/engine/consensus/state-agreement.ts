@@ -96,7 +96,7 @@ export class StateAgreement {
 
 type StateHashMessage = Extract<PeerMessage, { type: "stateHash" }>;
 
-export interface ExchangeOptions {
+export interface ExchangeDependencies {
   readonly group: GroupId;
   readonly self: ReplicaId;
   /** The version of the hash formula. Hashes of other versions are ignored. */
@@ -116,26 +116,26 @@ export class StateExchange {
   private others: readonly ReplicaId[] = [];
   private repeatedMs = Number.NEGATIVE_INFINITY;
 
-  constructor(private readonly options: ExchangeOptions) {
-    this.agreement = new StateAgreement(options.self, nodeLimits.maxStateHashes);
+  constructor(private readonly deps: ExchangeDependencies) {
+    this.agreement = new StateAgreement(deps.self, nodeLimits.maxStateHashes);
   }
 
   /** Learners receive and compare hashes, but do not count towards a majority. */
   follow({ voters, learners }: Configuration): void {
     this.agreement.follow(voters);
-    this.others = [...voters, ...learners].filter((replica) => replica !== this.options.self);
+    this.others = [...voters, ...learners].filter((replica) => replica !== this.deps.self);
   }
 
   /** Records and sends a local hash. During replay, skips indexes for which the peers no longer keep hashes. */
   announce(index: number, hash: number, commitIndex: number): void {
-    const { every, self } = this.options;
+    const { every, self } = this.deps;
     if (index <= commitIndex - every * nodeLimits.maxStateHashes) return;
     for (const replica of this.others) this.tell(replica, index, hash);
     this.concluded(index, this.agreement.add(self, index, hash));
   }
 
   heard(peer: ReplicaId, { formula, index, hash }: StateHashMessage): void {
-    if (formula !== this.options.formula || index % this.options.every !== 0) return;
+    if (formula !== this.deps.formula || index % this.deps.every !== 0) return;
     this.concluded(index, this.agreement.add(peer, index, hash));
   }
 
@@ -151,8 +151,8 @@ export class StateExchange {
   }
 
   private tell(to: ReplicaId, index: number, hash: number): void {
-    const { group, formula } = this.options;
-    this.options.send(to, { type: "stateHash", group, formula, index, hash });
+    const { group, formula } = this.deps;
+    this.deps.send(to, { type: "stateHash", group, formula, index, hash });
   }
 
   private concluded(index: number, decision: Decision): void {
@@ -161,10 +161,10 @@ export class StateExchange {
       case "agreed":
         return;
       case "diverged":
-        this.options.onDecided({ reason: "diverged", index, own: decision.own, majority: decision.majority });
+        this.deps.onDecided({ reason: "diverged", index, own: decision.own, majority: decision.majority });
         return;
       case "split":
-        this.options.onDecided({ reason: "split", index, hashes: decision.hashes });
+        this.deps.onDecided({ reason: "split", index, hashes: decision.hashes });
     }
   }
 }

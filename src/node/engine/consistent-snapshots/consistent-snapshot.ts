@@ -2,7 +2,7 @@ import type { GroupId, ReplicaId } from "../../../core/raft/types.ts";
 import { nodeLimits } from "../../limits.ts";
 import type { SnapshotMark } from "../snapshots/snapshot-marks.ts";
 import type { ConsistentSnapshotMessage, ConsistentSnapshotStep } from "./messages.ts";
-import type { ConsistentSnapshotPorts } from "./dependencies.ts";
+import type { ConsistentSnapshotDependencies } from "./dependencies.ts";
 import type { KeptSnapshots } from "./kept-snapshots.ts";
 
 /** One group's part in a consistent snapshot. */
@@ -39,7 +39,7 @@ export class ConsistentSnapshot {
     readonly id: number,
     groups: readonly SnapshotGroup[],
     private readonly pauseMs: number,
-    private readonly ports: ConsistentSnapshotPorts,
+    private readonly deps: ConsistentSnapshotDependencies,
     private readonly kept: KeptSnapshots,
     private readonly done: ConsistentSnapshotDone,
   ) {
@@ -59,8 +59,8 @@ export class ConsistentSnapshot {
     part.answer = "paused";
     if (!part.isHere) return;
     // This replica cannot have applied a later entry, because the leader is still paused.
-    part.mark = this.ports.group(group)?.markSnapshot(message.index, message.term);
-    if (part.mark !== undefined) this.kept.add(this.ports.self, snapshotId, group, part.mark, nowMs);
+    part.mark = this.deps.group(group)?.markSnapshot(message.index, message.term);
+    if (part.mark !== undefined) this.kept.add(this.deps.self, snapshotId, group, part.mark, nowMs);
   }
 
   turn(nowMs: number): void {
@@ -68,7 +68,7 @@ export class ConsistentSnapshot {
     if (this.phase !== "made" || nowMs < this.dueMs) return;
     this.dueMs = nowMs + KEEP_EVERY_MS;
     for (const { group, leader, isHere } of this.parts) {
-      this.ports.send(isHere ? this.ports.self : leader, this.id, group, { step: "keep" });
+      this.deps.send(isHere ? this.deps.self : leader, this.id, group, { step: "keep" });
     }
   }
 
@@ -103,7 +103,7 @@ export class ConsistentSnapshot {
   }
 
   private isBroken({ answer, leader, mark }: Part): boolean {
-    return answer === "refused" || mark?.failure !== undefined || !this.ports.reaches(leader);
+    return answer === "refused" || mark?.failure !== undefined || !this.deps.reaches(leader);
   }
 
   private isAwaited({ answer, isHere, mark }: Part): boolean {
@@ -119,6 +119,6 @@ export class ConsistentSnapshot {
   }
 
   private tellLeaders(stepFor: (part: Part) => ConsistentSnapshotStep): void {
-    for (const part of this.parts) this.ports.send(part.leader, this.id, part.group, stepFor(part));
+    for (const part of this.parts) this.deps.send(part.leader, this.id, part.group, stepFor(part));
   }
 }

@@ -2,16 +2,16 @@ import { assert, unreachable } from "../../../core/kernel/assert.ts";
 import { LEVEL_0_4 } from "../../../core/kernel/feature-level.ts";
 import type { GroupId, ReplicaId } from "../../../core/raft/types.ts";
 import type { SnapshotStore } from "../../../core/wal/snapshot-store.ts";
-import type { GroupServices } from "../consensus/group-services.ts";
+import type { GroupDependencies } from "../consensus/group-dependencies.ts";
 import type { SnapshotMade } from "../snapshots/snapshot-maker.ts";
 import type { ConsistentSnapshotMessage } from "./messages.ts";
-import type { ConsistentSnapshotPorts } from "./dependencies.ts";
+import type { ConsistentSnapshotDependencies } from "./dependencies.ts";
 import { ConsistentSnapshot, type ConsistentSnapshotDone, type SnapshotGroup } from "./consistent-snapshot.ts";
 import { GroupPauses } from "./group-pauses.ts";
 import { KeptSnapshots } from "./kept-snapshots.ts";
 
-type ConsistentSnapshotsServices = Pick<GroupServices, "self" | "features" | "isConnected" | "send" | "wake"> &
-  Pick<ConsistentSnapshotPorts, "group">;
+type EngineAccess = Pick<GroupDependencies, "self" | "features" | "isConnected" | "send" | "wake"> &
+  Pick<ConsistentSnapshotDependencies, "group">;
 
 /** A consistent snapshot, as the backup that has started it sees it. */
 export interface OpenConsistentSnapshot {
@@ -25,7 +25,7 @@ export interface OpenConsistentSnapshot {
  * may lead one {@link ConsistentSnapshot} of its own, pause the groups that it leads, and keep snapshots.
  */
 export class ConsistentSnapshots {
-  private readonly ports: ConsistentSnapshotPorts;
+  private readonly deps: ConsistentSnapshotDependencies;
   private readonly kept: KeptSnapshots;
   private readonly pauses: GroupPauses;
   private own: ConsistentSnapshot | undefined;
@@ -33,24 +33,24 @@ export class ConsistentSnapshots {
   private readonly looped: ConsistentSnapshotMessage[] = [];
 
   constructor(
-    private readonly services: ConsistentSnapshotsServices,
+    private readonly engine: EngineAccess,
     store: Pick<SnapshotStore, "pin">,
   ) {
-    const { self } = services;
+    const { self } = engine;
     const reaches = (node: ReplicaId): boolean =>
-      node === self || (services.isConnected(node) && services.features.knows(node, LEVEL_0_4));
-    this.ports = {
+      node === self || (engine.isConnected(node) && engine.features.knows(node, LEVEL_0_4));
+    this.deps = {
       self,
-      group: (group) => services.group(group),
+      group: (group) => engine.group(group),
       reaches,
       send: (to, snapshotId, group, step) => {
         const message: ConsistentSnapshotMessage = { type: "consistentSnapshot", snapshotId, group, ...step };
         if (to === self) this.looped.push(message);
-        else if (reaches(to)) services.send(to, message);
+        else if (reaches(to)) engine.send(to, message);
       },
     };
     this.kept = new KeptSnapshots(store);
-    this.pauses = new GroupPauses(this.ports, this.kept);
+    this.pauses = new GroupPauses(this.deps, this.kept);
   }
 
   /** Whether a pause or a confirmation may time out, so that ticks must be frequent. */
@@ -60,17 +60,17 @@ export class ConsistentSnapshots {
 
   /** Starts a consistent snapshot, and ends this node's previous one. Calls `done` in a later turn, unless the consistent snapshot is ended first. */
   start(groups: readonly SnapshotGroup[], pauseMs: number, done: ConsistentSnapshotDone): OpenConsistentSnapshot {
-    const control = this.services.group(0);
+    const control = this.engine.group(0);
     assert(control !== undefined, "a node hosts the control group");
     this.own?.end();
     // The identity is unique to this process, so no message of another node's consistent snapshot or of an earlier process matches.
     const id = (this.own?.id ?? Math.floor(control.ingress.identity / 2)) + 1;
-    const attempt = new ConsistentSnapshot(id, groups, pauseMs, this.ports, this.kept, done);
+    const attempt = new ConsistentSnapshot(id, groups, pauseMs, this.deps, this.kept, done);
     this.own = attempt;
-    this.services.wake();
+    this.engine.wake();
     const end = (): void => {
       attempt.end();
-      this.services.wake();
+      this.engine.wake();
     };
     return { id, end };
   }
@@ -78,7 +78,7 @@ export class ConsistentSnapshots {
   /** Provides the snapshot that this node keeps for a consistent snapshot. Calls `done` once; the snapshot is pinned during the call. */
   snapshot(snapshotId: number, group: GroupId, done: SnapshotMade): void {
     this.kept.snapshot(snapshotId, group, done);
-    this.services.wake();
+    this.engine.wake();
   }
 
   receive(peer: ReplicaId, message: ConsistentSnapshotMessage, nowMs: number): void {
@@ -110,7 +110,7 @@ export class ConsistentSnapshots {
 
   private advance(nowMs: number): void {
     do {
-      for (const message of this.looped.splice(0)) this.receive(this.services.self, message, nowMs);
+      for (const message of this.looped.splice(0)) this.receive(this.engine.self, message, nowMs);
       this.pauses.turn(nowMs);
       this.own?.turn(nowMs);
     } while (this.looped.length > 0);

@@ -3,7 +3,7 @@ import type { AnyGroup } from "../consensus/group-host.ts";
 import type { ConsistentSnapshotStep } from "./messages.ts";
 
 /** What both sides of a consistent snapshot need from their node. */
-export interface ConsistentSnapshotPorts {
+export interface ConsistentSnapshotDependencies {
   readonly self: ReplicaId;
   group(group: GroupId): AnyGroup | undefined;
   /** Whether the node is this one, or is connected and knows the messages of a consistent snapshot. */

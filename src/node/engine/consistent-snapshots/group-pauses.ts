@@ -3,7 +3,7 @@ import { nodeLimits } from "../../limits.ts";
 import type { AnyGroup } from "../consensus/group-host.ts";
 import type { SnapshotMark } from "../snapshots/snapshot-marks.ts";
 import type { ConsistentSnapshotMessage } from "./messages.ts";
-import type { ConsistentSnapshotPorts } from "./dependencies.ts";
+import type { ConsistentSnapshotDependencies } from "./dependencies.ts";
 import type { KeptSnapshots } from "./kept-snapshots.ts";
 
 interface Pause {
@@ -26,7 +26,7 @@ export class GroupPauses {
   private readonly all = new Set<Pause>();
 
   constructor(
-    private readonly ports: ConsistentSnapshotPorts,
+    private readonly deps: ConsistentSnapshotDependencies,
     private readonly kept: KeptSnapshots,
   ) {}
 
@@ -39,9 +39,9 @@ export class GroupPauses {
     { snapshotId, group, pauseMs, keeps }: ConsistentSnapshotMessage & { step: "pause" },
     nowMs: number,
   ): void {
-    const host = this.ports.group(group);
+    const host = this.deps.group(group);
     if (host?.pauseWrites() !== true) {
-      this.ports.send(owner, snapshotId, group, { step: "refused" });
+      this.deps.send(owner, snapshotId, group, { step: "refused" });
       return;
     }
     const { lastIndex: index, lastTerm: term } = host.raft.log;
@@ -49,7 +49,7 @@ export class GroupPauses {
     if (mark !== undefined) this.kept.add(owner, snapshotId, group, mark, nowMs);
     const untilMs = nowMs + Math.min(pauseMs, nodeLimits.maxBackupPauseMs);
     this.all.add({ owner, snapshotId, host, index, term, mark, phase: "paused", untilMs });
-    this.ports.send(owner, snapshotId, group, { step: "paused", index, term });
+    this.deps.send(owner, snapshotId, group, { step: "paused", index, term });
   }
 
   resume(message: ConsistentSnapshotMessage, nowMs: number): void {
@@ -77,11 +77,11 @@ export class GroupPauses {
       const { owner, snapshotId, host, mark } = pause;
       // Another leader can also answer a read barrier, but only in a later term.
       const leads = host.raft.role === "leader" && host.raft.term === pause.term;
-      const isAwaited = nowMs < pause.untilMs && this.ports.reaches(owner);
+      const isAwaited = nowMs < pause.untilMs && this.deps.reaches(owner);
       if (!leads || !isAwaited || mark?.failure !== undefined) this.refuse(pause);
       else if (pause.phase === "led" && (mark === undefined || mark.position !== undefined)) {
         this.end(pause);
-        this.ports.send(owner, snapshotId, host.group, { step: "confirmed" });
+        this.deps.send(owner, snapshotId, host.group, { step: "confirmed" });
       }
     }
   }
@@ -93,7 +93,7 @@ export class GroupPauses {
   private refuse(pause: Pause): void {
     this.end(pause);
     this.kept.drop(pause.snapshotId, pause.host.group);
-    this.ports.send(pause.owner, pause.snapshotId, pause.host.group, { step: "refused" });
+    this.deps.send(pause.owner, pause.snapshotId, pause.host.group, { step: "refused" });
   }
 
   private end(pause: Pause): void {

@@ -20,7 +20,7 @@ const SILENT_MS = 2_000;
 /** A node is `recovering` for this long after it was unhealthy. */
 const PROBATION_MS = 10_000;
 
-export interface HealthWatchServices {
+export interface HealthWatchDependencies {
   readonly self: ReplicaId;
   readonly disk: DiskWatch;
   readonly features: FeatureLevels;
@@ -49,10 +49,10 @@ export class HealthWatch {
 
   /** @param startedAtMs the wall time of this process's start */
   constructor(
-    private readonly services: HealthWatchServices,
+    private readonly deps: HealthWatchDependencies,
     private readonly startedAtMs: number,
   ) {
-    this.facts = { disk: services.disk.report, othersSyncUs: 0, ...NO_LINK_FAULTS, isReady: false };
+    this.facts = { disk: deps.disk.report, othersSyncUs: 0, ...NO_LINK_FAULTS, isReady: false };
   }
 
   /** Whether a link has come up since the last {@link update}. A stop that waits for it should not wait for housekeeping too. */
@@ -60,9 +60,8 @@ export class HealthWatch {
 
   /** Call for each report of a peer's feature level, which is the first message on a connection. */
   greeted(peer: ReplicaId): void {
-    const { services, report } = this;
-    this.hasNewLink ||=
-      !report.hears.includes(peer) && services.isConnected(peer) && services.disk.peerIds.includes(peer);
+    const { deps, report } = this;
+    this.hasNewLink ||= !report.hears.includes(peer) && deps.isConnected(peer) && deps.disk.peerIds.includes(peer);
   }
 
   heard(peer: ReplicaId, report: HealthReport): void {
@@ -83,20 +82,18 @@ export class HealthWatch {
 
   /** Judges this node again. {@link report} stays the same object unless its content has changed. */
   update(nowMs: number): void {
-    const { services } = this;
-    const { self, disk } = services;
+    const { deps } = this;
+    const { self, disk } = deps;
     this.hasNewLink = false;
-    const hears = disk.peerIds.filter(
-      (peer) => services.isConnected(peer) && nowMs - services.heardAtMs(peer) < SILENT_MS,
-    );
+    const hears = disk.peerIds.filter((peer) => deps.isConnected(peer) && nowMs - deps.heardAtMs(peer) < SILENT_MS);
     const reports = hears.flatMap((peer) => {
       const heardThere = this.peers.get(peer)?.hears.filter((each) => each === self || disk.peerIds.includes(each));
       return heardThere === undefined ? [] : [[peer, heardThere] as const];
     });
     this.connectivity = new Connectivity(new Map([[self, hears], ...reports]));
-    if (this.hasBeenHealthy) this.lapses.update(disk.peerIds, (peer) => nowMs - services.heardAtMs(peer), nowMs);
+    if (this.hasBeenHealthy) this.lapses.update(disk.peerIds, (peer) => nowMs - deps.heardAtMs(peer), nowMs);
     // A node below that level gets no report, so it would give back what this node hands over for these reasons.
-    const judgesOnlyDisks = services.features.hasNodeBelow(LEVEL_0_6);
+    const judgesOnlyDisks = deps.features.hasNodeBelow(LEVEL_0_6);
     this.facts = {
       disk: disk.syncs.isWindowFull ? disk.report : { ...disk.report, medianSyncUs: 0 },
       othersSyncUs: typicalSyncUs(disk.peerIds.flatMap((peer) => disk.peerReport(peer) ?? [])),
@@ -115,7 +112,7 @@ export class HealthWatch {
    */
   standingOf(peer: ReplicaId): Standing | undefined {
     if (!this.report.hears.includes(peer)) return undefined;
-    const { disk } = this.services;
+    const { disk } = this.deps;
     const reported = this.peers.get(peer);
     if (reported !== undefined) return reported.standing;
     const ownDisk = disk.peerReport(peer);
@@ -126,7 +123,7 @@ export class HealthWatch {
   }
 
   private linkFaults(): LinkFaults {
-    const { self, disk, features } = this.services;
+    const { self, disk, features } = this.deps;
     // A node below that level does not report its lapses, so the blame could fall on the wrong end.
     const lapsesAt = (node: ReplicaId): readonly ReplicaId[] => {
       if (features.hasNodeBelow(LEVEL_0_7)) return [];

@@ -7,7 +7,7 @@ import type { HealthWatch } from "./health-watch.ts";
 const FULL_RETRY_MS = 1_000;
 const RETRY_MS = 10_000;
 
-export interface SuccessorServices {
+export interface SuccessorDependencies {
   readonly health: HealthWatch;
   isConnected(peer: ReplicaId): boolean;
 }
@@ -18,17 +18,17 @@ export class Successors {
 
   constructor(
     private readonly raft: Raft,
-    private readonly services: SuccessorServices,
+    private readonly deps: SuccessorDependencies,
   ) {}
 
   /** For a leader that must go: the healthiest voter that is in sync, or else any connected one. 0 if there is none. */
   best(): ReplicaId {
-    return this.healthiest(standings) || this.raft.successor((replica) => this.services.isConnected(replica));
+    return this.healthiest(standings) || this.raft.successor((replica) => this.deps.isConnected(replica));
   }
 
   /** The voter that should take over now because this node is unhealthy, or 0. */
   healthier(nowMs: number): ReplicaId {
-    const { problem } = this.services.health;
+    const { problem } = this.deps.health;
     if (problem === undefined || this.raft.transferee !== 0) return 0;
     if (nowMs - this.triedAtMs < (problem === "full_disk" ? FULL_RETRY_MS : RETRY_MS)) return 0;
     const to = this.healthiest(standings.slice(0, standings.indexOf(problem)));
@@ -37,12 +37,12 @@ export class Successors {
   }
 
   private healthiest(acceptable: readonly Standing[]): ReplicaId {
-    const { raft, services } = this;
+    const { raft, deps } = this;
     const isInSync = (replica: ReplicaId): boolean =>
-      services.isConnected(replica) &&
+      deps.isConnected(replica) &&
       (raft.isCaughtUp(replica) || (raft.follower(replica)?.matchIndex ?? 0) >= raft.log.commitIndex);
     for (const standing of acceptable) {
-      const to = raft.successor((replica) => services.health.standingOf(replica) === standing && isInSync(replica));
+      const to = raft.successor((replica) => deps.health.standingOf(replica) === standing && isInSync(replica));
       if (to !== 0) return to;
     }
     return 0;

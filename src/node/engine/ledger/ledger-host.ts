@@ -14,8 +14,8 @@ import type { ExecutedCertificate, Message, PbftRequest, ReplicaId as Validator 
 import type { GroupId, ReplicaId } from "../../../core/raft/types.ts";
 import { isNoRoom } from "../../../core/wal/errors.ts";
 import type { LogRecord } from "../../../core/wal/records.ts";
-import type { CacheServices } from "../cache/cache-host.ts";
-import type { GroupServices } from "../consensus/group-services.ts";
+import type { CacheEngineDependencies } from "../cache/cache-host.ts";
+import type { GroupDependencies } from "../consensus/group-dependencies.ts";
 import type { JoinedFlush, LoopComponent } from "../loop-component.ts";
 import type { Clock } from "../ports.ts";
 import { Archive } from "./archive.ts";
@@ -24,7 +24,7 @@ import type { LedgerStore } from "./ledger-store.ts";
 import { bytesOf, RecordLog } from "./record-log.ts";
 import { historyOf, replayStored, setsIn } from "./replay.ts";
 import { type SignatureChecks, SignatureVerifier } from "./signature-verifier.ts";
-import { type PeerPorts, ValidatorPeers } from "./validator-peers.ts";
+import { type ValidatorPeerDependencies, ValidatorPeers } from "./validator-peers.ts";
 
 /** The group id of the ledger's records in the write-ahead log. It is above every shard's id. */
 export const LEDGER_GROUP: GroupId = 1_000;
@@ -46,8 +46,10 @@ const MIN_STATE_BATCHES = 4 * limits.maxBatchesAhead;
 /** The retry interval for a store whose disk is full. */
 const ROOM_RETRY_MS = 500;
 
-export interface LedgerPorts extends PeerPorts {
-  readonly engine: PeerPorts["engine"] & Pick<GroupServices, "log" | "disk"> & Pick<CacheServices, "wakeComponents">;
+export interface LedgerHostDependencies extends ValidatorPeerDependencies {
+  readonly engine: ValidatorPeerDependencies["engine"] &
+    Pick<GroupDependencies, "log" | "disk"> &
+    Pick<CacheEngineDependencies, "wakeComponents">;
   readonly store: LedgerStore;
   readonly checks: SignatureChecks;
   readonly clock: Clock;
@@ -93,7 +95,7 @@ export class LedgerHost implements LoopComponent<"ledger"> {
   /** This node's key signed messages that are missing from the log, so it never signs again (rule P5). */
   readonly hasForgotten: boolean;
   readonly peers: ValidatorPeers;
-  /** Whether the replica has records, or {@link LedgerPorts.maySign} has decided. */
+  /** Whether the replica has records, or {@link LedgerHostDependencies.maySign} has decided. */
   private isAdmitted: boolean;
   settings: PresentSettings;
   /** When the present validator set took over, on the monotonic clock, if that was in this process. */
@@ -119,9 +121,9 @@ export class LedgerHost implements LoopComponent<"ledger"> {
 
   constructor(
     settings: LedgerSettings,
-    private readonly ports: LedgerPorts,
+    private readonly deps: LedgerHostDependencies,
   ) {
-    const { engine, store, clock } = ports;
+    const { engine, store, clock } = deps;
     this.archive = new Archive(settings.sha256, store, () => this.sets);
     this.records = new RecordLog(engine.log, LEDGER_GROUP);
     const records = this.records.read(settings.sha256);
@@ -134,8 +136,8 @@ export class LedgerHost implements LoopComponent<"ledger"> {
         replay: (ledger, last) => replayStored(ledger, store, last),
         clock,
         mayEnd: () => this.mayChange,
-        isClosed: () => ports.isClosed?.() === true,
-        mayUseNewKey: (set) => ports.mayUseNewKey?.(set) === true,
+        isClosed: () => deps.isClosed?.() === true,
+        mayUseNewKey: (set) => deps.mayUseNewKey?.(set) === true,
         onExecuted: (execution) => this.archive.executed(execution),
         onMessage: (from, message) => this.verifier.receive(from, message, this.term.claimsOf(message)),
         onTerm: () => this.enterTerm(),
@@ -148,7 +150,7 @@ export class LedgerHost implements LoopComponent<"ledger"> {
     const { ledger, term } = this.succession;
     this.settings = presentSettings(settings, term);
     this.verifier = this.verifierOf(term);
-    this.peers = new ValidatorPeers(this, ports);
+    this.peers = new ValidatorPeers(this, deps);
     this.savedAt = { batches: ledger.executed, entries: ledger.sequence };
     const certified = records.findLast((record) => record.type === "certified")?.certificate;
     for (const known of [term.replica.checkpoint, certified]) {
@@ -157,16 +159,16 @@ export class LedgerHost implements LoopComponent<"ledger"> {
   }
 
   private enterTerm(): void {
-    const { term, ports } = this;
+    const { term, deps } = this;
     this.settings = presentSettings(this.settings, term);
     this.verifier = this.verifierOf(term);
-    this.changedAtMs = ports.clock.monotonicMs();
+    this.changedAtMs = deps.clock.monotonicMs();
     this.misbehave(this.makeAdversary);
-    ports.changed?.(term.set);
+    deps.changed?.(term.set);
   }
 
   private verifierOf(term: Term): SignatureVerifier {
-    const { checks, engine } = this.ports;
+    const { checks, engine } = this.deps;
     const judge = {
       spares: (from: Validator, message: Message) => term.replica.skipsVerification(from, message),
       judged: (from: Validator, message: Message, hold: boolean) => {
@@ -201,12 +203,12 @@ export class LedgerHost implements LoopComponent<"ledger"> {
   }
 
   get sinceChangeMs(): number {
-    return this.ports.clock.monotonicMs() - this.changedAtMs;
+    return this.deps.clock.monotonicMs() - this.changedAtMs;
   }
 
   /** Whether every node understands a change of validators. An older one would append it and go on. */
   get mayChange(): boolean {
-    return (this.ports.engine.features.policy?.controlLevel() ?? 0) >= CONTINUITY_LEVEL;
+    return (this.deps.engine.features.policy?.controlLevel() ?? 0) >= CONTINUITY_LEVEL;
   }
 
   /** The sequence number of the last entry executed here. */
@@ -240,12 +242,12 @@ export class LedgerHost implements LoopComponent<"ledger"> {
 
   /** The out-of-space error that has paused this replica, if any. */
   get refusal(): Error | undefined {
-    return this.storeRefusal ?? this.ports.engine.disk.refusal;
+    return this.storeRefusal ?? this.deps.engine.disk.refusal;
   }
 
   /** An increasing timestamp for a request without a client. Correctness does not depend on it. */
   nextTimestamp(): number {
-    this.lastTimestamp = Math.max(this.lastTimestamp + 1, Math.floor(this.ports.clock.wallMs() * 1_000));
+    this.lastTimestamp = Math.max(this.lastTimestamp + 1, Math.floor(this.deps.clock.wallMs() * 1_000));
     return this.lastTimestamp;
   }
 
@@ -257,11 +259,11 @@ export class LedgerHost implements LoopComponent<"ledger"> {
   /** The caller must have verified the client's signature, if there is one. */
   submit(request: PbftRequest, ticket: LedgerTicket): void {
     this.succession.pending.add(request, ticket);
-    this.ports.engine.wakeComponents();
+    this.deps.engine.wakeComponents();
   }
 
   receive(peer: ReplicaId, { payload }: { readonly payload: Uint8Array }): void {
-    const node = this.ports.nodes().get(peer)?.nodeId;
+    const node = this.deps.nodes().get(peer)?.nodeId;
     const frame = this.peers.frameFrom(peer, payload);
     if (node !== undefined && frame !== undefined && this.isAdmitted) this.succession.receive(node, frame);
   }
@@ -291,7 +293,7 @@ export class LedgerHost implements LoopComponent<"ledger"> {
   }
 
   private admit(): boolean {
-    const maySign = this.ports.maySign();
+    const maySign = this.deps.maySign();
     // Whether a key is unused is known only of the one that the node started with.
     if (maySign === false || (maySign === true && !this.replica.hasKey)) this.replica.silence();
     this.isAdmitted = maySign !== undefined;
@@ -305,8 +307,8 @@ export class LedgerHost implements LoopComponent<"ledger"> {
   private sendWritten(nowMs: number): boolean {
     const { unsent } = this;
     if (unsent === undefined) return true;
-    if (!this.tryStore(nowMs, () => this.ports.store.markSigned())) return false;
-    if (this.signs) this.ports.signing?.();
+    if (!this.tryStore(nowMs, () => this.deps.store.markSigned())) return false;
+    if (this.signs) this.deps.signing?.();
     this.unsent = undefined;
     this.finish(unsent);
     return true;
@@ -325,7 +327,7 @@ export class LedgerHost implements LoopComponent<"ledger"> {
   private tryStore(nowMs: number, work: () => void): boolean {
     if (nowMs < this.storeRetryAtMs) return false;
     const refusal = refusalOf(work);
-    if (refusal?.message !== this.storeRefusal?.message) this.ports.roomChanged?.(refusal);
+    if (refusal?.message !== this.storeRefusal?.message) this.deps.roomChanged?.(refusal);
     this.storeRefusal = refusal;
     if (refusal !== undefined) this.storeRetryAtMs = nowMs + ROOM_RETRY_MS;
     return refusal === undefined;
@@ -343,10 +345,10 @@ export class LedgerHost implements LoopComponent<"ledger"> {
   private advanceTimers(nowMs: number): void {
     const { replica, term } = this;
     this.tickedAtMs = nowMs;
-    this.succession.tick(nowMs, this.ports.clock.wallMs());
+    this.succession.tick(nowMs, this.deps.clock.wallMs());
     this.peers.announce(nowMs);
     const isSilenced = replica.isSilenced && term.isMember;
-    if (isSilenced && !this.wasSilenced) this.ports.silenced?.();
+    if (isSilenced && !this.wasSilenced) this.deps.silenced?.();
     this.wasSilenced = isSilenced;
     for (const { to, message } of this.adversary?.act?.(nowMs) ?? [])
       this.transmit(term.set.nodes[to] ?? "", [message]);
@@ -377,14 +379,14 @@ export class LedgerHost implements LoopComponent<"ledger"> {
     if (unrecorded === undefined) return undefined;
     const mayWrite = effects === NO_EFFECTS || effects.records.length > 0;
     const isDue = isRenewal || (mayWrite && nowMs - unrecorded.sinceMs >= TICK_MS);
-    if (!isDue || (this.ports.engine.features.policy?.controlLevel() ?? 0) < RESTORE_LEVEL) return undefined;
+    if (!isDue || (this.deps.engine.features.policy?.controlLevel() ?? 0) < RESTORE_LEVEL) return undefined;
     this.unrecorded = undefined;
     return { type: "certified", certificate: unrecorded.certificate };
   }
 
   /** Records wait for disk space like Raft entries, and the replica's messages wait with them (rule D9). */
   private hasRoom(records: readonly LogRecord[], waitedMs: number): boolean {
-    const { disk } = this.ports.engine;
+    const { disk } = this.deps.engine;
     // A full disk's reserve is for keepalives and releases.
     return disk.state === "ok" && (disk.take("command", bytesOf(records)) || waitedMs >= ROOM_WAIT_MS);
   }
@@ -396,7 +398,7 @@ export class LedgerHost implements LoopComponent<"ledger"> {
     for (const { batch } of effects.certified) {
       for (const { ticket, ...answer } of this.succession.pending.certify(batch)) ticket(answer);
     }
-    this.ports.engine.wakeComponents();
+    this.deps.engine.wakeComponents();
   }
 
   private send(messages: readonly Outgoing[]): void {
@@ -423,14 +425,14 @@ export class LedgerHost implements LoopComponent<"ledger"> {
   }
 
   private saveState(): void {
-    const { savedAt, ports } = this;
+    const { savedAt, deps } = this;
     const { ledger } = this.succession;
     const batches = ledger.executed - savedAt.batches;
     const isDue = ledger.sequence - savedAt.entries >= STATE_EVERY_ENTRIES || batches >= STATE_EVERY_BATCHES;
     if (!isDue || batches < MIN_STATE_BATCHES) return;
     this.savedAt = { batches: ledger.executed, entries: ledger.sequence };
     // A full disk is harmless here: the next startup just replays more.
-    refusalOf(() => ports.store.saveState(ledger.executed, ledger.save()));
+    refusalOf(() => deps.store.saveState(ledger.executed, ledger.save()));
   }
 }
 

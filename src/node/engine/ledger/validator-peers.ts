@@ -3,7 +3,7 @@ import type { Term } from "../../../core/ledger/term.ts";
 import { keepsKey, type Members } from "../../../core/ledger/validator-sets.ts";
 import type { ReplicaId as Validator } from "../../../core/pbft/types.ts";
 import type { NodeFacts, ReplicaId } from "../../../core/raft/types.ts";
-import type { GroupServices } from "../consensus/group-services.ts";
+import type { GroupDependencies } from "../consensus/group-dependencies.ts";
 import type { AnnouncedValidators } from "./announced-validators.ts";
 import { GenesisTag } from "./genesis-tag.ts";
 import type { LedgerSettings } from "./ledger-settings.ts";
@@ -11,8 +11,8 @@ import type { LedgerSettings } from "./ledger-settings.ts";
 /** An announcement can be lost with its connection, so it is repeated. */
 const ANNOUNCE_MS = 1_000;
 
-export interface PeerPorts {
-  readonly engine: Pick<GroupServices, "features" | "send" | "isConnected">;
+export interface ValidatorPeerDependencies {
+  readonly engine: Pick<GroupDependencies, "features" | "send" | "isConnected">;
   readonly validators: AnnouncedValidators;
   /** The known nodes of the cluster. */
   readonly nodes: () => ReadonlyMap<ReplicaId, NodeFacts | undefined>;
@@ -31,7 +31,7 @@ export class ValidatorPeers {
 
   constructor(
     private readonly host: { readonly term: Term; readonly settings: Pick<LedgerSettings, "genesis" | "node"> },
-    private readonly ports: PeerPorts,
+    private readonly deps: ValidatorPeerDependencies,
   ) {
     this.tag = new GenesisTag(host.settings.genesis);
   }
@@ -40,7 +40,7 @@ export class ValidatorPeers {
   send(node: string, frame: Uint8Array): void {
     const peer = this.connected(node);
     if (peer === undefined) return;
-    this.ports.engine.send(peer, { type: "ledger", payload: this.tag.add(frame, this.usesTags(peer)) });
+    this.deps.engine.send(peer, { type: "ledger", payload: this.tag.add(frame, this.usesTags(peer)) });
   }
 
   /** @returns undefined if the peer runs under another genesis, whose valid signatures would look forged here */
@@ -49,7 +49,7 @@ export class ValidatorPeers {
   }
 
   private usesTags(peer: ReplicaId): boolean {
-    const { features } = this.ports.engine;
+    const { features } = this.deps.engine;
     return features.announced >= LEVEL_0_4 && features.knows(peer, LEVEL_0_4);
   }
 
@@ -64,8 +64,8 @@ export class ValidatorPeers {
   }
 
   private signs(validator: Validator): boolean {
-    const { validators } = this.ports;
-    const { features } = this.ports.engine;
+    const { validators } = this.deps;
+    const { features } = this.deps.engine;
     const peer = this.connected(this.nameOf(validator));
     if (peer === undefined || this.host.term.replica.evidence.has(validator)) return false;
     // Below this level, a validator cannot announce itself.
@@ -84,19 +84,19 @@ export class ValidatorPeers {
   /** The connected nodes that run the ledger outside the present set. */
   get followers(): string[] {
     const { term, settings } = this.host;
-    const names = new Set([...this.ports.nodes().values()].flatMap((facts) => facts?.nodeId ?? []));
+    const names = new Set([...this.deps.nodes().values()].flatMap((facts) => facts?.nodeId ?? []));
     return [...names].filter(
       (node) => node !== settings.node && !term.set.nodes.includes(node) && this.runsLedger(node),
     );
   }
 
   private runsLedger(node: string): boolean {
-    return this.ports.validators.has(this.connected(node) ?? 0);
+    return this.deps.validators.has(this.connected(node) ?? 0);
   }
 
   /** The other validators that have said that they do not sign, or that were replaced and have not rejoined yet. */
   get silent(): Validator[] {
-    const { validators, nodes } = this.ports;
+    const { validators, nodes } = this.deps;
     return this.others.filter((validator) => {
       const peer = this.peerOf(this.nameOf(validator)) ?? 0;
       // The initial members have the first replica ids, and also begin without an incarnation.
@@ -128,7 +128,7 @@ export class ValidatorPeers {
 
   /** Tells every node, validator or not, whether this one signs. Call on every tick. */
   announce(nowMs: number): void {
-    const { engine, nodes } = this.ports;
+    const { engine, nodes } = this.deps;
     const { replica, validators } = this.host.term;
     const signs = !replica.isSilent;
     this.hasSeenQuorum ||= Number(signs) + this.signing >= validators.quorum;
@@ -144,7 +144,7 @@ export class ValidatorPeers {
 
   /** Returns undefined if the node is disconnected or has not announced `LEDGER_LEVEL`. */
   connected(node: string): ReplicaId | undefined {
-    const { engine } = this.ports;
+    const { engine } = this.deps;
     const peer = this.peerOf(node);
     return peer !== undefined && engine.isConnected(peer) && engine.features.knows(peer, LEDGER_LEVEL)
       ? peer
@@ -152,7 +152,7 @@ export class ValidatorPeers {
   }
 
   validatorOf(peer: ReplicaId): Validator | undefined {
-    const nodeId = this.ports.nodes().get(peer)?.nodeId;
+    const nodeId = this.deps.nodes().get(peer)?.nodeId;
     const validator = nodeId === undefined ? -1 : this.host.term.set.nodes.indexOf(nodeId);
     return validator < 0 ? undefined : validator;
   }
@@ -164,7 +164,7 @@ export class ValidatorPeers {
   /** The newest replica, because a node that is being replaced has two. */
   private peerOf(name: string): ReplicaId | undefined {
     let newest: ReplicaId | undefined;
-    for (const [peer, node] of this.ports.nodes()) {
+    for (const [peer, node] of this.deps.nodes()) {
       if (node?.nodeId === name) newest = Math.max(peer, newest ?? 0);
     }
     return newest;

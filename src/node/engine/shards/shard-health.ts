@@ -6,7 +6,7 @@ import type { AnyGroup } from "../consensus/group-host.ts";
 import type { PeerMessage } from "../peer-messages.ts";
 import type { Remnant, SyncReport } from "./shard-messages.ts";
 
-export interface HealthServices {
+export interface ShardHealthDependencies {
   readonly self: ReplicaId;
   readonly features: FeatureLevels;
   isConnected(peer: ReplicaId): boolean;
@@ -36,7 +36,7 @@ export class ShardHealth {
   /** The leaderless timeout starts here for groups that have had no leader since startup. */
   private beganMs: number | undefined;
 
-  constructor(private readonly services: HealthServices) {}
+  constructor(private readonly deps: ShardHealthDependencies) {}
 
   tick(groups: Iterable<AnyGroup>, peers: readonly ReplicaId[], nowMs: number): void {
     for (const { group, raft } of groups) {
@@ -95,7 +95,7 @@ export class ShardHealth {
     const { term, floor, configuration } = raft;
     const { lastIndex, lastTerm } = raft.log;
     const report = { group, term, lastIndex, lastTerm, floor, configuration };
-    this.heardRemnant(this.services.self, report, nowMs);
+    this.heardRemnant(this.deps.self, report, nowMs);
     this.tell(peers, { type: "remnant", ...report }, false, nowMs);
   }
 
@@ -105,19 +105,19 @@ export class ShardHealth {
     isNews: boolean,
     nowMs: number,
   ): void {
-    const { self, features } = this.services;
+    const { self, features } = this.deps;
     const { group } = message;
     if (!isNews && nowMs - (this.toldAtMs.get(group) ?? Number.NEGATIVE_INFINITY) < REPORT_EVERY_MS) return;
     this.toldAtMs.set(group, nowMs);
     for (const peer of peers) {
       // A release that does not know this message would close the connection.
-      if (peer !== self && features.knows(peer, CORRECTIONS_LEVEL)) this.services.send(peer, message);
+      if (peer !== self && features.knows(peer, CORRECTIONS_LEVEL)) this.deps.send(peer, message);
     }
   }
 
   private inSync(raft: Raft): ReplicaId[] {
-    const { services } = this;
-    const isWhole = (voter: ReplicaId): boolean => services.isConnected(voter) && raft.isInSync(voter);
-    return raft.configuration.voters.filter((voter) => voter === services.self || isWhole(voter));
+    const { deps } = this;
+    const isWhole = (voter: ReplicaId): boolean => deps.isConnected(voter) && raft.isInSync(voter);
+    return raft.configuration.voters.filter((voter) => voter === deps.self || isWhole(voter));
   }
 }

@@ -22,7 +22,7 @@ export function viewFrom({ raft: { log }, machine }: AnyGroup): ClusterView {
   return { index: appliedIndex, members: configurations.standingAt(appliedIndex), level: machine.featureLevel };
 }
 
-export interface ShardMoveServices {
+export interface ShardMoveDependencies {
   readonly self: ReplicaId;
   readonly features: FeatureLevels;
   readonly health: Pick<HealthWatch, "standingOf">;
@@ -64,7 +64,7 @@ export class ShardMoves {
   private readonly leaderStates = new Map<GroupId, LeaderState>();
 
   constructor(
-    private readonly services: ShardMoveServices,
+    private readonly deps: ShardMoveDependencies,
     private readonly placement: DesiredPlacement,
   ) {}
 
@@ -111,7 +111,7 @@ export class ShardMoves {
     const undesired = learners.find((replica) => !desired.includes(replica));
     if (undesired !== undefined) return this.without(undesired, raft, state);
     // A learner with an old release cannot apply the entries, and would displace a voter that can (rule R7).
-    const knows = (replica: ReplicaId): boolean => this.services.features.knows(replica, machine.featureLevel);
+    const knows = (replica: ReplicaId): boolean => this.deps.features.knows(replica, machine.featureLevel);
     const ready = learners.find((replica) => this.isSound(raft, replica) && raft.isCaughtUp(replica) && knows(replica));
     if (ready !== undefined) return promoted(configuration, ready);
     const missing = this.missing(configuration, state, desired, nowMs);
@@ -143,7 +143,7 @@ export class ShardMoves {
   private without(replica: ReplicaId, raft: Raft, state: LeaderState): Configuration | "giveWay" | undefined {
     const step = nextStep({ type: "remove", replica }, raft.configuration, (other) => this.isSound(raft, other));
     if (step.type === "end") return undefined;
-    return replica === this.services.self && !state.gaveWay ? "giveWay" : step.configuration;
+    return replica === this.deps.self && !state.gaveWay ? "giveWay" : step.configuration;
   }
 
   /** The next replica to add, once it has been connected for `ADD_AFTER_MS`. None while another learner catches up. */
@@ -153,7 +153,7 @@ export class ShardMoves {
     desired: readonly ReplicaId[],
     nowMs: number,
   ): ReplicaId | undefined {
-    const isThere = (replica: ReplicaId): boolean => this.services.isConnected(replica);
+    const isThere = (replica: ReplicaId): boolean => this.deps.isConnected(replica);
     const absent = desired.filter((replica) => !voters.includes(replica) && !learners.includes(replica));
     for (const replica of missingSinceMs.keys()) if (!absent.includes(replica)) missingSinceMs.delete(replica);
     for (const replica of absent) {
@@ -166,14 +166,14 @@ export class ShardMoves {
 
   /** Whether the replica is reachable and not under repair (rule D7). */
   private isSound(raft: Raft, replica: ReplicaId): boolean {
-    const { services } = this;
-    if (replica === services.self) return true;
-    return services.isConnected(replica) && raft.follower(replica)?.repairing !== true;
+    const { deps } = this;
+    if (replica === deps.self) return true;
+    return deps.isConnected(replica) && raft.follower(replica)?.repairing !== true;
   }
 
   /** Whether the replica is sound and holds all committed entries. */
   private isWhole(raft: Raft, replica: ReplicaId): boolean {
-    return replica === this.services.self || (this.isSound(raft, replica) && raft.isInSync(replica));
+    return replica === this.deps.self || (this.isSound(raft, replica) && raft.isInSync(replica));
   }
 
   private isGone(replica: ReplicaId, { unreachedSinceMs }: LeaderState, nowMs: number): boolean {
@@ -183,7 +183,7 @@ export class ShardMoves {
   private noteUnreached({ unreachedSinceMs }: LeaderState, voters: readonly ReplicaId[], nowMs: number): void {
     for (const replica of unreachedSinceMs.keys()) if (!voters.includes(replica)) unreachedSinceMs.delete(replica);
     for (const replica of voters) {
-      const isReached = replica === this.services.self || this.services.isConnected(replica);
+      const isReached = replica === this.deps.self || this.deps.isConnected(replica);
       if (isReached) unreachedSinceMs.delete(replica);
       else if (!unreachedSinceMs.has(replica)) unreachedSinceMs.set(replica, nowMs);
     }
@@ -200,7 +200,7 @@ export class ShardMoves {
 
   /** The successor of a leaving leader, or 0 for the voter that can take over soonest. */
   private successor({ group, raft }: AnyGroup, desired: readonly ReplicaId[]): ReplicaId {
-    const canLead = (replica: ReplicaId): boolean => replica !== this.services.self && this.mayLead(raft, replica);
+    const canLead = (replica: ReplicaId): boolean => replica !== this.deps.self && this.mayLead(raft, replica);
     const preferred = this.placement.leaderOf(group);
     return canLead(preferred) ? preferred : (desired.find(canLead) ?? 0);
   }
@@ -210,7 +210,7 @@ export class ShardMoves {
    */
   private prefer(shard: AnyGroup, state: LeaderState, nowMs: number): void {
     const preferred = this.placement.leaderOf(shard.group);
-    if (preferred === this.services.self || !this.mayLead(shard.raft, preferred)) {
+    if (preferred === this.deps.self || !this.mayLead(shard.raft, preferred)) {
       state.preferredSinceMs = undefined;
       return;
     }
@@ -222,9 +222,9 @@ export class ShardMoves {
 
   /** Whether the replica may get the shard for the sake of balance (rule R10). */
   private mayLead(raft: Raft, replica: ReplicaId): boolean {
-    const { services } = this;
-    if (roleIn(raft.configuration, replica) !== "voter" || !services.isConnected(replica)) return false;
-    return raft.isCaughtUp(replica) && services.health.standingOf(replica) === "healthy";
+    const { deps } = this;
+    if (roleIn(raft.configuration, replica) !== "voter" || !deps.isConnected(replica)) return false;
+    return raft.isCaughtUp(replica) && deps.health.standingOf(replica) === "healthy";
   }
 }
 

@@ -4,18 +4,18 @@ import { roleIn } from "../../../core/raft/configuration.ts";
 import type { RaftLog } from "../../../core/raft/log.ts";
 import { CONTROL_GROUP, type GroupId, type ReplicaId } from "../../../core/raft/types.ts";
 import type { AnyGroup } from "../consensus/group-host.ts";
-import type { ShardPolicy } from "../consensus/group-services.ts";
+import type { ShardPolicy } from "../consensus/group-dependencies.ts";
 import type { Acceptance } from "../consensus/membership-change.ts";
 import type { PeerMessage } from "../peer-messages.ts";
 import { DesiredPlacement, type ShardTarget } from "./desired-placement.ts";
 import { ShardHealth } from "./shard-health.ts";
 import { ShardLosses } from "./shard-losses.ts";
 import type { Remnant } from "./shard-messages.ts";
-import { type ClusterView, ShardMoves, type ShardMoveServices, viewFrom } from "./shard-moves.ts";
+import { type ClusterView, ShardMoves, type ShardMoveDependencies, viewFrom } from "./shard-moves.ts";
 import { type ShardLeader, type ShardMembers, type ShardReport, ShardReports } from "./shard-reports.ts";
 import { type ReplicaCount, replicasAmong } from "../../../core/kernel/replica-count.ts";
 
-export interface ShardServices extends ShardMoveServices {
+export interface ShardDependencies extends ShardMoveDependencies {
   nowMs(): number;
   send(peer: ReplicaId, message: PeerMessage): void;
   /** Discards this node's log and state of the shard. */
@@ -59,13 +59,13 @@ export class Shards implements ShardPolicy {
   constructor(
     /** All groups on this node, including the control group. */
     private readonly groups: ReadonlyMap<GroupId, AnyGroup>,
-    private readonly services: ShardServices,
+    private readonly deps: ShardDependencies,
     private readonly options: ShardOptions,
   ) {
-    this.health = new ShardHealth(services);
+    this.health = new ShardHealth(deps);
     this.placement = new DesiredPlacement(options.replicas);
-    this.moves = new ShardMoves(services, this.placement);
-    this.losses = new ShardLosses(services, this.reports, this.health);
+    this.moves = new ShardMoves(deps, this.placement);
+    this.losses = new ShardLosses(deps, this.reports, this.health);
   }
 
   tick(nowMs: number): void {
@@ -109,11 +109,11 @@ export class Shards implements ShardPolicy {
    * `inSync` is undefined without a recent report.
    */
   replicationOf(group: GroupId): Replication {
-    const { control, health, services } = this;
+    const { control, health, deps } = this;
     const { voters = [], learners = [], facts } = control?.raft.configuration ?? {};
     const staying = [...voters, ...learners].filter((replica) => facts?.leaving?.includes(replica) !== true).length;
     const wanted = group === CONTROL_GROUP ? staying : replicasAmong(staying, this.replicaCount);
-    return { wanted, inSync: health.inSyncOf(group, services.nowMs()) };
+    return { wanted, inSync: health.inSyncOf(group, deps.nowMs()) };
   }
 
   /**
@@ -134,15 +134,15 @@ export class Shards implements ShardPolicy {
    * matters because a restarted node does not yet know that its addition has committed.
    */
   private rolesIn(shard: Pick<AnyGroup, "group" | "raft">): ReturnType<typeof roleIn>[] {
-    const { reports, services } = this;
-    return [reports.membersOf(shard).configuration, reports.newestOf(shard)].map((each) => roleIn(each, services.self));
+    const { reports, deps } = this;
+    return [reports.membersOf(shard).configuration, reports.newestOf(shard)].map((each) => roleIn(each, deps.self));
   }
 
   /** Whether either of {@link rolesIn} is voter. Runs in every turn, so it avoids the arrays. */
   private isVoterIn(shard: Pick<AnyGroup, "group" | "raft">): boolean {
-    const { reports, services } = this;
-    if (roleIn(reports.membersOf(shard).configuration, services.self) === "voter") return true;
-    return roleIn(reports.newestOf(shard), services.self) === "voter";
+    const { reports, deps } = this;
+    if (roleIn(reports.membersOf(shard).configuration, deps.self) === "voter") return true;
+    return roleIn(reports.newestOf(shard), deps.self) === "voter";
   }
 
   /** The reported leader and configuration of a shard that this node is outside of. Otherwise undefined. */
@@ -151,7 +151,7 @@ export class Shards implements ShardPolicy {
   ): (ShardLeader & Pick<ShardMembers, "configuration">) | undefined {
     const known = this.leaderOutside(shard);
     if (known === undefined) return undefined;
-    const leader = this.health.isLeaderless(shard.group, this.services.nowMs()) ? 0 : known.leader;
+    const leader = this.health.isLeaderless(shard.group, this.deps.nowMs()) ? 0 : known.leader;
     const newest = this.reports.newestOf(shard);
     // A joined node's empty configuration has the same index as that of a shard that has never moved.
     const told = newest.voters.length === 0 ? this.reports.toldOf(shard.group)?.configuration : undefined;
@@ -185,30 +185,30 @@ export class Shards implements ShardPolicy {
    * it, and the shard has no leader until B is replaced.
    */
   private isAwaited(shard: AnyGroup, replica: ReplicaId, isGone: boolean): boolean {
-    const { control, losses, services, health } = this;
-    const nowMs = services.nowMs();
+    const { control, losses, deps, health } = this;
+    const nowMs = deps.nowMs();
     if (control === undefined || !health.isLeaderless(shard.group, nowMs)) return true;
-    if (isGone && !services.isConnected(replica)) return false;
+    if (isGone && !deps.isConnected(replica)) return false;
     const cluster = viewFrom(control).members.configuration;
     return !losses.isLost(cluster, shard, nowMs) || losses.hasPart(cluster, replica, shard, nowMs);
   }
 
   /** Decides how to revive a shard that has permanently lost its majority. Undefined if there is no such shard. */
   acceptLoss(group: GroupId): Acceptance | undefined {
-    const { control, placement, services } = this;
+    const { control, placement, deps } = this;
     const shard = this.groups.get(group);
     if (control === undefined || shard === undefined || group === CONTROL_GROUP) return undefined;
     const { configuration } = viewFrom(control).members;
     const desired = [placement.leaderOf(group), ...placement.replicasOf(group)].filter((replica) => replica !== 0);
-    return this.losses.accept(configuration, shard, desired, services.nowMs());
+    return this.losses.accept(configuration, shard, desired, deps.nowMs());
   }
 
   /** The surviving copies of a lost shard, or undefined if the shard is not known to be lost. */
   remnantsOf(group: GroupId): ReadonlyMap<ReplicaId, Remnant> | undefined {
-    const { control, services, health } = this;
+    const { control, deps, health } = this;
     const shard = this.groups.get(group);
     if (control === undefined || shard === undefined || group === CONTROL_GROUP) return undefined;
-    const nowMs = services.nowMs();
+    const nowMs = deps.nowMs();
     // Every request calls this, so do the cheap check first.
     if (!health.isLeaderless(group, nowMs)) return undefined;
     const isLost = this.losses.isLost(viewFrom(control).members.configuration, shard, nowMs);
@@ -218,7 +218,7 @@ export class Shards implements ShardPolicy {
 
   /** Revives each shard for which the control group has chosen this node's copy. */
   private revive({ index, members: { configuration } }: ClusterView): void {
-    const { self } = this.services;
+    const { self } = this.deps;
     for (const { group, generation, replica } of configuration.facts?.revived ?? []) {
       const raft = this.groups.get(group)?.raft;
       if (replica !== self || raft === undefined || generationOf(raft.term) >= generation) continue;
@@ -249,7 +249,7 @@ export class Shards implements ShardPolicy {
   }
 
   private forget(nowMs: number): void {
-    const { self } = this.services;
+    const { self } = this.deps;
     for (const shard of this.all()) {
       const { group } = shard;
       const isPlaced = this.placement.replicasOf(group).includes(self);
@@ -259,7 +259,7 @@ export class Shards implements ShardPolicy {
       }
       const leftMs = this.leftAtMs.get(group) ?? nowMs;
       this.leftAtMs.set(group, leftMs);
-      if (nowMs - leftMs >= (this.options.forgetAfterMs ?? FORGET_AFTER_MS)) this.services.renew(group);
+      if (nowMs - leftMs >= (this.options.forgetAfterMs ?? FORGET_AFTER_MS)) this.deps.renew(group);
     }
   }
 
@@ -280,7 +280,7 @@ export class Shards implements ShardPolicy {
       for (const peer of control.followMembers().replicas.keys()) {
         // Wait for the peer to announce its level. A release that does not know this message would close the
         // connection.
-        if (this.services.features.knows(peer, PLACEMENT_LEVEL)) this.services.send(peer, report);
+        if (this.deps.features.knows(peer, PLACEMENT_LEVEL)) this.deps.send(peer, report);
       }
     }
   }

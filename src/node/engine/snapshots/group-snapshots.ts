@@ -47,7 +47,7 @@ import { type Applied, type SnapshotPace, SnapshotPoints, workOf } from "./snaps
 import { SnapshotScheduler } from "./snapshot-scheduler.ts";
 import type { StateCaptures } from "./state-captures.ts";
 
-export interface SnapshotPorts {
+export interface SnapshotDependencies {
   readonly store: SnapshotStore;
   readonly maker: SnapshotMaker;
 }
@@ -62,7 +62,7 @@ export type SnapshotEvent =
   /** A snapshot from the leader was rejected. */
   | { readonly type: "refused"; readonly snapshot: Snapshot; readonly error: Error };
 
-export interface GroupSnapshotsOptions extends SnapshotPorts {
+export interface GroupSnapshotsDependencies extends SnapshotDependencies {
   readonly group: GroupId;
   readonly self: ReplicaId;
   readonly captures: StateCaptures;
@@ -124,15 +124,15 @@ export class GroupSnapshots implements BudgetedGroup {
   /** The bytes applied when the disk last had no limit on the log. */
   private unlimitedBytes = 0;
 
-  constructor(private readonly options: GroupSnapshotsOptions) {
-    const { machine, raft, pace } = options;
+  constructor(private readonly deps: GroupSnapshotsDependencies) {
+    const { machine, raft, pace } = deps;
     this.budget = pace.maxReplayWork ?? nodeLimits.maxReplayWork;
     this.startIndex = raft.log.lastIndex;
     this.reclaiming = new Reclaiming(raft.log.snapshot?.totalBytes ?? 0);
     this.pacer = new WritePacer(this.budget);
     this.points = new SnapshotPoints(pace, machine, raft.log.appliedIndex);
     this.scheduler = new SnapshotScheduler({
-      ...options,
+      ...deps,
       present: () => ({ index: raft.log.appliedIndex, stateHash: machine.stateHash(), applied: this.appliedSoFar }),
       holdsLog: () => this.holdsLog,
       wantedBytes: () => this.reclaiming.wantedBytes,
@@ -140,7 +140,7 @@ export class GroupSnapshots implements BudgetedGroup {
       failed: (index, failure, isUnrecoverable) => this.takeFailed(index, failure, isUnrecoverable),
     });
     this.installer = new SnapshotInstaller({
-      ...options,
+      ...deps,
       installed: (snapshot) => this.installed(snapshot),
       refused: (snapshot, error) => this.refused(snapshot, error),
     });
@@ -155,12 +155,12 @@ export class GroupSnapshots implements BudgetedGroup {
   /** Starts a snapshot if one is due and the group `serves`, and deletes an abandoned incoming one. */
   tick(nowMs: number, serves: boolean): void {
     this.serves = serves;
-    const { appliedIndex, lastIndex } = this.options.raft.log;
+    const { appliedIndex, lastIndex } = this.deps.raft.log;
     // A leader may have replaced uncommitted entries with fewer. In a quiet group, the replay would then never end.
     this.startIndex = Math.min(this.startIndex, lastIndex);
     if (appliedIndex < this.startIndex) this.asksFromMs = nowMs + AFTER_REPLAY_MS;
-    this.growth.count(this.options.machine.backlog, nowMs);
-    if (this.reclaiming.maxLogBytes === Infinity) this.unlimitedBytes = this.options.appliedBytes();
+    this.growth.count(this.deps.machine.backlog, nowMs);
+    if (this.reclaiming.maxLogBytes === Infinity) this.unlimitedBytes = this.deps.appliedBytes();
     // Work that was done without a budget must not count, or a rise of the feature level would stop the writers.
     this.live.count(this.appliedSoFar.work, nowMs, appliedIndex > this.startIndex && this.isBudgeted);
     if (this.oversizedBytes !== undefined) this.replaceOversizedPoint(this.oversizedBytes, nowMs);
@@ -169,13 +169,13 @@ export class GroupSnapshots implements BudgetedGroup {
     this.installer.tidy();
     // Ask only when no build runs. Otherwise the capture would be replaced before it is written.
     if (!this.scheduler.isFree(nowMs)) return;
-    const hasEnoughBytes = this.points.hasEnoughBytes(this.options.appliedBytes()) && !this.postponesPoint;
+    const hasEnoughBytes = this.points.hasEnoughBytes(this.deps.appliedBytes()) && !this.postponesPoint;
     if (this.needsPointForSpace(nowMs) || this.outgrowsDisk || hasEnoughBytes || this.needsPointForLog())
       this.requestPoint();
   }
 
   get checkpointSize(): CheckpointSize {
-    const { machine, store, group } = this.options;
+    const { machine, store, group } = this.deps;
     const { bodyBytes = 0, pageFile } = machine;
     const newest = store.newest(group);
     // A snapshot from a leader or a backup is a file, with which the next checkpoint cannot share pages.
@@ -206,8 +206,8 @@ export class GroupSnapshots implements BudgetedGroup {
   }
 
   get workSinceSnapshot(): number {
-    const { scheduler, options } = this;
-    if (!this.canGetPoint || scheduler.isStuck(options.nowMs())) return 0;
+    const { scheduler, deps } = this;
+    if (!this.canGetPoint || scheduler.isStuck(deps.nowMs())) return 0;
     return this.beyondRecords(this.live.total - scheduler.covered.liveWork - this.excusedWork);
   }
 
@@ -231,19 +231,19 @@ export class GroupSnapshots implements BudgetedGroup {
    * grows with the records. Otherwise the cost of a fill would be quadratic.
    */
   private get postponesPoint(): boolean {
-    if (!this.growth.isGrowing(this.options.nowMs()) || !this.hasRoom) return false;
+    if (!this.growth.isGrowing(this.deps.nowMs()) || !this.hasRoom) return false;
     const { previous } = this.points;
     const work = this.appliedSoFar.work - previous.work;
     return work < WORK_PER_RECORD * this.records && this.growth.total - previous.growthWork > work / 2;
   }
 
   requestPoint(): void {
-    if (this.canGetPoint) this.options.requestPoint(this.points.previousIndex);
+    if (this.canGetPoint) this.deps.requestPoint(this.points.previousIndex);
   }
 
   boundLag(node: Lag, nowMs: number): void {
     const { pacer, budget } = this;
-    const { machine, raft, lagging, isOutside } = this.options;
+    const { machine, raft, lagging, isOutside } = this.deps;
     pacer.look(this.live.total, nowMs);
     const { outgrowsDisk } = this;
     this.scheduler.isUrgent = isLagging(node) || outgrowsDisk;
@@ -254,7 +254,7 @@ export class GroupSnapshots implements BudgetedGroup {
       node,
       group: { ofWriters: this.workSinceSnapshot / budget, toBuild: this.workToBuild / budget },
       mayLagAlone: mayReport && this.hasRoom,
-      canBeSuspended: this.options.group !== CONTROL_GROUP && raft.role !== "leader",
+      canBeSuspended: this.deps.group !== CONTROL_GROUP && raft.role !== "leader",
     });
     const demandedMs = pacer.pauseMs(demandedRate);
     if (demandedMs > 0) lagging.demandPause(demandedMs);
@@ -263,16 +263,16 @@ export class GroupSnapshots implements BudgetedGroup {
 
   /** Whether a drain writes its log faster than snapshots free it, as with large results. */
   private get outgrowsDisk(): boolean {
-    const { scheduler, options } = this;
+    const { scheduler, deps } = this;
     // The log of the fill does not count, or every drain would begin with a pause.
-    const loggedBytes = options.appliedBytes() - Math.max(scheduler.covered.bytes, this.unlimitedBytes);
+    const loggedBytes = deps.appliedBytes() - Math.max(scheduler.covered.bytes, this.unlimitedBytes);
     if (this.hasRoom || loggedBytes <= this.reclaiming.maxLogBytes) return false;
-    return options.group !== CONTROL_GROUP && this.canGetPoint && !scheduler.isStuck(options.nowMs());
+    return deps.group !== CONTROL_GROUP && this.canGetPoint && !scheduler.isStuck(deps.nowMs());
   }
 
   /** Earlier releases know neither `point` entries nor pauses. */
   private get isBudgeted(): boolean {
-    return this.serves && this.options.machine.featureLevel >= LEVEL_0_5;
+    return this.serves && this.deps.machine.featureLevel >= LEVEL_0_5;
   }
 
   /**
@@ -280,13 +280,13 @@ export class GroupSnapshots implements BudgetedGroup {
    * or it would slow the other groups' writers.
    */
   private get canGetPoint(): boolean {
-    const { raft, isOutside, nowMs } = this.options;
+    const { raft, isOutside, nowMs } = this.deps;
     return this.isBudgeted && raft.leader !== 0 && nowMs() >= this.asksFromMs && !isOutside();
   }
 
   private get appliedSoFar(): Applied {
-    const bytes = this.options.appliedBytes();
-    const { changes = 0, pageFile } = this.options.machine;
+    const bytes = this.deps.appliedBytes();
+    const { changes = 0, pageFile } = this.deps.machine;
     return {
       bytes,
       work: workOf(changes, bytes),
@@ -303,14 +303,14 @@ export class GroupSnapshots implements BudgetedGroup {
 
   /** Counting visits every table of a shard, and the housekeeping asks many times a second, also for idle groups. */
   private get records(): number {
-    const { machine } = this.options;
+    const { machine } = this.deps;
     const stateHash = machine.stateHash();
     if (stateHash !== this.counted.stateHash) this.counted = { stateHash, records: machine.records ?? 0 };
     return this.counted.records;
   }
 
   private get heldSegments(): number {
-    return this.options.log.heldSegments?.(this.options.group) ?? 0;
+    return this.deps.log.heldSegments?.(this.deps.group) ?? 0;
   }
 
   private get holdsLog(): boolean {
@@ -319,7 +319,7 @@ export class GroupSnapshots implements BudgetedGroup {
 
   /** A nearly full disk keeps trailing entries only for a large state, whose snapshot might not fit on a follower. */
   private get maxHeldSegments(): number {
-    const { pace, raft } = this.options;
+    const { pace, raft } = this.deps;
     if (this.reclaiming.wantedBytes === 0) return pace.maxHeldSegments ?? nodeLimits.maxHeldSegments;
     return (raft.log.snapshot?.totalBytes ?? 0) > limits.maxTrailingBytes ? TRAILING_SEGMENTS : 1;
   }
@@ -334,10 +334,10 @@ export class GroupSnapshots implements BudgetedGroup {
   }
 
   private needsPointForSpace(nowMs: number): boolean {
-    const { reclaiming, options } = this;
+    const { reclaiming, deps } = this;
     if (reclaiming.wantedBytes === 0) return false;
     // Every entry counts as one change, even a point.
-    const changes = (options.machine.changes ?? 0) - options.raft.log.appliedIndex;
+    const changes = (deps.machine.changes ?? 0) - deps.raft.log.appliedIndex;
     return reclaiming.isDue(changes, this.holdsLog, nowMs);
   }
 
@@ -362,9 +362,9 @@ export class GroupSnapshots implements BudgetedGroup {
   }
 
   private countFromHere(): void {
-    this.growth.forgetPeak(this.options.machine.backlog);
-    this.live.count(this.appliedSoFar.work, this.options.nowMs(), false);
-    this.points.restart(this.options.raft.log.appliedIndex, this.appliedSoFar);
+    this.growth.forgetPeak(this.deps.machine.backlog);
+    this.live.count(this.appliedSoFar.work, this.deps.nowMs(), false);
+    this.points.restart(this.deps.raft.log.appliedIndex, this.appliedSoFar);
     this.scheduler.restart();
   }
 
@@ -411,7 +411,7 @@ export class GroupSnapshots implements BudgetedGroup {
 
   /** Reads a chunk for a follower. Returns undefined if the snapshot is gone or unreadable. */
   read(snapshot: Snapshot, offset: number, length: number): Uint8Array | undefined {
-    const { store, group } = this.options;
+    const { store, group } = this.deps;
     try {
       const bytes = store.read(group, snapshot, offset, length);
       return bytes?.length === length ? bytes : undefined;
@@ -421,19 +421,19 @@ export class GroupSnapshots implements BudgetedGroup {
   }
 
   private taken(snapshot: Snapshot, durationMs: number, isCaptured: boolean): void {
-    const { statistics, news, wake } = this.options;
+    const { statistics, news, wake } = this.deps;
     statistics.snapshotsTaken++;
-    this.growth.count(this.options.machine.backlog, this.options.nowMs());
-    this.growth.forgetPeak(this.options.machine.backlog);
+    this.growth.count(this.deps.machine.backlog, this.deps.nowMs());
+    this.growth.forgetPeak(this.deps.machine.backlog);
     this.oversizedBytes = undefined;
-    this.reclaiming.taken(snapshot.totalBytes, this.options.nowMs());
+    this.reclaiming.taken(snapshot.totalBytes, this.deps.nowMs());
     this.prune();
     news({ type: "taken", snapshot, durationMs, isCaptured });
     wake();
   }
 
   private takeFailed(index: number, failure: SnapshotFailure, isUnrecoverable: boolean): void {
-    const { statistics, news, failed, group, raft } = this.options;
+    const { statistics, news, failed, group, raft } = this.deps;
     statistics.snapshotsFailed++;
     news({ type: "failed", index, failure });
     this.oversizedBytes = failure.reason === "noRoom" ? this.buildBytes : undefined;
@@ -446,24 +446,24 @@ export class GroupSnapshots implements BudgetedGroup {
   }
 
   private installed(snapshot: Snapshot): void {
-    const { statistics, news, jumped } = this.options;
+    const { statistics, news, jumped } = this.deps;
     statistics.snapshotsInstalled++;
     this.countFromHere();
     // Checkpoints share pages by id, and the state hash does not prove that the leader's ids mean the same pages.
-    this.options.store.closeTarget(this.options.group);
+    this.deps.store.closeTarget(this.deps.group);
     this.prune();
     jumped();
     news({ type: "installed", snapshot });
   }
 
   private refused(snapshot: Snapshot, error: Error): void {
-    const { statistics, news } = this.options;
+    const { statistics, news } = this.deps;
     statistics.snapshotsRefused++;
     news({ type: "refused", snapshot, error });
   }
 
   private prune(): void {
-    const { store, group, raft } = this.options;
+    const { store, group, raft } = this.deps;
     store.prune(group, ({ index }) => raft.snapshots.isNeeded(index));
   }
 }

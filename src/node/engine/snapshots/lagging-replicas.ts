@@ -2,7 +2,7 @@ import { LEVEL_0_5 } from "../../../core/kernel/feature-level.ts";
 import { majority } from "../../../core/raft/quorum.ts";
 import type { Raft } from "../../../core/raft/raft.ts";
 import type { GroupId, ReplicaId } from "../../../core/raft/types.ts";
-import type { GroupServices } from "../consensus/group-services.ts";
+import type { GroupDependencies } from "../consensus/group-dependencies.ts";
 import type { Router } from "../consensus/router.ts";
 
 /** What a replica tells its leader, again and again while its snapshots lag. */
@@ -29,59 +29,59 @@ export class LaggingReplicas {
     private readonly group: GroupId,
     private readonly raft: Raft,
     private readonly router: Pick<Router<unknown, unknown>, "pause" | "relayedUntilMs" | "follow">,
-    private readonly services: GroupServices,
+    private readonly deps: GroupDependencies,
   ) {}
 
   // On every replica.
 
   report(report: LagReport): void {
-    const { group, raft, services } = this;
-    if (report.pauseMs > 0) this.requestedAtMs = services.nowMs();
-    if (raft.leader === services.self) this.heard(services.self, report);
+    const { group, raft, deps } = this;
+    if (report.pauseMs > 0) this.requestedAtMs = deps.nowMs();
+    if (raft.leader === deps.self) this.heard(deps.self, report);
     else if (raft.leader !== 0) {
       // The leader must relay outcomes well before a suspension, or those of waiting requests would be lost.
       this.router.follow(raft.leader);
-      services.send(raft.leader, { type: "snapshotLag", group, ...report });
+      deps.send(raft.leader, { type: "snapshotLag", group, ...report });
     }
   }
 
   /** Pauses the writers for this replica's sake, whatever the others can do. */
   demandPause(pauseMs: number): void {
-    this.requestedAtMs = this.services.nowMs();
+    this.requestedAtMs = this.deps.nowMs();
     this.pauseAll(pauseMs);
   }
 
   /** Holds this node's writes back. Only a node that has asked for a pause counts it. @returns false if it is too soon */
   pause(pauseMs: number): boolean {
-    const nowMs = this.services.nowMs();
+    const nowMs = this.deps.nowMs();
     if (!this.router.pause(pauseMs, nowMs)) return false;
-    if (nowMs - this.requestedAtMs < VALID_MS) this.services.statistics.writePauseMs += pauseMs;
+    if (nowMs - this.requestedAtMs < VALID_MS) this.deps.statistics.writePauseMs += pauseMs;
     return true;
   }
 
   /** The leader and the follower both repeat a suspension, so that a new leader learns of it. */
   heardOfSuspension(peer: ReplicaId): void {
-    const { raft, router, services } = this;
+    const { raft, router, deps } = this;
     if (raft.role === "leader") this.behind.add(peer);
     else if (peer === raft.leader) {
-      if (services.nowMs() >= router.relayedUntilMs) services.snapshotEvent(this.group, { type: "suspended" });
-      router.relayedUntilMs = services.nowMs() + VALID_MS;
+      if (deps.nowMs() >= router.relayedUntilMs) deps.snapshotEvent(this.group, { type: "suspended" });
+      router.relayedUntilMs = deps.nowMs() + VALID_MS;
     }
   }
 
   tick(nowMs: number): void {
-    const { group, raft, router, services } = this;
+    const { group, raft, router, deps } = this;
     this.tickFollowers(nowMs);
     if (nowMs >= router.relayedUntilMs || raft.role === "leader") return;
     if (raft.leader === 0) router.relayedUntilMs = nowMs + VALID_MS;
-    else services.send(raft.leader, { type: "suspension", group });
+    else deps.send(raft.leader, { type: "suspension", group });
   }
 
   private pauseAll(pauseMs: number): void {
-    const { services, group } = this;
+    const { deps, group } = this;
     if (!this.pause(pauseMs)) return;
-    for (const peer of services.peers()) {
-      if (services.features.knows(peer, LEVEL_0_5)) services.send(peer, { type: "writePause", group, pauseMs });
+    for (const peer of deps.peers()) {
+      if (deps.features.knows(peer, LEVEL_0_5)) deps.send(peer, { type: "writePause", group, pauseMs });
     }
   }
 
@@ -89,7 +89,7 @@ export class LaggingReplicas {
 
   heard(replica: ReplicaId, report: LagReport): void {
     if (this.raft.role !== "leader") return;
-    this.reports.set(replica, { ...report, atMs: this.services.nowMs() });
+    this.reports.set(replica, { ...report, atMs: this.deps.nowMs() });
     if (report.pauseMs === 0) return;
     const pauseMs = Math.min(report.pauseMs, this.pauseOfBestMajority());
     if (pauseMs > 0) this.pauseAll(pauseMs);
@@ -102,7 +102,7 @@ export class LaggingReplicas {
     this.pauseOfBestMajority() < Infinity;
 
   private tickFollowers(nowMs: number): void {
-    const { group, raft, services, reports, behind } = this;
+    const { group, raft, deps, reports, behind } = this;
     for (const [replica, { atMs }] of reports) {
       if (nowMs - atMs >= VALID_MS || raft.role !== "leader") reports.delete(replica);
       else if (this.isSuspended(replica)) behind.add(replica);
@@ -110,16 +110,16 @@ export class LaggingReplicas {
     for (const replica of behind) {
       const isBack = !this.isSuspended(replica) && raft.isCaughtUp(replica);
       if (isBack || raft.follower(replica) === undefined) behind.delete(replica);
-      else services.send(replica, { type: "suspension", group });
+      else deps.send(replica, { type: "suspension", group });
     }
   }
 
   /** The pause that the majority with the least lag asks for. Infinity if too few voters keep up with the log. */
   private pauseOfBestMajority(): number {
-    const { raft, services } = this;
+    const { raft, deps } = this;
     const pauses = raft.configuration.voters.map((voter) => {
       const { pauseMs = 0, wantsSuspension = false } = this.reports.get(voter) ?? {};
-      const keepsUp = voter === services.self || (services.isConnected(voter) && raft.isCaughtUp(voter));
+      const keepsUp = voter === deps.self || (deps.isConnected(voter) && raft.isCaughtUp(voter));
       return keepsUp && !wantsSuspension ? pauseMs : Infinity;
     });
     return pauses.toSorted((one, other) => one - other)[majority(pauses.length) - 1] ?? Infinity;

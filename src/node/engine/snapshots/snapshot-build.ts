@@ -18,7 +18,7 @@ import type { StateMachine } from "../consensus/state-machine.ts";
 import { takePart } from "./restore-newest.ts";
 import type { CapturedState, SnapshotFailure, SnapshotMade, SnapshotOrder } from "./snapshot-maker.ts";
 
-export interface BuildParts extends SnapshotPlaces {
+export interface BuildDependencies extends SnapshotPlaces {
   /** A second instance of the loop's state machine. Without a base, it must be at the entry before the excerpt. */
   readonly machine: StateMachine<unknown>;
   readonly files: SnapshotFiles;
@@ -66,7 +66,7 @@ export class SnapshotBuild {
 
   constructor(
     private readonly order: SnapshotOrder,
-    private readonly parts: BuildParts,
+    private readonly deps: BuildDependencies,
     private readonly done: SnapshotMade,
   ) {
     this.steps = this.run();
@@ -93,14 +93,14 @@ export class SnapshotBuild {
   }
 
   private *load(): Generator<undefined, void> {
-    const { order, parts } = this;
+    const { order, deps } = this;
     const { base, group, captured } = order;
     const content =
       captured === undefined
-        ? base && contentOf(parts, group, base, order.baseDatabase)
+        ? base && contentOf(deps, group, base, order.baseDatabase)
         : { parts: () => captured.pieces.map(toPart), pages: undefined };
     if (content === undefined) return;
-    const restoration = parts.machine.restore(content.pages);
+    const restoration = deps.machine.restore(content.pages);
     for (const part of content.parts()) {
       takePart(restoration, part);
       yield;
@@ -109,15 +109,15 @@ export class SnapshotBuild {
   }
 
   private *replay(): Generator<undefined, void> {
-    const { order, parts } = this;
+    const { order, deps } = this;
     const { from, to } = order.excerpt;
-    const { machine } = parts;
+    const { machine } = deps;
     const ignore = (): void => {};
     for (let next = from; next <= to;) {
-      for (const entry of parts.entries.read(order.group, next, to, STEP_BYTES)) {
+      for (const entry of deps.entries.read(order.group, next, to, STEP_BYTES)) {
         machine.apply(entry, ignore);
         next = entry.index + 1;
-        parts.afterEntry();
+        deps.afterEntry();
       }
       yield;
     }
@@ -131,7 +131,7 @@ export class SnapshotBuild {
 
   private *write(): Generator<undefined, void> {
     const { group, point, target, captured } = this.order;
-    const { machine, files, checkpoints } = this.parts;
+    const { machine, files, checkpoints } = this.deps;
     const pieces = captured === undefined ? machine.snapshot() : this.piecesOf(captured);
     if (target === undefined || checkpoints === undefined) {
       yield* this.fill(new SnapshotWriter(files, group, point), snapshotBytes(pieces));
@@ -150,7 +150,7 @@ export class SnapshotBuild {
 
   private loadFromBase(id: number): Uint8Array {
     const { group, base, baseDatabase } = this.order;
-    this.basePages ??= base && contentOf(this.parts, group, base, baseDatabase).pages;
+    this.basePages ??= base && contentOf(this.deps, group, base, baseDatabase).pages;
     if (this.basePages?.has(id) !== true) throw new BuildError("died", `the previous snapshot has no page ${id}`);
     return this.basePages.get(id);
   }
@@ -159,8 +159,8 @@ export class SnapshotBuild {
   private loadFromLoop({ id, source }: PagePlace): Uint8Array {
     assert(source !== undefined, `page ${id} has no source`);
     if (source instanceof Uint8Array) return source;
-    assert(this.parts.readExtent !== undefined, "a build must be able to read the pages of its node");
-    return this.parts.readExtent(source);
+    assert(this.deps.readExtent !== undefined, "a build must be able to read the pages of its node");
+    return this.deps.readExtent(source);
   }
 
   private *fill<Piece>(writer: Writer<Piece>, pieces: Iterable<Piece>): Generator<undefined, void> {
@@ -182,7 +182,7 @@ export class SnapshotBuild {
     const { target, wantedBytes = 0 } = this.order;
     try {
       const isSound = failure === undefined || failure.reason === "noRoom";
-      if (target && wantedBytes > 0 && isSound) this.parts.checkpoints?.rows(target.database).shrink?.(wantedBytes);
+      if (target && wantedBytes > 0 && isSound) this.deps.checkpoints?.rows(target.database).shrink?.(wantedBytes);
     } catch (error) {
       const found = toSnapshotFailure(error);
       if (found.reason !== "noRoom") return this.done(found, undefined);

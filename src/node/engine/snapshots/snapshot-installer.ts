@@ -7,7 +7,7 @@ import { isNoRoom } from "../../../core/wal/errors.ts";
 import type { SnapshotStore } from "../../../core/wal/snapshot-store.ts";
 import type { StateMachine, StateRestoration } from "../consensus/state-machine.ts";
 
-export interface InstallerOptions {
+export interface InstallerDependencies {
   readonly group: GroupId;
   readonly raft: Raft;
   readonly machine: StateMachine<unknown>;
@@ -48,10 +48,10 @@ export class SnapshotInstaller {
   /** A chunk did not fit on the disk, so the chunks after it are skipped. */
   private short = false;
 
-  constructor(private readonly options: InstallerOptions) {}
+  constructor(private readonly deps: InstallerDependencies) {}
 
   store(chunks: readonly StoredChunk[]): void {
-    const { store, group } = this.options;
+    const { store, group } = this.deps;
     this.short = false;
     for (const { snapshot, offset, bytes } of chunks) {
       if (this.short && offset > 0) continue;
@@ -62,7 +62,7 @@ export class SnapshotInstaller {
 
   /** @param bytes see `PieceStored` */
   stored(error: Error | undefined, snapshot: Snapshot, bytes: number): void {
-    const { raft, refused, failed, wake } = this.options;
+    const { raft, refused, failed, wake } = this.deps;
     if (error === undefined) raft.snapshots.stored(snapshot, bytes);
     else if (isNoRoom(error)) {
       raft.snapshots.notStored(snapshot, bytes);
@@ -74,7 +74,7 @@ export class SnapshotInstaller {
   }
 
   begin(snapshot: Snapshot): void {
-    const { machine, store, group } = this.options;
+    const { machine, store, group } = this.deps;
     assert(this.installation === undefined, "one snapshot is installed at a time");
     if (!store.isIntact(group, snapshot)) {
       this.refuse(snapshot, new Error("the snapshot does not match the sender's checksum"));
@@ -86,7 +86,7 @@ export class SnapshotInstaller {
 
   /** Deletes a partly received snapshot once Raft has abandoned it. */
   tidy(): void {
-    const { raft, store, group } = this.options;
+    const { raft, store, group } = this.deps;
     if (raft.snapshots.receiving === undefined) store.abandonIncoming(group);
   }
 
@@ -112,7 +112,7 @@ export class SnapshotInstaller {
   }
 
   private restore(installation: Installation, fraction: number): void {
-    const { store, group, nowMs } = this.options;
+    const { store, group, nowMs } = this.deps;
     const { snapshot, restoration } = installation;
     const untilMs = nowMs() + fraction * RESTORE_BUDGET_MS;
     while (installation.takenBytes < snapshot.totalBytes && nowMs() < untilMs) {
@@ -123,18 +123,18 @@ export class SnapshotInstaller {
   }
 
   private complete(installation: Installation): void {
-    const { store, group, wake } = this.options;
+    const { store, group, wake } = this.deps;
     installation.completing = true;
     store.complete(group, installation.snapshot, (error) => {
       if (error === undefined) installation.completed = true;
       else if (isNoRoom(error)) this.refuse(installation.snapshot, error);
-      else this.options.failed(error);
+      else this.deps.failed(error);
       wake();
     });
   }
 
   private finish({ snapshot, restoration }: Installation): void {
-    const { raft, installed } = this.options;
+    const { raft, installed } = this.deps;
     this.installation = undefined;
     // The log may have overtaken the snapshot meanwhile.
     if (!raft.snapshots.installed(snapshot)) return;
@@ -143,7 +143,7 @@ export class SnapshotInstaller {
   }
 
   private refuse(snapshot: Snapshot, error: Error): void {
-    const { raft, store, group, refused } = this.options;
+    const { raft, store, group, refused } = this.deps;
     this.installation = undefined;
     store.abandonIncoming(group);
     raft.snapshots.failed(snapshot);

@@ -23,7 +23,7 @@ interface Pending extends Position {
   readonly latestMs: number;
 }
 
-export interface SchedulerOptions {
+export interface SnapshotSchedulerDependencies {
   readonly self: ReplicaId;
   readonly captures: StateCaptures;
   readonly group: GroupId;
@@ -85,8 +85,8 @@ export class SnapshotScheduler {
   /** The entries of which backups want a snapshot, in ascending order. */
   private marks: SnapshotMark[] = [];
 
-  constructor(private readonly options: SchedulerOptions) {
-    this.previousPointMs = options.nowMs();
+  constructor(private readonly deps: SnapshotSchedulerDependencies) {
+    this.previousPointMs = deps.nowMs();
   }
 
   get making(): boolean {
@@ -129,7 +129,7 @@ export class SnapshotScheduler {
 
   /** Called when the entry just applied is a point. */
   reached(): void {
-    const { raft, self, present, captures, pace } = this.options;
+    const { raft, self, present, captures, pace } = this.deps;
     const point = present();
     const { voters } = raft.log.configurations.at(point.index);
     // A node that joined later does not know the members before the first change in its log. A snapshot of this point
@@ -139,7 +139,7 @@ export class SnapshotScheduler {
     this.pending?.capture?.release();
     // A sole voter has no peer to confirm its capture.
     const capture = raft.configuration.voters.length > 1 ? captures.take(point.index) : undefined;
-    const nowMs = this.options.nowMs();
+    const nowMs = this.deps.nowMs();
     const { maxSnapshotSlotMs = nodeLimits.maxSnapshotSlotMs } = pace;
     const slotMs = Math.min((nowMs - this.previousPointMs) / voters.length, maxSnapshotSlotMs);
     // The peers get one slot to confirm a capture, plus `maxSnapshotSlotMs` if its encoding takes several turns.
@@ -157,7 +157,7 @@ export class SnapshotScheduler {
   proceed(): boolean {
     const { pending } = this;
     if (pending?.capture?.isComplete !== false) return true;
-    const { captures, nowMs } = this.options;
+    const { captures, nowMs } = this.deps;
     pending.replayAtMs = Math.min(nowMs() + pending.waitMs, pending.latestMs);
     if (captures.proceed(pending.capture)) return pending.capture.isComplete;
     dropCapture(pending);
@@ -171,7 +171,7 @@ export class SnapshotScheduler {
   private noticeConfirmation(): void {
     const { pending } = this;
     // A retry replays, in case the capture was at fault.
-    if (pending?.capture === undefined || this.hasFailed || !this.options.captures.isConfirmed(pending.capture)) return;
+    if (pending?.capture === undefined || this.hasFailed || !this.deps.captures.isConfirmed(pending.capture)) return;
     this.confirmed?.capture?.release();
     this.confirmed = pending;
     this.pending = undefined;
@@ -190,8 +190,8 @@ export class SnapshotScheduler {
   /** Resets the counters after a snapshot from the leader has replaced the state. */
   restart(): void {
     this.forget();
-    this.covered = this.options.present().applied;
-    for (const mark of this.marks) if (mark.index <= this.options.raft.log.appliedIndex) mark.end(OVERTAKEN);
+    this.covered = this.deps.present().applied;
+    for (const mark of this.marks) if (mark.index <= this.deps.raft.log.appliedIndex) mark.end(OVERTAKEN);
   }
 
   get hasMarks(): boolean {
@@ -201,7 +201,7 @@ export class SnapshotScheduler {
   mark(index: number, term: number): SnapshotMark {
     const mark = new SnapshotMark(index, term);
     this.marks = [...this.marks, mark].toSorted((one, other) => one.index - other.index);
-    const { appliedIndex } = this.options.raft.log;
+    const { appliedIndex } = this.deps.raft.log;
     if (index < appliedIndex) mark.end(OVERTAKEN);
     else this.noteMarks(appliedIndex);
     return mark;
@@ -209,7 +209,7 @@ export class SnapshotScheduler {
 
   /** Records the state for the marks of the entry that was applied last. */
   noteMarks(appliedIndex: number): void {
-    const { raft, present } = this.options;
+    const { raft, present } = this.deps;
     for (const mark of this.marks) {
       if (mark.index !== appliedIndex) continue;
       if (raft.log.term(appliedIndex) === mark.term) mark.position = present();
@@ -225,7 +225,7 @@ export class SnapshotScheduler {
 
   tick(nowMs: number): void {
     this.noticeConfirmation();
-    if (this.making || this.options.raft.snapshots.isInstalling) return;
+    if (this.making || this.deps.raft.snapshots.isInstalling) return;
     if (this.hasMarks && this.serveMarks(nowMs)) return;
     const { pending, confirmed } = this;
     const mayHurry = this.isUrgent && !this.hasFailed;
@@ -238,7 +238,7 @@ export class SnapshotScheduler {
 
   /** Answers the marks of the newest snapshot, and builds the next one. @returns whether later snapshots must wait */
   private serveMarks(nowMs: number): boolean {
-    const newest = this.options.raft.log.snapshot;
+    const newest = this.deps.raft.log.snapshot;
     for (const mark of this.marks) if (mark.isWanted && mark.index === newest?.index) mark.end(undefined, newest);
     this.marks = this.marks.filter(({ isOpen }) => isOpen);
     const [first] = this.marks;
@@ -248,7 +248,7 @@ export class SnapshotScheduler {
   }
 
   private make(position: Position, startMs: number, capture?: Capture): void {
-    const { group, raft, log, store, maker } = this.options;
+    const { group, raft, log, store, maker } = this.deps;
     const { index, stateHash, applied } = position;
     const base = this.base();
     const pinned = capture === undefined ? log.pin(group, (base?.index ?? 0) + 1, index) : undefined;
@@ -259,7 +259,7 @@ export class SnapshotScheduler {
     const point = { ...raft.log.point(index), configuration };
     const baseDatabase = base && store.database(group, base);
     const target = store.target(group);
-    const wantedBytes = this.options.wantedBytes();
+    const wantedBytes = this.deps.wantedBytes();
     const captured = capture && this.toOrder(capture, base);
     const order: SnapshotOrder = {
       group,
@@ -286,7 +286,7 @@ export class SnapshotScheduler {
       if (snapshot !== undefined) {
         const isShared = capture !== undefined && target !== undefined;
         this.written = isShared ? { snapshot, lastPage: capture.lastPage } : undefined;
-        return this.made(snapshot, order, applied, this.options.nowMs() - startMs);
+        return this.made(snapshot, order, applied, this.deps.nowMs() - startMs);
       }
       // Retry the point, unless an installed snapshot has passed it.
       if (covered !== undefined && covered.index > (raft.log.snapshot?.index ?? 0) && this.confirmed === undefined) {
@@ -309,7 +309,7 @@ export class SnapshotScheduler {
 
   /** The snapshot from which the next build starts. */
   private base(): Snapshot | undefined {
-    const { group, raft, store } = this.options;
+    const { group, raft, store } = this.deps;
     const newest = raft.log.snapshot;
     if (newest === undefined || newest !== this.damaged) return newest;
     const previous = store.previous(group, newest);
@@ -317,7 +317,7 @@ export class SnapshotScheduler {
   }
 
   private made(snapshot: Snapshot, order: SnapshotOrder, applied: Applied, durationMs: number): void {
-    const { group, raft, store, nowMs, taken, pace, holdsLog } = this.options;
+    const { group, raft, store, nowMs, taken, pace, holdsLog } = this.deps;
     store.adopt(group, snapshot, order.target?.database);
     // Pause for as long as the build took, so that builds use about half a core under full load.
     this.notBeforeMs = nowMs() + Math.min(durationMs, MAX_REST_MS);
@@ -334,7 +334,7 @@ export class SnapshotScheduler {
   }
 
   private failed({ base, point, captured }: SnapshotOrder, failure: SnapshotFailure | undefined): void {
-    const { group, store, nowMs, failed } = this.options;
+    const { group, store, nowMs, failed } = this.deps;
     this.notBeforeMs = nowMs() + this.retryMs;
     this.retryMs = Math.min(2 * this.retryMs, LAST_RETRY_MS);
     const found = failure ?? { reason: "died", message: "the build ended without a result" };

@@ -1,7 +1,7 @@
 import { LEVEL_0_5 } from "../../../core/kernel/feature-level.ts";
 import type { FrozenState } from "../../../core/kernel/snapshot-pages.ts";
 import { nodeLimits } from "../../limits.ts";
-import { type ExchangeOptions, StateExchange } from "../consensus/state-agreement.ts";
+import { type ExchangeDependencies, StateExchange } from "../consensus/state-agreement.ts";
 import type { StateMachine } from "../consensus/state-machine.ts";
 import { Capture, encodeSmallState, freezeState } from "./capture.ts";
 import type { SnapshotPace } from "./snapshot-points.ts";
@@ -13,7 +13,7 @@ const SMALL_STATE_BYTES = 1024 * 1024;
 /** The reference to a page counts as this share of a record, because it is quicker to encode. */
 const PAGE_FRACTION = 1 / 8;
 
-export interface CaptureOptions extends Pick<ExchangeOptions, "group" | "self" | "send"> {
+export interface CaptureDependencies extends Pick<ExchangeDependencies, "group" | "self" | "send"> {
   readonly machine: StateMachine<unknown>;
   readonly pace: SnapshotPace;
 }
@@ -27,9 +27,9 @@ export interface CaptureOptions extends Pick<ExchangeOptions, "group" | "self" |
 export class StateCaptures {
   readonly exchange: StateExchange;
 
-  constructor(private readonly options: CaptureOptions) {
+  constructor(private readonly deps: CaptureDependencies) {
     // A difference does not stop the group: the replica builds that snapshot by replay instead.
-    this.exchange = new StateExchange({ ...options, formula: CAPTURE_FORMULA, every: 1, onDecided: () => {} });
+    this.exchange = new StateExchange({ ...deps, formula: CAPTURE_FORMULA, every: 1, onDecided: () => {} });
   }
 
   /** Begins a capture, which the caller must release. @returns undefined if too much would take a single turn */
@@ -59,7 +59,7 @@ export class StateCaptures {
 
   /** The records are counted first, because the encoder sorts whole tables before it yields (rule D10). */
   private freeze(): FrozenState | undefined {
-    const { machine, pace } = this.options;
+    const { machine, pace } = this.deps;
     const { records = Infinity, frozenRecords = 0, pageRecords = 0, bodyBytes = 0 } = machine;
     const { maxCaptureRecords = nodeLimits.maxCaptureRecords } = pace;
     if (machine.featureLevel < LEVEL_0_5) {

@@ -15,7 +15,7 @@ import {
   type PeerBounds,
   peerBounds,
   type PeerContext,
-  type PeerHost,
+  type PeerNetworkDependencies,
   type PeerIdentity,
   type PeerMember,
   type PeerStatistics,
@@ -42,7 +42,7 @@ export interface TcpPeerNetworkOptions {
   readonly listen: HostPort;
   /** Without it, all connections are plain. */
   readonly tls?: PeerTls | undefined;
-  readonly host: PeerHost;
+  readonly deps: PeerNetworkDependencies;
   readonly random: Random;
   /** Defaults to the system resolver. */
   readonly resolve?: ResolveName;
@@ -97,7 +97,7 @@ export class TcpPeerNetwork implements PeerNetwork {
       targetNodeId: nodeId,
       processId,
       readsCrc32: true,
-      targetRecord: { incarnation: admitted, positions: options.host.progressOf?.(replica) ?? [] },
+      targetRecord: { incarnation: admitted, positions: options.deps.progressOf?.(replica) ?? [] },
     });
     this.context = { self, greetingFor, random, resolve, logger, timings, bounds, statistics, tls, refusals, sources };
     this.listener = new PeerListener(this.context, listen);
@@ -188,7 +188,7 @@ export class TcpPeerNetwork implements PeerNetwork {
 
   send(peer: ReplicaId, frame: Uint8Array): boolean {
     assert(frame.length <= this.context.bounds.maxFrameBytes, "frame exceeds maxFrameBytes");
-    if (this.options.host.holdsFrames?.() === true) return false;
+    if (this.options.deps.holdsFrames?.() === true) return false;
     return this.connections.get(peer)?.send(frame) ?? false;
   }
 
@@ -214,7 +214,7 @@ export class TcpPeerNetwork implements PeerNetwork {
       this.remove(replica);
     }
     const member: PeerMember = { nodeId, replica, address, logged: peerAddress, incarnation };
-    const persisted = this.options.host.knownAddress?.(replica);
+    const persisted = this.options.deps.knownAddress?.(replica);
     // The IP address that a name once had may belong to a stranger by now, so it is only a guess.
     if (persisted !== undefined && hasHostName(address) && !hasHostName(persisted)) member.remembered = persisted;
     else member.told = persisted;
@@ -246,7 +246,7 @@ export class TcpPeerNetwork implements PeerNetwork {
   /** Retried on the next tick if the disk is full. */
   private persistAlone(): void {
     const { isAlone } = this;
-    if (isAlone !== undefined) this.tryPersist(() => this.options.host.rememberAlone(isAlone));
+    if (isAlone !== undefined) this.tryPersist(() => this.options.deps.rememberAlone(isAlone));
   }
 
   /** Runs a write of peer state. @returns false if the disk is full */
@@ -288,7 +288,7 @@ export class TcpPeerNetwork implements PeerNetwork {
     // A clone may remember a clone of this node, so its record proves nothing.
     const { targetRecord } = greeting;
     if (targetRecord?.incarnation === this.options.self().incarnation)
-      this.options.host.checkProgress?.(targetRecord.positions);
+      this.options.deps.checkProgress?.(targetRecord.positions);
     if (this.revertedNotice !== undefined) return this.revertedNotice;
     if (verdict === "successor" || (member.admitted !== undefined && member.admitted !== greeting.incarnation)) {
       const reason = "the peer has a new process or data directory";
@@ -301,9 +301,9 @@ export class TcpPeerNetwork implements PeerNetwork {
     member.queueStore = greeting.queueStore;
     member.sqsKey = greeting.sqsKey;
     this.learnAddress(member, greeting.peerAddress);
-    this.options.host.onSqsKey?.(greeting.nodeId, greeting.sqsKey);
-    this.options.host.onSettingDigests?.(greeting.nodeId, greeting.settingDigests);
-    if (greeting.queueStore !== undefined) this.options.host.onQueueStore?.(greeting.nodeId, greeting.queueStore);
+    this.options.deps.onSqsKey?.(greeting.nodeId, greeting.sqsKey);
+    this.options.deps.onSettingDigests?.(greeting.nodeId, greeting.settingDigests);
+    if (greeting.queueStore !== undefined) this.options.deps.onQueueStore?.(greeting.nodeId, greeting.queueStore);
     return member;
   }
 
@@ -339,16 +339,16 @@ export class TcpPeerNetwork implements PeerNetwork {
    * address behind a name. In a rollout, DNS is stale both for this node and for the peers that restarted just before.
    */
   private persistAddresses(): void {
-    const { host } = this.options;
+    const { deps } = this.options;
     for (const [replica, { advertised, address, logged }] of this.members) {
       if (advertised === undefined) continue;
       const isKnown = isSameAddress(advertised, address) && isSameAddress(advertised, logged);
       let persisted = isKnown ? undefined : advertised;
-      if (isKnown && hasHostName(advertised) && host.remembersGuesses?.() === true) {
+      if (isKnown && hasHostName(advertised) && deps.remembersGuesses?.() === true) {
         persisted = this.connections.get(replica)?.connectedAt;
         if (persisted === undefined) continue;
       }
-      if (!this.tryPersist(() => host.rememberAddress?.(replica, persisted))) return;
+      if (!this.tryPersist(() => deps.rememberAddress?.(replica, persisted))) return;
     }
   }
 
@@ -368,7 +368,7 @@ export class TcpPeerNetwork implements PeerNetwork {
   }
 
   private check(greeting: Greeting, dialedNodeId: string | undefined, overridesLog: boolean): Refusal | undefined {
-    const { self, host } = this.options;
+    const { self, deps } = this.options;
     const { members, settledBelow } = this;
     return checkGreeting(greeting, {
       self: self(),
@@ -376,7 +376,7 @@ export class TcpPeerNetwork implements PeerNetwork {
       settledBelow,
       dialedNodeId,
       overridesLog,
-      knownIncarnation: (replica) => host.knownIncarnation(replica),
+      knownIncarnation: (replica) => deps.knownIncarnation(replica),
       liveIncarnation: (replica) => this.liveIncarnation(replica),
     });
   }
@@ -393,14 +393,14 @@ export class TcpPeerNetwork implements PeerNetwork {
     this.options.logger.warn({ peer: nodeId, code }, `a peer refused this node: ${sentence}`);
     // That peer is then a clone itself, or has met a clone of this node first.
     if (code === "cloned_node" && this.connectedIntervals >= ORIGINAL_INTERVALS) return;
-    this.options.host.onRefused(nodeId, code, sentence);
+    this.options.deps.onRefused(nodeId, code, sentence);
   }
 
   private remember(greeting: Greeting): boolean {
-    const { host, logger } = this.options;
-    if (host.knownIncarnation(greeting.replica) === greeting.incarnation) return true;
+    const { deps, logger } = this.options;
+    if (deps.knownIncarnation(greeting.replica) === greeting.incarnation) return true;
     try {
-      return this.tryPersist(() => host.rememberIncarnation(greeting.replica, greeting.incarnation));
+      return this.tryPersist(() => deps.rememberIncarnation(greeting.replica, greeting.incarnation));
     } catch (error) {
       logger.error({ peer: greeting.nodeId, reason: codeOrMessage(error) }, "cannot persist a peer's incarnation");
       return false;
@@ -423,7 +423,7 @@ export class TcpPeerNetwork implements PeerNetwork {
       this.events?.onConnected(member.replica, nodeFactsOf(greeting));
     },
     onDisconnected: (member) => this.events?.onDisconnected(member.replica),
-    onUnreachable: (member) => this.options.host.onUnreachable?.(member.replica),
+    onUnreachable: (member) => this.options.deps.onUnreachable?.(member.replica),
   };
 
   private readonly listenerEvents: ListenerEvents = {

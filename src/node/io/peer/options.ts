@@ -123,7 +123,7 @@ export interface PeerMember {
 }
 
 /** The network's interface to the node that hosts it. */
-export interface PeerHost {
+export interface PeerNetworkDependencies {
   /** The incarnation under which the replica is known; undefined before the first contact. */
   knownIncarnation(replica: ReplicaId): string | undefined;
   /** Durable before a frame passes (rule M1). Throws on failure, which closes the connection. */

@@ -20,7 +20,7 @@ import {
 import type { Rights } from "./rights.ts";
 import { hashToken, isWellFormed } from "./secret.ts";
 import type { TokenQuota } from "./token-quota.ts";
-import type { TokenStore, TokenStoreOptions } from "./token-store.ts";
+import type { TokenStore, TokenStoreDependencies } from "./token-store.ts";
 import { Watches } from "./watches.ts";
 
 /** What a small body counts towards `maxUnverifiedBytes`, which so bounds the number of requests too. */
@@ -46,7 +46,7 @@ export class AccessGate implements RunGate {
   constructor(
     readonly store: TokenStore,
     readonly isRequired: boolean,
-    private readonly clock: TokenStoreOptions["clock"],
+    private readonly clock: TokenStoreDependencies["clock"],
   ) {
     store.onAdopted = (id) => {
       const node = { tokenId: undefined, label: undefined, address: undefined };

@@ -18,7 +18,7 @@ import { Rights } from "./rights.ts";
 import { loadTokens, type SavedTokens, saveTokens } from "./saved-tokens.ts";
 import { generateToken } from "./secret.ts";
 
-export interface TokenStoreOptions {
+export interface TokenStoreDependencies {
   readonly group: Pick<ControlGroup, "nodeId" | "submit" | "readBarrier" | "status">;
   readonly machine: Pick<ControlMachine, "access" | "featureLevel" | "hasKey" | "locks">;
   readonly clock: { monotonicMs(): number; wallMs(): number };
@@ -61,22 +61,19 @@ export class TokenStore {
   private nextBarrier: Promise<boolean> | undefined;
   private isSubmitting = false;
 
-  constructor(private readonly options: TokenStoreOptions) {
+  constructor(private readonly deps: TokenStoreDependencies) {
     try {
-      const saved = loadTokens(options.directory);
+      const saved = loadTokens(deps.directory);
       if (saved !== undefined) this.index(saved);
     } catch (error) {
-      options.log.warn(
-        { error: String(error) },
-        "cannot read the saved tokens: all are refused until there is a leader",
-      );
+      deps.log.warn({ error: String(error) }, "cannot read the saved tokens: all are refused until there is a leader");
       this.revision = Number.POSITIVE_INFINITY;
     }
     this.savedRevision = this.revision;
   }
 
-  get machine(): TokenStoreOptions["machine"] {
-    return this.options.machine;
+  get machine(): TokenStoreDependencies["machine"] {
+    return this.deps.machine;
   }
 
   /** The tokens that this node knows and that have not expired. */
@@ -91,7 +88,7 @@ export class TokenStore {
   }
 
   wallMs(): number {
-    return this.options.clock.wallMs();
+    return this.deps.clock.wallMs();
   }
 
   /** The hash is the key, so the time of a lookup reveals nothing about a secret. */
@@ -107,7 +104,7 @@ export class TokenStore {
 
   /** Catches up with the applied state, and marks the rights of revoked tokens. */
   follow(): void {
-    const access = this.options.machine.access.table;
+    const access = this.deps.machine.access.table;
     if (access.revision > this.revision) this.index(access);
   }
 
@@ -124,12 +121,12 @@ export class TokenStore {
   }
 
   isExpired({ expiresAtMs }: AccessToken): boolean {
-    return expiresAtMs !== 0 && this.options.clock.wallMs() >= expiresAtMs;
+    return expiresAtMs !== 0 && this.deps.clock.wallMs() >= expiresAtMs;
   }
 
   /** The token of the access file, until the cluster has adopted it. */
   get unadopted(): AccessToken | undefined {
-    const { first, machine } = this.options;
+    const { first, machine } = this.deps;
     const access = machine.access.table;
     if (first === undefined || access.adopted.length >= limits.maxAdoptedTokens) return undefined;
     return hasSeen(access, first.id) || isVoided(access, first) ? undefined : first;
@@ -137,7 +134,7 @@ export class TokenStore {
 
   /** Why tokens do not work on this node yet, if they do not. */
   get obstacle(): string | undefined {
-    const { machine, clock } = this.options;
+    const { machine, clock } = this.deps;
     if (!this.isCurrent(clock.monotonicMs())) return "the node has not verified its tokens with a leader";
     if (machine.featureLevel < LEVEL_0_2) {
       return `tokens need feature level ${LEVEL_0_2}: start every node once with this release, and remove --hold-level`;
@@ -160,7 +157,7 @@ export class TokenStore {
 
   /** Call several times a second, after ending the requests of revoked tokens. */
   tick(): void {
-    const nowMs = this.options.clock.monotonicMs();
+    const nowMs = this.deps.clock.monotonicMs();
     if (this.barrier === undefined && nowMs - this.verifiedAtMs >= VERIFY_EVERY_MS) void this.verify();
     if (this.revision !== this.savedRevision) this.save();
     const change = this.isSubmitting || !this.isCurrent(nowMs) ? undefined : this.dueChange();
@@ -168,12 +165,12 @@ export class TokenStore {
   }
 
   async create({ label, lifeMs, ...terms }: TokenRequest): Promise<{ text: string; token: AccessToken }> {
-    const createdAtMs = Math.floor(this.options.clock.wallMs());
+    const createdAtMs = Math.floor(this.deps.clock.wallMs());
     const expiresAtMs = lifeMs === undefined ? 0 : createdAtMs + lifeMs;
     for (;;) {
       const { id, hash, text } = generateToken();
       const token = { id, hash, label: label ?? id, ...terms, createdAtMs, expiresAtMs };
-      const result = await this.options.group.submit({ type: "access", change: { kind: "create", token } });
+      const result = await this.deps.group.submit({ type: "access", change: { kind: "create", token } });
       const isFull = result.type === "error" && result.code === "limit" && result.limit === "maxAccessTokens";
       if (isFull && (await this.makeRoom())) continue;
       // The table stays unchanged only if the random id is taken.
@@ -182,13 +179,13 @@ export class TokenStore {
   }
 
   async list(): Promise<readonly AccessToken[]> {
-    await this.options.group.readBarrier();
-    return this.options.machine.access.table.tokens;
+    await this.deps.group.readBarrier();
+    return this.deps.machine.access.table.tokens;
   }
 
   /** @returns the nodes that have not confirmed the revocation */
   async revoke(id: string): Promise<string[]> {
-    const { group, machine, clock, log } = this.options;
+    const { group, machine, clock, log } = this.deps;
     const revision = await this.submit({ kind: "revoke", id });
     if (revision === 0) {
       const message = `No token has the id ${id}. It may be revoked already: see \`mufakat token ls\`.`;
@@ -217,7 +214,7 @@ export class TokenStore {
     if (oldest === undefined) return tokens.length < limits.maxAccessTokens;
     const { id, label } = oldest;
     const revision = await this.submit({ kind: "revoke", id });
-    if (revision > 0) this.options.log.info({ id, label }, "removed an expired token to make room for a new one");
+    if (revision > 0) this.deps.log.info({ id, label }, "removed an expired token to make room for a new one");
     return true;
   }
 
@@ -230,7 +227,7 @@ export class TokenStore {
   }
 
   private async passBarrier(): Promise<boolean> {
-    const { group, machine, clock, first } = this.options;
+    const { group, machine, clock, first } = this.deps;
     const startMs = clock.monotonicMs();
     try {
       await group.readBarrier();
@@ -250,7 +247,7 @@ export class TokenStore {
   }
 
   private warnIfVoided(): void {
-    const { first, machine, log } = this.options;
+    const { first, machine, log } = this.deps;
     if (first === undefined || hasSeen(machine.access.table, first.id) || !isVoided(machine.access.table, first))
       return;
     log.warn(
@@ -260,7 +257,7 @@ export class TokenStore {
   }
 
   private save(): void {
-    const { directory, log } = this.options;
+    const { directory, log } = this.deps;
     this.savedRevision = this.revision;
     try {
       saveTokens(directory, { revision: this.revision, tokens: [...this.byHash.values()].map(({ token }) => token) });
@@ -270,7 +267,7 @@ export class TokenStore {
   }
 
   private dueChange(): AccessChange | undefined {
-    const { group, machine } = this.options;
+    const { group, machine } = this.deps;
     const { unadopted, revision } = this;
     if (machine.featureLevel < LEVEL_0_2) return undefined;
     if (unadopted !== undefined) return { kind: "adopt", token: unadopted };
@@ -283,11 +280,11 @@ export class TokenStore {
     const revision = await this.submit(change).catch(() => 0);
     this.isSubmitting = false;
     if (change.kind !== "adopt" || revision === 0) return;
-    this.options.log.info({ id: change.token.id }, "adopted the admin token of the access file");
+    this.deps.log.info({ id: change.token.id }, "adopted the admin token of the access file");
     this.onAdopted(change.token.id);
   }
 
   private async submit(change: AccessChange): Promise<number> {
-    return expectResult(await this.options.group.submit({ type: "access", change }), "accessChanged").revision;
+    return expectResult(await this.deps.group.submit({ type: "access", change }), "accessChanged").revision;
   }
 }

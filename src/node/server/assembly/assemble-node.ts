@@ -1,11 +1,11 @@
-import type { EngineEvents, EnginePorts } from "../../engine/engine-host.ts";
+import type { EngineEvents, EngineDependencies } from "../../engine/engine-host.ts";
 import { Engine } from "../../engine/engine.ts";
 import { systemRandom } from "../../io/crypto/random.ts";
 import { SHARD_REPLICAS } from "../../io/disk/directory-identity.ts";
 import type { Steps } from "../../../core/kernel/steps.ts";
 import type { ReplicaId } from "../../../core/raft/types.ts";
 import { EngineControlGroup } from "../cluster/engine-control-group.ts";
-import { controlDefinition, HostedGroups, type HostingOptions } from "../cluster/hosted-groups.ts";
+import { controlDefinition, HostedGroups, type HostingDependencies } from "../cluster/hosted-groups.ts";
 import { nodeStatus, type ReportSources } from "../cluster/node-report.ts";
 import type { NodeConfiguration } from "../configuration.ts";
 import type { OnClose } from "../running-node.ts";
@@ -18,27 +18,27 @@ export type NodeCore = Pick<NodeContext, "engine" | "groups" | "group">;
 type Basics = Pick<NodeContext, "identity" | "initialMembers" | "clock" | "log">;
 
 /** What the subsystems get in addition to the core. */
-export type NodeServices = Omit<NodeContext, keyof NodeCore | keyof Basics | "configuration">;
+export type NodeServiceDependencies = Omit<NodeContext, keyof NodeCore | keyof Basics | "configuration">;
 
 /** The part of a node's status that its engine does not know. */
 export type NodeReport = Omit<ReportSources, "identity" | "members" | "groups" | "disk" | "shards" | "isConnected">;
 
 /** `Pause` is what the steps of a start yield: a promise to wait for, or nothing. */
-export interface NodePorts<Pause> extends Basics {
+export interface AssemblyDependencies<Pause> extends Basics {
   readonly configuration: NodeContext["configuration"] &
     Pick<NodeConfiguration, "heartbeatIntervalMs" | "electionTimeoutMs">;
   readonly self: ReplicaId;
-  readonly engine: Omit<EnginePorts, "clock" | "heartbeatIntervalMs" | "shards">;
+  readonly engine: Omit<EngineDependencies, "clock" | "heartbeatIntervalMs" | "shards">;
   readonly events: EngineEvents;
   readonly onClose: OnClose;
   /** Called before the engine has a group. */
-  hosting(engine: Engine): Steps<Omit<HostingOptions, keyof Timing | "engine" | "random">, Pause>;
+  hosting(engine: Engine): Steps<Omit<HostingDependencies, keyof Timing | "engine" | "random">, Pause>;
   /** Called when the engine has only the control group. */
-  services(core: NodeCore): Steps<NodeServices, Pause>;
+  services(core: NodeCore): Steps<NodeServiceDependencies, Pause>;
   report(core: NodeCore): NodeReport;
 }
 
-type Timing = Pick<HostingOptions, "heartbeatIntervalMs" | "electionTimeoutMs">;
+type Timing = Pick<HostingDependencies, "heartbeatIntervalMs" | "electionTimeoutMs">;
 
 export interface AssembledNode {
   readonly context: NodeContext;
@@ -52,30 +52,30 @@ export interface AssembledNode {
  *
  * @throws {SnapshotFormatError} or a system error, if the stored data cannot be loaded
  */
-export function* assembleNode<Pause>(ports: NodePorts<Pause>): Steps<AssembledNode, Pause | undefined> {
-  const { configuration, identity, initialMembers, clock, log, onClose } = ports;
+export function* assembleNode<Pause>(deps: AssemblyDependencies<Pause>): Steps<AssembledNode, Pause | undefined> {
+  const { configuration, identity, initialMembers, clock, log, onClose } = deps;
   const { nodeId, heartbeatIntervalMs, electionTimeoutMs } = configuration;
   const shards = { replicas: identity.shardReplicas ?? SHARD_REPLICAS };
-  const engine = new Engine(ports.self, { ...ports.engine, clock, heartbeatIntervalMs, shards }, ports.events);
+  const engine = new Engine(deps.self, { ...deps.engine, clock, heartbeatIntervalMs, shards }, deps.events);
   onClose(() => engine.stop());
 
   const hosting = { engine, random: systemRandom, heartbeatIntervalMs, electionTimeoutMs };
   const control = controlDefinition(nodeId, initialMembers);
-  const groups = new HostedGroups(control, { ...hosting, ...(yield* ports.hosting(engine)) });
+  const groups = new HostedGroups(control, { ...hosting, ...(yield* deps.hosting(engine)) });
   const status: EngineControlGroup["status"] = () =>
     nodeStatus({
-      ...ports.report(core),
+      ...deps.report(core),
       identity,
       members: groups.members(),
       groups: groups.sources(),
       disk: engine.disk,
       shards: engine.shards,
-      isConnected: (replica) => ports.engine.network.isConnected(replica),
+      isConnected: (replica) => deps.engine.network.isConnected(replica),
     });
   const group = new EngineControlGroup(nodeId, engine, groups.control, control.machine, status, clock);
   const core: NodeCore = { engine, groups, group };
 
-  const context = { ...(yield* ports.services(core)), ...core, configuration, identity, initialMembers, clock, log };
+  const context = { ...(yield* deps.services(core)), ...core, configuration, identity, initialMembers, clock, log };
   const subsystems = new Subsystems();
   try {
     return { context, subsystems, opened: yield* subsystems.open(context) };

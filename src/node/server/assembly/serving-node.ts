@@ -11,8 +11,14 @@ import type { Interrupt } from "../../../core/kernel/interrupt.ts";
 import type { Steps } from "../../../core/kernel/steps.ts";
 import { CONTROL_GROUP, type ReplicaId } from "../../../core/raft/types.ts";
 import type { SegmentedLog } from "../../../core/wal/log.ts";
-import type { ApplicationOptions, CreateApplication } from "../application.ts";
-import { type AssembledNode, assembleNode, type NodeCore, type NodePorts, type NodeServices } from "./assemble-node.ts";
+import type { ApplicationDependencies, CreateApplication } from "../application.ts";
+import {
+  type AssembledNode,
+  assembleNode,
+  type NodeCore,
+  type AssemblyDependencies,
+  type NodeServiceDependencies,
+} from "./assemble-node.ts";
 import { CatchUp, describeBehind } from "../cluster/catch-up.ts";
 import { ClockSkew } from "../cluster/clock-skew.ts";
 import { warnOfLargeNumbers } from "../cluster/first-numbers.ts";
@@ -27,7 +33,7 @@ import type { Run } from "../dispatch/handler.ts";
 import { createRun } from "../dispatch/run.ts";
 import { endWaits } from "../dispatch/waits.ts";
 import type { HttpServer } from "../http-server.ts";
-import { openSqs, type SqsParts } from "../sqs/open.ts";
+import { openSqs, type SqsDependencies } from "../sqs/open.ts";
 import type { StartProgress } from "../startup/start-progress.ts";
 import { runWithPauses } from "../startup/starting.ts";
 import { verifyPages } from "../startup/verify-pages.ts";
@@ -41,11 +47,14 @@ import type { OtlpTracer } from "../telemetry/tracing/otlp-tracer.ts";
 /** The steps of a start that may wait. */
 export type StartSteps<Result> = Steps<Result, Promise<unknown>>;
 
-type Ports = NodePorts<Promise<unknown>>;
+type BaseDependencies = AssemblyDependencies<Promise<unknown>>;
 
-export interface ServingPorts extends Omit<Ports, "configuration" | "clock" | "engine" | "events" | "services"> {
+export interface ServingDependencies extends Omit<
+  BaseDependencies,
+  "configuration" | "clock" | "engine" | "events" | "services"
+> {
   readonly configuration: NodeConfiguration;
-  readonly engine: Omit<Ports["engine"], "scheduler"> & { readonly log: SegmentedLog };
+  readonly engine: Omit<BaseDependencies["engine"], "scheduler"> & { readonly log: SegmentedLog };
   /** The data directory, for messages. */
   readonly path: string;
   readonly peerStatistics: PeerStatistics;
@@ -55,7 +64,7 @@ export interface ServingPorts extends Omit<Ports, "configuration" | "clock" | "e
   readonly tracer?: OtlpTracer | undefined;
   /** Aborts loading. */
   readonly signal: AbortSignal | undefined;
-  services(core: NodeCore): StartSteps<Omit<NodeServices, "counters">>;
+  services(core: NodeCore): StartSteps<Omit<NodeServiceDependencies, "counters">>;
   /** May add subsystems, whose handlers and metrics the application then includes. */
   application(node: AssembledNode): OwnApplication;
   /** Called after a fatal error. The node must then be stopped. @param source set if the error lacks advice */
@@ -64,10 +73,10 @@ export interface ServingPorts extends Omit<Ports, "configuration" | "clock" | "e
 
 /** The part of the HTTP application that depends on the node's files and sockets. */
 export interface OwnApplication extends Pick<
-  ApplicationOptions,
+  ApplicationDependencies,
   "allowedHosts" | "intake" | "sockets" | "backups" | "assets" | "dashboard"
 > {
-  readonly sqs?: Pick<SqsParts, "key" | "keyConflict">;
+  readonly sqs?: Pick<SqsDependencies, "key" | "keyConflict">;
   readonly wrapRun?: (run: Run) => Run;
 }
 
@@ -100,11 +109,11 @@ export class ServingNode {
   private core: NodeCore | undefined;
   private running: Running | undefined;
 
-  constructor(private readonly ports: ServingPorts) {
-    this.leaderChanges = new LeaderChangeLogger(ports.log, ports.configuration.nodeId);
+  constructor(private readonly deps: ServingDependencies) {
+    this.leaderChanges = new LeaderChangeLogger(deps.log, deps.configuration.nodeId);
     const statistics = (): ReturnType<typeof nodeStatistics> => {
       assert(this.core !== undefined, "counters are read after the engine is built");
-      return nodeStatistics({ ...this.core, peers: ports.peerStatistics, log: ports.engine.log, loop: this.turns });
+      return nodeStatistics({ ...this.core, peers: deps.peerStatistics, log: deps.engine.log, loop: this.turns });
     };
     this.counters = { http: new HttpStatistics(), statistics };
   }
@@ -116,15 +125,15 @@ export class ServingNode {
 
   /** Loads the groups and opens the subsystems. @throws {SnapshotFormatError} or a system error */
   load(): Promise<AssembledNode> {
-    const { ports, turns } = this;
+    const { deps, turns } = this;
     const steps = assembleNode({
-      ...ports,
+      ...deps,
       clock: systemClock,
-      engine: { ...ports.engine, scheduler: turns },
+      engine: { ...deps.engine, scheduler: turns },
       events: this.events(),
       services: (core) => this.services(core),
       report: (core) => ({
-        ...ports.report(core),
+        ...deps.report(core),
         levels: core.engine.features,
         isShortOfMemory: core.engine.memory.isShort,
         healthProblem: healthProblemOf(core.engine.health, (replica) => core.group.nodeIdOf(replica)),
@@ -136,19 +145,19 @@ export class ServingNode {
         behind: this.running?.catchUp.behind(systemClock.monotonicMs()),
       }),
     });
-    return runWithPauses(steps, ports.signal);
+    return runWithPauses(steps, deps.signal);
   }
 
   /** Starts the turns and answers requests. The caller connects the engine to its peers next. */
   serve(node: AssembledNode): void {
-    const { ports, turns } = this;
+    const { deps, turns } = this;
     const { context, subsystems, opened } = node;
     const stopWait = subsystems.add(new StopWait(context, opened.ledger.service?.host));
     const readiness = subsystems.add(new Readiness(context, opened.cache.host));
     const clockSkew = subsystems.add(new ClockSkew(context));
-    const app = ports.createApp(this.applicationOptions(node));
+    const app = deps.createApp(this.applicationOptions(node));
     this.running = { ...node, stopWait, readiness, clockSkew, catchUp: this.finishLoading(context) };
-    ports.http.answerWith((request, server) => app.fetch(request, server));
+    deps.http.answerWith((request, server) => app.fetch(request, server));
     for (const { tick, tickMs = SUBSYSTEM_TICK_MS } of subsystems.all) if (tick) turns.every(tickMs, tick);
     turns.start(() => this.turn(node));
   }
@@ -167,7 +176,7 @@ export class ServingNode {
     this.leaderChanges.stop();
     if (this.running !== undefined) {
       const { context, subsystems, stopWait } = this.running;
-      const { http, engine } = this.ports;
+      const { http, engine } = this.deps;
       const handOver = async (): Promise<void> => {
         if (!isBroken()) await context.groups.handOver((replica) => engine.network.isConnected(replica));
       };
@@ -189,11 +198,11 @@ export class ServingNode {
   }
 
   private events(): EngineEvents {
-    const { configuration, log } = this.ports;
+    const { configuration, log } = this.deps;
     const nodeIdOf = (replica: ReplicaId): string | undefined => this.context?.group.nodeIdOf(replica);
     return {
-      ...loggedEvents(configuration, this.ports.path, log, nodeIdOf),
-      failed: (error) => this.ports.fail(error, "disk"),
+      ...loggedEvents(configuration, this.deps.path, log, nodeIdOf),
+      failed: (error) => this.deps.fail(error, "disk"),
       groupStopped: (group, stop) => {
         assert(this.core !== undefined, "groups are opened before they run");
         const { message, reason, index } = this.core.groups.stopped(group, stop);
@@ -207,9 +216,9 @@ export class ServingNode {
     };
   }
 
-  private *services(core: NodeCore): StartSteps<NodeServices> {
+  private *services(core: NodeCore): StartSteps<NodeServiceDependencies> {
     this.core = core;
-    const { configuration, log, onClose } = this.ports;
+    const { configuration, log, onClose } = this.deps;
     const { engine, groups } = core;
     const machine = core.group.state;
     const startsAtOne = configuration.numbersFrom === "1";
@@ -224,14 +233,14 @@ export class ServingNode {
     };
     onClose(logLevelHold(engine.features, log));
     if (startsAtOne) onClose(warnOfLargeNumbers(machine, log));
-    return { ...(yield* this.ports.services(core)), counters: this.counters };
+    return { ...(yield* this.deps.services(core)), counters: this.counters };
   }
 
-  private applicationOptions(node: AssembledNode): ApplicationOptions {
-    const { configuration, tracer, log } = this.ports;
+  private applicationOptions(node: AssembledNode): ApplicationDependencies {
+    const { configuration, tracer, log } = this.deps;
     const { context, subsystems, opened } = node;
     const { group, gate } = context;
-    const { sqs: keys, wrapRun = (run) => run, ...own } = this.ports.application(node);
+    const { sqs: keys, wrapRun = (run) => run, ...own } = this.deps.application(node);
     const sqs = openSqs({
       ...keys,
       store: opened.queues.store,
@@ -264,7 +273,7 @@ export class ServingNode {
 
   /** Starts what a node does after its start: the shards' catch-up, and the verification of their old pages. */
   private finishLoading({ engine, groups }: NodeCore): CatchUp {
-    const { configuration, progress, onClose } = this.ports;
+    const { configuration, progress, onClose } = this.deps;
     const isUp = (replica: ReplicaId): boolean => replica === groups.control.raft.self || engine.isConnected(replica);
     const catchUp = new CatchUp(() => groups.all, isUp, CATCH_UP_ELECTION_TIMEOUTS * configuration.electionTimeoutMs);
     engine.health.isReady = () => isReady(groups.control, catchUp.behind(systemClock.monotonicMs()));
@@ -280,7 +289,7 @@ export class ServingNode {
     });
     const { checkpoints } = engine.snapshots.store;
     const isReplaying = (): boolean => catchUp.behind(systemClock.monotonicMs()).length > 0;
-    if (checkpoints !== undefined) onClose(verifyPages(checkpoints, isReplaying, (error) => this.ports.fail(error)));
+    if (checkpoints !== undefined) onClose(verifyPages(checkpoints, isReplaying, (error) => this.deps.fail(error)));
     return catchUp;
   }
 
@@ -292,7 +301,7 @@ export class ServingNode {
       this.turns.stop();
       context.group.break();
       void subsystems.refuse();
-      this.ports.fail(asError(error), "turn");
+      this.deps.fail(asError(error), "turn");
       return Number.POSITIVE_INFINITY;
     }
   }

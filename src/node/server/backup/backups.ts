@@ -17,13 +17,13 @@ import { type DialMember, dialPlainly } from "../outgoing/http-request.ts";
 import { version } from "../version.ts";
 import { NO_MOMENT } from "./backup-caveats.ts";
 import type { PartSources } from "./part-sources.ts";
-import { type GroupPorts, type HeldGroup, HeldGroups } from "./held-groups.ts";
+import { type HeldGroupsDependencies, type HeldGroup, HeldGroups } from "./held-groups.ts";
 import { type HeldParts, holdParts, type PartName } from "./held-parts.ts";
 import { fetchFrom, type Peer, probe, type Reach } from "./peer-downloads.ts";
 
 const PIECE_BYTES = 64 * 1024;
 
-export interface BackupsOptions extends GroupPorts {
+export interface BackupsDependencies extends HeldGroupsDependencies {
   readonly log: Pick<Logger, "warn">;
   readonly dial?: DialMember;
   readonly cluster: () => { readonly clusterName: string; readonly clusterId: string };
@@ -68,11 +68,11 @@ interface Contents extends Partial<HeldParts> {
 export class Backups {
   private inProgress = false;
 
-  constructor(private readonly options: BackupsOptions) {}
+  constructor(private readonly deps: BackupsDependencies) {}
 
   /** @throws {ApiError} if no backup can be made now */
   async open(request: BackupRequest): Promise<OpenBackup> {
-    const { options } = this;
+    const { deps } = this;
     const isWhole = request.only === undefined;
     if (isWhole && this.inProgress) throw new ApiError("backup_under_way");
     if (isWhole) this.inProgress = true;
@@ -84,25 +84,25 @@ export class Backups {
     if (request.signal.aborted) end();
     request.signal.addEventListener("abort", end);
     try {
-      const wallMs = options.wallMs();
+      const wallMs = deps.wallMs();
       const reach: Reach = (replica) => this.reach(replica, request.token);
-      const groups = new HeldGroups(options, reach, lifetime.signal);
+      const groups = new HeldGroups(deps, reach, lifetime.signal);
       const contents = await this.hold(request, groups, reach);
       lifetime.signal.throwIfAborted();
       const { unaudited = [] } = contents;
-      for (const { why } of unaudited) options.log.warn({}, `a backup lacks an audit log: ${why}`);
+      for (const { why } of unaudited) deps.log.warn({}, `a backup lacks an audit log: ${why}`);
       const { isOneMoment } = groups;
-      if (isWhole && !isOneMoment) options.log.warn({}, `a backup ${NO_MOMENT}`);
+      if (isWhole && !isOneMoment) deps.log.warn({}, `a backup ${NO_MOMENT}`);
       const stream = streamOf(this.pieces(contents, wallMs), request.signal, end);
       return { stream, isOneMoment, unaudited: unaudited.map(({ nodeId }) => nodeId) };
     } catch (error) {
       end();
-      throw error instanceof MemberError ? this.failed(error) : apiErrorOf(error, options.group);
+      throw error instanceof MemberError ? this.failed(error) : apiErrorOf(error, deps.group);
     }
   }
 
   private async hold(request: BackupRequest, groups: HeldGroups, reach: Reach): Promise<Contents> {
-    const { parts, group } = this.options;
+    const { parts, group } = this.deps;
     const { only } = request;
     if (typeof only === "number") return { groups: [await groups.one(only, request.snapshotId)], isPartial: true };
     if (only === "audit") return { groups: [], parts: [parts?.audit?.() ?? []], isPartial: true };
@@ -121,21 +121,21 @@ export class Backups {
   /** Logs a failure, because the client learns no cause once the stream has begun. */
   private failed(error: unknown): ApiError {
     const why = messageOf(error);
-    this.options.log.warn({}, `a backup failed: ${why}`);
+    this.deps.log.warn({}, `a backup failed: ${why}`);
     const isPeer = error instanceof MemberError;
     const message = `The backup failed${isPeer ? ", because it needs data from another node" : ""}: ${why}`;
     return new ApiError("backup_failed", { message, details: { reason: isPeer ? "peer" : "unreadable" } });
   }
 
   private reach(replica: ReplicaId, token: string | undefined): Promise<Peer> {
-    const { dial = dialPlainly, group } = this.options;
+    const { dial = dialPlainly, group } = this.deps;
     const { nodeId = "the node", address } = group.status().members.find((each) => each.replica === replica) ?? {};
     if (address !== undefined) return probe(dial, { nodeId, url: `http://${address}` }, token);
     return Promise.reject(new MemberError({ nodeId, url: "an unknown address" }, "it has not announced its port"));
   }
 
   private async *pieces({ groups, parts, isPartial }: Contents, wallMs: number): AsyncGenerator<Uint8Array, void> {
-    const { clusterName, clusterId } = this.options.cluster();
+    const { clusterName, clusterId } = this.deps.cluster();
     const writer = new BackupWriter();
     const head: BackupHead = {
       clusterName,
@@ -166,7 +166,7 @@ export class Backups {
   private *content(group: GroupId, snapshot: Snapshot): Generator<Uint8Array, void> {
     for (let at = 0; at < snapshot.totalBytes; at += limits.maxSnapshotChunkBytes) {
       const length = Math.min(limits.maxSnapshotChunkBytes, snapshot.totalBytes - at);
-      const bytes = this.options.store.read(group, snapshot, at, length);
+      const bytes = this.deps.store.read(group, snapshot, at, length);
       if (bytes?.length !== length) throw new Error("a snapshot read for a backup is truncated");
       yield bytes;
     }

@@ -29,7 +29,7 @@ export type HeldGroup =
   | { readonly group: GroupId; readonly snapshot: Snapshot }
   | { readonly group: GroupId; readonly peer: Peer; readonly query: string };
 
-export interface GroupPorts {
+export interface HeldGroupsDependencies {
   readonly group: ControlGroup;
   /** All groups, by number. */
   readonly sources: readonly BackupSource[];
@@ -56,7 +56,7 @@ export class HeldGroups {
   private failedAttempts = 0;
 
   constructor(
-    private readonly ports: GroupPorts,
+    private readonly deps: HeldGroupsDependencies,
     private readonly reach: Reach,
     private readonly signal: AbortSignal,
   ) {}
@@ -71,7 +71,7 @@ export class HeldGroups {
    * @returns a function that waits for the local snapshots
    */
   async fix(): Promise<() => Promise<HeldGroup[]>> {
-    const { group } = this.ports;
+    const { group } = this.deps;
     const hasMoments = (): boolean => group.state.featureLevel >= LEVEL_0_4;
     // A node that has just started may not have applied the cluster's level yet.
     await group.readBarrier();
@@ -89,14 +89,14 @@ export class HeldGroups {
   async one(group: GroupId, snapshotId: number | undefined): Promise<HeldGroup> {
     this.snapshotId = snapshotId;
     if (snapshotId !== undefined) return this.snapshot(group);
-    const source = this.ports.sources[group];
+    const source = this.deps.sources[group];
     if (source === undefined || !(await isCurrentHere(source))) throw elsewhere(group);
     return this.snapshot(group);
   }
 
   /** Repeats an attempt that a change of leader may have spoilt. */
   private async withRetries(attempt: () => Promise<Place[] | ApiError>): Promise<Place[]> {
-    const untilMs = performance.now() + (this.ports.attemptsMs ?? nodeLimits.maxBackupAttemptsMs);
+    const untilMs = performance.now() + (this.deps.attemptsMs ?? nodeLimits.maxBackupAttemptsMs);
     for (;;) {
       this.signal.throwIfAborted();
       const result = await attempt();
@@ -109,7 +109,7 @@ export class HeldGroups {
 
   /** Finds a source for each group. Doing so before a consistent snapshot avoids pausing all groups while one has no leader. */
   private async places(): Promise<Place[] | ApiError> {
-    const found = await Promise.all(this.ports.sources.map((source) => this.placeOf(source)));
+    const found = await Promise.all(this.deps.sources.map((source) => this.placeOf(source)));
     const places = found.filter((place): place is Place => !(place instanceof ApiError));
     return found.find((place) => place instanceof ApiError) ?? places;
   }
@@ -135,7 +135,7 @@ export class HeldGroups {
     this.signal.throwIfAborted();
     const pauseMs = this.failedAttempts < SHORT_PAUSES ? nodeLimits.backupPauseMs : nodeLimits.maxBackupPauseMs;
     const failedGroup = await new Promise<GroupId | undefined>((resolve, reject) => {
-      const attempt = this.ports.consistentSnapshots.start(places, pauseMs, resolve);
+      const attempt = this.deps.consistentSnapshots.start(places, pauseMs, resolve);
       this.snapshotId = attempt.id;
       this.signal.addEventListener("abort", () => {
         attempt.end();
@@ -159,7 +159,7 @@ export class HeldGroups {
 
   private snapshot(group: GroupId): Promise<HeldGroup> {
     const { snapshotId, signal } = this;
-    const { consistentSnapshots, sources, store } = this.ports;
+    const { consistentSnapshots, sources, store } = this.deps;
     return new Promise((resolve, reject) => {
       signal.throwIfAborted();
       const done: SnapshotMade = (failure, snapshot) => {

@@ -16,7 +16,7 @@ import { PlaceholderFilter } from "./placeholders.ts";
 /** Finer than the default buckets, because a local hit takes microseconds. */
 const LOCAL_HIT_BOUNDS_MS = [0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1, 5] as const;
 
-export interface CacheApiOptions {
+export interface CacheApiDependencies {
   readonly clock?: NodeClock;
   /** The backend caches a read-only origin, so it never holds a placeholder. */
   readonly isReadOnly?: boolean;
@@ -38,7 +38,7 @@ export class CacheApi {
   readonly backend: CacheBackend;
   readonly fills: Fills;
   readonly namesFills: () => boolean;
-  readonly ring: CacheApiOptions["ring"];
+  readonly ring: CacheApiDependencies["ring"];
   private readonly filter: PlaceholderFilter;
 
   constructor(
@@ -51,7 +51,7 @@ export class CacheApi {
       mayFill = () => true,
       namesFills = () => true,
       ring,
-    }: CacheApiOptions = {},
+    }: CacheApiDependencies = {},
   ) {
     this.filter = new PlaceholderFilter(backend);
     // The filter reads before it deletes, which would send a request to the origin.

@@ -60,7 +60,7 @@ export function shardDefinitions(shards: number, members: Configuration, define:
   return groupsOf(shards).flatMap((group) => (kindOf(group) === "control" ? [] : [define(group, first)]));
 }
 
-export interface HostingOptions {
+export interface HostingDependencies {
   readonly engine: Engine;
   readonly random: Random;
   readonly journal: ApplyJournal;
@@ -86,14 +86,14 @@ export class HostedGroups {
   /** Loads the control group's newest state. @throws {SnapshotFormatError} if this version cannot read it */
   constructor(
     control: GroupDefinition<ControlCommand, ControlResult>,
-    private readonly options: HostingOptions,
+    private readonly deps: HostingDependencies,
   ) {
     this.control = this.add(control);
   }
 
   /** Loads a group's newest state. @throws {SnapshotFormatError} if this version cannot read it */
   add<Command, Result>(definition: GroupDefinition<Command, Result>): GroupHost<Command, Result> {
-    const { engine, random, suspectsFile: _, ...shared } = this.options;
+    const { engine, random, suspectsFile: _, ...shared } = this.deps;
     const host = createGroup({ ...definition, ...shared }, engine, engine.log, random);
     engine.addGroup(host);
     this.groups.push(host.group);
@@ -106,25 +106,25 @@ export class HostedGroups {
 
   /** The current hosts. A host is replaced when this node leaves its group. */
   get all(): readonly AnyHost[] {
-    const { engine } = this.options;
+    const { engine } = this.deps;
     return this.groups.flatMap((group) => engine.group(group) ?? []);
   }
 
   /** Records that a group has stopped. @returns the report for the operator */
   stopped(group: GroupId, stop: GroupStop): StoppedGroup {
-    const stopped = stoppedGroup(group, stop, this.options.suspectsFile);
-    this.stops.set(this.options.engine.group(group), stopped);
+    const stopped = stoppedGroup(group, stop, this.deps.suspectsFile);
+    this.stops.set(this.deps.engine.group(group), stopped);
     return stopped;
   }
 
   /** Why the group has stopped, or undefined if it is running. */
   stopOf(group: GroupId): StoppedGroup | undefined {
-    return this.stops.get(this.options.engine.group(group));
+    return this.stops.get(this.deps.engine.group(group));
   }
 
   /** The inputs of each group's status report. */
   sources(): GroupSources[] {
-    const { store } = this.options.engine.snapshots;
+    const { store } = this.deps.engine.snapshots;
     return this.all.map((host) => ({
       host,
       damagedSnapshots: store.damaged(host.group).length,
@@ -134,10 +134,10 @@ export class HostedGroups {
 
   /** @param control provides the control group's read barrier, with more precise errors */
   backupSources(control: Pick<ControlGroup, "readBarrier">): BackupSource[] {
-    const { self } = this.options.engine;
+    const { self } = this.deps.engine;
     return this.groups.map((group) => {
       // The cast is safe: every listed group has a host.
-      const host = (): AnyHost => this.options.engine.group(group) as AnyHost;
+      const host = (): AnyHost => this.deps.engine.group(group) as AnyHost;
       const isControl = group === this.control.group;
       return {
         group,
@@ -150,7 +150,7 @@ export class HostedGroups {
   }
 
   private reachableLeader(host: AnyHost): ReplicaId {
-    const { engine } = this.options;
+    const { engine } = this.deps;
     const leader = engine.shards.leaderOutside(host)?.leader ?? host.raft.leader;
     return leader === engine.self || engine.isConnected(leader) ? leader : 0;
   }
@@ -162,18 +162,18 @@ export class HostedGroups {
 
   /** Transfers the leadership of all groups in parallel. */
   async handOver(isConnected: (replica: ReplicaId) => boolean): Promise<void> {
-    await Promise.all(this.all.map((host) => handOver(host, this.options.engine, isConnected)));
+    await Promise.all(this.all.map((host) => handOver(host, this.deps.engine, isConnected)));
   }
 
   /** Waits briefly for the cancels of disconnected waiters to reach the log (rule L7). */
   async cancelsSent(): Promise<void> {
-    const { engine } = this.options;
+    const { engine } = this.deps;
     const deadlineMs = engine.nowMs() + CANCEL_MS;
     while (this.outstandingCount > 0 && engine.nowMs() < deadlineMs) await sleep(CANCEL_POLL_MS);
   }
 
   private readBarrier(host: AnyHost): Promise<number> {
-    const { engine } = this.options;
+    const { engine } = this.deps;
     if (engine.shards.remnantsOf(host.group) !== undefined) return Promise.reject(lostShard(host.group));
     const { promise, resolve, reject } = withResolvers<number>();
     host.readBarrier(engine.nowMs(), (index) =>

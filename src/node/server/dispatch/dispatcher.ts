@@ -16,7 +16,7 @@ import type { Endpoint, Exchange } from "./exchange.ts";
 import type { SocketBudget } from "./socket-budget.ts";
 import { validated } from "./validate.ts";
 
-export interface DispatcherOptions {
+export interface DispatcherDependencies {
   /** Finds and calls the handler of an operation. */
   readonly run: Run;
   /** Enables token checks. */
@@ -61,18 +61,18 @@ export class Dispatcher {
   readonly waits: ChurnSet<Interrupt> | undefined;
   private readonly run: Run;
 
-  constructor(private readonly options: DispatcherOptions) {
-    this.access = options.access;
-    this.stalls = options.stalls;
-    this.waits = options.waits;
-    this.intake = options.intake;
-    this.sockets = options.sockets;
-    this.statistics = options.statistics ?? new HttpStatistics();
-    this.run = this.guard(options.run);
+  constructor(private readonly deps: DispatcherDependencies) {
+    this.access = deps.access;
+    this.stalls = deps.stalls;
+    this.waits = deps.waits;
+    this.intake = deps.intake;
+    this.sockets = deps.sockets;
+    this.statistics = deps.statistics ?? new HttpStatistics();
+    this.run = this.guard(deps.run);
   }
 
   get isTracing(): boolean {
-    return this.options.tracer !== undefined;
+    return this.deps.tracer !== undefined;
   }
 
   /** Whether only the reserved capacity is left. */
@@ -146,21 +146,21 @@ export class Dispatcher {
   /** Logs and counts a failure. @returns what the client is told */
   report(thrown: unknown, request: { readonly label: string }, traceId?: string): ApiError {
     if (!(thrown instanceof ApiError)) {
-      this.options.onInternalError?.(thrown, request.label, traceId);
+      this.deps.onInternalError?.(thrown, request.label, traceId);
       return new ApiError("internal");
     }
-    if (traceId !== undefined) this.options.onTracedError?.(thrown.code, request.label, traceId);
+    if (traceId !== undefined) this.deps.onTracedError?.(thrown.code, request.label, traceId);
     this.statistics.countRefusal(thrown);
     // A stopping node closes its groups before its port. They then report no leader, although the cluster has one.
     const isTurnedAway =
-      thrown.code === "no_leader" && thrown.details === undefined && this.options.stopCause?.() !== undefined;
+      thrown.code === "no_leader" && thrown.details === undefined && this.deps.stopCause?.() !== undefined;
     return isTurnedAway ? stoppingError() : thrown;
   }
 
   /** Whether a request failed because its client left or the node stops as planned. Neither is a server error. */
   private isCutShort(exchange: AnyExchange, status: number): boolean {
     if (status === 504 && exchange.isAbandoned) return true;
-    return (status === 503 || status === 504) && this.options.stopCause?.() === "planned";
+    return (status === 503 || status === 504) && this.deps.stopCause?.() === "planned";
   }
 
   /** Gives a write that could undo a later one its `sender` (rule Q5). @throws {ApiError} if it is late already */
@@ -182,7 +182,7 @@ export class Dispatcher {
   }
 
   private startSpan(exchange: AnyExchange): RequestTrace | undefined {
-    const { tracer } = this.options;
+    const { tracer } = this.deps;
     if (tracer === undefined || exchange.isShortcut === true) return undefined;
     const { operation, attributes } = exchange.endpoint;
     if (!hasSpans(operation.name)) return undefined;

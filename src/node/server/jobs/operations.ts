@@ -13,7 +13,7 @@ import { changeOptions } from "../queues/operations/store.ts";
 import { listFigures } from "./figures.ts";
 import type { JobShards } from "./job-shards.ts";
 
-export interface JobParts {
+export interface JobDependencies {
   /** Throws if the cluster keeps no jobs. */
   readonly shards: () => JobShards;
   /** Throws if the nodes have no memory or disk space for further jobs. */
@@ -21,7 +21,7 @@ export interface JobParts {
   readonly wallMs: () => number;
 }
 
-export function jobOperations(register: Register, { shards, admit, wallMs }: JobParts): void {
+export function jobOperations(register: Register, { shards, admit, wallMs }: JobDependencies): void {
   register(executeJobs, async ({ prefix, commands, request_id }, context) => {
     if (context.isBusy === true && !isReservedBatch({ commands })) throw new QueueError("limit");
     // A scheduler needs no admission, because an application sets it at startup, before its workers can free memory.

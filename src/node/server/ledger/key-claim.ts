@@ -5,7 +5,7 @@ import { LEVEL_0_4 } from "../../../core/kernel/feature-level.ts";
 import type { Logger } from "../../../core/kernel/logger.ts";
 import { type ControlGroup, GroupError } from "../cluster/control-group.ts";
 
-export interface ClaimPorts {
+export interface ClaimDependencies {
   readonly group: Pick<ControlGroup, "submit" | "readBarrier">;
   readonly control: { readonly featureLevel: number; readonly keyClaims: readonly KeyClaim[] };
   readonly log: Pick<Logger, "debug">;
@@ -20,7 +20,7 @@ export class OwnKeyClaim {
   constructor(
     private readonly own: KeyClaim,
     private readonly mayFollowOthers: boolean,
-    private readonly ports: ClaimPorts,
+    private readonly deps: ClaimDependencies,
   ) {}
 
   /** Whether no earlier directory is known to have had the key. Undefined until the cluster has answered. */
@@ -31,19 +31,19 @@ export class OwnKeyClaim {
   }
 
   private get first(): KeyClaim | undefined {
-    return this.ports.control.keyClaims.find(({ key }) => key === this.own.key);
+    return this.deps.control.keyClaims.find(({ key }) => key === this.own.key);
   }
 
   /** A node that already signs makes its claim too, once the feature level allows that. */
   tick(): void {
     if (this.isAsking || this.first !== undefined) return;
-    if (this.ports.control.featureLevel < LEVEL_0_4 && this.isFirst !== undefined) return;
+    if (this.deps.control.featureLevel < LEVEL_0_4 && this.isFirst !== undefined) return;
     this.isAsking = true;
     void this.request().finally(() => (this.isAsking = false));
   }
 
   private async request(): Promise<void> {
-    const { group, control, log } = this.ports;
+    const { group, control, log } = this.deps;
     try {
       // A node that has just joined still applies old entries, and so sees a level that is too low.
       if (control.featureLevel < LEVEL_0_4) await group.readBarrier();

@@ -29,7 +29,7 @@ import type { NodeContext } from "../subsystem.ts";
 
 const SHARED = { sha256, program: appendProgram, bounds: limits, timing: ledgerTiming };
 
-interface ValidatorParts extends Pick<NodeContext, "engine" | "validators" | "groups" | "group" | "log"> {
+interface ValidatorDependencies extends Pick<NodeContext, "engine" | "validators" | "groups" | "group" | "log"> {
   readonly control: ControlMachine;
   readonly onClose: OnClose;
 }
@@ -39,7 +39,7 @@ export function openValidator(
   { path: directory, identity: owner }: { readonly path: string; readonly identity: DirectoryIdentity },
   identity: LedgerIdentity,
   chaos: Adversaries | undefined,
-  { engine, validators, groups, group, control, log, onClose }: ValidatorParts,
+  { engine, validators, groups, group, control, log, onClose }: ValidatorDependencies,
 ): LedgerService {
   const { genesis } = identity;
   const store = new SqliteLedger(ledgerPath(directory, genesis.clusterId), genesis.clusterId, sha256);
@@ -131,7 +131,7 @@ export function missingKeys(
 export function readArchive(genesis: LedgerGenesis, store: SqliteLedger, engine: Engine): Archive {
   const settings = { ...SHARED, genesis, node: "", signerOf: () => undefined };
   const checks = new Ed25519Checks();
-  const ports = {
+  const deps = {
     engine,
     validators: new Map(),
     nodes: () => new Map(),
@@ -140,5 +140,5 @@ export function readArchive(genesis: LedgerGenesis, store: SqliteLedger, engine:
     checks,
     maySign: () => false,
   };
-  return new LedgerHost(settings, ports).archive;
+  return new LedgerHost(settings, deps).archive;
 }

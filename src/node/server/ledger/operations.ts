@@ -38,7 +38,7 @@ type Misbehaved = OperationOutput<typeof simulateByzantine>;
 /** A reply gets no more batches once its requests reach this size. */
 const MAX_LISTED_BYTES = 4 * 1024 * 1024;
 
-export interface LedgerParts {
+export interface LedgerDependencies {
   readonly group: ControlGroup;
   /** Undefined if the ledger is disabled. */
   readonly ledger: LedgerService | undefined;
@@ -56,14 +56,14 @@ interface Readable {
   readonly finalCertificate?: ExecutedCertificate | undefined;
 }
 
-export function ledgerOperations(register: Register, parts: LedgerParts): void {
-  const { group, ledger, past, dial = dialPlainly } = parts;
+export function ledgerOperations(register: Register, deps: LedgerDependencies): void {
+  const { group, ledger, past, dial = dialPlainly } = deps;
   const served = (): LedgerService => {
     if (ledger === undefined) throw new ApiError("no_ledger");
     return ledger;
   };
 
-  const submit = submitOrForward(parts, new SubmitForwarder(dial));
+  const submit = submitOrForward(deps, new SubmitForwarder(dial));
   validatorOperations(register, served, submit);
   register(submitEntry, (input, { requester }) =>
     submit(input, requester?.token, () => {
@@ -93,7 +93,7 @@ export function ledgerOperations(register: Register, parts: LedgerParts): void {
     entriesFrom(readable(served(), past?.of(from)), served().host.sequence, from, limit),
   );
   register(listBatches, async ({ from, limit, ledger: id }) =>
-    batchesFrom(readable(served(), findPastLedger(parts, id)), from, limit),
+    batchesFrom(readable(served(), findPastLedger(deps, id)), from, limit),
   );
   register(ledgerStatus, async () => statusOf(served()));
 
@@ -126,15 +126,15 @@ export function ledgerOperations(register: Register, parts: LedgerParts): void {
   });
 }
 
-function submitOrForward(parts: LedgerParts, forwarder: SubmitForwarder): SubmitOrForward {
+function submitOrForward(deps: LedgerDependencies, forwarder: SubmitForwarder): SubmitOrForward {
   return async (input, token, own) => {
-    await parts.ledger?.started();
-    let other = otherValidator(parts);
+    await deps.ledger?.started();
+    let other = otherValidator(deps);
     try {
       if (other === undefined) return await own();
     } catch (error) {
       // A change of validators took this node's key while the request waited, so it had no effect.
-      other = error instanceof ApiError && error.code === "cannot_sign" ? otherValidator(parts) : undefined;
+      other = error instanceof ApiError && error.code === "cannot_sign" ? otherValidator(deps) : undefined;
       if (other === undefined) throw error;
     }
     return forwarder.submit(other, input, token);
@@ -162,7 +162,7 @@ async function append(service: LedgerService, input: OperationInput<typeof submi
  * Picks a validator to take a submit in place of this node. A node without keys also picks one that does not sign, which
  * then says why. Only validators that have announced themselves are picked, so a request cannot circle.
  */
-function otherValidator({ group, ledger, validators }: LedgerParts): MemberStatus | undefined {
+function otherValidator({ group, ledger, validators }: LedgerDependencies): MemberStatus | undefined {
   if (ledger !== undefined && (ledger.host.signs || ledger.isClosed)) return undefined;
   const usable = group.status().members.filter(({ replica, connected, address }) => {
     const isConvicted = ledger?.host.replica.evidence.has(ledger.host.peers.validatorOf(replica) ?? -1) === true;
@@ -234,7 +234,7 @@ function readable({ host, texts }: LedgerService, past: PastLedger | undefined):
 }
 
 /** @returns undefined for the present ledger */
-function findPastLedger({ ledger, past }: LedgerParts, clusterId: string | undefined): PastLedger | undefined {
+function findPastLedger({ ledger, past }: LedgerDependencies, clusterId: string | undefined): PastLedger | undefined {
   if (clusterId === undefined || clusterId === ledger?.host.settings.realm.clusterId) return undefined;
   const found = past?.all.find(({ genesis }) => genesis.clusterId === clusterId);
   if (found !== undefined) return found;

@@ -46,7 +46,7 @@ interface Fetch {
   readonly state: Ledger;
 }
 
-interface PastLedgerPorts {
+interface PastLedgerDependencies {
   readonly engine: Pick<Engine, "send" | "wakeComponents" | "isConnected"> & {
     readonly features: Pick<Engine["features"], "knows">;
   };
@@ -80,7 +80,7 @@ export class PastLedgers {
   constructor(
     private readonly directory: string,
     present: LedgerGenesis,
-    private readonly ports: PastLedgerPorts,
+    private readonly deps: PastLedgerDependencies,
   ) {
     this.all = predecessorsOf(present).map(({ genesis, ledgerEnd }) => {
       return {
@@ -109,18 +109,18 @@ export class PastLedgers {
 
   /** Whether another node is sending a ledger. A fetch whose sender has fallen silent keeps its batches, but does not count. */
   get isFetching(): boolean {
-    return this.fetch !== undefined && this.ports.monotonicMs() - this.lastPieceAtMs < nodeLimits.pastLedgerSilenceMs;
+    return this.fetch !== undefined && this.deps.monotonicMs() - this.lastPieceAtMs < nodeLimits.pastLedgerSilenceMs;
   }
 
   /** From feature level 14 on, a backup can take the ledger from another node, or learn that it is lost. */
   get delaysBackups(): boolean {
-    return (this.ports.level?.() ?? 0) < LEVEL_0_4 ? this.fetch !== undefined : this.isFetching;
+    return (this.deps.level?.() ?? 0) < LEVEL_0_4 ? this.fetch !== undefined : this.isFetching;
   }
 
   /** A ledger that this node lacks and can still expect. Without it, the node could take a retry for a new request. */
   get awaited(): PastLedger | undefined {
     // Below this level no peer says that it lacks a ledger, so a node would wait indefinitely for one that is lost.
-    if ((this.ports.level?.() ?? 0) < LEVEL_0_4) return this.isFetching ? this.fetch?.past : undefined;
+    if ((this.deps.level?.() ?? 0) < LEVEL_0_4) return this.isFetching ? this.fetch?.past : undefined;
     return this.all.findLast(({ archive, isLost }) => archive === undefined && !isLost);
   }
 
@@ -130,10 +130,10 @@ export class PastLedgers {
   }
 
   tick(): void {
-    const { engine, monotonicMs } = this.ports;
+    const { engine, monotonicMs } = this.deps;
     if (this.wanted === undefined || monotonicMs() - this.asked.atMs < ANSWER_MS) return;
     this.noteLoss(this.wanted);
-    const peers = [...this.ports.validators.keys()]
+    const peers = [...this.deps.validators.keys()]
       .filter((peer) => engine.isConnected(peer) && engine.features.knows(peer, CONTINUITY_LEVEL))
       .toSorted((a, b) => a - b);
     const next = peers.find((peer) => peer > this.asked.peer) ?? peers[0];
@@ -164,7 +164,7 @@ export class PastLedgers {
   }
 
   private heardLacking(peer: ReplicaId, past: PastLedger): void {
-    if (this.ports.otherValidators?.()?.includes(peer) !== true) return;
+    if (this.deps.otherValidators?.()?.includes(peer) !== true) return;
     this.lacking.getOrInsertComputed(past, () => new Set()).add(peer);
   }
 
@@ -173,7 +173,7 @@ export class PastLedgers {
    * otherwise refuse requests until all validators were up.
    */
   private noteLoss(past: PastLedger): void {
-    const { otherValidators, log } = this.ports;
+    const { otherValidators, log } = this.deps;
     const lacking = this.lacking.get(past);
     if (past.isLost || otherValidators?.()?.every((peer) => lacking?.has(peer) === true) !== true) return;
     past.isLost = true;
@@ -186,7 +186,7 @@ export class PastLedgers {
   private request(peer: ReplicaId): void {
     const { wanted } = this;
     if (wanted === undefined) return;
-    this.asked = { peer, atMs: this.ports.monotonicMs() };
+    this.asked = { peer, atMs: this.deps.monotonicMs() };
     this.send(peer, messageAbout(wanted, this.nextBatch));
   }
 
@@ -214,26 +214,26 @@ export class PastLedgers {
         if (state.isEnded) state.handOver();
         state.execute(batch.body);
       }
-      this.lastPieceAtMs = this.ports.monotonicMs();
+      this.lastPieceAtMs = this.deps.monotonicMs();
       if (copy.end.batch === ledgerEnd.batch) {
         copy.finish(ledgerEnd);
         serve(past, this.open(past), state);
         this.fetch = undefined;
-        this.ports.log.info({ ledger: genesis.clusterId }, `this node now has the entries up to ${ledgerEnd.sequence}`);
+        this.deps.log.info({ ledger: genesis.clusterId }, `this node now has the entries up to ${ledgerEnd.sequence}`);
       }
       this.request(peer);
     } catch (error) {
       // A full disk or a lying peer must not stop the node. The next tick starts again with another peer.
       this.fetch = undefined;
       const why = messageOf(error);
-      if (why !== this.lastFailure) this.ports.log.warn({ peer }, `cannot copy the earlier ledger: ${why}`);
+      if (why !== this.lastFailure) this.deps.log.warn({ peer }, `cannot copy the earlier ledger: ${why}`);
       this.lastFailure = why;
     }
   }
 
   private send(peer: ReplicaId, message: ByteWriter): void {
-    this.ports.engine.send(peer, { type: "pastLedger", payload: message.written() });
-    this.ports.engine.wakeComponents();
+    this.deps.engine.send(peer, { type: "pastLedger", payload: message.written() });
+    this.deps.engine.wakeComponents();
   }
 
   private open(past: PastLedger): SqliteLedger {

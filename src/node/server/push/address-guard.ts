@@ -2,7 +2,7 @@ import { isIP } from "node:net";
 import type { HostPort } from "../../../api/text/addresses.ts";
 import { type AllowedTargets, hostOf, isLoopbackAddress, plainAddress, portOf } from "./allowed-targets.ts";
 
-export interface GuardParts {
+export interface GuardDependencies {
   /** Undefined if the node may not push at all. */
   readonly allowed: AllowedTargets | undefined;
   readonly resolve: (host: string) => Promise<readonly string[]>;
@@ -20,14 +20,14 @@ export class AddressGuard {
   /** A name has one lookup at a time, because lookups that hang occupy the threads that also resolve the peers. */
   private readonly lookups = new Map<string, Promise<readonly string[]>>();
 
-  constructor(private readonly parts: GuardParts) {}
+  constructor(private readonly deps: GuardDependencies) {}
 
   /**
    * @returns at least one address
    * @throws {TargetRefusal}, or the resolver's error
    */
   async addressesOf(url: URL): Promise<string[]> {
-    const { allowed } = this.parts;
+    const { allowed } = this.deps;
     if (allowed === undefined) {
       throw new TargetRefusal(`Push is off: start every node with --push-to ${url.origin}, or set MUFAKAT_PUSH_TO.`);
     }
@@ -46,12 +46,12 @@ export class AddressGuard {
   }
 
   private async ownAddressesAt(port: number): Promise<(address: string) => boolean> {
-    const members = this.parts.clusterAddresses().filter((member) => member.port === port);
+    const members = this.deps.clusterAddresses().filter((member) => member.port === port);
     if (members.length === 0) return () => false;
     // A member that is down may have no address at present.
     const found = await Promise.all(members.map(({ host }) => this.resolve(host).catch(() => [])));
     const own = found.flat().map(plainAddress);
-    const local = ["0.0.0.0", "::", ...this.parts.localAddresses().map(plainAddress)];
+    const local = ["0.0.0.0", "::", ...this.deps.localAddresses().map(plainAddress)];
     const isLocal = (address: string): boolean => isLoopbackAddress(address) || local.includes(address);
     const listensHere = own.some(isLocal);
     return (address) => own.includes(address) || (listensHere && isLocal(address));
@@ -61,7 +61,7 @@ export class AddressGuard {
     if (isIP(host) !== 0) return [host];
     let lookup = this.lookups.get(host);
     if (lookup === undefined) {
-      lookup = this.parts.resolve(host).finally(() => this.lookups.delete(host));
+      lookup = this.deps.resolve(host).finally(() => this.lookups.delete(host));
       this.lookups.set(host, lookup);
     }
     return lookup;

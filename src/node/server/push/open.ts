@@ -5,13 +5,13 @@ import type { NodeContext, Subsystem } from "../subsystem.ts";
 import { seriesBy } from "../telemetry/exposition.ts";
 import type { SubsystemMetrics } from "../telemetry/metrics.ts";
 import { pushOperations } from "./operations.ts";
-import type { PushedShard, PusherHost } from "./pusher.ts";
+import type { PushedShard, PusherDependencies } from "./pusher.ts";
 import { Pushers } from "./pushers.ts";
 
 /** Sends the messages of queues that have a push to their endpoints. */
 export function openPush(context: NodeContext, store: QueueStore, shards: readonly PushedShard[]): Subsystem {
   const { clock, endpoints, tracer } = context.push;
-  const host: PusherHost = {
+  const deps: PusherDependencies = {
     clock,
     endpoints,
     tracer,
@@ -20,10 +20,10 @@ export function openPush(context: NodeContext, store: QueueStore, shards: readon
     results: { acked: 0, failed: 0, throttled: 0, unanswered: 0, unsent: 0 },
     isStopping: false,
   };
-  const pushers = new Pushers(shards, host);
+  const pushers = new Pushers(shards, deps);
   return {
     handlers: (register) => pushOperations(register, store, endpoints),
-    metrics: pushMetrics(host, pushers, shards, context.configuration.metricsQueues ?? DEFAULT_METRICS_QUEUES),
+    metrics: pushMetrics(deps, pushers, shards, context.configuration.metricsQueues ?? DEFAULT_METRICS_QUEUES),
     tick: () => pushers.tick(),
     dueAtMs: () => clock.wallMs() + pushers.dueInMs,
     finish: () => pushers.stop(),
@@ -33,7 +33,7 @@ export function openPush(context: NodeContext, store: QueueStore, shards: readon
 
 /** Only a shard's leader reports its pushes. */
 function pushMetrics(
-  { clock, use, results }: PusherHost,
+  { clock, use, results }: PusherDependencies,
   pushers: Pushers,
   shards: readonly PushedShard[],
   maxQueues: number,

@@ -24,7 +24,7 @@ export interface PushedShard extends HostedShard {
 }
 
 /** What the pushers of one node share. */
-export interface PusherHost {
+export interface PusherDependencies {
   readonly clock: Clock;
   readonly endpoints: Endpoints;
   readonly tracer: Tracer | undefined;
@@ -91,7 +91,7 @@ export class Pusher {
   private stopTimer: (() => void) | undefined;
 
   constructor(
-    private readonly host: PusherHost,
+    private readonly deps: PusherDependencies,
     readonly shard: PushedShard,
     readonly queue: string,
     { target, version, health, freeMisses }: StoredPush,
@@ -112,7 +112,7 @@ export class Pusher {
 
   /** Whether this node should take the queue's messages for this target. */
   get isInCharge(): boolean {
-    return !this.host.isStopping && this.shard.leads() && this.view !== undefined;
+    return !this.deps.isStopping && this.shard.leads() && this.view !== undefined;
   }
 
   /** Whether it can be dropped, and made again when a message arrives. */
@@ -121,7 +121,7 @@ export class Pusher {
     // On a quiet queue, a new pusher for each message would never count enough failures.
     const isCounting = this.failures > 0 && this.failures < FAILURES_IN_A_ROW;
     const isWaiting =
-      isCounting || this.pace.dueAtMs(true) > this.host.clock.monotonicMs() || this.health !== this.reported;
+      isCounting || this.pace.dueAtMs(true) > this.deps.clock.monotonicMs() || this.health !== this.reported;
     const { view } = this;
     return !this.isInCharge || (!isWaiting && view?.waiting === 0 && (this.troubles.isBlank || view.isEmpty));
   }
@@ -130,7 +130,7 @@ export class Pusher {
   wake(): void {
     if (this.isDeferred) return;
     this.isDeferred = true;
-    this.host.clock.defer(() => {
+    this.deps.clock.defer(() => {
       this.isDeferred = false;
       this.step();
     });
@@ -151,7 +151,7 @@ export class Pusher {
   }
 
   private step(): void {
-    const nowMs = this.host.clock.monotonicMs();
+    const nowMs = this.deps.clock.monotonicMs();
     const freed = this.acks.length;
     if (freed > 0) void this.settle(this.acks.splice(0), { type: "ack" });
     if (this.returns.length > 0) void this.settle(this.returns.splice(0), { type: "return", delayMs: 0 });
@@ -161,7 +161,7 @@ export class Pusher {
     if (wakeAtMs === Infinity && this.wakeAtMs === Infinity) return;
     this.stopTimer?.();
     this.wakeAtMs = wakeAtMs;
-    if (wakeAtMs !== Infinity) this.stopTimer = this.host.clock.after(wakeAtMs - nowMs, () => this.step());
+    if (wakeAtMs !== Infinity) this.stopTimer = this.deps.clock.after(wakeAtMs - nowMs, () => this.step());
   }
 
   /** @param freed the acks that have just been submitted @returns when to look again */
@@ -177,7 +177,7 @@ export class Pusher {
     // A probe waits for the settlements, so that it can choose among their messages.
     if (isProbing && this.commands > 0) return Infinity;
     const paceRoom = pace.room(view.target.concurrency, this.use.requests, hasUntried);
-    const room = Math.min(paceRoom, roomFor(this.use, this.host.use));
+    const room = Math.min(paceRoom, roomFor(this.use, this.deps.use));
     if (room <= 0) return Infinity;
     const choice = hasUntried ? { max: room, tried } : this.keepSlotsFree({ max: room, tried }, view, nowMs);
     if (choice.max > 0) void this.take(choice, freed === 0);
@@ -201,9 +201,9 @@ export class Pusher {
   }
 
   private async take({ max, tried }: Take, expectsSome: boolean): Promise<void> {
-    const { shard, queue, version, host } = this;
+    const { shard, queue, version, deps } = this;
     // The delivery begins later than this, however long this process is paused before it learns of the result.
-    const startByMs = host.clock.monotonicMs() + limits.maxPushStartMs;
+    const startByMs = deps.clock.monotonicMs() + limits.maxPushStartMs;
     const fields = { queue, version, max, nonce: randomNonce(), tried };
     this.isTaking = true;
     this.count(max, 0);
@@ -213,24 +213,24 @@ export class Pusher {
     this.isTaking = false;
     const messages = result?.messages ?? [];
     if (result === undefined || (expectsSome && messages.length === 0))
-      this.takeAtMs = host.clock.monotonicMs() + RETRY_MS;
-    const mayStart = !host.isStopping && this.view !== undefined && host.clock.monotonicMs() < startByMs;
+      this.takeAtMs = deps.clock.monotonicMs() + RETRY_MS;
+    const mayStart = !deps.isStopping && this.view !== undefined && deps.clock.monotonicMs() < startByMs;
     if (mayStart) for (const taken of messages) void this.send(taken, startByMs);
     else this.returns.push(...messages);
     this.wake();
   }
 
   private async send(taken: TakenMessage, startByMs: number): Promise<void> {
-    const { host, builder, troubles } = this;
-    const span = host.tracer?.startCall("queues.push");
+    const { deps, builder, troubles } = this;
+    const span = deps.tracer?.startCall("queues.push");
     const request = builder.build(idOf(this.shard, taken.message), taken, startByMs, span?.traceparent);
-    const fromMs = host.clock.monotonicMs();
+    const fromMs = deps.clock.monotonicMs();
     const begun = troubles.begin(taken.message, this.shard.machine.missesOf(taken.message), fromMs);
     this.count(1, taken.body.length);
-    const reply = await host.endpoints.post(request);
+    const reply = await deps.endpoints.post(request);
     this.count(-1, -taken.body.length);
-    const nowMs = host.clock.monotonicMs();
-    const outcome = outcomeOf(reply, (body) => builder.quote(body, request), host.clock.wallMs());
+    const nowMs = deps.clock.monotonicMs();
+    const outcome = outcomeOf(reply, (body) => builder.quote(body, request), deps.clock.wallMs());
     if (isVerdict(outcome)) troubles.endWithVerdict(begun);
     const decision = isVerdict(outcome) ? outcome : this.decide(taken, begun, outcome, nowMs - fromMs);
     const isFailedMiss = decision.type === "miss" && decision.reason !== undefined;
@@ -238,7 +238,7 @@ export class Pusher {
     const mayBeCrash = reply.status !== "late" && reply.status !== 429;
     if (mayBeCrash && (result === "unanswered" || result === "throttled")) this.pace.brokeOff(fromMs, nowMs);
     span?.end(result === "acked" ? undefined : result);
-    host.results[result]++;
+    deps.results[result]++;
     const isLost = result === "failed" && taken.history?.isLastAttempt === true;
     if (isLost) troubles.forget(taken.message);
     if (decision.type === "ack") this.acks.push(taken);
@@ -255,7 +255,7 @@ export class Pusher {
 
   private decide(taken: TakenMessage, begun: Try, trouble: Trouble, tookMs: number): RetryDecision {
     const { troubles, storesMisses, freeMisses } = this;
-    const { clock } = this.host;
+    const { clock } = this.deps;
     const random = (): number => clock.random();
     const nowMs = clock.monotonicMs();
     const facts = troubles.endWithTrouble(begun, trouble, nowMs, random);
@@ -270,16 +270,16 @@ export class Pusher {
 
   /** Repeats the command until it has an outcome, which is safe because a receipt settles only once. */
   private async settle(receipts: readonly DeliveryId[], decision: RetryDecision): Promise<void> {
-    const { host } = this;
-    const untilMs = host.clock.monotonicMs() + limits.maxRetryMs;
+    const { deps } = this;
+    const untilMs = deps.clock.monotonicMs() + limits.maxRetryMs;
     this.commands++;
     for (;;) {
       try {
         await this.submitSettlement(receipts, decision);
         break;
       } catch {
-        if (host.isStopping || host.clock.monotonicMs() > untilMs) break;
-        await new Promise<void>((resolve) => host.clock.after(RETRY_MS, resolve));
+        if (deps.isStopping || deps.clock.monotonicMs() > untilMs) break;
+        await new Promise<void>((resolve) => deps.clock.after(RETRY_MS, resolve));
       }
     }
     this.commands--;
@@ -297,18 +297,18 @@ export class Pusher {
   }
 
   private noteHealth(reason: string | undefined): void {
-    const { queue, target, health, host } = this;
+    const { queue, target, health, deps } = this;
     const isFailing = this.failures >= FAILURES_IN_A_ROW && this.shard.machine.featureLevel >= LEVEL_0_5;
     const { reportedState } = this.pace;
     const state = reportedState === "working" && isFailing ? "failing" : reportedState;
     if (state === health.state && reason === undefined) return;
-    const atMs = Math.floor(host.clock.wallMs());
+    const atMs = Math.floor(deps.clock.wallMs());
     const isSame = state === health.state || (isStalled(state) && isStalled(health.state));
     const failure = reason === undefined ? health.failure : { atMs, reason };
     this.health = { state, sinceMs: isSame ? health.sinceMs : atMs, failure };
-    if (host.isStopping || state === health.state) return;
-    if (state === "down") host.log.warn({ queue, target, reason }, "the endpoint of a push is down; its messages wait");
-    else if (health.state === "down") host.log.info({ queue, target }, "the endpoint of a push answers again");
+    if (deps.isStopping || state === health.state) return;
+    if (state === "down") deps.log.warn({ queue, target, reason }, "the endpoint of a push is down; its messages wait");
+    else if (health.state === "down") deps.log.info({ queue, target }, "the endpoint of a push answers again");
   }
 
   /** @returns when to look again */
@@ -328,7 +328,7 @@ export class Pusher {
   }
 
   private count(requests: number, bytes: number): void {
-    for (const use of [this.use, this.host.use]) {
+    for (const use of [this.use, this.deps.use]) {
       use.requests += requests;
       use.bytes += bytes;
     }

@@ -1,5 +1,5 @@
 import { nodeLimits } from "../../limits.ts";
-import { type PushedShard, Pusher, type PusherHost } from "./pusher.ts";
+import { type PushedShard, Pusher, type PusherDependencies } from "./pusher.ts";
 
 const POLL_MS = 5;
 
@@ -11,7 +11,7 @@ export class Pushers {
 
   constructor(
     private readonly shards: readonly PushedShard[],
-    private readonly host: PusherHost,
+    private readonly deps: PusherDependencies,
   ) {
     for (const shard of shards) shard.machine.onPushReady = (queue) => this.wake(shard, queue);
   }
@@ -20,12 +20,12 @@ export class Pushers {
   get dueInMs(): number {
     let atMs = Number.POSITIVE_INFINITY;
     for (const { wakeAtMs } of this.all) atMs = Math.min(atMs, wakeAtMs);
-    return atMs - this.host.clock.monotonicMs();
+    return atMs - this.deps.clock.monotonicMs();
   }
 
   /** Whether a message of the queue waits for a delay that its pusher has given it. */
   isDelaying(queue: string): boolean {
-    return (this.byQueue.get(queue)?.delaysUntilMs ?? 0) > this.host.clock.monotonicMs();
+    return (this.byQueue.get(queue)?.delaysUntilMs ?? 0) > this.deps.clock.monotonicMs();
   }
 
   /** Finds the work that no entry announces: after a change of leader, and when other queues have made room. */
@@ -43,18 +43,18 @@ export class Pushers {
 
   /** Takes no more messages, and gives the open requests a moment to end. The others are delivered again later. */
   async stop(): Promise<void> {
-    const { clock } = this.host;
+    const { clock } = this.deps;
     const untilMs = clock.monotonicMs() + nodeLimits.maxPushStopMs;
-    this.host.isStopping = true;
+    this.deps.isStopping = true;
     while (clock.monotonicMs() < untilMs && [...this.all].some(({ isBusy }) => isBusy)) {
       await new Promise<void>((resolve) => clock.after(POLL_MS, resolve));
     }
   }
 
   close(): void {
-    this.host.isStopping = true;
+    this.deps.isStopping = true;
     for (const pusher of this.all) pusher.close();
-    this.host.endpoints.close();
+    this.deps.endpoints.close();
   }
 
   /** A pusher that has a request, a command or a timer wakes by itself. */
@@ -65,11 +65,11 @@ export class Pushers {
   }
 
   private wake(shard: PushedShard, queue: string): void {
-    const view = this.host.isStopping || !shard.leads() ? undefined : shard.machine.pushView(queue);
+    const view = this.deps.isStopping || !shard.leads() ? undefined : shard.machine.pushView(queue);
     if (view === undefined || view.available <= 0) return;
     let pusher = this.byQueue.get(queue);
     if (pusher?.version !== view.version) {
-      pusher = new Pusher(this.host, shard, queue, view);
+      pusher = new Pusher(this.deps, shard, queue, view);
       this.byQueue.set(queue, pusher);
       this.all.add(pusher);
     }

@@ -69,8 +69,8 @@ self.onmessage = ({ data }: MessageEvent<WorkerOrder>): void => {
   const reads = new DirectoryReads(logDirectory);
   const entries = new ExcerptReader(reads, order.excerpt, (name) => `${logDirectory}/${name}`);
   const pace = pacer(data);
-  const parts = { machine, files, checkpoints, entries, readExtent, afterEntry: pace };
-  const build = new SnapshotBuild(order, parts, (failure, snapshot) => {
+  const deps = { machine, files, checkpoints, entries, readExtent, afterEntry: pace };
+  const build = new SnapshotBuild(order, deps, (failure, snapshot) => {
     reads.close();
     if (kind === "control" && snapshot !== undefined) kept = { of: identityOf(group, snapshot), machine };
     else machine.close?.();

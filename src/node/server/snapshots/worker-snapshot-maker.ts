@@ -17,7 +17,7 @@ declare const MUFAKAT_WORKER: string | undefined;
 
 const WORKER = new URL(typeof MUFAKAT_WORKER === "string" ? MUFAKAT_WORKER : "./snapshot-worker.ts", import.meta.url);
 
-export interface WorkerMakerOptions {
+export interface WorkerMakerDependencies {
   readonly logDirectory: string;
   readonly snapshotDirectory: string;
   /** The files of `snapshotDirectory`, for cleaning up after a crashed worker. */
@@ -55,12 +55,12 @@ export class WorkerSnapshotMaker implements SnapshotMaker {
   private retiring: ReturnType<typeof setTimeout> | undefined;
   private closed = false;
 
-  constructor(private readonly options: WorkerMakerOptions) {}
+  constructor(private readonly deps: WorkerMakerDependencies) {}
 
   make(order: SnapshotOrder, done: SnapshotMade): void {
     assert(this.maker?.end === undefined && !this.closed, "one snapshot is made at a time");
-    const { logDirectory, snapshotDirectory, budgetBytes, deadlineMs = DEADLINE_MS } = this.options;
-    const kind = (this.options.kindOf ?? kindOf)(order.group);
+    const { logDirectory, snapshotDirectory, budgetBytes, deadlineMs = DEADLINE_MS } = this.deps;
+    const kind = (this.deps.kindOf ?? kindOf)(order.group);
     clearTimeout(this.retiring);
     // At a low priority, a large capture's build falls behind under load, and a restart replays the difference.
     const isLargeCapture = order.captured !== undefined && (order.base?.totalBytes ?? 0) > MAX_KEPT_BYTES;
@@ -126,7 +126,7 @@ export class WorkerSnapshotMaker implements SnapshotMaker {
   }
 
   private sweep(): void {
-    const { files } = this.options;
+    const { files } = this.deps;
     for (const name of files.list()) if (snapshotFileKind(name) === "tmp") files.remove(name, () => {});
   }
 }

@@ -13,7 +13,7 @@ import { SqsQueues } from "./records.ts";
 import { sendActions } from "./send.ts";
 import { settleActions } from "./settle.ts";
 
-export interface SqsParts {
+export interface SqsDependencies {
   readonly store: SqsQueues["store"];
   readonly clusterId: string;
   readonly gate?: AccessGate | undefined;
@@ -28,19 +28,19 @@ export interface SqsParts {
 const UNSUPPORTED = /^AmazonSQS\.(?:Add|Remove)Permission$/;
 
 /** The protocol of Amazon SQS over the queues. It keeps no state of its own. */
-export function openSqs(parts: SqsParts): Handlers & { readonly credentials: SqsCredentials } {
-  const { store, clusterId, key, keyConflict = () => undefined, publicUrl } = parts;
+export function openSqs(deps: SqsDependencies): Handlers & { readonly credentials: SqsCredentials } {
+  const { store, clusterId, key, keyConflict = () => undefined, publicUrl } = deps;
   const queues = new SqsQueues(store);
   const credentials = new SqsCredentials(key, store.wallMs);
   return {
     credentials,
     handlers(register) {
       queueViewActions(register, queues, publicUrl);
-      queueChangeActions(register, queues, parts);
+      queueChangeActions(register, queues, deps);
       sendActions(register, queues, clusterId);
       receiveAction(register, queues, clusterId);
       settleActions(register, queues);
-      moveTaskActions(register, queues, parts.gate);
+      moveTaskActions(register, queues, deps.gate);
       credentials.handlers(register, keyConflict);
       register(otherAction, async (_, { request }) => {
         const target = request?.headers.get("x-amz-target") ?? "";

@@ -2,7 +2,7 @@ import type { PeerEvents } from "../../engine/ports.ts";
 import { limits } from "../../../core/kernel/limits.ts";
 import type { NodeFacts, ReplicaId } from "../../../core/raft/types.ts";
 
-export interface FirstContactOptions {
+export interface FirstContactDependencies {
   /** The other initial members. */
   readonly initialMembers: readonly ReplicaId[];
   /** Whether an unreachable initial member prevents the start. */
@@ -28,7 +28,7 @@ export class FirstContact implements PeerEvents {
   /** Frames are held and not dropped, because a peer sends some only once for each connection. */
   private readonly held = new Map<ReplicaId, { readonly frames: Uint8Array[]; bytes: number }>();
 
-  constructor(private readonly options: FirstContactOptions) {}
+  constructor(private readonly deps: FirstContactDependencies) {}
 
   get holdsFrames(): boolean {
     return this.state !== "accepted";
@@ -45,7 +45,7 @@ export class FirstContact implements PeerEvents {
   }
 
   onFrame(peer: ReplicaId, frame: Uint8Array): boolean {
-    if (!this.holdsFrames) return this.options.engine.onFrame(peer, frame);
+    if (!this.holdsFrames) return this.deps.engine.onFrame(peer, frame);
     this.senders.add(peer);
     const held = this.held.get(peer) ?? { frames: [], bytes: 0 };
     held.bytes += frame.length;
@@ -61,18 +61,18 @@ export class FirstContact implements PeerEvents {
   }
 
   onConnected(peer: ReplicaId, node: NodeFacts): void {
-    if (!this.holdsFrames) return this.options.engine.onConnected(peer, node);
+    if (!this.holdsFrames) return this.deps.engine.onConnected(peer, node);
     this.connected.set(peer, node);
     this.decide();
   }
 
   onDisconnected(peer: ReplicaId): void {
     if (this.holdsFrames) this.connected.delete(peer);
-    else this.options.engine.onDisconnected(peer);
+    else this.deps.engine.onDisconnected(peer);
   }
 
   onUnreachable(peer: ReplicaId): void {
-    if (!this.options.awaitsAll) this.unreachable.add(peer);
+    if (!this.deps.awaitsAll) this.unreachable.add(peer);
     this.decide();
   }
 
@@ -81,13 +81,13 @@ export class FirstContact implements PeerEvents {
   }
 
   private decide(): void {
-    const { connected, held, unreachable, options } = this;
+    const { connected, held, unreachable, deps } = this;
     if (this.state !== "waiting" || connected.size + held.size === 0) return;
-    if (!options.initialMembers.every((peer) => connected.has(peer) || held.has(peer) || unreachable.has(peer))) return;
-    if (!options.persist(this.incarnations)) return;
+    if (!deps.initialMembers.every((peer) => connected.has(peer) || held.has(peer) || unreachable.has(peer))) return;
+    if (!deps.persist(this.incarnations)) return;
     this.state = "accepted";
-    for (const [peer, node] of connected) options.engine.onConnected(peer, node);
-    for (const [peer, { frames }] of held) for (const frame of frames) options.engine.onFrame(peer, frame);
+    for (const [peer, node] of connected) deps.engine.onConnected(peer, node);
+    for (const [peer, { frames }] of held) for (const frame of frames) deps.engine.onFrame(peer, frame);
     held.clear();
   }
 }

@@ -60,7 +60,7 @@ export class NodePeers {
       ...(members !== undefined && { addresses: members }),
       listen: peerListen,
       tls: owner.files.tls?.forPeers(),
-      host: {
+      deps: {
         knownIncarnation: (peer) =>
           (directory.knownIncarnation(peer) ?? this.firstContact?.boundIncarnation(peer))?.toString(),
         rememberIncarnation: (peer, incarnation) => this.rememberIncarnation(peer, Number(incarnation)),

@@ -1,7 +1,7 @@
 /** Loads a data directory: its snapshots, its log and its apply journal. */
 import type { Logger } from "../../../core/kernel/logger.ts";
 import { scanStore, SnapshotStore } from "../../../core/wal/snapshot-store.ts";
-import type { SnapshotPorts } from "../../engine/snapshots/group-snapshots.ts";
+import type { SnapshotDependencies } from "../../engine/snapshots/group-snapshots.ts";
 import { SnapshotQueue } from "../../engine/snapshots/snapshot-queue.ts";
 import { SyncTimes } from "../../engine/sync-times.ts";
 import { ApplyJournalFile } from "../../io/disk/apply-journal-file.ts";
@@ -36,7 +36,7 @@ export interface Opening {
 }
 
 export interface Storage {
-  readonly snapshots: SnapshotPorts;
+  readonly snapshots: SnapshotDependencies;
   readonly log: SegmentedLog;
   readonly syncTimes: SyncTimes;
 }
@@ -100,7 +100,7 @@ async function openSnapshots(
   log: Logger,
   signal: AbortSignal | undefined,
   budgetBytes?: number,
-): Promise<SnapshotPorts> {
+): Promise<SnapshotDependencies> {
   const files = new SnapshotDirectory(snapshotDirectory);
   opened(() => files.close());
   files.sweep();

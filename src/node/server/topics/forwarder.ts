@@ -26,7 +26,7 @@ const MAX_PAUSE_MS = 1_000;
 const MAX_ENDINGS = 100;
 const WARN_EVERY_MS = 60_000;
 
-export interface ForwarderParts {
+export interface ForwarderDependencies {
   readonly shards: TopicShards;
   readonly clock: NodeClock;
   readonly log: Logger;
@@ -71,23 +71,23 @@ export class Forwarder {
   private warnedAtMs = -Infinity;
   private isClosed = false;
 
-  constructor(private readonly parts: ForwarderParts) {}
+  constructor(private readonly deps: ForwarderDependencies) {}
 
   /** Call after an entry has changed the topic. The work starts after the engine's turn. */
   wake(shard: TopicShard, topic: string): void {
     if (shard.machine.topics.tables.subscriptions.size === 0 || !shard.leads()) return;
-    if (this.woken.size === 0) this.parts.clock.defer(this.startWoken);
+    if (this.woken.size === 0) this.deps.clock.defer(this.startWoken);
     this.woken.add(topic);
   }
 
   /** Takes over the subscriptions of a shard that this node has begun to lead, and ends those of deleted queues. */
   tick(): void {
-    for (const shard of this.parts.shards.all) {
+    for (const shard of this.deps.shards.all) {
       const { topics } = shard.machine;
       if (topics.store.lastSerial === 0 && topics.tables.inboxes.size === 0) continue;
       if (!shard.leads()) continue;
       void this.endClosed(shard);
-      const term = this.parts.termOf(shard);
+      const term = this.deps.termOf(shard);
       if (this.scannedTerms.get(shard) === term) continue;
       this.scannedTerms.set(shard, term);
       const subscribed = topics.tables.topics.range({ scope: 0, list: "subscribed" }, { limit: Infinity });
@@ -108,7 +108,7 @@ export class Forwarder {
   };
 
   private subscriptionsToServe(topic: string): Subscription[] {
-    const shard = this.parts.shards.of(topic);
+    const shard = this.deps.shards.of(topic);
     const head = this.isClosed || !shard.leads() ? undefined : shard.machine.topics.find(topic);
     if (head === undefined) return [];
     return subscriptionsOf(shard.machine.topics, head).filter((each) => each.cursor < head.last || isFinished(each));
@@ -126,7 +126,7 @@ export class Forwarder {
   }
 
   private enqueue(feed: Feed): void {
-    const target = this.parts.shards.of(feed.queue);
+    const target = this.deps.shards.of(feed.queue);
     const lane = this.lanes.get(target) ?? { waiting: new Set(), running: 0 };
     this.lanes.set(target, lane);
     feed.isBusy = true;
@@ -141,7 +141,7 @@ export class Forwarder {
       lane.waiting.delete(feed);
       const next = await this.step(feed).catch((error: unknown) => this.failed(feed, error));
       if (next === "again") lane.waiting.add(feed);
-      if (next === "pause") this.parts.clock.after(feed.pauseMs, () => this.enqueue(feed));
+      if (next === "pause") this.deps.clock.after(feed.pauseMs, () => this.enqueue(feed));
       this.recordSoon(feed.topic);
     }
     lane.running--;
@@ -149,7 +149,7 @@ export class Forwarder {
 
   /** Takes the subscription's next step. It clears `isBusy` in the same turn in which it finds no work. */
   private async step(feed: Feed): Promise<"again" | "pause" | "rest"> {
-    const { shards, clock } = this.parts;
+    const { shards, clock } = this.deps;
     const shard = shards.of(feed.topic);
     const { topics } = shard.machine;
     const head = this.isClosed || !shard.leads() ? undefined : topics.find(feed.topic);
@@ -173,9 +173,9 @@ export class Forwarder {
 
   /** @param through the last position that was examined for these events */
   private async deliver(feed: Feed, due: readonly StoredEvent[], through: number): Promise<"again" | "pause"> {
-    const { shards, clock, log } = this.parts;
+    const { shards, clock, log } = this.deps;
     const { topic, queue } = feed;
-    const events = feed.wasFull || !this.parts.hasRoom() ? due.slice(0, await this.roomFor(queue, due)) : due;
+    const events = feed.wasFull || !this.deps.hasRoom() ? due.slice(0, await this.roomFor(queue, due)) : due;
     if (events.length === 0) return paused(feed);
     const delivery = { topic, queue, inbox: feed.inbox, wallMs: clock.wallMs(), events };
     const { state, mark, version } = await submit(shards.of(queue), deliverEvents, delivery);
@@ -196,13 +196,13 @@ export class Forwarder {
 
   /** How many of the events the queue takes now. Without room, a queue gets more only when it has run dry (rule D12). */
   private async roomFor(queue: string, events: readonly StoredEvent[]): Promise<number> {
-    const [view] = (await queryShard(this.parts.shards.of(queue), { type: "queue", queue }, "queues")).queues;
-    if (view === undefined || (view.ready > 0 && !this.parts.hasRoom())) return 0;
+    const [view] = (await queryShard(this.deps.shards.of(queue), { type: "queue", queue }, "queues")).queues;
+    if (view === undefined || (view.ready > 0 && !this.deps.hasRoom())) return 0;
     return countAdmitted(view.bounds, contentsOf(view), events);
   }
 
   private failed(feed: Feed, error: unknown): "pause" {
-    const { clock, log } = this.parts;
+    const { clock, log } = this.deps;
     // An election fails a step or two, which is no news.
     if (feed.pauseMs === MAX_PAUSE_MS && clock.monotonicMs() >= this.warnedAtMs + WARN_EVERY_MS) {
       this.warnedAtMs = clock.monotonicMs();
@@ -216,7 +216,7 @@ export class Forwarder {
     const feeds = this.topics.get(topic);
     if (feeds === undefined || feeds.isRecording || this.isClosed) return;
     feeds.isRecording = true;
-    this.parts.clock.after(RECORD_MS, () => void this.record(topic, feeds));
+    this.deps.clock.after(RECORD_MS, () => void this.record(topic, feeds));
   }
 
   /** Advances the topic's cursors to what the feeds have sent, and forgets the feeds that have nothing left to do. */
@@ -227,7 +227,7 @@ export class Forwarder {
     });
     if (cursors.length > 0) {
       // After a failure, the next round finds the same cursors.
-      await submit(this.parts.shards.of(topic), advanceSubscriptions, { topic, cursors }).catch(() => {});
+      await submit(this.deps.shards.of(topic), advanceSubscriptions, { topic, cursors }).catch(() => {});
       feeds.isRecording = false;
       return this.recordSoon(topic);
     }
@@ -242,7 +242,7 @@ export class Forwarder {
     if (closed.length === 0) return;
     this.ending.add(shard);
     // After a failure, the next tick finds the same inboxes.
-    await Promise.allSettled(closed.map((inbox) => this.parts.shards.removeClosed(inbox, inbox.version)));
+    await Promise.allSettled(closed.map((inbox) => this.deps.shards.removeClosed(inbox, inbox.version)));
     this.ending.delete(shard);
   }
 }

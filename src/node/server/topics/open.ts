@@ -38,12 +38,12 @@ export function openTopics(context: NodeContext, { shards: hosted }: QueueSubsys
     });
   };
   const counters = { published: 0, read: 0, gaps: 0 };
-  const parts = { shards: embeddedShards, reader, counters, admit: () => group.admit(), wallMs };
+  const deps = { shards: embeddedShards, reader, counters, admit: () => group.admit(), wallMs };
   const limit = context.configuration.metricsQueues ?? DEFAULT_METRICS_QUEUES;
   return {
     handlers(register) {
-      eventOperations(register, parts);
-      topicOperations(register, parts);
+      eventOperations(register, deps);
+      topicOperations(register, deps);
     },
     tick: () => forwarder.tick(),
     apiError: (error) => queueApiError(error instanceof GroupError ? new QueueError(error.code) : error),

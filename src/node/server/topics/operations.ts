@@ -15,7 +15,7 @@ import type { TopicCounters } from "./metrics.ts";
 import type { TopicReader } from "./reader.ts";
 import type { TopicShards } from "./topic-shards.ts";
 
-export interface TopicParts {
+export interface TopicDependencies {
   /** @throws {ApiError} if this cluster cannot have topics */
   readonly shards: () => TopicShards;
   readonly reader: TopicReader;
@@ -35,7 +35,10 @@ interface ChangeInput {
   readonly request_id?: RequestId | undefined;
 }
 
-export function eventOperations(register: Register, { shards, reader, counters, admit, wallMs }: TopicParts): void {
+export function eventOperations(
+  register: Register,
+  { shards, reader, counters, admit, wallMs }: TopicDependencies,
+): void {
   /** @returns the first event's position */
   const publish = async (input: ChangeInput, given: readonly EventInput[], context: RunContext): Promise<number> => {
     const { topic } = input;
@@ -88,7 +91,7 @@ export function eventOperations(register: Register, { shards, reader, counters, 
   });
 }
 
-export function topicOperations(register: Register, { shards, wallMs }: TopicParts): void {
+export function topicOperations(register: Register, { shards, wallMs }: TopicDependencies): void {
   const describe = async (topic: string) => {
     const shard = shards().of(topic);
     await reachLevel(shard, LEVEL_0_7);

@@ -5,7 +5,7 @@ import { MAX_MS } from "../../../../src/core/jobs/fields.ts";
 import { UNGROUPED } from "../../../../src/core/jobs/groups.ts";
 import { GROUPED } from "../../../../src/core/jobs/moves.ts";
 import type { Job } from "../../../../src/core/jobs/records.ts";
-import type { JobHost } from "../../../../src/core/jobs/table.ts";
+import type { JobTableDependencies } from "../../../../src/core/jobs/table.ts";
 import { FEATURE_LEVEL, LEVEL_0_4 } from "../../../../src/core/kernel/feature-level.ts";
 import { Prng } from "../../../../src/core/kernel/prng.ts";
 import { RandomJobs } from "../../../support/jobs/random-jobs.ts";
@@ -25,7 +25,7 @@ const STEPS = 500;
 const ALL = { limit: Infinity };
 
 /** Small limits make commands stop halfway, and fill the shard. */
-function drawBounds(prng: Prng): Partial<JobHost["limits"]> {
+function drawBounds(prng: Prng): Partial<JobTableDependencies["limits"]> {
   return {
     maxJobsPerStep: prng.pick([2, 4, 4, 50]),
     maxJobStepGapMs: prng.pick([20, 200]),

@@ -1,6 +1,6 @@
 /** Rule C9, while the members change. */
 import { expect, test } from "bun:test";
-import type { CacheHostOptions } from "../../../../src/node/engine/cache/cache-host.ts";
+import type { CacheHostDependencies } from "../../../../src/node/engine/cache/cache-host.ts";
 import { greeting } from "../../../../src/node/engine/cache/member-links.ts";
 import { PastHomes } from "../../../../src/node/engine/cache/past-homes.ts";
 import { RateHost, type RateResult } from "../../../../src/node/engine/cache/rate-host.ts";
@@ -11,7 +11,7 @@ const KEYS = Array.from({ length: 30 }, (_, at) => `user${at}`);
 const CHANGE_MS = 3_000;
 
 /** Three nodes with a limit of one call a day for each key. */
-function threeNodes(options: Partial<CacheHostOptions> = {}) {
+function threeNodes(options: Partial<CacheHostDependencies> = {}) {
   const cluster = new CacheHosts(3, options);
   const clock = { monotonicMs: () => cluster.nowMs, wallMs: () => cluster.nowMs };
   const hosts = cluster.hosts.map((cache, at) => {

@@ -3,7 +3,7 @@ import { type CachedValue, CacheError } from "../../../../src/node/engine/cache/
 import type { CacheStore, StoredValue } from "../../../../src/node/engine/cache/cache-store.ts";
 import { Prng } from "../../../../src/core/kernel/prng.ts";
 import { cacheBacking } from "../../../../src/node/server/cache/backing.ts";
-import { CacheApi, type CacheApiOptions } from "../../../../src/node/server/cache/cache-api.ts";
+import { CacheApi, type CacheApiDependencies } from "../../../../src/node/server/cache/cache-api.ts";
 import { randomId } from "../../../../src/node/server/random-id.ts";
 import { CacheHosts } from "../../../support/cache/cache-hosts.ts";
 
@@ -12,7 +12,7 @@ const request = { newToken: randomId, leaseMs: LEASE_MS, waitMs: 0 };
 const json = (value: number): CachedValue => ({ body: Buffer.from(String(value)), contentType: "application/json" });
 
 /** Three nodes that run the real coherence protocol. */
-function start(options: ConstructorParameters<typeof CacheHosts>[1] = {}, apiOptions?: CacheApiOptions) {
+function start(options: ConstructorParameters<typeof CacheHosts>[1] = {}, apiOptions?: CacheApiDependencies) {
   const hosts = new CacheHosts(3, options);
   const nodes = hosts.caches.map((cache) => new CacheApi(cache, undefined, apiOptions));
   const on = <Result>(node: number, work: (api: CacheApi) => Result | Promise<Result>) =>

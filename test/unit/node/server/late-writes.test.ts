@@ -1,6 +1,6 @@
 /** Tests which requests the check for late writes covers, and that a wait for memory does not bypass it (rule Q5). */
 import { afterEach, describe, expect, spyOn, test } from "bun:test";
-import { Connection, type ConnectionHost } from "../../../../routes/connection/connection.ts";
+import { Connection, type ConnectionDependencies } from "../../../../routes/connection/connection.ts";
 import { runCacheBatch } from "../../../../src/api/cache/batch.ts";
 import { deleteEntry, writeEntry } from "../../../../src/api/cache/entries.ts";
 import { executeJobs } from "../../../../src/api/jobs.ts";
@@ -72,7 +72,7 @@ function throttled() {
       readSlowly();
     }, 10);
   const host = { dispatcher, endpoints, greeting: new Set(), beforeFlush: setImmediate, join() {}, leave() {} };
-  const connection = new Connection(socket, host as unknown as ConnectionHost, false);
+  const connection = new Connection(socket, host as unknown as ConnectionDependencies, false);
   connection.received('{"version":1}');
   const send = (...request: unknown[]): void => {
     const deliver = (): void => connection.received(JSON.stringify([request]));

@@ -3,7 +3,7 @@ import { afterAll, describe, expect, test } from "bun:test";
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { ControlMachine } from "../../../../src/core/control/control-machine.ts";
-import { LedgerHost, type LedgerPorts } from "../../../../src/node/engine/ledger/ledger-host.ts";
+import { LedgerHost, type LedgerHostDependencies } from "../../../../src/node/engine/ledger/ledger-host.ts";
 import { RecordLog } from "../../../../src/node/engine/ledger/record-log.ts";
 import type { JoinedFlush } from "../../../../src/node/engine/loop-component.ts";
 import type { PeerMessage } from "../../../../src/node/engine/peer-messages.ts";
@@ -111,7 +111,7 @@ async function expectServedAndSilent(data: string): Promise<void> {
   const again = new LedgerHost(
     { ...host.settings, signerOf },
     {
-      engine: engine as unknown as LedgerPorts["engine"],
+      engine: engine as unknown as LedgerHostDependencies["engine"],
       validators: new Map(),
       nodes: () => new Map(),
       clock: { monotonicMs: () => 0, wallMs: () => 0 },

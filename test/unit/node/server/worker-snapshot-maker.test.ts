@@ -14,7 +14,7 @@ import { QueueMachine } from "../../../../src/core/queue/queue-machine.ts";
 import type { Entry, Snapshot } from "../../../../src/core/raft/types.ts";
 import { machineOf, openCheckpoints } from "../../../../src/node/server/cluster/group-kinds.ts";
 import {
-  type WorkerMakerOptions,
+  type WorkerMakerDependencies,
   WorkerSnapshotMaker,
 } from "../../../../src/node/server/snapshots/worker-snapshot-maker.ts";
 import type { SegmentedLog } from "../../../../src/core/wal/log.ts";
@@ -66,7 +66,7 @@ class Place implements AsyncDisposable {
     return log;
   }
 
-  maker(others: Partial<WorkerMakerOptions> = {}): WorkerSnapshotMaker {
+  maker(others: Partial<WorkerMakerDependencies> = {}): WorkerSnapshotMaker {
     const { logDirectory, snapshotDirectory, files } = this;
     return new WorkerSnapshotMaker({ logDirectory, snapshotDirectory, files, ...others });
   }

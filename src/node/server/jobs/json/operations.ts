@@ -3,7 +3,7 @@ import { LEVEL_0_7 } from "../../../../core/kernel/feature-level.ts";
 import type { Register } from "../../dispatch/handler.ts";
 import type { SearchPacer } from "../../search/pacer.ts";
 import type { NodeContext } from "../../subsystem.ts";
-import type { JobParts } from "../operations.ts";
+import type { JobDependencies } from "../operations.ts";
 import { addOperations } from "./add.ts";
 import { changeOperations } from "./changes.ts";
 import { claimOperation } from "./claims.ts";
@@ -15,11 +15,11 @@ import { searchOperations } from "./search.ts";
 import { settlementOperations } from "./settlements.ts";
 import { statsOperation } from "./stats.ts";
 
-type JsonJobParts = Pick<JobParts, "shards" | "admit"> &
+type JsonJobDependencies = Pick<JobDependencies, "shards" | "admit"> &
   Pick<NodeContext, "clock" | "log"> & { readonly pacer: SearchPacer };
 
 /** Jobs as JSON, for any language. These handlers send the commands that `mufakat/bullmq` sends. */
-export function jsonJobOperations(register: Register, { shards, admit, clock, log, pacer }: JsonJobParts): void {
+export function jsonJobOperations(register: Register, { shards, admit, clock, log, pacer }: JsonJobDependencies): void {
   const open: OpenJobQueue = async (key) => {
     await shards().reachLevel(splitQueueKey(key).prefix, LEVEL_0_7);
     return new JobQueue(shards(), clock, key);

@@ -1,6 +1,6 @@
 import type { Logger } from "../../../../core/kernel/logger.ts";
 import type { DueMove } from "../../../../core/queue/queue-machine.ts";
-import { type MovedShard, type MoveParts, MoveSteps } from "./move-steps.ts";
+import { type MovedShard, type MoveDependencies, MoveSteps } from "./move-steps.ts";
 
 /** How many queues may move messages at the same time. Each holds a few MiB of messages at most. */
 const MAX_MOVES = 16;
@@ -20,10 +20,10 @@ export class DeadLetterMover {
 
   constructor(
     private readonly shards: readonly MovedShard[],
-    private readonly parts: MoveParts,
+    private readonly deps: MoveDependencies,
     private readonly log: Pick<Logger, "warn">,
   ) {
-    this.steps = new MoveSteps(parts);
+    this.steps = new MoveSteps(deps);
   }
 
   tick(): void {
@@ -36,7 +36,7 @@ export class DeadLetterMover {
   /** Without room, steps run one by one (rule D12). One that waits for a shard holds up the others for one tick only. */
   private get isBusy(): boolean {
     if (this.moving.size >= MAX_MOVES) return true;
-    return [...this.moving.values()].includes(this.ticks) && !this.parts.hasRoom();
+    return [...this.moving.values()].includes(this.ticks) && !this.deps.hasRoom();
   }
 
   private *dueMoves(): Generator<{ shard: MovedShard; due: DueMove }> {

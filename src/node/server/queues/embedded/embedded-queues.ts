@@ -63,7 +63,7 @@ import {
 } from "./shard-client.ts";
 import { searchShard } from "./shard-search.ts";
 
-export interface EmbeddedQueuesOptions {
+export interface EmbeddedQueuesDependencies {
   /** At least one. */
   readonly shards: readonly QueueShard[];
   /** Maps a queue to an index into `shards`. */
@@ -104,7 +104,7 @@ export class EmbeddedQueues implements QueueBackend {
     setRecord: async (queue, version, record, changes, options) =>
       (await this.commands.execute(setRecord, { queue, version, record, changes }, options)).count > 0,
     names: async ({ prefix, after, limit, deadLetterQueue }) => {
-      const asked = this.options.shards.map(async (shard) => {
+      const asked = this.deps.shards.map(async (shard) => {
         await reachLevel(shard, SQS_LEVEL);
         return (await queryShard(shard, { type: "recorded", prefix, after, limit, deadLetterQueue }, "names")).names;
       });
@@ -115,7 +115,7 @@ export class EmbeddedQueues implements QueueBackend {
       try {
         const { count: id } = await this.commands.execute(
           startMoveTask,
-          { queue, wallMs: this.options.wallMs(), terms },
+          { queue, wallMs: this.deps.wallMs(), terms },
           options,
         );
         return id === 0 ? undefined : id;
@@ -145,10 +145,10 @@ export class EmbeddedQueues implements QueueBackend {
     level: Infinity,
     commands: this.commands,
     records: this.records,
-    search: (queue) => searchShard(this.shard(queue), queue, this.options),
+    search: (queue) => searchShard(this.shard(queue), queue, this.deps),
   };
 
-  constructor(private readonly options: EmbeddedQueuesOptions) {}
+  constructor(private readonly deps: EmbeddedQueuesDependencies) {}
 
   publish(queue: string, messages: readonly NewMessage[], options?: ChangeOptions): Promise<readonly Published[]> {
     return this.put(publish, queue, messages, options);
@@ -165,7 +165,7 @@ export class EmbeddedQueues implements QueueBackend {
     const acks = request.acks.filter(isOwn);
     const held = request.held?.filter(isOwn);
     const waitMs = acks.length === request.acks.length ? request.waitMs : 0;
-    const nonce = this.options.nonce();
+    const nonce = this.deps.nonce();
     const fields = { queue, subscription, epoch, max, waitMs, visibilityMs, nonce, acks, held };
     const result =
       report !== undefined && (await storesReports(shard))
@@ -232,7 +232,7 @@ export class EmbeddedQueues implements QueueBackend {
 
   async list(request: { prefix: string; after: string; limit: number }): Promise<QueueStatistics[]> {
     const query = { type: "queues", ...request } as const;
-    const answers = await Promise.all(this.options.shards.map((shard) => queryShard(shard, query, "queues")));
+    const answers = await Promise.all(this.deps.shards.map((shard) => queryShard(shard, query, "queues")));
     const views = answers.flatMap(({ queues }) => queues);
     views.sort((a, b) => (a.queue < b.queue ? -1 : 1));
     return views.slice(0, request.limit).map((view) => this.statisticsOf(view));
@@ -247,7 +247,7 @@ export class EmbeddedQueues implements QueueBackend {
   }
 
   defaultBounds(): Promise<readonly QueueBounds[]> {
-    const asked = this.options.shards.map(async (shard) => {
+    const asked = this.deps.shards.map(async (shard) => {
       if (!(await hasLevel(shard, LEVEL_0_5))) return NO_BOUNDS;
       return (await queryShard(shard, { type: "defaultBounds" }, "defaultBounds")).bounds;
     });
@@ -255,7 +255,7 @@ export class EmbeddedQueues implements QueueBackend {
   }
 
   async setDefaultBounds({ maxMessages, maxBytes }: Partial<QueueBounds>, options?: ChangeOptions): Promise<void> {
-    const { shards } = this.options;
+    const { shards } = this.deps;
     // The reads refuse the change as a whole if a shard is down or below the level.
     await Promise.all(shards.map((shard) => reachLevel(shard, LEVEL_0_5)));
     await this.defaultBounds();
@@ -276,7 +276,7 @@ export class EmbeddedQueues implements QueueBackend {
 
   async redrive(queue: string, max: number, options: ChangeOptions = {}): Promise<number> {
     // Dead letters are paged out whole, but a redriven message has a record in memory.
-    this.options.admit?.();
+    this.deps.admit?.();
     return (await this.commands.execute(redrive, { queue, max }, options)).count;
   }
 
@@ -305,7 +305,7 @@ export class EmbeddedQueues implements QueueBackend {
   }
 
   async setSchedule(queue: string, schedule: Schedule, options: ChangeOptions = {}): Promise<void> {
-    await this.commands.execute(setSchedule, { queue, wallMs: this.options.wallMs(), schedule }, options);
+    await this.commands.execute(setSchedule, { queue, wallMs: this.deps.wallMs(), schedule }, options);
   }
 
   async removeSchedule(queue: string, id: string, options: ChangeOptions = {}): Promise<boolean> {
@@ -325,7 +325,7 @@ export class EmbeddedQueues implements QueueBackend {
   }
 
   async close(): Promise<void> {
-    for (const { client } of this.options.shards) client.close();
+    for (const { client } of this.deps.shards) client.close();
   }
 
   private async put(
@@ -334,9 +334,9 @@ export class EmbeddedQueues implements QueueBackend {
     messages: readonly NewMessage[],
     options: ChangeOptions = {},
   ): Promise<readonly Published[]> {
-    this.options.admit?.();
+    this.deps.admit?.();
     const shard = this.shard(queue);
-    const fields = { queue, wallMs: this.options.wallMs(), messages };
+    const fields = { queue, wallMs: this.deps.wallMs(), messages };
     // Both commands have the same fields and the same result.
     const published = await this.commands.execute(command as typeof publish, fields, options);
     return published.messages.map(({ message, duplicate }) => ({ id: idOf(shard, message), duplicate }));
@@ -349,14 +349,14 @@ export class EmbeddedQueues implements QueueBackend {
     { signal }: QueryOptions = {},
   ): Promise<readonly Delivery[]> {
     const shard = this.shard(queue);
-    const fields = { queue, max, waitMs, visibilityMs, takesRuns, nonce: this.options.nonce() };
+    const fields = { queue, max, waitMs, visibilityMs, takesRuns, nonce: this.deps.nonce() };
     // The commands have the same result and the same fields, except that only `receiveSqs` encodes `takesRuns`.
     const received = await submit(shard, command as typeof receive, fields, { signal });
     return received.messages.map((taken) => deliveryOf(shard, queue, taken, received.visibilityMs));
   }
 
   private shard(queue: string): QueueShard {
-    const shard = this.options.shards[this.options.shardOf(queue)];
+    const shard = this.deps.shards[this.deps.shardOf(queue)];
     if (shard === undefined) throw new RangeError(`no shard for a queue`);
     return shard;
   }
@@ -369,7 +369,7 @@ export class EmbeddedQueues implements QueueBackend {
   }
 
   private statisticsOf({ settings: _, oldestReadyAtMs, ...view }: QueueView): QueueStatistics {
-    const oldestReadyMs = ageMs(oldestReadyAtMs, this.options.wallMs());
+    const oldestReadyMs = ageMs(oldestReadyAtMs, this.deps.wallMs());
     return { ...view, oldestReadyMs };
   }
 }

@@ -23,7 +23,7 @@ export interface MovedShard extends QueueShard {
   leads(): boolean;
 }
 
-export interface MoveParts {
+export interface MoveDependencies {
   readonly backend: Pick<QueueBackend, "publish" | "capabilities">;
   readonly wallMs: () => number;
   /** Whether the nodes have memory and disk space for further messages. */
@@ -50,11 +50,11 @@ export class MoveSteps {
   /** The sources that have opened a move in this tick, or are opening one. */
   private readonly opened = new Set<string>();
 
-  constructor(private readonly parts: MoveParts) {}
+  constructor(private readonly deps: MoveDependencies) {}
 
   /** Without room, one move opens in a tick. Otherwise the first batches of many queues could use up the reserve. */
   get isTickUsed(): boolean {
-    return this.opened.size > 0 && !this.parts.hasRoom();
+    return this.opened.size > 0 && !this.deps.hasRoom();
   }
 
   /** Takes the queue's next step. @returns false if the queue must wait before another */
@@ -78,7 +78,7 @@ export class MoveSteps {
   }
 
   private get records(): QueueRecords {
-    return recordsFor(this.parts.backend, "move");
+    return recordsFor(this.deps.backend, "move");
   }
 
   private async begin(
@@ -96,7 +96,7 @@ export class MoveSteps {
     const others = [...new Set([...earlier, ...this.underWay.values()])].filter((move) => move.target === target);
     // A move frees its source's space only later, so it must not run ahead of the target's consumers (rule D12).
     const hasWork = statistics.ready > 0 || statistics.inFlight + statistics.delayed >= limits.maxMoveMessages;
-    if ((hasWork || others.length > 0) && !this.parts.hasRoom()) {
+    if ((hasWork || others.length > 0) && !this.deps.hasRoom()) {
       this.full.add(target);
       return false;
     }
@@ -128,7 +128,7 @@ export class MoveSteps {
     this.underWay.set(queue, { target, messages: letters.length, bytes });
     const messages = letters.map(({ message }) => message);
     const after = this.passed.get(queue)?.last ?? 0;
-    const fields = { queue, wallMs: this.parts.wallMs(), target, task, after, messages };
+    const fields = { queue, wallMs: this.deps.wallMs(), target, task, after, messages };
     if ((await submit(shard, beginMove, fields)).count > 0) return true;
     this.opened.delete(queue);
     this.underWay.delete(queue);
@@ -146,8 +146,8 @@ export class MoveSteps {
       assert(letter !== undefined, "a queue holds the messages of its open move");
       return arrivalOf(shard, queue, task, letter);
     });
-    const offer = { queue: target, wallMs: this.parts.wallMs(), shard: shard.group, slot, id, arrivals };
-    const verdict = await commandsFor(this.parts.backend, "move").execute(offerMove, offer);
+    const offer = { queue: target, wallMs: this.deps.wallMs(), shard: shard.group, slot, id, arrivals };
+    const verdict = await commandsFor(this.deps.backend, "move").execute(offerMove, offer);
     this.underWay.delete(queue);
     await submit(shard, finishMove, { queue, id, verdict });
     return true;
@@ -191,7 +191,7 @@ export class MoveSteps {
     const all = letters.map((letter) => asDeadLetter(queue, idOf(shard, letter.message), letter, false));
     const moved = fitting(all, limits.maxBodyBytes);
     if (moved.length === 0) return false;
-    await this.parts.backend.publish(target, moved);
+    await this.deps.backend.publish(target, moved);
     return (await submit(shard, dropMoved, { queue, messages: letters.slice(0, moved.length) })).count > 0;
   }
 }

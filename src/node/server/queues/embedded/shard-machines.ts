@@ -13,7 +13,7 @@ import { CONTROL_GROUP, type Configuration, type GroupId } from "../../../../cor
 import { shardOf } from "../../../../core/ring/shard-of.ts";
 import { DeadLetterMover } from "./dead-letter-mover.ts";
 import { EmbeddedQueues } from "./embedded-queues.ts";
-import type { MoveParts } from "./move-steps.ts";
+import type { MoveDependencies } from "./move-steps.ts";
 import { GroupClient } from "../../cluster/group-client.ts";
 import { newQueueMachine } from "../../cluster/group-kinds.ts";
 import type { HostedGroups } from "../../cluster/hosted-groups.ts";
@@ -77,8 +77,8 @@ export class QueueShards {
   }
 
   /** Creates the mover for the dead letters of the shards that this node leads. */
-  mover(engine: Engine, parts: MoveParts, log: Logger): DeadLetterMover {
-    return new DeadLetterMover(this.withLeadership(engine), parts, log);
+  mover(engine: Engine, deps: MoveDependencies, log: Logger): DeadLetterMover {
+    return new DeadLetterMover(this.withLeadership(engine), deps, log);
   }
 
   metricsSource(engine: Engine, wallMs: () => number): QueueSource {

@@ -27,7 +27,7 @@ export interface QueueStore {
   readonly gate?: Pick<AccessGate, "denied"> | undefined;
 }
 
-interface QueueParts {
+interface QueueDependencies {
   readonly nodeId: string;
   /** Undefined if the node has no queues. */
   readonly queues: QueueBackend | undefined;
@@ -40,7 +40,7 @@ interface QueueParts {
   readonly gate?: QueueStore["gate"];
 }
 
-export function queueStore(parts: QueueParts): QueueStore {
+export function queueStore(deps: QueueDependencies): QueueStore {
   const {
     nodeId,
     queues,
@@ -50,7 +50,7 @@ export function queueStore(parts: QueueParts): QueueStore {
     gate,
     takesCursors = () => true,
     wallMs = Date.now,
-  } = parts;
+  } = deps;
   const kept = (): JsonQueues => {
     // The cast is safe: a store returns the bytes that it was given, and only these handlers give it any.
     if (queues !== undefined) return queues as JsonQueues;

@@ -16,7 +16,7 @@ import { Reception } from "./reception.ts";
 import { RedisSchedules } from "./redis-schedules.ts";
 import { type LostReply, LostDeliveries } from "./lost-deliveries.ts";
 
-export interface RedisQueuesOptions {
+export interface RedisQueuesDependencies {
   readonly address: RedisAddress;
   readonly memory?: DeploymentMemory | undefined;
   /** The key prefix: clusters with the same name share their queues. */
@@ -50,7 +50,7 @@ export class RedisParts {
   private readonly firer: ScheduleFirer;
   private readonly timers: ReturnType<typeof setInterval>[] = [];
 
-  constructor({ address, memory, clusterName, nodeId, log, nonce, wallMs, timings = {} }: RedisQueuesOptions) {
+  constructor({ address, memory, clusterName, nodeId, log, nonce, wallMs, timings = {} }: RedisQueuesDependencies) {
     this.keys = new RedisKeys(clusterName);
     const name = `${clusterName}-${nodeId}`;
     this.router = new RedisRouter({

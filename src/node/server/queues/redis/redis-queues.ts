@@ -45,7 +45,7 @@ import { SCRIPTS_LEVEL, SETTING_NAMES } from "./functions.ts";
 import { INSTANCE, messageId, messageNumber } from "./message-ids.ts";
 import { decodeEnds, isReceiptOf, receiptInputs } from "./receipts.ts";
 import { NO_WAITERS } from "./reception.ts";
-import { RedisParts, type RedisQueuesOptions } from "./redis-parts.ts";
+import { RedisParts, type RedisQueuesDependencies } from "./redis-parts.ts";
 import { encodeSchedule } from "./redis-schedules.ts";
 import { subscribe } from "./subscribe.ts";
 import { left } from "./upkeep.ts";
@@ -281,8 +281,8 @@ export class RedisQueues implements QueueBackend {
 }
 
 /** @throws {StartError} if Redis is reachable but misconfigured */
-export async function openRedisQueues(options: RedisQueuesOptions): Promise<RedisQueues> {
-  const parts = new RedisParts(options);
+export async function openRedisQueues(deps: RedisQueuesDependencies): Promise<RedisQueues> {
+  const parts = new RedisParts(deps);
   try {
     await parts.start();
     return new RedisQueues(parts);

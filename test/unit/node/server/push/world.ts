@@ -8,7 +8,7 @@ import type { PushHealth } from "../../../../../src/core/queue/push-fields.ts";
 import type { QueueResult } from "../../../../../src/core/queue/results.ts";
 import type { QueueView } from "../../../../../src/core/queue/views.ts";
 import type { PushReply, PushRequest } from "../../../../../src/node/server/push/endpoints.ts";
-import type { PushedShard, PusherHost } from "../../../../../src/node/server/push/pusher.ts";
+import type { PushedShard, PusherDependencies } from "../../../../../src/node/server/push/pusher.ts";
 import { Pushers } from "../../../../../src/node/server/push/pushers.ts";
 import { bodyOf, Harness, message } from "../../../core/queue/harness.ts";
 
@@ -91,7 +91,7 @@ export class World {
       leads: () => true,
       leaseTimeMs: () => this.nowMs,
     };
-    const host: PusherHost = {
+    const host: PusherDependencies = {
       clock: {
         monotonicMs: () => this.nowMs,
         wallMs: () => this.nowMs,

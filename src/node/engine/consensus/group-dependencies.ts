@@ -5,7 +5,7 @@ import type { DiskWatch } from "../disk-watch.ts";
 import type { HealthWatch } from "../health/health-watch.ts";
 import type { PeerMessage } from "../peer-messages.ts";
 import type { ShardLeader } from "../shards/shard-reports.ts";
-import type { SnapshotEvent, SnapshotPorts } from "../snapshots/group-snapshots.ts";
+import type { SnapshotEvent, SnapshotDependencies } from "../snapshots/group-snapshots.ts";
 import type { EngineStatistics } from "../statistics.ts";
 import type { FeatureLevels } from "./feature-levels.ts";
 import type { GroupStop } from "./group-stop.ts";
@@ -21,14 +21,14 @@ export interface ShardPolicy {
 }
 
 /** The engine services that a group uses. */
-export interface GroupServices {
+export interface GroupDependencies {
   readonly self: ReplicaId;
   readonly statistics: EngineStatistics;
   readonly disk: DiskWatch;
   readonly health: HealthWatch;
   readonly features: FeatureLevels;
   readonly log: WriteAheadLog;
-  readonly snapshots: SnapshotPorts;
+  readonly snapshots: SnapshotDependencies;
   nowMs(): number;
   /** Requests a turn. */
   wake(): void;

@@ -1,5 +1,5 @@
 /** The part of the shard's state that the store uses. */
-export interface StoreHost {
+export interface StoreDependencies {
   readonly limits: {
     readonly pageBytes: number;
     readonly maxJobEventBytes: number;

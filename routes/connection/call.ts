@@ -4,6 +4,7 @@ import { type ApiError, badField, errorCodes, suggestsRetry } from "../../src/ap
 import { printJsonParts, printJsonText } from "../../src/api/json-text.ts";
 import { isObject } from "../../src/api/text/json.ts";
 import { type CancelSignal, Interrupt, type Sender } from "../../src/core/kernel/interrupt.ts";
+import type { Refusal } from "../../src/node/admission.ts";
 import type { Stalls } from "../../src/node/server/dispatch/stalls.ts";
 import type { Requester, Run } from "../../src/node/server/dispatch/handler.ts";
 import type { Dispatcher } from "../../src/node/server/dispatch/dispatcher.ts";
@@ -61,8 +62,8 @@ export class Call implements Exchange<Call> {
   sender: Sender | undefined;
   /** What a call that stores data counts towards the node's intake. */
   workBytes = 0;
-  /** False if the call stores data, and the node has no memory for it. */
-  hasRoom = true;
+  /** Set if the call stores data, and the node has no memory for it. */
+  shortage: Refusal | undefined;
   private options: unknown;
   private timer: ReturnType<typeof setTimeout> | undefined;
   private revoke: (() => void) | undefined;
@@ -70,7 +71,7 @@ export class Call implements Exchange<Call> {
 
   /**
    * @param at the request's position in the frame
-   * @param isCrowded only the connection's reserved capacity is left
+   * @param connectionRequests the connection's other calls that are under way
    */
   constructor(
     private readonly deps: CallDependencies,
@@ -79,7 +80,7 @@ export class Call implements Exchange<Call> {
     private frame: RequestFrame | undefined,
     private readonly at: number,
     readonly startMs: number,
-    readonly isCrowded: boolean,
+    readonly connectionRequests: number,
   ) {
     this.options = frame?.requests[at]?.[3] ?? undefined;
     this.hasAttachment = frame?.hasAttachment(at) === true;
@@ -111,8 +112,8 @@ export class Call implements Exchange<Call> {
     return this.deps.hasTls;
   }
 
-  get isBusy(): boolean {
-    return this.isCrowded || !this.hasRoom || this.deps.dispatcher.isBusy;
+  get overload(): Refusal | undefined {
+    return this.deps.dispatcher.overloadOf(this);
   }
 
   /** Created lazily, since many operations never read it. */

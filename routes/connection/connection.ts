@@ -5,7 +5,7 @@ import { limits } from "../../src/core/kernel/limits.ts";
 import { utf8Length } from "../../src/core/kernel/utf8.ts";
 import { nodeLimits } from "../../src/node/limits.ts";
 import type { FairPool } from "../../src/node/server/access/addresses.ts";
-import { overLimit } from "../../src/node/server/access/refusals.ts";
+import { checkTokenConnections } from "../../src/node/admission.ts";
 import type { TokenQuota } from "../../src/node/server/access/token-quota.ts";
 import type { Watch } from "../../src/node/server/access/watches.ts";
 import { sleep } from "../../src/node/server/promises.ts";
@@ -35,7 +35,6 @@ export interface ConnectionDependencies {
   leave(outbox: Outbox): void;
 }
 
-const UNRESERVED_CALLS = nodeLimits.maxConnectionRequests * 0.9;
 /** The close codes of a client that has left on purpose: normal, going away, and no code. */
 const CLEAN: ReadonlySet<number> = new Set([1000, 1001, 1005]);
 /** A stopping node takes a request that is unanswered for this long for a waiting one. */
@@ -227,8 +226,8 @@ export class Connection implements SocketHandler, CallDependencies, FrameTarget 
     }
     if (this.state !== "verifying") return;
     const rights = this.requester?.rights;
-    if ((rights?.quota.connections ?? 0) >= limits.maxTokenConnections)
-      return this.refuse(overLimit("maxTokenConnections"));
+    const refusal = checkTokenConnections(rights?.quota.connections ?? 0);
+    if (refusal !== undefined) return this.refuse(new ApiError("limit", refusal));
     // These frames arrived before the token was accepted, so they were never charged to its quota.
     const early = this.takeHeldBack();
     this.quota = rights?.quota;
@@ -321,12 +320,11 @@ export class Connection implements SocketHandler, CallDependencies, FrameTarget 
         return calls.get(id)?.cancel();
       }
       if (calls.get(id)) throw new ProtocolError(closeCodes.malformed, `request ${id} is already under way`);
-      const isCrowded = calls.size >= UNRESERVED_CALLS;
-      const call = new Call(this, deps.endpoints.get(name) ?? deps.unknown, id, frame, at, startMs, isCrowded);
+      const call = new Call(this, deps.endpoints.get(name) ?? deps.unknown, id, frame, at, startMs, calls.size);
       calls.add(call);
       if (withdrawn.size > 0 && withdrawn.has(id) && call.endpoint.operation.overwrites !== undefined) call.cancel();
       if (throttle !== undefined && storesData(call.endpoint, input)) {
-        call.hasRoom = hasRoom;
+        if (!hasRoom) call.shortage = this.dispatcher.intake?.refusal;
         call.workBytes = workBytes;
         throttle.begin(workBytes);
       }
@@ -336,21 +334,11 @@ export class Connection implements SocketHandler, CallDependencies, FrameTarget 
     return areFinished;
   }
 
-  check({ endpoint, isCrowded, hasRoom }: Call, name: string): void {
+  check({ endpoint }: Call, name: string): void {
     if (this.state === "stopping") throw stoppingError();
     if (endpoint === this.deps.unknown) {
       throw new ApiError("not_found", { message: `Unknown operation ${shownName(name)}.` });
     }
-    // An operation with a reserve sees `isBusy`, and then lets only its renewals and acks through.
-    const refusal =
-      hasRoom || endpoint.operation.reserved !== undefined ? undefined : this.dispatcher.intake?.refusal();
-    if (refusal !== undefined) throw refusal;
-    if (!isCrowded) return;
-    const hasReserve =
-      this.calls.size <= nodeLimits.maxConnectionRequests && this.dispatcher.hasRoomFor(endpoint.operation);
-    if (hasReserve && endpoint.operation.reserved !== undefined) return;
-    const message = `This connection already has ${UNRESERVED_CALLS} requests under way: wait for replies.`;
-    throw new ApiError("limit", { message, details: { limit: "maxConnectionRequests" } });
   }
 
   reply(call: Call): void {

@@ -1,11 +1,11 @@
 import { readEntry } from "../../src/api/cache/entries.ts";
 import { greet, RequestOptions, SUBPROTOCOL } from "../../src/api/connection.ts";
 import { upgradeConnection } from "../../src/api/documents.ts";
-import { ApiError } from "../../src/api/errors.ts";
+import { ApiError, throwIfRefused } from "../../src/api/errors.ts";
 import type { Operation } from "../../src/api/operation.ts";
 import { nodeLimits } from "../../src/node/limits.ts";
 import { FairPool } from "../../src/node/server/access/addresses.ts";
-import { overLimit } from "../../src/node/server/access/refusals.ts";
+import { checkConnections, GREETING_DISPLACED } from "../../src/node/admission.ts";
 import type { CacheApi } from "../../src/node/server/cache/cache-api.ts";
 import type { ClientSocket, SocketHandler } from "../../src/node/server/request-controls.ts";
 import type { NodeStatus } from "../../src/node/server/cluster/control-group.ts";
@@ -26,12 +26,8 @@ const ANNOUNCE_MS = 250;
 /** Serves the upgrade. Like every route, it checks `Host` and `Origin` first (rule Q4). */
 export function connectionRouter(front: Front, connections: Connections): Router {
   const upgrade = documentRoute("/connect", upgradeConnection, async (_, { request, controls }) => {
-    if (front.dispatcher.statistics.connections >= nodeLimits.maxConnections) {
-      const message = `This node already has ${nodeLimits.maxConnections} connections: use one client per process.`;
-      throw new ApiError("limit", { message, details: { limit: "maxConnections" } });
-    }
-    const refusal = front.dispatcher.sockets?.refusalOfConnection(front.dispatcher.heldSockets);
-    if (refusal !== undefined) throw refusal;
+    const { statistics, sockets, heldSockets } = front.dispatcher;
+    throwIfRefused(checkConnections(statistics.connections) ?? sockets?.refusalOfConnection(heldSockets));
     const offered = (request.headers.get("sec-websocket-protocol") ?? "").split(",").map((name) => name.trim());
     const isEncrypted = hasTls(request);
     const accept = (socket: ClientSocket): SocketHandler => connections.accept(socket, isEncrypted);
@@ -92,7 +88,7 @@ export class Connections implements ConnectionDependencies {
     const connection = new Connection(socket, this, isEncrypted);
     // Refusing the newcomer instead would let silent sockets lock out valid tokens.
     if (this.dispatcher.access?.isRequired === true) {
-      this.greeting.add(connection, socket.remoteAddress ?? "")?.refuse(overLimit("maxGreetingConnections"));
+      this.greeting.add(connection, socket.remoteAddress ?? "")?.refuse(new ApiError("limit", GREETING_DISPLACED));
     }
     return connection;
   }

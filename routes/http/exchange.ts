@@ -1,5 +1,5 @@
 import { upgradeConnection } from "../../src/api/documents.ts";
-import { ApiError } from "../../src/api/errors.ts";
+import { ApiError, throwIfRefused } from "../../src/api/errors.ts";
 import { asInFirstRelease, isOfFirstRelease } from "../../src/api/first-release.ts";
 import { printJson } from "../../src/api/json-text.ts";
 import { type Operation, waitMsOf } from "../../src/api/operation.ts";
@@ -7,6 +7,7 @@ import { assert } from "../../src/core/kernel/assert.ts";
 import { type CancelSignal, Interrupt, type Sender } from "../../src/core/kernel/interrupt.ts";
 import { limits } from "../../src/core/kernel/limits.ts";
 import { utf8Length } from "../../src/core/kernel/utf8.ts";
+import type { Refusal } from "../../src/node/admission.ts";
 import { nodeLimits } from "../../src/node/limits.ts";
 import type { Stalls } from "../../src/node/server/dispatch/stalls.ts";
 import type { Requester, Run } from "../../src/node/server/dispatch/handler.ts";
@@ -98,7 +99,7 @@ export class HttpExchange implements Exchange<Response> {
   /** Counts the body towards the node's memory for requests. Only a body that may be large is counted. */
   private upload: Upload | undefined;
   /** Set for an acquire whose socket the node cannot spare. It then succeeds only as a renewal (rule R9). */
-  private shortage: ApiError | undefined;
+  shortage: Refusal | undefined;
 
   /** @param path as `routedPath` gives it */
   constructor(
@@ -135,8 +136,8 @@ export class HttpExchange implements Exchange<Response> {
     return this.request.signal.aborted;
   }
 
-  get isBusy(): boolean {
-    return this.shortage !== undefined || this.endpoint.front.dispatcher.isBusy;
+  get overload(): Refusal | undefined {
+    return this.endpoint.front.dispatcher.overloadOf(this);
   }
 
   get idempotencyKey(): string | undefined {
@@ -244,8 +245,7 @@ export class HttpExchange implements Exchange<Response> {
     return isPublic && operation !== upgradeConnection ? this.limitSockets(response) : response;
   }
 
-  fail(thrown: ApiError, traceId: string | undefined): Response {
-    const error = thrown.code === "limit" ? (this.shortage ?? thrown) : thrown;
+  fail(error: ApiError, traceId: string | undefined): Response {
     const isStopped = error.code === "outcome_unknown" && isEndedByStop(this.interrupt);
     const stopped = this.endpoint.route.takesMs === undefined ? STOPPED_WAIT : STOPPED_WORK;
     return this.limitSockets(errorResponse(isStopped ? new ApiError(error.code, stopped) : error, traceId));
@@ -276,7 +276,7 @@ export class HttpExchange implements Exchange<Response> {
     const socket = this.controls?.socketOf?.(this.request);
     const refusal = socket && sockets.refusalOfWait(heldSockets, `${socket.address} ${socket.port}`);
     if (this.endpoint.operation.keepsPlace === true) this.shortage = refusal;
-    else if (refusal !== undefined) throw refusal;
+    else throwIfRefused(refusal);
   }
 
   private prepareToWait(): void {

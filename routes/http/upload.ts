@@ -39,7 +39,8 @@ export class Upload {
       else if (this.stores(bytes)) {
         // The body may have used the reserve for requests that store nothing. It does store data, so it must not wait
         // there.
-        if (!this.surelyStores(bytes.length) && this.intake.holdsTooMuch) throw this.intake.refusal();
+        if (!this.surelyStores(bytes.length) && this.intake.holdsTooMuch)
+          throw new ApiError("limit", this.intake.refusal);
         await this.waitForRoom(request, bytes.length);
       }
       return bytes;
@@ -76,14 +77,14 @@ export class Upload {
     const abort = (): void => {
       isAborted = true;
       this.free();
-      reject(intake.refusal());
+      reject(new ApiError("limit", intake.refusal));
     };
     const hold = (size: number): void => {
       if (size <= nodeLimits.smallRequestBytes) return;
       const fraction =
         (this.surelyStores(size) ? 1 : RESERVED_FRACTION) * (this.isUnverified ? UNVERIFIED_FRACTION : 1);
       const moreBytes = size - this.heldBytes;
-      if (isAborted || !intake.tryHold(moreBytes, fraction)) throw intake.refusal();
+      if (isAborted || !intake.tryHold(moreBytes, fraction)) throw new ApiError("limit", intake.refusal);
       // Making room may have aborted this very upload. The end of `read` then frees these bytes.
       this.heldBytes += moreBytes;
     };
@@ -97,7 +98,7 @@ export class Upload {
       this.intake.wait((hasRoom) => {
         // A write whose client has given up must not take effect now, after that client's later ones.
         if (request.signal.aborted) return reject(new ApiError("outcome_unknown"));
-        if (!hasRoom) return reject(this.intake.refusal());
+        if (!hasRoom) return reject(new ApiError("limit", this.intake.refusal));
         this.begin(bytes);
         resolve();
       }, nodeLimits.maxIntakeWaitMs);

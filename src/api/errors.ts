@@ -263,6 +263,11 @@ export class ApiError extends Error {
   }
 }
 
+/** Throws the result of a check in `admission.ts`, if it is a refusal. */
+export function throwIfRefused(refusal: ConstructorParameters<typeof ApiError>[1]): void {
+  if (refusal !== undefined) throw new ApiError("limit", refusal);
+}
+
 /** The error for one invalid field, in the same format as a schema violation. */
 export function badField(name: string, message: string): ApiError {
   // The name may be the client's own.
@@ -287,7 +292,16 @@ const busy = transient("The node has too many requests in flight: retry shortly,
 /** Keyed by `details.limit`. */
 const adviceByLimit: Readonly<Record<string, LimitAdvice>> = {
   maxPendingRequests: busy,
-  maxOperationWindow: busy,
+  maxOutstandingOperations: transient(
+    "The node has too many changes that are proposed and not yet applied: retry shortly, or try another node.",
+  ),
+  maxOperationWindow: transient(
+    "The node has proposed too many changes since its oldest unapplied one: retry shortly, or try another node.",
+  ),
+  maxUncommittedBytes: transient(
+    "The leader has too many bytes that a majority has not stored yet: retry shortly, and look for a slow disk or link.",
+  ),
+  maxProposalBytes: persistent("The request is too large for one log entry: send fewer items at once."),
   maxLedgerRequests: busy,
   maxRelayedRequests: busy,
   maxObservers: busy,

@@ -37,7 +37,7 @@ export interface Operation<
   readonly since?: number;
   /**
    * The operation may use the capacity that a node reserves under load (rule R9): `true` for keepalives and releases,
-   * `renewals` if the handler checks `isBusy` and admits only renewals.
+   * `renewals` if the handler checks `overload` and admits only renewals.
    */
   readonly reserved?: true | "renewals";
   /**

@@ -12,6 +12,7 @@ import { codeOnly, projectRoot, type SourceFile, sourceFiles } from "../support/
 const allowed: Readonly<Record<string, readonly string[]>> = {
   kernel: [],
   limits: [],
+  admission: ["kernel", "limits"],
   raft: ["kernel"],
   wal: ["kernel", "raft"],
   machine: ["kernel"],
@@ -94,6 +95,7 @@ const shared: Record<string, readonly string[]> = {
   "src/core/wal/age-form.ts": ["cli"],
   "src/core/wal/backup-error.ts": ["cli"],
   "src/library/limits.ts": ["bullmq", "keyv", "next", "socket-io", "testing"],
+  "src/node/admission.ts": ["engine", "server", "routes"],
   "src/node/io/job-object.ts": ["cli"],
   "src/node/io/platform.ts": ["cli"],
   "src/node/limits.ts": ["engine", "io", "server", "settings", "routes", "cli", "sim", "testing"],

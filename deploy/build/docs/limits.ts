@@ -354,6 +354,8 @@ export const documentedLimits: Readonly<Record<string, Rows>> = {
     maxBackupAttemptsMs: ["time for a backup's attempts", "`backup_failed`"],
     maxOutstandingOperations: ["changes that a node has proposed to one group and not yet applied", REFUSED],
     maxOperationWindow: ["changes proposed since the oldest unapplied one", REFUSED],
+    maxProposalBytes: ["one entry of a group's log", REFUSED],
+    maxUncommittedBytes: ["entries of a leader that a majority has not stored yet", REFUSED],
     maxSettingsFileBytes: ["a settings, genesis or ledger key file", "the file is refused"],
     maxCaFileBytes: ["a file of CA certificates", "the file is refused"],
     auditFileBytes: ["a file of the audit log", "a new file starts"],

@@ -388,3 +388,11 @@ export const limits = {
   maxNodeIdBytes: 64,
   maxHostBytes: 253,
 } as const;
+
+/**
+ * The part of a limit that ordinary requests may fill. The last tenth is reserved for renewals and releases (rule R9).
+ * State machines use it too, so a change needs a new feature level.
+ */
+export function unreserved(limit: number): number {
+  return limit - Math.floor(limit / 10);
+}

@@ -3,6 +3,7 @@ import { BlockRestoration } from "../kernel/block-restoration.ts";
 import { DecodeError } from "../kernel/bytes.ts";
 import { decodeFeatureLevel } from "../kernel/feature-level.ts";
 import { hashText } from "../kernel/hash-table.ts";
+import { unreserved } from "../kernel/limits.ts";
 import type { BlockReader } from "../kernel/snapshot-blocks.ts";
 import { IngressRecord } from "./deduplication.ts";
 import { readSnapshot, type SnapshotCodec, writeSnapshot } from "./snapshot.ts";
@@ -20,7 +21,6 @@ import {
   type OperationId,
   type Refusal,
   STALE_OPERATION,
-  unreservedFraction,
 } from "./types.ts";
 
 /** What a subsystem supplies to {@link ReplicatedMachine}. Every function must be deterministic. */
@@ -264,12 +264,12 @@ export abstract class ReplicatedMachine<T extends MachineTypes, State extends Ma
     return undefined;
   }
 
-  /** The share of `limit` that the command may use (rule R9). It is inspected only if `used` is in the reserve. */
+  /** The part of `limit` that the command may use (rule R9). It is inspected only if `used` is in the reserve. */
   private quotaOf(limit: number, used: number, command: T["command"] | CommonCommand): number {
-    const unreserved = unreservedFraction(limit);
-    if (used < unreserved) return unreserved;
+    const ordinary = unreserved(limit);
+    if (used < ordinary) return ordinary;
     const { state, rules } = this;
-    return isReserved(rules.traits, command) || rules.isRenewal?.(state, command) === true ? limit : unreserved;
+    return isReserved(rules.traits, command) || rules.isRenewal?.(state, command) === true ? limit : ordinary;
   }
 
   /** Makes the ingress its node's active one. @returns a refusal, or undefined if it is now active */

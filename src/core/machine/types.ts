@@ -72,11 +72,6 @@ export function isReserved<Command extends { readonly type: string }>(
   return isCommon(command) || traits[command.type as Command["type"]].reserved;
 }
 
-/** The part of a limit that commands without a claim on the reserve may use. */
-export function unreservedFraction(limit: number): number {
-  return limit - Math.floor(limit / 10);
-}
-
 /** The errors that every machine can return. Each is definite (rule Q2). */
 export type Refusal =
   /** A `cancel` command or the retirement of its ingress ended the operation. */

@@ -2,9 +2,10 @@ import { assert } from "../kernel/assert.ts";
 import { readPositive } from "../kernel/bytes.ts";
 import { LEVEL_0_2 } from "../kernel/feature-level.ts";
 import { hashText } from "../kernel/hash-table.ts";
+import { unreserved } from "../kernel/limits.ts";
 import { readUpTo, writePositive, writeUpTo } from "../machine/codec.ts";
 import type { Field } from "../machine/fields.ts";
-import { limitReached, unreservedFraction } from "../machine/types.ts";
+import { limitReached } from "../machine/types.ts";
 import { union, type Variant } from "../machine/variants.ts";
 import { command as declareCommand, type Declared } from "./command.ts";
 import type { BasicCommand } from "./commands.ts";
@@ -122,7 +123,7 @@ function findOrAdd(state: QueueState, id: number, isReserved: boolean): RequestC
 }
 
 function isFull(used: number, limit: number, isReserved: boolean): boolean {
-  return used >= unreservedFraction(limit) && (used >= limit || !isReserved);
+  return used >= unreserved(limit) && (used >= limit || !isReserved);
 }
 
 function addWeight(state: QueueState, client: RequestClient, weight: number): void {

@@ -1,5 +1,5 @@
 import { assert } from "../kernel/assert.ts";
-import { limits } from "../kernel/limits.ts";
+import { limits, unreserved } from "../kernel/limits.ts";
 import { encodeConfiguration, isOneStep, roleIn } from "./configuration.ts";
 import { Followers } from "./followers.ts";
 import type { LeaseTime } from "./lease-time.ts";
@@ -123,7 +123,8 @@ export class Leadership {
   propose(kind: Exclude<EntryKind, "configuration">, payload: Uint8Array, reserved: boolean): Proposed {
     // The log must stop growing so the transfer target can catch up (thesis §3.10).
     if (this.transfer !== undefined) return "notLeader";
-    const limit = this.options.maxUncommittedBytes * (reserved ? 1 : 0.9);
+    const { maxUncommittedBytes } = this.options;
+    const limit = reserved ? maxUncommittedBytes : unreserved(maxUncommittedBytes);
     if (this.uncommittedBytes + payload.length > limit) return "overloaded";
     if (!this.options.room.take(kind, payload.length)) return "noRoom";
     this.uncommittedBytes += payload.length;

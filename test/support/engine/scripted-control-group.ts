@@ -119,7 +119,7 @@ export class ScriptedControlGroup implements ControlGroup {
   async submit(command: ControlCommand, options?: SubmitOptions): Promise<ControlResult> {
     // Read the key first, as the real group does, so an invalid key is rejected before anything is proposed.
     const idempotencyKey = options?.idempotencyKey;
-    if (options?.isBusy === true && !this.isRenewal(command)) throw new GroupError("limit");
+    if (options?.overload && !this.isRenewal(command)) throw new GroupError("limit", options.overload);
     this.submitted.push({ command, options: { idempotencyKey, signal: options?.signal } });
     return this.answer(command, options);
   }

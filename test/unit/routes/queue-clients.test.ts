@@ -1,8 +1,8 @@
 /** `request_id` and `queues.subscribe` over HTTP. */
 import { expect, spyOn, test } from "bun:test";
-import { UNRESERVED_REQUESTS } from "../../../src/node/server/dispatch/dispatcher.ts";
+import { limits, unreserved } from "../../../src/core/kernel/limits.ts";
 import { queueOperationOptions } from "../../../src/node/engine/shards/queue-protocol.ts";
-import { limits } from "../../../src/core/kernel/limits.ts";
+import { nodeLimits } from "../../../src/node/limits.ts";
 import { GroupError } from "../../../src/node/server/cluster/control-group.ts";
 import { QueueSurface } from "../../support/queues/queue-surface.ts";
 
@@ -49,7 +49,7 @@ test.each(["busy", "limit", "disk_full"] as const)(
     const { surface, subscribe, shard, ack_tokens } = await working();
     await subscribe({});
     const { submit } = shard.client;
-    if (cause === "busy") surface.http.inFlight = UNRESERVED_REQUESTS;
+    if (cause === "busy") surface.http.inFlight = unreserved(nodeLimits.maxPendingRequests);
     else {
       spyOn(shard.client, "submit").mockImplementation((command, options) =>
         queueOperationOptions(command, undefined).reserved === true

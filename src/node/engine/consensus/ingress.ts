@@ -1,7 +1,6 @@
 import { ChurnMap } from "../../../core/kernel/churn.ts";
 import type { Sender } from "../../../core/kernel/interrupt.ts";
-import { limits } from "../../../core/kernel/limits.ts";
-import { nodeLimits } from "../../limits.ts";
+import { checkIngress, checkProposal, LEADER_OVERLOADED, type Priority, type Refusal } from "../../admission.ts";
 
 /** One attempt to get an operation into the log. The payload is opaque to the leader; a refusal quotes the ids. */
 export interface Proposal {
@@ -44,16 +43,18 @@ export interface OperationProtocol<Command, Result> {
   readonly decodeResult?: (bytes: Uint8Array) => Result;
 }
 
-export type OperationFailure = "no_leader" | "outcome_unknown" | Refusal;
-/** A definite refusal by the leader: too much is in flight, or no majority has disk space. */
-type Refusal = "limit" | "disk_full";
+/** Why an operation has no result. Only `outcome_unknown` leaves open whether it took effect. */
+export type Failed =
+  | { readonly failure: "no_leader" | "outcome_unknown" | "disk_full" }
+  | { readonly failure: "limit"; readonly refusal: Refusal };
+export type OperationFailure = Failed["failure"];
 
 /** `sent`: the leader may have the proposal. `unsent`: it is retried at the next pump. Other values are refusals. */
 export type AttemptResult = "sent" | "unsent" | Exclude<ProposalRefusal, "notLeader">;
 type Propose = (operation: Proposal) => AttemptResult;
 
 /** Called exactly once with the operation's result or failure, unless the operation is abandoned first. */
-export type Settle<Result> = (end: { result: Result } | { failure: OperationFailure }) => void;
+export type Settle<Result> = (end: { result: Result } | Failed) => void;
 
 export interface OperationOptions {
   readonly idempotencyKey?: string | undefined;
@@ -85,8 +86,8 @@ interface PendingOperation<Result> extends Proposal {
   readonly open: number[];
   /** When to propose again if there is still no outcome. */
   retryAtMs: number;
-  /** The reason for the latest refusal. */
-  refusal: Refusal | undefined;
+  /** The leader's latest refusal. */
+  refusal: Failed | undefined;
 }
 
 /** How long a request waits for a leader, even a request with no wait time of its own. */
@@ -102,10 +103,6 @@ const SWEEP_MS = 50;
 const SWEEP_QUEUED_MS = 1_000;
 /** A waiter times out locally this long after its wait should have ended. Lease time pauses during elections. */
 const WAIT_GRACE_MS = 10_000;
-/** The fractions of each limit available to ordinary operations, cancels and reserved operations (rule R9). */
-const FRACTION = 0.9;
-const CANCEL_FRACTION = 0.95;
-const RESERVED_FRACTION = 1;
 
 /**
  * The first stage of ingress → router → replica: numbers the operations that clients submit to this node, and tracks
@@ -188,15 +185,17 @@ export class Ingress<Command, Result> {
     onProposed?: () => void,
   ): number | undefined {
     const reserved = options.reserved ?? false;
-    if (!this.hasRoom(reserved ? RESERVED_FRACTION : FRACTION)) {
-      settle?.({ failure: "limit" });
+    const overload = this.checkLoad(reserved ? "reserved" : "ordinary");
+    if (overload !== undefined) {
+      settle?.({ failure: "limit", refusal: overload });
       return undefined;
     }
     const { floor, nextSequence: sequence } = this;
     const { idempotencyKey } = options;
     const payload = this.protocol.encode({ ingress: this.identity, sequence, floor, idempotencyKey, command });
-    if (payload.length > nodeLimits.maxProposalBytes) {
-      settle?.({ failure: "limit" });
+    const oversize = checkProposal(payload.length);
+    if (oversize !== undefined) {
+      settle?.({ failure: "limit", refusal: oversize });
       return undefined;
     }
     this.nextSequence++;
@@ -379,9 +378,8 @@ export class Ingress<Command, Result> {
     return this.lowest;
   }
 
-  private hasRoom(fraction: number): boolean {
-    if (this.outstanding.size >= nodeLimits.maxOutstandingOperations * fraction) return false;
-    return this.nextSequence - this.floor < limits.maxOperationWindow * fraction;
+  private checkLoad(priority: Priority): Refusal | undefined {
+    return checkIngress(this.outstanding.size, this.nextSequence - this.floor, priority);
   }
 
   private register(nowMs: number): void {
@@ -431,7 +429,7 @@ export class Ingress<Command, Result> {
   private expire(operation: PendingOperation<Result>, nowMs: number): void {
     this.forget(operation);
     if (operation.open.length > 0) operation.settle?.({ failure: "outcome_unknown" });
-    else operation.settle?.({ failure: operation.refusal ?? "no_leader" });
+    else operation.settle?.(operation.refusal ?? { failure: "no_leader" });
     this.cancel(operation, nowMs);
   }
 
@@ -444,14 +442,15 @@ export class Ingress<Command, Result> {
 
   /** A refused attempt fails the operation only if no other attempt may have reached a log. */
   private refuse(operation: PendingOperation<Result>, reason: Exclude<ProposalRefusal, "notLeader">): void {
-    const failure = reason === "overloaded" ? "limit" : "disk_full";
-    operation.refusal = failure;
+    const failed: Failed =
+      reason === "overloaded" ? { failure: "limit", refusal: LEADER_OVERLOADED } : { failure: "disk_full" };
+    operation.refusal = failed;
     if (operation.open.length > 0) return;
     // Operations waiting for the registration would only time out.
-    if (operation.sequence === this.registering && failure === "disk_full") this.refuseUnregistered();
+    if (operation.sequence === this.registering && reason === "diskFull") this.refuseUnregistered();
     if (operation.reserved) return;
     this.forget(operation);
-    operation.settle?.({ failure });
+    operation.settle?.(failed);
   }
 
   private refuseUnregistered(): void {
@@ -466,7 +465,7 @@ export class Ingress<Command, Result> {
 
   private submitCancels(nowMs: number): void {
     for (const sequence of this.cancels) {
-      if (!this.hasRoom(CANCEL_FRACTION)) return;
+      if (this.checkLoad("cancel") !== undefined) return;
       this.cancels.delete(sequence);
       this.submit(this.protocol.cancel(this.identity, sequence), nowMs, { reserved: true }, undefined);
     }

@@ -1,5 +1,6 @@
-import type { ApiError } from "../../../api/errors.ts";
+import { ApiError } from "../../../api/errors.ts";
 import type { Operation } from "../../../api/operation.ts";
+import { checkUnverifiedBytes, LOOKUP_RATE_EXCEEDED, PAGE_RATE_EXCEEDED, tokenRateExceeded } from "../../admission.ts";
 import { nodeLimits } from "../../limits.ts";
 import type { Requester, Run, TokenProof } from "../dispatch/handler.ts";
 import { AddressRate, TokenlessSockets } from "./addresses.ts";
@@ -11,8 +12,6 @@ import {
   expired,
   lacksGrant,
   lacksRole,
-  overLimit,
-  overRate,
   restricted,
   unknownToken,
   unverified,
@@ -62,7 +61,7 @@ export class AccessGate implements RunGate {
   ): Requester | Promise<Requester> {
     if (token === undefined || operation.access.role === "none") {
       if (operation.access.isPage === true && !this.knows(token) && !this.isWithin(this.pageRate, address)) {
-        throw overLimit("maxAddressPageRequests");
+        throw new ApiError("limit", PAGE_RATE_EXCEEDED);
       }
       return this.recheck(operation, { token: undefined, rights: undefined, address });
     }
@@ -87,9 +86,8 @@ export class AccessGate implements RunGate {
     const rights = find() ?? (await this.lookUp(operation, unproven, find, () => false));
     const { quota } = rights;
     const bytes = Math.max(proof.maxBytes, MIN_UNVERIFIED_BYTES);
-    if (quota.unverifiedBytes + bytes > nodeLimits.maxUnverifiedBytes) {
-      throw this.denied(operation, unproven, overLimit("maxUnverifiedBytes", "unverified"));
-    }
+    const refusal = checkUnverifiedBytes(quota.unverifiedBytes + bytes);
+    if (refusal !== undefined) throw this.denied(operation, unproven, new ApiError("limit", refusal));
     quota.unverifiedBytes += bytes;
     const fault = await proof.verify(rights.token).finally(() => (quota.unverifiedBytes -= bytes));
     if (fault !== undefined) throw this.denied(operation, unproven, badSignature(fault));
@@ -113,7 +111,7 @@ export class AccessGate implements RunGate {
     const { spared, role } = operation.access;
     if (spared === true || role === "none" || rights.spend(nowMs)) return true;
     if (spared === "renewals") return false;
-    throw this.denied(operation, requester, overRate(rights.token));
+    throw this.denied(operation, requester, new ApiError("limit", tokenRateExceeded(rights.token.rate)));
   }
 
   /** The check for a fast path. After `false`, the dispatcher must decide the request and report any denial. */
@@ -185,7 +183,7 @@ export class AccessGate implements RunGate {
   ): Promise<Rights> {
     const { store } = this;
     if (!this.isWithin(this.lookupRate, requester.address)) {
-      throw this.denied(operation, requester, overLimit("maxAddressLookups", "unverified"));
+      throw this.denied(operation, requester, new ApiError("limit", LOOKUP_RATE_EXCEEDED));
     }
     if (this.lookups >= nodeLimits.maxTokenLookups) {
       throw this.denied(operation, requester, unverified("too many unknown tokens are being checked: retry shortly"));

@@ -7,12 +7,12 @@ import { listSemaphores } from "../../../api/semaphores.ts";
 import { renewSession } from "../../../api/sessions.ts";
 import { listTopics } from "../../../api/topics.ts";
 import { assert } from "../../../core/kernel/assert.ts";
+import { checkToken, type Refusal, tokenRateExceeded } from "../../admission.ts";
 import type { Requester, Run, RunContext } from "../dispatch/handler.ts";
 import { reportIfAdministrative } from "./acts.ts";
 import { grantedCycle, grantedLocks, grantedQueues, grantedSemaphores, grantedTopics } from "./listings.ts";
 import { type Fields, ownInput, ownKey, predatesToken } from "./namespaces.ts";
 import type { AccessObserver } from "./observer.ts";
-import { overLimit, overRate } from "./refusals.ts";
 import type { Rights } from "./rights.ts";
 import type { TokenStore } from "./token-store.ts";
 import type { Watch, Watches } from "./watches.ts";
@@ -95,10 +95,9 @@ function changesLocks(operation: Operation): boolean {
 }
 
 function explained(gate: RunGate, context: TokenContext, error: ApiError): ApiError {
-  const { operation, requester, rights, refusal, isWithinRate } = context;
+  const { operation, requester, rights, refusal } = context;
   if (error.code === "deadlock") return grantedCycle(rights, error);
-  if (error.code === "limit" && !isWithinRate) return gate.denied(operation, requester, overRate(rights.token));
-  if (error.code === "limit" && context.isInReserve) return overLimit("maxTokenRequests");
+  if (error.details?.["limit"] === "tokenRate") return gate.denied(operation, requester, error);
   if (error.code !== "outcome_unknown" || refusal === undefined) return error;
   gate.denied(operation, requester, refusal);
   if (operation.access.role === "reader") return refusal;
@@ -111,8 +110,8 @@ function explained(gate: RunGate, context: TokenContext, error: ApiError): ApiEr
 class TokenContext implements RunContext, Watch {
   /** Why the gate has ended the request's wait. */
   refusal: ApiError | undefined;
-  /** The request exceeds its token's quota of the node. */
-  readonly isInReserve: boolean;
+  /** Set if the request exceeds its token's rate or quota. The token then gets only renewals and acks (rule R9). */
+  private readonly tokenOverload: Refusal | undefined;
   /** The request keeps its owner and its key as it sent them. */
   predatesToken = false;
 
@@ -120,10 +119,12 @@ class TokenContext implements RunContext, Watch {
     readonly operation: Operation,
     readonly requester: Requester,
     readonly rights: Rights,
-    readonly isWithinRate: boolean,
+    isWithinRate: boolean,
     private readonly transport: RunContext,
   ) {
-    this.isInReserve = rights.quota.isBusy;
+    this.tokenOverload = isWithinRate
+      ? checkToken(rights.quota.requests, "ordinary")
+      : tokenRateExceeded(rights.token.rate);
   }
 
   get idempotencyKey(): string | undefined {
@@ -136,9 +137,8 @@ class TokenContext implements RunContext, Watch {
     if (this.predatesToken) gate.unlabelledRequests++;
   }
 
-  /** Above its rate or share a token gets what all clients get from a busy node: renewals and acks only (rule R9). */
-  get isBusy(): boolean {
-    return !this.isWithinRate || this.isInReserve || this.transport.isBusy === true;
+  get overload(): Refusal | undefined {
+    return this.tokenOverload ?? this.transport.overload;
   }
 
   get signal(): RunContext["signal"] {

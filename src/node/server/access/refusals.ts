@@ -3,7 +3,6 @@ import { shownName } from "../../../api/names.ts";
 import type { Subsystem } from "../../../api/operation.ts";
 import type { AccessRole } from "../../../core/control/roles.ts";
 import type { AccessToken } from "../../../core/control/access/table.ts";
-import type { ClientLimit } from "../telemetry/http-statistics.ts";
 
 // Each denial has a `DenialReason` in `details.reason`. None repeats a token or tells whether a name exists.
 
@@ -52,16 +51,6 @@ export function lacksGrant(operation: string, subsystem: Subsystem, name?: strin
 export function restricted(operation: string): ApiError {
   const message = `${operation} concerns the whole cluster, so it needs a token that was created without --allow.`;
   return new ApiError("forbidden", { message, details: { reason: "grant" } });
-}
-
-export function overRate({ rate }: AccessToken): ApiError {
-  const message = `The token has exceeded its rate of ${rate} per second: slow down, or use a token with a higher --rate.`;
-  return new ApiError("limit", { message, details: { reason: "rate", limit: "tokenRate" } });
-}
-
-/** @param reason only for a denial */
-export function overLimit(limit: ClientLimit, reason?: "unverified"): ApiError {
-  return new ApiError("limit", { details: { limit, ...(reason && { reason }) } });
 }
 
 /** Clients retry this error on another node. */

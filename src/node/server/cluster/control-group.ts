@@ -1,5 +1,6 @@
 import type { CancelSignal, Sender } from "../../../core/kernel/interrupt.ts";
 import { ApiError } from "../../../api/errors.ts";
+import type { Refusal } from "../../admission.ts";
 import type { MembershipChange, MembershipResult } from "../../engine/consensus/membership-change.ts";
 import type { Problem } from "../../engine/health/health-rule.ts";
 import type { TransferResult } from "../../engine/consensus/transfers.ts";
@@ -27,8 +28,12 @@ export class GroupError extends Error {
    * - `outcome_unknown`: it was proposed, but no result arrived before the deadline.
    * - `limit`, `disk_full`: it was rejected because of load or lack of disk space (definite).
    * - `aborted`: the client disconnected.
+   * @param refusal names the limit, if the code is `limit`
    */
-  constructor(readonly code: "no_leader" | "outcome_unknown" | "limit" | "disk_full" | "aborted") {
+  constructor(
+    readonly code: "no_leader" | "outcome_unknown" | "limit" | "disk_full" | "aborted",
+    readonly refusal?: Refusal,
+  ) {
     super(code);
   }
 }
@@ -40,8 +45,8 @@ export interface SubmitOptions {
   readonly sender?: Sender | undefined;
   /** Receives a function that takes the grant back, for a transport that then cannot deliver it (rule L7). */
   readonly onGranted?: ((revoke: () => void) => void) | undefined;
-  /** Only reserved capacity is left (rule R9), so an acquire is rejected unless it is a renewal. */
-  readonly isBusy?: boolean | undefined;
+  /** Set if only reserved capacity is left (rule R9). An acquire gets this refusal unless it is a renewal. */
+  readonly overload?: Refusal | undefined;
   /** Called at most once, when the command has been applied and waits. */
   readonly onWaiting?: (() => void) | undefined;
 }
@@ -300,9 +305,8 @@ export interface Histogram {
 export function apiErrorOf(error: unknown, group: ControlGroup): unknown {
   if (!(error instanceof GroupError)) return error;
   if (error.code === "disk_full") return diskFull(group);
-  if (error.code === "limit") return new ApiError("limit", { details: { limit: "maxPendingRequests" } });
   // The client of an aborted request is gone, and a cancel has been proposed.
-  return new ApiError(error.code === "aborted" ? "outcome_unknown" : error.code);
+  return new ApiError(error.code === "aborted" ? "outcome_unknown" : error.code, error.refusal);
 }
 
 /** Names the nodes that have reported a full disk. */

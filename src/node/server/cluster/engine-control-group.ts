@@ -1,4 +1,5 @@
 import { ApiError } from "../../../api/errors.ts";
+import { memberMemoryShort } from "../../admission.ts";
 import type { Engine } from "../../engine/engine.ts";
 import type { GroupHost } from "../../engine/consensus/group-host.ts";
 import { operationOptions } from "../../engine/consensus/control-protocol.ts";
@@ -105,7 +106,8 @@ export class EngineControlGroup implements ControlGroup {
 
   submit(command: ControlCommand, options: SubmitOptions = {}): Promise<ControlResult> {
     if (!("principal" in command)) return this.client.submit(command, options);
-    const refusal = options.isBusy === true ? new GroupError("limit") : this.refusalOfNewLocks();
+    const { overload } = options;
+    const refusal = overload !== undefined ? new GroupError("limit", overload) : this.refusalOfNewLocks();
     const isRefused = refusal !== undefined && !this.state.isRenewal(command, options.idempotencyKey);
     const submitted = isRefused ? Promise.reject(refusal) : this.client.submit(command, options);
     return submitted.catch((error: unknown) => this.submitRenewal(command, options, error));
@@ -166,12 +168,9 @@ export class EngineControlGroup implements ControlGroup {
     if (reports.allHaveRoom) return undefined;
     const short = reports.shortReplicas.filter((replica) => this.nodeIdOf(replica) !== undefined);
     if (short.length === 0) return undefined;
-    const nodes = short.map((replica) => this.nodeIdOf(replica));
+    const nodes = short.flatMap((replica) => this.nodeIdOf(replica) ?? []);
     const holders = short.map((replica) => reports.holdersOf(replica)).find((text) => text !== "") ?? UNKNOWN_HOLDERS;
-    return new ApiError("limit", {
-      message: `Memory is short on ${nodes.join(", ")}. ${holders} The request had no effect.`,
-      details: { limit: "memoryBudget", nodes },
-    });
+    return new ApiError("limit", memberMemoryShort(nodes, holders));
   }
 
   /** The refusal of new data for the sake of a disk that has only its reserve left (rule D12). */

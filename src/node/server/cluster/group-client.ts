@@ -4,7 +4,7 @@ import type { OperationOptions, Settle } from "../../engine/consensus/ingress.ts
 import type { Engine } from "../../engine/engine.ts";
 import type { CancelSignal } from "../../../core/kernel/interrupt.ts";
 import type { GroupId } from "../../../core/raft/types.ts";
-import { nodeLimits } from "../../limits.ts";
+import { checkGroup } from "../../admission.ts";
 import { withResolvers } from "../promises.ts";
 import { GroupError, type SubmitOptions } from "./control-group.ts";
 import { CommandTimer } from "../telemetry/tracing/command-timer.ts";
@@ -16,9 +16,6 @@ export interface GroupClientOptions<Command> {
   /** The error to report if the group has stopped. */
   readonly stoppedError: () => ApiError | undefined;
 }
-
-/** The share of pending requests open to ordinary commands. The rest is for releases and keepalives (rule R9). */
-const UNRESERVED_FRACTION = 0.9;
 
 /** A promise-based client for one Raft group. It applies admission limits, then submits to the group's ingress. */
 export class GroupClient<Command, Result> {
@@ -82,6 +79,7 @@ export class GroupClient<Command, Result> {
       else timer.failed(outcome.failure);
       if ("result" in outcome && ingressOptions.cancellable === true) onGranted?.(() => this.revoke(ingress, sequence));
       if ("result" in outcome) resolve(outcome.result);
+      else if (outcome.failure === "limit") reject(new GroupError("limit", outcome.refusal));
       else
         reject((outcome.failure === "no_leader" ? this.stoppedError() : undefined) ?? new GroupError(outcome.failure));
     };
@@ -168,9 +166,8 @@ export class GroupClient<Command, Result> {
     // Otherwise every request would wait for a leader that cannot be elected, and one lost shard would stall the list
     // of all queues.
     if (this.engine.shards.remnantsOf(this.group) !== undefined) return lostShard(this.group);
-    if (this.pending >= nodeLimits.maxPendingRequests * (reserved ? 1 : UNRESERVED_FRACTION))
-      return new GroupError("limit");
-    return undefined;
+    const refusal = checkGroup(this.pending, reserved ? "reserved" : "ordinary");
+    return refusal && new GroupError("limit", refusal);
   }
 
   /**

@@ -1,6 +1,6 @@
 import { ApiError } from "../../../api/errors.ts";
+import { checkFeature } from "../../admission.ts";
 import { type NodeClock, systemClock } from "../../io/clocks.ts";
-import { nodeLimits } from "../../limits.ts";
 import { withResolvers } from "../promises.ts";
 import { GroupError, type ObserveOptions } from "./control-group.ts";
 
@@ -59,10 +59,11 @@ export class Observers {
    */
   wait(name: string, { after, waitMs, signal }: ObserveOptions): Promise<void> {
     const { promise, resolve, reject } = withResolvers<void>();
+    const refusal = checkFeature("maxObservers", this.observerCount);
     if (signal?.aborted === true) reject(new GroupError("aborted"));
     else if (this.broken) reject(new GroupError("no_leader"));
     else if (this.closed || waitMs <= 0 || this.observed.revision(name) !== after) resolve();
-    else if (this.observerCount >= nodeLimits.maxObservers) reject(tooManyObservers());
+    else if (refusal !== undefined) reject(new ApiError("limit", refusal));
     else {
       const aborted = (): void => {
         leave();
@@ -150,11 +151,4 @@ export class Observers {
     watch.stopListening();
     this.watches.delete(name);
   }
-}
-
-export function tooManyObservers(): ApiError {
-  return new ApiError("limit", {
-    message: "Too many requests on this node are waiting for a change: retry later, or try another node.",
-    details: { limit: "maxObservers" },
-  });
 }

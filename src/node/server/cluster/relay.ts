@@ -3,10 +3,11 @@
  * That member checks the client's token itself. It does not get the header, so a request cannot circle.
  */
 import { Agent } from "node:https";
-import { ApiError, type ErrorBody } from "../../../api/errors.ts";
+import { ApiError, type ErrorBody, throwIfRefused } from "../../../api/errors.ts";
 import type { OperationOutput } from "../../../api/operation.ts";
 import { readHostPort } from "../../../api/text/addresses.ts";
 import { messageOf } from "../../../core/kernel/thrown.ts";
+import { checkFeature } from "../../admission.ts";
 import { nodeLimits } from "../../limits.ts";
 import type { Run } from "../dispatch/handler.ts";
 import { type DialMember, httpRequest, RELAY_HEADER } from "../outgoing/http-request.ts";
@@ -48,8 +49,8 @@ export function withRelay(
           message: "Mufakat-Relay-To names no member that is connected to this node.",
         });
       }
-      if (pending > nodeLimits.maxRelayedRequests)
-        throw new ApiError("limit", { details: { limit: "maxRelayedRequests" } });
+      // `pending` includes this request.
+      throwIfRefused(checkFeature("maxRelayedRequests", pending - 1));
       const { pathname, search } = new URL(request.url, "http://localhost");
       const method = operation.retry === "read" ? "GET" : "POST";
       const failure = method === "GET" ? "not_ready" : "outcome_unknown";

@@ -1,11 +1,10 @@
 import { stoppingError } from "../../../api/connection.ts";
-import { ApiError } from "../../../api/errors.ts";
-import { isLongPoll, type Operation } from "../../../api/operation.ts";
+import { ApiError, throwIfRefused } from "../../../api/errors.ts";
+import { isLongPoll } from "../../../api/operation.ts";
 import type { ChurnSet } from "../../../core/kernel/churn.ts";
 import type { Interrupt } from "../../../core/kernel/interrupt.ts";
-import { nodeLimits } from "../../limits.ts";
+import { checkNode, checkToken, type Refusal, type TransportLoad } from "../../admission.ts";
 import type { AccessGate } from "../access/gate.ts";
-import { overLimit } from "../access/refusals.ts";
 import type { TokenQuota } from "../access/token-quota.ts";
 import type { Intake } from "../memory/intake.ts";
 import { HttpStatistics } from "../telemetry/http-statistics.ts";
@@ -40,8 +39,6 @@ export interface DispatcherDependencies {
   readonly onTracedError?: ((code: string, route: string, traceId: string) => void) | undefined;
 }
 
-/** The limit on ordinary requests in flight. The remaining tenth is reserved (rule R9). */
-export const UNRESERVED_REQUESTS = nodeLimits.maxPendingRequests * 0.9;
 /** The nginx status for a client that disconnected before the reply. It is only counted, never sent. */
 const CLIENT_CLOSED_REQUEST = 499;
 
@@ -50,7 +47,7 @@ type AnyExchange = Exchange<{ readonly status: number }>;
 /**
  * Takes every request of every transport from its arrival to its reply. A transport only translates: see
  * {@link Exchange}. The first refusal wins, in this order: the token and its role, the token's quota of the node, the
- * node's limit on requests, the input, a late write, and then the token's grants and rate.
+ * node's limits, the input, a late write, and then the token's grants and rate. `admission.ts` lists every cause of a 429.
  */
 export class Dispatcher {
   readonly access: AccessGate | undefined;
@@ -75,19 +72,14 @@ export class Dispatcher {
     return this.deps.tracer !== undefined;
   }
 
-  /** Whether only the reserved capacity is left. */
-  get isBusy(): boolean {
-    return this.statistics.inFlight > UNRESERVED_REQUESTS;
-  }
-
   /** The waiting HTTP requests and the WebSockets. */
   get heldSockets(): number {
     return (this.waits?.size ?? 0) + this.statistics.connections;
   }
 
-  /** Whether the node has capacity for a request that is already counted as in flight. */
-  hasRoomFor({ reserved }: Operation): boolean {
-    return this.statistics.inFlight <= (reserved === undefined ? UNRESERVED_REQUESTS : nodeLimits.maxPendingRequests);
+  /** The refusal that an ordinary request would get now. A transport offers it as `RunContext.overload`. */
+  overloadOf(load: TransportLoad): Refusal | undefined {
+    return checkNode(this.statistics.inFlight, load, "ordinary");
   }
 
   /**
@@ -106,9 +98,8 @@ export class Dispatcher {
       const requester = this.authenticate(exchange, trace);
       exchange.requester = requester instanceof Promise ? await requester : requester;
       quota = exchange.requester?.rights?.quota;
-      if (quota?.begin(operation) === false) throw overLimit("maxTokenRequests");
-      exchange.check();
-      if (!this.hasRoomFor(operation)) throw overLimit("maxPendingRequests");
+      if (quota !== undefined) quota.requests++;
+      this.admit(exchange, quota);
       const read = exchange.read();
       const fields = read instanceof Promise ? await read : read;
       trace ??= this.startSpan(exchange);
@@ -127,7 +118,7 @@ export class Dispatcher {
       reply = exchange.fail(error, traceId);
     } finally {
       this.statistics.inFlight--;
-      quota?.end();
+      if (quota !== undefined) quota.requests--;
       exchange.end();
     }
     const status =
@@ -155,6 +146,15 @@ export class Dispatcher {
     const isTurnedAway =
       thrown.code === "no_leader" && thrown.details === undefined && this.deps.stopCause?.() !== undefined;
     return isTurnedAway ? stoppingError() : thrown;
+  }
+
+  /** Stages 3 and 4 of admission control, and the transport's checks. The counts include the request. @throws {ApiError} */
+  private admit(exchange: AnyExchange, quota: TokenQuota | undefined): void {
+    const { access, reserved } = exchange.endpoint.operation;
+    const isSpared = access.spared !== undefined || access.role === "none";
+    throwIfRefused(quota && checkToken(quota.requests, isSpared ? "reserved" : "ordinary"));
+    exchange.check();
+    throwIfRefused(checkNode(this.statistics.inFlight, exchange, reserved === undefined ? "ordinary" : "reserved"));
   }
 
   /** Whether a request failed because its client left or the node stops as planned. Neither is a server error. */

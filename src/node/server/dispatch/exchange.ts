@@ -1,6 +1,7 @@
 import type { ApiError } from "../../../api/errors.ts";
 import type { Operation } from "../../../api/operation.ts";
 import type { Sender } from "../../../core/kernel/interrupt.ts";
+import type { TransportLoad } from "../../admission.ts";
 import type { RouteStatistics } from "../telemetry/http-statistics.ts";
 import type { Attributes } from "../telemetry/tracing/trace.ts";
 import type { Stalls } from "./stalls.ts";
@@ -20,7 +21,7 @@ export interface Endpoint {
  * order of this list, and any of them may refuse the request by throwing an `ApiError`. The same object is the handler's
  * context, so a request needs no other allocation.
  */
-export interface Exchange<Reply extends { readonly status: number }> extends RunContext {
+export interface Exchange<Reply extends { readonly status: number }> extends RunContext, TransportLoad {
   readonly endpoint: Endpoint;
   /** When the request arrived, by `performance.now()`. */
   readonly startMs: number;

@@ -2,6 +2,7 @@ import type { z } from "zod";
 import type { CancelSignal, Sender } from "../../../core/kernel/interrupt.ts";
 import type { Operation, OperationInput, OperationOutput } from "../../../api/operation.ts";
 import type { AccessToken } from "../../../core/control/access/table.ts";
+import type { Refusal } from "../../admission.ts";
 import type { Rights } from "../access/rights.ts";
 
 // The transports, the gate and every handler import these types, so this file imports none of them.
@@ -38,8 +39,8 @@ export interface RunContext {
   readonly sender?: Sender | undefined;
   /** Undefined if the node does not check tokens. */
   readonly requester?: Requester | undefined;
-  /** Only reserved capacity is left: see `SubmitOptions`. */
-  readonly isBusy?: boolean | undefined;
+  /** Set if only reserved capacity is left (rule R9). The handler throws it unless the request renews or releases. */
+  readonly overload?: Refusal | undefined;
   /** Tells the client that the request was applied and now waits. Absent if the transport has only final replies. */
   readonly onWaiting?: (() => void) | undefined;
   /** Receives a function that takes the grant back, for a transport that then cannot deliver it (rule L7). */

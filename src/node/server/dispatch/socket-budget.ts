@@ -1,5 +1,5 @@
-import { ApiError } from "../../../api/errors.ts";
 import type { Logger } from "../../../core/kernel/logger.ts";
+import { descriptorsShort, type Refusal } from "../../admission.ts";
 import { nodeLimits } from "../../limits.ts";
 
 /** A shortage lasts until nothing has been refused for this long, so that the log has one line for it. */
@@ -46,7 +46,7 @@ export class SocketBudget {
    * @param held the waiting requests and the WebSockets
    * @param socket the client's address and port
    */
-  refusalOfWait(held: number, socket: string): ApiError | undefined {
+  refusalOfWait(held: number, socket: string): Refusal | undefined {
     const { known } = this;
     if (!known.delete(socket) && this.inUse(held) >= this.maxForWaits) return this.refusal();
     known.add(socket);
@@ -54,7 +54,7 @@ export class SocketBudget {
     return undefined;
   }
 
-  refusalOfConnection(held: number): ApiError | undefined {
+  refusalOfConnection(held: number): Refusal | undefined {
     return this.inUse(held) >= this.maxForConnections ? this.refusal() : undefined;
   }
 
@@ -67,14 +67,11 @@ export class SocketBudget {
     return Math.max(held, this.open);
   }
 
-  private refusal(): ApiError {
+  private refusal(): Refusal {
     const { limit, nodeId } = this;
     const cause = `clients hold most of its ${limit} file descriptors`;
     if (!this.isShort) this.log.warn({ limit }, `this node refuses new waits, because ${cause}: raise \`ulimit -n\``);
     this.refusedAtMs = performance.now();
-    return new ApiError("limit", {
-      message: `${nodeId} refuses new waits, because ${cause}. Retry, or raise its \`ulimit -n\`. The request had no effect.`,
-      details: { limit: "spareDescriptors", nodes: [nodeId] },
-    });
+    return descriptorsShort(nodeId, limit);
   }
 }

@@ -1,10 +1,10 @@
+import { throwIfRefused } from "../../../api/errors.ts";
+import { checkFeature } from "../../admission.ts";
 import type { NodeClock } from "../../io/clocks.ts";
 import { MAX_MS } from "../../../core/jobs/fields.ts";
 import type { AnswerOf } from "../../../core/jobs/queries.ts";
 import { type CancelSignal, Interrupt } from "../../../core/kernel/interrupt.ts";
-import { nodeLimits } from "../../limits.ts";
 import { GroupError } from "../cluster/control-group.ts";
-import { tooManyObservers } from "../cluster/observers.ts";
 
 /** If a woken worker has not claimed its job after this time, the next worker is woken. */
 const HANDOVER_MS = 100;
@@ -57,7 +57,7 @@ export class IdleWorkers {
   ): Promise<number> {
     if (seen.isReady) return seen.type === "backlog" ? Math.max(1, seen.jobs) : 1;
     if (worker.signal?.aborted === true) throw new GroupError("aborted");
-    if (this.count >= nodeLimits.maxObservers) throw tooManyObservers();
+    throwIfRefused(checkFeature("maxObservers", this.count));
     const line = this.lines.get(queue) ?? { workers: new Map(), emptied: new Interrupt() };
     const called = this.join(queue, line, worker);
     if (line.workers.size === 1) {

@@ -1,7 +1,6 @@
 import { ApiError } from "../../../api/errors.ts";
-import { GroupError } from "../cluster/control-group.ts";
 import { DEFAULT_METRICS_QUEUES } from "../configuration.ts";
-import { QueueError } from "../queues/backend.ts";
+import { toQueueError } from "../queues/embedded/shard-client.ts";
 import type { QueueSubsystem } from "../queues/open.ts";
 import { queueApiError } from "../queues/operations/store.ts";
 import type { NodeContext, Subsystem } from "../subsystem.ts";
@@ -35,7 +34,7 @@ export function openJobs(context: NodeContext, { shards: hosted, pacer }: QueueS
     },
     tick: () => trimmer.tick(context.engine.disk.isAnyRefusing, clock.monotonicMs()),
     tickMs: TRIM_EVERY_MS,
-    apiError: (error) => queueApiError(error instanceof GroupError ? new QueueError(error.code) : error),
+    apiError: (error) => queueApiError(toQueueError(error)),
     metrics: jobMetrics(hosted, context.configuration.metricsQueues ?? DEFAULT_METRICS_QUEUES, wallMs),
     refuse: () => jobs.close(),
   };

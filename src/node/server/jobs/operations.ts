@@ -8,7 +8,6 @@ import { encode } from "../../../core/machine/variants.ts";
 import { isReservedBatch, runJobs } from "../../../core/queue/jobs.ts";
 import { Base64Bytes, base64Of } from "../../../api/text/base64.ts";
 import type { Register } from "../dispatch/handler.ts";
-import { QueueError } from "../queues/backend.ts";
 import { changeOptions } from "../queues/operations/store.ts";
 import { listFigures } from "./figures.ts";
 import type { JobShards } from "./job-shards.ts";
@@ -23,7 +22,8 @@ export interface JobDependencies {
 
 export function jobOperations(register: Register, { shards, admit, wallMs }: JobDependencies): void {
   register(executeJobs, async ({ prefix, commands, request_id }, context) => {
-    if (context.isBusy === true && !isReservedBatch({ commands })) throw new QueueError("limit");
+    const { overload } = context;
+    if (overload !== undefined && !isReservedBatch({ commands })) throw new ApiError("limit", overload);
     // A scheduler needs no admission, because an application sets it at startup, before its workers can free memory.
     if (commands.some((each) => "jobs" in each || (each.type === "transfer" && !isDrop(each.step)))) admit();
     try {

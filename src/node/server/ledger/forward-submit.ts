@@ -5,11 +5,11 @@
 import { Agent } from "node:http";
 import { Agent as SecureAgent } from "node:https";
 import type { z } from "zod";
-import { ApiError, type ErrorBody } from "../../../api/errors.ts";
+import { ApiError, type ErrorBody, throwIfRefused } from "../../../api/errors.ts";
 import { toJsonText } from "../../../api/json-text.ts";
 import type { submitEntry } from "../../../api/ledger/operations.ts";
 import { errorCode } from "../../../core/kernel/thrown.ts";
-import { nodeLimits } from "../../limits.ts";
+import { checkFeature } from "../../admission.ts";
 import type { MemberStatus } from "../cluster/control-group.ts";
 import { type DialMember, type HttpAnswer, httpRequest } from "../outgoing/http-request.ts";
 import { callMember, type MemberError } from "../cluster/member-requests.ts";
@@ -31,8 +31,7 @@ export class SubmitForwarder {
     { operation, certificate, ...fields }: z.output<typeof submitEntry.input>,
     token: string | undefined,
   ): Promise<Submitted> {
-    if (this.pending >= nodeLimits.maxLedgerRequests)
-      throw new ApiError("limit", { details: { limit: "maxLedgerRequests" } });
+    throwIfRefused(checkFeature("maxLedgerRequests", this.pending));
     const given = Object.entries(fields).filter(([, value]) => value !== undefined);
     const query = new URLSearchParams(given.map(([name, value]) => [name, String(value)]));
     const body = operation.bytes.slice();

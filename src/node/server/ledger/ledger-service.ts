@@ -2,7 +2,8 @@ import { unreachable } from "../../../core/kernel/assert.ts";
 import { toHex } from "../../../core/kernel/portable.ts";
 import type { RequestResult } from "../../../core/ledger/ledger.ts";
 import type { MakeAdversary } from "../../../core/pbft/adversary.ts";
-import { ApiError } from "../../../api/errors.ts";
+import { ApiError, throwIfRefused } from "../../../api/errors.ts";
+import { checkFeature } from "../../admission.ts";
 import type { LedgerHost, LedgerTicket } from "../../engine/ledger/ledger-host.ts";
 import type { SignatureChecks } from "../../engine/ledger/signature-verifier.ts";
 import type { Ed25519KeyPair } from "../../io/crypto/ed25519.ts";
@@ -18,7 +19,6 @@ import {
 import { requestBytes } from "../../../core/pbft/statement.ts";
 import type { Client, PbftRequest } from "../../../core/pbft/types.ts";
 import { Validators } from "../../../core/pbft/validators.ts";
-import { nodeLimits } from "../../limits.ts";
 import { sleep, withResolvers } from "../promises.ts";
 import { earlierEntry } from "./earlier-entry.ts";
 import type { OwnKeyClaim } from "./key-claim.ts";
@@ -120,9 +120,7 @@ export class LedgerService {
    * @throws {ApiError}
    */
   async submit(wanted: WantedEntry): Promise<EntryProof> {
-    if (this.pending >= nodeLimits.maxLedgerRequests) {
-      throw new ApiError("limit", { details: { limit: "maxLedgerRequests" } });
-    }
+    throwIfRefused(checkFeature("maxLedgerRequests", this.pending));
     this.pending++;
     try {
       const earlier = this.past && !this.isLedgersOwn(wanted) && (await earlierEntry(this.past, this, wanted));

@@ -1,5 +1,5 @@
-import { ApiError } from "../../../api/errors.ts";
 import { limits } from "../../../core/kernel/limits.ts";
+import { type Refusal, requestMemoryFull } from "../../admission.ts";
 import { nodeLimits } from "../../limits.ts";
 import type { Pressure } from "./budget.ts";
 
@@ -22,6 +22,8 @@ export type Turn = (hasRoom: boolean) => void;
  * They are refused only if the node cannot hold them either, or if their turn does not come.
  */
 export class Intake {
+  /** What a request gets that can neither work nor wait. */
+  readonly refusal: Refusal;
   /** The requests and frames that have had to wait. */
   delays = 0;
   /** The runtime keeps a buffer for each open connection, as large as its largest frame. This is their sum. */
@@ -41,10 +43,11 @@ export class Intake {
 
   /** @param began learns the size of each request whose work begins */
   constructor(
-    private readonly nodeId: string,
+    nodeId: string,
     private readonly budgetBytes: number,
     private readonly began: (bytes: number) => void,
   ) {
+    this.refusal = requestMemoryFull(nodeId);
     this.follow("none");
   }
 
@@ -126,13 +129,6 @@ export class Intake {
 
   uploadEnded(abort: () => void): void {
     this.uploads.delete(abort);
-  }
-
-  refusal(): ApiError {
-    return new ApiError("limit", {
-      message: `Requests under way fill their share of the memory budget of ${this.nodeId}: retry shortly, or send fewer at once. The request had no effect.`,
-      details: { limit: "memoryBudget", nodes: [this.nodeId] },
-    });
   }
 
   /** Aborts the oldest upload if it is slow, so that a few stalled clients cannot keep all others out. */

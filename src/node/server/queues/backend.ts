@@ -1,3 +1,4 @@
+import type { Refusal } from "../../admission.ts";
 import type { RedisDurability } from "../../io/redis/server-checks.ts";
 import type { CancelSignal, Sender } from "../../../core/kernel/interrupt.ts";
 import type { QueueSettings } from "../../../core/queue/queue-settings.ts";
@@ -52,9 +53,11 @@ export type QueueFailure =
 export class QueueError extends Error {
   override name = "QueueError";
 
+  /** @param refusal names the limit, if the code is `limit` */
   constructor(
     readonly code: QueueFailure,
     message: string = code,
+    readonly refusal?: Refusal,
   ) {
     super(message);
   }

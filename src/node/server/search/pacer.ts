@@ -1,4 +1,5 @@
-import { ApiError } from "../../../api/errors.ts";
+import { throwIfRefused } from "../../../api/errors.ts";
+import { checkFeature } from "../../admission.ts";
 import type { NodeClock } from "../../io/clocks.ts";
 import { nodeLimits } from "../../limits.ts";
 
@@ -30,7 +31,7 @@ export class SearchPacer {
    * @throws {ApiError} `limit`, or what a step throws
    */
   async run(step: () => Promise<boolean>, isRemote: boolean): Promise<void> {
-    if (this.searches >= nodeLimits.maxSearches) throw new ApiError("limit", { details: { limit: "maxSearches" } });
+    throwIfRefused(checkFeature("maxSearches", this.searches));
     this.searches++;
     try {
       const untilMs = this.clock.monotonicMs() + nodeLimits.maxSearchMs;

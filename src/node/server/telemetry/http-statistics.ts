@@ -24,6 +24,10 @@ export const CLIENT_LIMITS = [
   "maxUnverifiedBytes",
   "maxConnections",
   "maxPendingRequests",
+  "maxOutstandingOperations",
+  "maxOperationWindow",
+  "maxProposalBytes",
+  "maxUncommittedBytes",
   "spareDescriptors",
 ] as const satisfies readonly (keyof typeof limits | keyof typeof nodeLimits)[];
 export type ClientLimit = (typeof CLIENT_LIMITS)[number];

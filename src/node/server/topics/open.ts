@@ -1,7 +1,6 @@
 import { ApiError } from "../../../api/errors.ts";
-import { GroupError } from "../cluster/control-group.ts";
 import { DEFAULT_METRICS_QUEUES } from "../configuration.ts";
-import { QueueError } from "../queues/backend.ts";
+import { toQueueError } from "../queues/embedded/shard-client.ts";
 import type { QueueSubsystem } from "../queues/open.ts";
 import { queueApiError } from "../queues/operations/store.ts";
 import type { NodeContext, Subsystem } from "../subsystem.ts";
@@ -46,7 +45,7 @@ export function openTopics(context: NodeContext, { shards: hosted }: QueueSubsys
       topicOperations(register, deps);
     },
     tick: () => forwarder.tick(),
-    apiError: (error) => queueApiError(error instanceof GroupError ? new QueueError(error.code) : error),
+    apiError: (error) => queueApiError(toQueueError(error)),
     metrics: topicMetrics({ shards: hosted, counters, waitingReads: () => reader.waitingCount, wallMs, limit }),
     refuse() {
       reader.close();

@@ -90,8 +90,9 @@ describe("on a full disk (rule R9)", () => {
 });
 
 test("a busy node accepts only renewals", async () => {
+  const overload = { details: { limit: "maxPendingRequests" } } as const;
   const node = new FullNode();
   node.log.acquire("x", owner("a"));
-  expect(await node.group.submit(acquire("x", owner("a")), { isBusy: true })).toEqual(DONE);
-  await expect(node.group.submit(acquire("x", once("b")), { isBusy: true })).rejects.toThrow("limit");
+  expect(await node.group.submit(acquire("x", owner("a")), { overload })).toEqual(DONE);
+  await expect(node.group.submit(acquire("x", once("b")), { overload })).rejects.toThrow("limit");
 });

@@ -22,7 +22,7 @@ test.each([
   expect(budget.refusalOfConnection(connections - 1)).toBeUndefined();
   expect(budget.isShort).toBe(false);
   expect(budget.refusalOfWait(waits, "b")?.details).toEqual({ limit: "spareDescriptors", nodes: ["node1"] });
-  expect(budget.refusalOfConnection(connections)?.code).toBe("limit");
+  expect(budget.refusalOfConnection(connections)?.details.limit).toBe("spareDescriptors");
   expect(budget.isShort).toBe(true);
 });
 

@@ -1,8 +1,8 @@
+import { throwIfRefused } from "../../../../api/errors.ts";
 import type { JobEvent } from "../../../../core/jobs/events.ts";
 import type { FoundJob } from "../../../../core/jobs/search-fields.ts";
 import { type CancelSignal, Interrupt } from "../../../../core/kernel/interrupt.ts";
-import { nodeLimits } from "../../../limits.ts";
-import { tooManyObservers } from "../../cluster/observers.ts";
+import { checkFeature } from "../../../admission.ts";
 import type { JobQueue } from "./job-queue.ts";
 import { pause } from "./pause.ts";
 
@@ -77,7 +77,7 @@ export class Outcomes {
   }
 
   private join(key: string, id: string, waiter: Waiter): Listener {
-    if (this.count >= nodeLimits.maxObservers) throw tooManyObservers();
+    throwIfRefused(checkFeature("maxObservers", this.count));
     const listener = this.listeners.get(key) ?? { waiters: new Map(), emptied: new Interrupt(), isReading: false };
     this.listeners.set(key, listener);
     listener.waiters.set(id, (listener.waiters.get(id) ?? new Set<Waiter>()).add(waiter));

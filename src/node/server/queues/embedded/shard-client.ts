@@ -139,9 +139,15 @@ export function viewOf(
   return { ...view, id: idOf(shard, message), dueInMs: Math.max(0, dueAtMs - nowMs) };
 }
 
+/** Converts a {@link GroupError} to a {@link QueueError}. Other errors pass through. */
+export function toQueueError(error: unknown): unknown {
+  return error instanceof GroupError
+    ? new QueueError(error.code satisfies QueueFailure, undefined, error.refusal)
+    : error;
+}
+
 function rethrow(error: unknown): never {
-  if (error instanceof GroupError) throw new QueueError(error.code satisfies QueueFailure);
-  throw error;
+  throw toQueueError(error);
 }
 
 /** Whether a queue's own bound has refused the messages (rule U9). */

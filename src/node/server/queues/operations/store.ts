@@ -102,10 +102,10 @@ export function changeOptions(
 /** Converts a {@link QueueError} to an `ApiError`. Other errors pass through. */
 export function queueApiError(error: unknown): unknown {
   if (!(error instanceof QueueError)) return error;
-  const { code, message } = error;
+  const { code, message, refusal } = error;
   // The client of an aborted request is gone.
   if (code === "aborted") return new ApiError("outcome_unknown");
-  if (code === "limit" && message === code) return new ApiError("limit", { details: { limit: "maxPendingRequests" } });
+  if (refusal !== undefined) return new ApiError("limit", refusal);
   // Keep the backend's message if it has one.
   return new ApiError(code, message === code ? {} : { message });
 }

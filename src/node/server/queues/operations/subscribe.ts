@@ -9,7 +9,7 @@ import type { QueueStore } from "./store.ts";
 
 /** The handler for workers (rule U4). */
 export function subscribeOperation(register: Register, store: QueueStore): void {
-  register(subscribe, async (input, { signal, onWaiting, isBusy }) => {
+  register(subscribe, async (input, { signal, onWaiting, overload }) => {
     const { queue, subscription, epoch, credit: max, visibility: visibilityMs, ack_tokens: acks = [], held } = input;
     const { worker, with_failures: withFailures } = input;
     const { backend } = store;
@@ -19,7 +19,7 @@ export function subscribeOperation(register: Register, store: QueueStore): void 
     const request: SubscribeRequest = { subscription, epoch, max, waitMs, visibilityMs, acks, held, report };
     let subscribed: Subscribed<JsonBytes>;
     try {
-      if (isBusy === true) throw new QueueError("limit");
+      if (overload !== undefined) throw new ApiError("limit", overload);
       subscribed = await backend.subscribe(queue, request, { signal, onWaiting });
     } catch (error) {
       if (!lacksCapacity(error) || !endsDeliveries(request)) throw error;

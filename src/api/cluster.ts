@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { CONTINUITY_LEVEL } from "../core/kernel/feature-level.ts";
+import { capability } from "../core/kernel/feature-level.ts";
 import { Consistency, integer, Name } from "./names.ts";
 import { controlReadErrors, controlWriteErrors, operation } from "./operation.ts";
 import { Durability } from "./queues/fields.ts";
@@ -316,7 +316,7 @@ export const recordBackup = operation({
   access: { role: "operator", scope: "all", spared: true, forBackups: true },
   retry: { insteadOfKey: "`cluster_id` and `taken_at_ms`" },
   audit: ["taken_at_ms"],
-  since: CONTINUITY_LEVEL,
+  since: capability.fullBackups,
 });
 
 export const health = operation({

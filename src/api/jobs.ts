@@ -4,7 +4,7 @@ import { mayOverwrite, OPERATOR_COMMANDS, queuesOf } from "../core/jobs/commands
 import { splitQueueKey } from "../core/jobs/fields.ts";
 import { jobQuery } from "../core/jobs/queries.ts";
 import { DecodeError } from "../core/kernel/bytes.ts";
-import { JOBS_LEVEL, LEVEL_0_6 } from "../core/kernel/feature-level.ts";
+import { capability } from "../core/kernel/feature-level.ts";
 import { limits } from "../core/kernel/limits.ts";
 import { utf8Length } from "../core/kernel/utf8.ts";
 import type { Field } from "../core/machine/fields.ts";
@@ -86,7 +86,7 @@ export const executeJobs = operation({
   retry: "request_id",
   overwrites: ({ commands }) => mayOverwrite(commands),
   audit: ["queues", "acts"],
-  since: JOBS_LEVEL,
+  since: capability.jobs,
   reserved: "renewals",
   stores: true,
   attaches: ["commands", "results"],
@@ -117,7 +117,7 @@ export const queryJobs = operation({
   },
   retry: "read",
   audit: false,
-  since: JOBS_LEVEL,
+  since: capability.jobs,
 });
 
 export const jobQueueFigures = {
@@ -170,7 +170,7 @@ export const listJobQueues = operation({
   access: { role: "reader", scope: "jobs", names: () => [] },
   retry: "read",
   audit: false,
-  since: JOBS_LEVEL,
+  since: capability.jobs,
 });
 
 export const listJobFailures = operation({
@@ -202,7 +202,7 @@ export const listJobFailures = operation({
   access: { role: "reader", scope: "jobs", names: ({ queue }) => [queue] },
   retry: "read",
   audit: false,
-  since: JOBS_LEVEL,
+  since: capability.jobs,
 });
 
 const JobBound = z.strictObject({
@@ -233,5 +233,5 @@ export const changeJobBound = operation({
   retry: "unsafe",
   overwrites: true,
   audit: ["max_bytes"],
-  since: LEVEL_0_6,
+  since: capability.jobBounds,
 });

@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { CORRECTIONS_LEVEL, LEVEL_0_6, MEMBERSHIP_LEVEL } from "../core/kernel/feature-level.ts";
+import { capability } from "../core/kernel/feature-level.ts";
 import { isWildcard, readHostPort } from "./text/addresses.ts";
 import { limits } from "../core/kernel/limits.ts";
 import { QueueReplicas } from "./cluster.ts";
@@ -66,7 +66,7 @@ export const addNode = operation({
   retry: "unsafe",
   overwrites: true,
   audit: ["node_id", "peer_address", "replace", "status"],
-  since: MEMBERSHIP_LEVEL,
+  since: capability.membership,
 });
 
 export const recoverShard = operation({
@@ -91,7 +91,7 @@ export const recoverShard = operation({
   access: { role: "admin", scope: "all" },
   retry: "unsafe",
   audit: ["shard", "accept_loss", "status", "node_id"],
-  since: CORRECTIONS_LEVEL,
+  since: capability.shardRecovery,
 });
 
 export const removeNode = operation({
@@ -107,7 +107,7 @@ export const removeNode = operation({
   retry: "unsafe",
   overwrites: true,
   audit: ["node_id", "status"],
-  since: MEMBERSHIP_LEVEL,
+  since: capability.membership,
 });
 
 export const setReplicas = operation({
@@ -126,5 +126,5 @@ export const setReplicas = operation({
   retry: "unsafe",
   overwrites: true,
   audit: ["queue_replicas", "status"],
-  since: LEVEL_0_6,
+  since: capability.replicaCount,
 });

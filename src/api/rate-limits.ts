@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { LEVEL_0_4 } from "../core/kernel/feature-level.ts";
+import { capability } from "../core/kernel/feature-level.ts";
 import { limits } from "../core/kernel/limits.ts";
 import { duration, integer, Name } from "./names.ts";
 import { operation } from "./operation.ts";
@@ -37,7 +37,7 @@ export const takeRate = operation({
   retry: "unsafe",
   overwrites: true,
   audit: false,
-  since: LEVEL_0_4,
+  since: capability.rateLimits,
 });
 
 export const resetRate = operation({
@@ -50,5 +50,5 @@ export const resetRate = operation({
   retry: "unsafe",
   overwrites: true,
   audit: false,
-  since: LEVEL_0_4,
+  since: capability.rateLimits,
 });

@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { LEVEL_0_7 } from "../core/kernel/feature-level.ts";
+import { capability } from "../core/kernel/feature-level.ts";
 import { limits } from "../core/kernel/limits.ts";
 import { utf8Length } from "../core/kernel/utf8.ts";
 import { AnyJson } from "./json-text.ts";
@@ -8,7 +8,7 @@ import { operation } from "./operation.ts";
 import { numbered, numberedErrors, QueueName, readErrors, ReceiveMax, ReceiveWait } from "./queues/fields.ts";
 
 const DEFAULT_PAGE = 100;
-const since = LEVEL_0_7;
+const since = capability.topics;
 const topicReadErrors = [...readErrors, "feature_level"] as const;
 const ofTopic = { scope: "topics", names: ({ topic }: { readonly topic: string }) => [topic] } as const;
 const ofQueue = { scope: "queues", names: ({ queue }: { readonly queue: string }) => [queue] } as const;

@@ -1,7 +1,7 @@
 /* Valid logs for both state machines, at each feature level. */
+import { FEATURE_LEVEL } from "../../src/core/kernel/feature-level.ts";
 import {
   CORRECTIONS_LEVEL,
-  FEATURE_LEVEL,
   LEVEL_0_2,
   LEVEL_0_4,
   LEVEL_0_5,
@@ -9,7 +9,7 @@ import {
   LEVEL_0_7,
   SQS_LEVEL,
   WORKER_LEVEL,
-} from "../../src/core/kernel/feature-level.ts";
+} from "../support/levels.ts";
 import { Prng } from "../../src/core/kernel/prng.ts";
 import type { AccessChange, AccessToken } from "../../src/core/control/access/table.ts";
 import type { ControlCommand } from "../../src/core/control/types.ts";

@@ -1,4 +1,4 @@
-import { WORKER_LEVEL } from "../../src/core/kernel/feature-level.ts";
+import { WORKER_LEVEL } from "../support/levels.ts";
 import type { Prng } from "../../src/core/kernel/prng.ts";
 import type { QueueCommand } from "../../src/core/queue/commands.ts";
 import type { DeliveryId } from "../../src/core/queue/fields.ts";

@@ -1,7 +1,7 @@
 /** Runs three nodes with TLS, tokens and a ledger for pytest. Each line of its input is a command, which gets one line back. */
 import { rmSync } from "node:fs";
 import { createInterface } from "node:readline";
-import { LEVEL_0_7 } from "../../src/core/kernel/feature-level.ts";
+import { LEVEL_0_7 } from "../support/levels.ts";
 import { shardOf } from "../../src/core/ring/shard-of.ts";
 import { connect, RawJson } from "../../src/library/client/index.ts";
 import { ProcessCluster } from "../support/cluster/process-cluster.ts";

@@ -1,12 +1,7 @@
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { releaseVersions } from "../../src/cli/commands/sim/flags.ts";
-import {
-  FEATURE_LEVEL,
-  JOBS_LEVEL,
-  LEVEL_0_2,
-  NEAR_CACHE_LEVEL,
-  SQS_LEVEL,
-} from "../../src/core/kernel/feature-level.ts";
+import { FEATURE_LEVEL } from "../../src/core/kernel/feature-level.ts";
+import { JOBS_LEVEL, LEVEL_0_2, NEAR_CACHE_LEVEL, SQS_LEVEL } from "../support/levels.ts";
 import { releaseLevels } from "../../src/sim/release-levels.ts";
 import { defaultEvents } from "../../src/sim/run-seed.ts";
 import { Simulation } from "../../src/sim/simulation.ts";

@@ -234,6 +234,13 @@ describe("the process", () => {
   });
 });
 
+describe("a feature level", () => {
+  test("is compared with a capability only by `supports`, and never with a number", () => {
+    const comparison = /(?:featureLevel|level\??\.current)[^;\n]{0,8} [<>]=? (?:\d|capability\.)/;
+    expect(sources.filter(({ text }) => comparison.test(codeOnly(text))).map(({ path }) => path)).toEqual([]);
+  });
+});
+
 describe("pure folders", () => {
   const banned =
     /\b(?:Date\.now|new Date\b|performance\.|Math\.random|setTimeout|setInterval|setImmediate|queueMicrotask|Promise\b|async\s|await\s|process\.|Bun\.|Buffer\b|TextEncoder|TextDecoder|require\s*\()/;

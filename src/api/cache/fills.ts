@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { LEVEL_0_2 } from "../../core/kernel/feature-level.ts";
+import { capability } from "../../core/kernel/feature-level.ts";
 import { limits } from "../../core/kernel/limits.ts";
 import { duration, Wait } from "../names.ts";
 import { operation } from "../operation.ts";
@@ -35,7 +35,7 @@ export const beginFill = operation({
   access: { role: "writer", scope: "cache", names: ({ key }) => [key] },
   retry: "unsafe",
   audit: false,
-  since: LEVEL_0_2,
+  since: capability.cacheFills,
   returnsPayload: true,
 });
 

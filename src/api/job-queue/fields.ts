@@ -1,7 +1,7 @@
 /** The parts that the operations on jobs as JSON share. */
 import { z } from "zod";
 import { splitQueueKey } from "../../core/jobs/fields.ts";
-import { LEVEL_0_7 } from "../../core/kernel/feature-level.ts";
+import { capability } from "../../core/kernel/feature-level.ts";
 import { limits } from "../../core/kernel/limits.ts";
 import { utf8Length } from "../../core/kernel/utf8.ts";
 import { duration, integer, Switch, text } from "../names.ts";
@@ -156,7 +156,7 @@ export const jobRead = {
   access: { role: "reader", scope: "jobs", names },
   retry: "read",
   audit: false,
-  since: LEVEL_0_7,
+  since: capability.jobApi,
   returnsPayload: true,
 } as const;
 
@@ -166,7 +166,7 @@ export const jobChange = {
   access: { role: "writer", scope: "jobs", names },
   retry: "request_id",
   audit: false,
-  since: LEVEL_0_7,
+  since: capability.jobApi,
 } as const;
 
 export const operatorAccess = { role: "operator", scope: "jobs", names } as const;

@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { CONTINUITY_LEVEL } from "../../core/kernel/feature-level.ts";
+import { capability } from "../../core/kernel/feature-level.ts";
 import { limits } from "../../core/kernel/limits.ts";
 import { AnyJson } from "../json-text.ts";
 import { integer, Switch, text } from "../names.ts";
@@ -239,7 +239,7 @@ export const changeValidators = operation({
   access: { role: "admin", scope: "all" },
   retry: "unsafe",
   audit: ["replaces_validator_set", "validator_set", "sequence", "status"],
-  since: CONTINUITY_LEVEL,
+  since: capability.validatorChanges,
 });
 
 export const listEvidence = operation({

@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { LEVEL_0_5, SQS_LEVEL } from "../../core/kernel/feature-level.ts";
+import { capability } from "../../core/kernel/feature-level.ts";
 import { integer } from "../names.ts";
 import { EVERY_NAME, operation } from "../operation.ts";
 import { confirmed, numbered, numberedErrors, QueueName, readErrors, sqsOutputs } from "./fields.ts";
@@ -68,7 +68,7 @@ export const changeDefaults = operation({
   retry: "unsafe",
   overwrites: true,
   audit: ["max_messages", "max_bytes"],
-  since: LEVEL_0_5,
+  since: capability.queueBounds,
 });
 
 export const purgeQueue = operation({
@@ -99,7 +99,7 @@ export const deleteQueue = operation({
   retry: "request_id",
   overwrites: true,
   audit: ["queue", "status", "purged"],
-  since: SQS_LEVEL,
+  since: capability.sqs,
 });
 
 export const DEFAULT_REDRIVE = 1000;

@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { LEVEL_0_2 } from "../../core/kernel/feature-level.ts";
+import { capability } from "../../core/kernel/feature-level.ts";
 import { limits } from "../../core/kernel/limits.ts";
 import { AckToken } from "../ack-token.ts";
 import { integer, Switch, text } from "../names.ts";
@@ -205,7 +205,7 @@ export const subscribe = operation({
   },
   retry: { insteadOfKey: "`epoch` and `held`" },
   audit: false,
-  since: LEVEL_0_2,
+  since: capability.subscriptions,
   reserved: "renewals",
   returnsPayload: true,
 });

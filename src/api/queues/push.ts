@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { LEVEL_0_4 } from "../../core/kernel/feature-level.ts";
+import { capability } from "../../core/kernel/feature-level.ts";
 import { limits } from "../../core/kernel/limits.ts";
 import { decodeSecret, SECRET_FORM } from "../text/webhook-secret.ts";
 import { duration, integer } from "../names.ts";
@@ -94,7 +94,7 @@ export const setPush = operation({
   retry: "request_id",
   overwrites: true,
   audit: ["queue", "status", "target"],
-  since: LEVEL_0_4,
+  since: capability.push,
 });
 
 export const readPush = operation({
@@ -118,7 +118,7 @@ export const readPush = operation({
   access: { role: "reader", ...access },
   retry: "read",
   audit: false,
-  since: LEVEL_0_4,
+  since: capability.push,
 });
 
 export const stopPush = operation({
@@ -131,5 +131,5 @@ export const stopPush = operation({
   retry: "request_id",
   overwrites: true,
   audit: ["queue", "status"],
-  since: LEVEL_0_4,
+  since: capability.push,
 });

@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { LEVEL_0_7 } from "../../core/kernel/feature-level.ts";
+import { capability } from "../../core/kernel/feature-level.ts";
 import type { SearchCursor } from "../../core/search/message-cursor.ts";
 import { Switch } from "../names.ts";
 import { operation } from "../operation.ts";
@@ -78,7 +78,7 @@ export const searchMessages = operation({
   access: { role: "reader", scope: "queues", names: ({ queue }) => [queue] },
   retry: "read",
   audit: false,
-  since: LEVEL_0_7,
+  since: capability.search,
   payload: { member: "value" },
   returnsPayload: true,
 });
@@ -92,7 +92,7 @@ export const groupErrors = operation({
   access: { role: "reader", scope: "queues", names: ({ queue }) => [queue] },
   retry: "read",
   audit: false,
-  since: LEVEL_0_7,
+  since: capability.search,
   payload: { member: "value" },
 });
 
@@ -122,7 +122,7 @@ export const redriveMatches = operation({
   retry: "unsafe",
   overwrites: ({ dry_run }) => !dry_run,
   audit: AUDITED,
-  since: LEVEL_0_7,
+  since: capability.search,
   payload: { member: "value" },
 });
 
@@ -153,6 +153,6 @@ export const dropMatches = operation({
   retry: "unsafe",
   overwrites: ({ dry_run }) => !dry_run,
   audit: [...AUDITED, "state"],
-  since: LEVEL_0_7,
+  since: capability.search,
   payload: { member: "value" },
 });

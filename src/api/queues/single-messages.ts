@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { CORRECTIONS_LEVEL } from "../../core/kernel/feature-level.ts";
+import { capability } from "../../core/kernel/feature-level.ts";
 import { operation } from "../operation.ts";
 import {
   confirmed,
@@ -26,7 +26,7 @@ export const showMessage = operation({
   access: { role: "reader", scope: "queues", names: ({ queue }) => [queue] },
   retry: "read",
   audit: false,
-  since: CORRECTIONS_LEVEL,
+  since: capability.singleMessages,
   returnsPayload: true,
 });
 
@@ -40,7 +40,7 @@ export const dropMessage = operation({
   retry: "request_id",
   overwrites: true,
   audit: ["queue", "id", "status"],
-  since: CORRECTIONS_LEVEL,
+  since: capability.singleMessages,
 });
 
 export const redriveMessage = operation({
@@ -53,5 +53,5 @@ export const redriveMessage = operation({
   retry: "request_id",
   overwrites: true,
   audit: false,
-  since: CORRECTIONS_LEVEL,
+  since: capability.singleMessages,
 });

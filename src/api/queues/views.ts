@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { LEVEL_0_6, WORKER_LEVEL } from "../../core/kernel/feature-level.ts";
+import { capability } from "../../core/kernel/feature-level.ts";
 import { NamePart } from "../names.ts";
 import { operation } from "../operation.ts";
 import {
@@ -93,7 +93,7 @@ export const listWorkers = operation({
   access: { role: "reader", scope: "queues", names: ({ queue }) => [queue] },
   retry: "read",
   audit: false,
-  since: WORKER_LEVEL,
+  since: capability.namedWorkers,
 });
 
 export const listQueues = operation({
@@ -182,5 +182,5 @@ export const largestQueues = operation({
   access: { role: "reader", scope: "all" },
   retry: "read",
   audit: false,
-  since: LEVEL_0_6,
+  since: capability.jobBounds,
 });

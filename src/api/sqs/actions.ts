@@ -1,6 +1,6 @@
 /** The actions of the SQS protocol. Their inputs ignore unknown fields, as those of SQS do. */
 import { z } from "zod";
-import { LEVEL_0_4, SQS_LEVEL } from "../../core/kernel/feature-level.ts";
+import { capability } from "../../core/kernel/feature-level.ts";
 import { limits } from "../../core/kernel/limits.ts";
 import type { RankedRole } from "../../core/control/roles.ts";
 import { NamePart } from "../names.ts";
@@ -58,7 +58,7 @@ function action<Input extends z.ZodType>(
     access: { role, scope: "queues", names: queuesOf, ...(isSettlement && { spared: true }) },
     retry: role === "reader" ? "read" : "unsafe",
     audit: role === "operator" && ["queue", "seconds"],
-    since: SQS_LEVEL,
+    since: capability.sqs,
     ...(isSettlement && { reserved: true }),
     ...(OVERWRITING.test(name) && { overwrites: true }),
   };
@@ -161,9 +161,12 @@ export const actions = {
   DeleteMessageBatch: action("DeleteMessageBatch", "writer", batch, true),
   ChangeMessageVisibility: action("ChangeMessageVisibility", "writer", onQueue(VisibilityChange.shape), true),
   ChangeMessageVisibilityBatch: action("ChangeMessageVisibilityBatch", "writer", batch, true),
-  StartMessageMoveTask: { ...action("StartMessageMoveTask", "writer", TaskStart), since: LEVEL_0_4 },
-  ListMessageMoveTasks: { ...action("ListMessageMoveTasks", "reader", TaskListing), since: LEVEL_0_4 },
-  CancelMessageMoveTask: { ...action("CancelMessageMoveTask", "writer", TaskCancellation), since: LEVEL_0_4 },
+  StartMessageMoveTask: { ...action("StartMessageMoveTask", "writer", TaskStart), since: capability.messageMoves },
+  ListMessageMoveTasks: { ...action("ListMessageMoveTasks", "reader", TaskListing), since: capability.messageMoves },
+  CancelMessageMoveTask: {
+    ...action("CancelMessageMoveTask", "writer", TaskCancellation),
+    since: capability.messageMoves,
+  },
 };
 
 /** A step of StartMessageMoveTask, which has already counted towards the token's rate. */

@@ -2,7 +2,7 @@ import { existsSync, realpathSync, rmSync, statSync } from "node:fs";
 import { dirname } from "node:path";
 import type { ErrorBody } from "../../api/errors.ts";
 import { BackupError, EncryptedBackupError } from "../../core/wal/backup-error.ts";
-import { CONTINUITY_LEVEL } from "../../core/kernel/feature-level.ts";
+import { capability } from "../../core/kernel/feature-level.ts";
 import type { NodeTarget } from "../../node/server/outgoing/node-client.ts";
 import { clearBackupWarnings } from "../../node/server/backup/describe-backup.ts";
 import type { Progress } from "../../node/server/backup/bootstrap-cluster.ts";
@@ -177,7 +177,7 @@ async function recordBackup(context: Context, { head }: SavedBackup): Promise<bo
     // An earlier release has no such route.
     const isTooOld = error.code === "not_found" || error.code === "feature_level";
     const why = isTooOld
-      ? `that needs feature level ${CONTINUITY_LEVEL}. Upgrade all nodes, and remove --hold-level.`
+      ? `that needs feature level ${capability.fullBackups}. Upgrade all nodes, and remove --hold-level.`
       : error.message;
     const message = `the backup is intact, but the cluster has not recorded it: ${why}`;
     if (context.flags.confirm) throw new CliError(error.code, message, { exitCode: error.exitCode });

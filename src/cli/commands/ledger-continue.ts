@@ -1,7 +1,7 @@
 /** `ledger continue`: writes the successor of a ledger that can never reach a quorum again. */
 import { join } from "node:path";
 import type { HostPort } from "../../api/text/addresses.ts";
-import { CONTINUITY_LEVEL } from "../../core/kernel/feature-level.ts";
+import { capability, supports } from "../../core/kernel/feature-level.ts";
 import { ACCESS_FILE, SQS_KEY_FILE, tlsFileName } from "../../node/server/configuration.ts";
 import { carryFiles } from "../../node/server/ledger/carry-files.ts";
 import { type EntryRange, rangesText } from "../../node/server/ledger/entry-range.ts";
@@ -61,10 +61,10 @@ export const continueCommand = clientCommand({
     }
     const survey = await surveyCluster(context.target(), STATUS_MS);
     const cluster = survey.asked;
-    if ((cluster.feature_level?.current ?? 0) < CONTINUITY_LEVEL) {
+    if (!supports(cluster.feature_level?.current ?? 0, capability.ledgerSuccession)) {
       throw new CliError(
         "refused",
-        `this needs feature level ${CONTINUITY_LEVEL}: upgrade all nodes, and remove --hold-level.`,
+        `this needs feature level ${capability.ledgerSuccession}: upgrade all nodes, and remove --hold-level.`,
       );
     }
     const answers = await validatorsOf(survey);

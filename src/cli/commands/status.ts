@@ -1,6 +1,6 @@
 import Table from "cli-table3";
 import { firstTermOf, generationOf } from "../../core/raft/group-generation.ts";
-import { LEVEL_0_6 } from "../../core/kernel/feature-level.ts";
+import { capability, supports } from "../../core/kernel/feature-level.ts";
 import { limits } from "../../core/kernel/limits.ts";
 import { nodeLimits } from "../../node/limits.ts";
 import { describeSkew } from "../../node/server/cluster/clock-skew.ts";
@@ -273,8 +273,9 @@ function statusText(asked: ClusterStatus, leader: string | null, nodes: readonly
         plain`${id} found a damaged snapshot and is writing new ones: see its log for the file name\n`,
     )
     .join("");
-  const refused =
-    (featureLevelOf(nodes) ?? 0) < LEVEL_0_6 ? "publishes, new jobs and new locks" : "publishes and new jobs";
+  const refused = !supports(featureLevelOf(nodes) ?? 0, capability.lockQuota)
+    ? "publishes, new jobs and new locks"
+    : "publishes and new jobs";
   const short = nodes
     .filter((node) => node.memory_short === true)
     .map(({ node_id: id }) => plain`${id} is short of memory, so ${refused} are refused\n`)

@@ -1,5 +1,5 @@
 import type { BlockRestoration } from "../kernel/block-restoration.ts";
-import { CONTINUITY_LEVEL, decodeWallTime, RESTORE_LEVEL } from "../kernel/feature-level.ts";
+import { capability, decodeWallTime, supports } from "../kernel/feature-level.ts";
 import { Hash } from "../kernel/hash.ts";
 import { limits } from "../kernel/limits.ts";
 import { decodeRosterEntry } from "./roster.ts";
@@ -111,7 +111,7 @@ export class ControlMachine extends ReplicatedMachine<ControlTypes, ControlState
 
   /** Counts the backup that is being restored as the last one. Like {@link raiseGeneration}, it needs a new snapshot. */
   noteRestoredBackup(takenAtMs: number): void {
-    if (this.featureLevel >= CONTINUITY_LEVEL) this.state.lastBackupAtMs = Math.floor(takenAtMs);
+    if (supports(this.featureLevel, capability.fullBackups)) this.state.lastBackupAtMs = Math.floor(takenAtMs);
   }
 
   /** The token generation, which a restore or recovery raises. */
@@ -140,7 +140,8 @@ export class ControlMachine extends ReplicatedMachine<ControlTypes, ControlState
   }
 
   protected override applyWallTime(payload: Uint8Array): void {
-    if (this.featureLevel >= RESTORE_LEVEL) startFromClock(this.state, this.tryDecode(payload, decodeWallTime) ?? 0);
+    if (supports(this.featureLevel, capability.clockIds))
+      startFromClock(this.state, this.tryDecode(payload, decodeWallTime) ?? 0);
   }
 
   protected override applyRoster(payload: Uint8Array): void {

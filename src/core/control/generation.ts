@@ -1,5 +1,5 @@
 import { DAY_MS, EPOCH_MS, GENERATION_STEP, LAST_CLOCK_GENERATION, numberAt } from "../machine/clock-numbers.ts";
-import { RESTORE_LEVEL } from "../kernel/feature-level.ts";
+import { capability } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
 import { limitReached } from "../machine/types.ts";
 import { changes } from "../locks/transitions.ts";
@@ -53,7 +53,7 @@ export function raiseGeneration(
   state.firstToken = state.lastToken;
   state.restoredAtMs = Math.max(1, state.restoredAtMs, Math.floor(wallMs), earlier.takenAtMs ?? 0);
   // Earlier releases refuse a snapshot of this level. They would let the ledger's keys sign again.
-  state.featureLevel = Math.max(state.featureLevel, RESTORE_LEVEL);
+  state.featureLevel = Math.max(state.featureLevel, capability.clockIds);
   // Raise the cache epoch too, so that no cache version is issued twice (rule C6).
   if (state.roster.epoch > 0) {
     const epoch = Math.max(state.generation * EPOCHS_OF_GENERATION, firstEpochAt(wallMs), state.roster.epoch) + 1;

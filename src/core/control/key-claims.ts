@@ -1,6 +1,6 @@
 /** Records which data directory ran first with each ledger key, so that no later one signs with it (rule P5). */
 import { readDigest, writeDigest } from "../kernel/digest.ts";
-import { LEVEL_0_4 } from "../kernel/feature-level.ts";
+import { capability } from "../kernel/feature-level.ts";
 import { hashText } from "../kernel/hash-table.ts";
 import { limits } from "../kernel/limits.ts";
 import { changes } from "../locks/transitions.ts";
@@ -22,7 +22,7 @@ export type KeyClaimResult = VariantValue<typeof keyClaimed>;
 export const claimKeyCommand = commandsOf<ControlContext>()({
   type: "claimLedgerKey",
   code: 14,
-  since: LEVEL_0_4,
+  since: capability.keyClaims,
   keyed: false,
   reserved: true,
   fields: claim,

@@ -1,4 +1,4 @@
-import { CONTINUITY_LEVEL } from "../kernel/feature-level.ts";
+import { capability } from "../kernel/feature-level.ts";
 import { changes } from "../locks/transitions.ts";
 import { commandsOf } from "../machine/commands.ts";
 import { variant, type VariantValue } from "../machine/variants.ts";
@@ -12,7 +12,7 @@ export type BackupResult = VariantValue<typeof backupRecorded>;
 export const recordBackupCommand = commandsOf<ControlContext>()({
   type: "recordBackup",
   code: 13,
-  since: CONTINUITY_LEVEL,
+  since: capability.fullBackups,
   keyed: false,
   reserved: true,
   fields: { takenAtMs: wallMs, nowMs: wallMs },

@@ -1,5 +1,5 @@
 import type { SnapshotFormat } from "../kernel/block-restoration.ts";
-import { CONTINUITY_LEVEL, LEVEL_0_4, RESTORE_LEVEL } from "../kernel/feature-level.ts";
+import { capability, supports } from "../kernel/feature-level.ts";
 import { readRoster, writeRoster } from "./roster.ts";
 import { id } from "../locks/fields.ts";
 import { readCounters, writeCounters } from "../locks/snapshot/counters.ts";
@@ -12,7 +12,7 @@ import { keyClaims } from "./key-claims.ts";
 import type { ControlState, ControlTypes } from "./state.ts";
 
 /**
- * Format 2 adds the access table; below `RESTORE_LEVEL`, a cluster that has never had a token writes format 1. Format 3
+ * Format 2 adds the access table; without `capability.clockIds`, a cluster that has never had a token writes format 1. Format 3
  * adds two counters, and a flag for the access table. Format 4 adds the time of the last backup, and format 5 the
  * claims of ledger keys.
  */
@@ -21,8 +21,14 @@ export const CONTROL_SNAPSHOT: SnapshotFormat = { magic: "MUFLOCKS", format: 5, 
 export const controlSnapshot: SnapshotCodec<ControlTypes, ControlState> = {
   format: CONTROL_SNAPSHOT,
   formatOf({ access, featureLevel }) {
-    if (featureLevel >= LEVEL_0_4) return 5;
-    return featureLevel >= CONTINUITY_LEVEL ? 4 : featureLevel >= RESTORE_LEVEL ? 3 : access.revision > 0 ? 2 : 1;
+    if (supports(featureLevel, capability.keyClaims)) return 5;
+    return supports(featureLevel, capability.fullBackups)
+      ? 4
+      : supports(featureLevel, capability.clockIds)
+        ? 3
+        : access.revision > 0
+          ? 2
+          : 1;
   },
   writeCounters,
   readCounters,
@@ -32,9 +38,9 @@ export const controlSnapshot: SnapshotCodec<ControlTypes, ControlState> = {
 
   *writeTables(out, state, ingresses) {
     yield* writeLockTables(out, state, ingresses, storedResult);
-    if (state.featureLevel >= CONTINUITY_LEVEL) wallMs.write(out.bytes, state.lastBackupAtMs);
-    if (state.featureLevel >= LEVEL_0_4) keyClaims.write(out.bytes, state.keyClaims);
-    if (state.featureLevel >= RESTORE_LEVEL) flag.write(out.bytes, state.access.revision > 0);
+    if (supports(state.featureLevel, capability.fullBackups)) wallMs.write(out.bytes, state.lastBackupAtMs);
+    if (supports(state.featureLevel, capability.keyClaims)) keyClaims.write(out.bytes, state.keyClaims);
+    if (supports(state.featureLevel, capability.clockIds)) flag.write(out.bytes, state.access.revision > 0);
     if (state.access.revision > 0) yield* writeAccessTable(out, state.access);
     // The roster fits into the last block. It is optional, so that releases without a cache can read the snapshot.
     if (state.roster.epoch > 0) writeRoster(out.bytes, state.roster);

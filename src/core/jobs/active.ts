@@ -134,7 +134,7 @@ export function unclaim(queue: Queue, { locks }: CommandOf<"unclaim">): JobResul
   const ids: string[] = [];
   for (const lock of locks.toReversed()) {
     // A job that never ran has not stalled, even if its lock has ended.
-    const job = queue.table.hasLevelOf05 ? queue.job(lock.id) : held(queue, lock);
+    const job = queue.table.claimsFairly ? queue.job(lock.id) : held(queue, lock);
     if (job?.head.token !== lock.token) {
       ids.unshift(lock.id);
       continue;

@@ -58,7 +58,7 @@ function mayFollow(job: Job, previous: JobView | undefined): boolean {
 
 /** The queue's duration overrides the worker's, as in BullMQ 6.9. Lower levels follow 6.7, where the worker's won. */
 function windowMs({ head, table }: Queue, { limiter }: ClaimTerms): number {
-  return (table.hasLevelOf04 ? (head.rateMs ?? limiter?.durationMs) : (limiter?.durationMs ?? head.rateMs)) ?? 0;
+  return (table.runsMaintenance ? (head.rateMs ?? limiter?.durationMs) : (limiter?.durationMs ?? head.rateMs)) ?? 0;
 }
 
 function start(queue: Queue, job: Job, by: { claim: ClaimTerms; token: string; wallMs: number }): JobView {

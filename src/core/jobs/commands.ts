@@ -1,4 +1,4 @@
-import { LEVEL_0_4, LEVEL_0_5, LEVEL_0_7 } from "../kernel/feature-level.ts";
+import { capability } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
 import {
   between,
@@ -41,9 +41,9 @@ import { isDrop, relatedQueues, transferStep } from "./transfer-fields.ts";
 
 /** The feature level that the commands and queries need from a code on, the latest first. */
 const LEVELS = [
-  { firstCode: 96, level: LEVEL_0_7 },
-  { firstCode: 64, level: LEVEL_0_5 },
-  { firstCode: 32, level: LEVEL_0_4 },
+  { firstCode: 96, level: capability.jobApi },
+  { firstCode: 64, level: capability.fairClaims },
+  { firstCode: 32, level: capability.jobMaintenance },
 ];
 
 /** A command or a query that concerns one queue. */

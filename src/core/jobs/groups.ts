@@ -60,8 +60,8 @@ export function nextInTurn(
   const { scope, nowMs, table } = queue;
   const { groups } = queue.tables;
   if (groups.size === 0) return ungrouped;
-  if (!table.hasLevelOf04) return ungrouped ?? nextInGroups(queue, defaults, isSpent);
-  if (table.hasLevelOf05) {
+  if (!table.runsMaintenance) return ungrouped ?? nextInGroups(queue, defaults, isSpent);
+  if (table.claimsFairly) {
     if (groups.get(scope, UNGROUPED.id)?.list === "ready") groups.delete(scope, UNGROUPED.id);
     if (ungrouped !== undefined && streakOf(queue) < MAX_STREAK) return ungrouped;
     return nextInGroups(queue, defaults, isSpent) ?? ungrouped;
@@ -113,7 +113,7 @@ function nextInGroups(queue: Queue, defaults: GroupLimits | undefined, isSpent: 
 export function countStart(queue: Queue, job: Job, defaults: GroupLimits | undefined): void {
   const { scope, nowMs, tables } = queue;
   const group = job.head.group && tables.groups.get(scope, job.head.group.id);
-  if (tables.groups.size > 0 && queue.table.hasLevelOf05) {
+  if (tables.groups.size > 0 && queue.table.claimsFairly) {
     setStreak(queue, group === undefined && firstTurnMs(queue) !== undefined ? streakOf(queue) + 1 : 0);
   }
   if (group === undefined) return;
@@ -135,7 +135,7 @@ export function uncountStart(queue: Queue, job: Job): void {
 /** Takes back the turn of a job that waits again without having run, so that it is the next to start. */
 export function returnTurn(queue: Queue, job: Job, hasUngrouped: boolean): void {
   const { scope, nowMs, table, tables } = queue;
-  if (!table.hasLevelOf05) return;
+  if (!table.claimsFairly) return;
   const id = job.head.group?.id;
   if (id === undefined) return setStreak(queue, streakOf(queue) - 1);
   setStreak(queue, hasUngrouped ? MAX_STREAK : 0);

@@ -1,4 +1,4 @@
-import { LEVEL_0_7 } from "../kernel/feature-level.ts";
+import { capability } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
 import {
   between,
@@ -50,7 +50,7 @@ export const jobQuery = union([
   // Lists the queues of all prefixes, by `PREFIX:QUEUE` in code-unit order.
   variant({ type: "queues", code: 0, fields: queuesFields }),
   // Like `queues`, with more figures.
-  variant({ type: "overview", code: 100, since: LEVEL_0_7, fields: queuesFields }),
+  variant({ type: "overview", code: 100, since: capability.history, fields: queuesFields }),
   // One queue's figures, limits and workers.
   onQueue(101, "stats", { wallMs: ms }),
   // Lists the failed jobs, the latest first.

@@ -1,5 +1,5 @@
 import { assert } from "../kernel/assert.ts";
-import { LEVEL_0_7 } from "../kernel/feature-level.ts";
+import { capability, supports } from "../kernel/feature-level.ts";
 import type { JobEvent } from "./events.ts";
 import type { JobState } from "./fields.ts";
 import type { Job, JobHead, QueueHead, Window } from "./records.ts";
@@ -135,7 +135,7 @@ export class Queue {
   }
 
   countTotal(total: "added" | "retried"): void {
-    if (this.table.deps.featureLevel >= LEVEL_0_7) this.change({ [total]: this.head[total] + 1 });
+    if (supports(this.table.deps.featureLevel, capability.history)) this.change({ [total]: this.head[total] + 1 });
   }
 
   save(): void {

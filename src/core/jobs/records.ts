@@ -29,7 +29,7 @@ const firstQueueHead = struct({
   rateMs: optional(varint),
   maxEvents: optional(varint),
 });
-/** Counted from `LEVEL_0_7` on. `retried` has the failed attempts that were not a job's last. */
+/** Counted with `capability.history`. `retried` has the failed attempts that were not a job's last. */
 const laterTotals = struct({ added: varint, retried: varint });
 export type QueueHead = ValueOf<typeof firstQueueHead> & ValueOf<typeof laterTotals>;
 
@@ -129,7 +129,7 @@ export const maintenanceTask = union([
   }),
   // No lock has ended since `sinceMs`, because of large flows. The latest of them was committed at `committedMs`.
   variant({ type: "grace", code: 3, fields: { sinceMs: varint, committedMs: varint } }),
-  // A queue at its bound keeps finished jobs for `keepMs`. The wall time was `wallMs` at the lease time `atMs`. Needs `LEVEL_0_6`.
+  // A queue at its bound keeps finished jobs for `keepMs`. The wall time was `wallMs` at the lease time `atMs`. Needs `capability.jobBounds`.
   variant({
     type: "expiry",
     code: 4,

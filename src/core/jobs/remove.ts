@@ -73,7 +73,7 @@ export function removalFault(queue: Queue, job: Job): RefusalReason | undefined 
   return isLocked(queue, job) ? "locked" : undefined;
 }
 
-/** From `LEVEL_0_4` on, it removes only single jobs, and `tree-removal.ts` removes descendants. */
+/** With `capability.jobMaintenance`, it removes only single jobs, and `tree-removal.ts` removes descendants. */
 export function remove(queue: Queue, { id, what }: CommandOf<"remove">): JobResult {
   const job = queue.job(id);
   if (job === undefined) return { type: "ids", ids: [], more: false };

@@ -105,7 +105,7 @@ function deleteSome(queue: Queue): boolean {
     successors,
     groups,
     metrics,
-    ...(table.hasLevelOf04 ? [] : [clients]),
+    ...(table.runsMaintenance ? [] : [clients]),
   ]) {
     table.work += rows.deleteFirst({ scope }, limit);
     if (isSpent()) return false;

@@ -1,5 +1,5 @@
 import { assert } from "../kernel/assert.ts";
-import { LEVEL_0_4, LEVEL_0_5 } from "../kernel/feature-level.ts";
+import { capability, supports } from "../kernel/feature-level.ts";
 import type { limits } from "../kernel/limits.ts";
 import { string, struct, varint } from "../machine/fields.ts";
 import { jobEvent } from "./events.ts";
@@ -69,11 +69,11 @@ function declareTables(store: JobStore) {
     clients: store.table(string, ["all"]),
     events: store.events(jobEvent),
     /** In scope 0. An urgent maintenance task comes before every command. The score is the lease time at which it is due. */
-    tasks: store.table(maintenanceTask, ["urgent", "timed"], LEVEL_0_4),
+    tasks: store.table(maintenanceTask, ["urgent", "timed"], capability.jobMaintenance),
     /** In the scope of a flow, by index. The body has the part's jobs, and then the result of adding them. */
-    flowParts: store.table(noHead, ["jobs", "result"], LEVEL_0_4),
+    flowParts: store.table(noHead, ["jobs", "result"], capability.jobMaintenance),
     /** In the scope of a flow: the queues that it creates, and by `QUEUE:ID` how many children it gives a parent. */
-    flowNotes: store.table(varint, ["queue", "parent"], LEVEL_0_4),
+    flowNotes: store.table(varint, ["queue", "parent"], capability.jobMaintenance),
   };
 }
 
@@ -97,13 +97,13 @@ export class JobTable {
   }
 
   /** Below this level, every command must do exactly what it did in 0.3.0 (rule R7). */
-  get hasLevelOf04(): boolean {
-    return this.deps.featureLevel >= LEVEL_0_4;
+  get runsMaintenance(): boolean {
+    return supports(this.deps.featureLevel, capability.jobMaintenance);
   }
 
   /** Below this level, every command must do exactly what it did in 0.4.0. */
-  get hasLevelOf05(): boolean {
-    return this.deps.featureLevel >= LEVEL_0_5;
+  get claimsFairly(): boolean {
+    return supports(this.deps.featureLevel, capability.fairClaims);
   }
 
   /** The lease time at which `runMaintenance` has work. */
@@ -118,7 +118,7 @@ export class JobTable {
   }
 
   scheduleTask(id: string, head: MaintenanceTask, afterMs: number): void {
-    assert(this.hasLevelOf04, "a snapshot of this level has no maintenance tasks");
+    assert(this.runsMaintenance, "a snapshot of this level has no maintenance tasks");
     this.tables.tasks.put({ scope: 0, id, list: "timed", score: this.deps.nowMs + afterMs, head });
   }
 

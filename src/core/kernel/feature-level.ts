@@ -4,86 +4,160 @@ import { ByteReader, ByteWriter, DecodeError } from "./bytes.ts";
  * The highest feature level that this release supports (rule R7). Any change in what an entry does needs a new level,
  * and lower levels keep the old behaviour. A group's level is raised by an entry in its own log.
  *
- * 1: locks, semaphores, sessions and fences. 2: membership changes. 3: shard placement. 4: the cache roster.
- * 5: ledger messages. 6: corrections to locks and queues. 7: request ids, subscriptions and cache fills.
- * 8: identifiers that start from the clock, and the record of a restore. 9: control over failures, named workers and
- * interval schedules. 10: changes of validators, a successor genesis, and paged bodies of all messages. 11: job queues.
- * 12: what the SQS protocol needs of a queue. 13: the near cache. 14: all that release 0.4.0 adds.
- * 15: all that release 0.5.0 adds. 16: all that release 0.6.0 adds. 17: all that release 0.7.0 adds.
- *
- * A new level is named for its release. Releases 0.1.0 to 0.3.0 each added several levels, so most of those are named
- * for their main subject instead.
- *
  * The control group begins at level 1 and shards at level 2. Every release supports at least level 5, so groups rise
  * straight to 5 or higher, and the control group never runs at levels 2–4.
  */
 export const FEATURE_LEVEL = 17;
 
-/** From this level on, a group's configuration can change and records facts about its nodes. */
-export const MEMBERSHIP_LEVEL = 2;
-
 /**
- * From this level of the control group on, shards move to their ring placement and their configurations carry `asOf`.
- * Below it, shards keep their initial replicas.
+ * The feature level from which each capability exists. Level 1 has locks, semaphores, sessions and fences. Other code
+ * names the capability that it needs, and never a number or a release. All capabilities of a new release share one level.
  */
-export const PLACEMENT_LEVEL = 3;
+export const capability = {
+  // Release 0.1.0
+  /** A group's configuration can change, and records facts about its nodes. */
+  membership: 2,
+  /** Shards move to their places on the ring, and their configurations carry `asOf`. */
+  shardPlacement: 3,
+  /** The log may contain `roster` entries, which list the cache's members. */
+  cacheRoster: 4,
+  /** The node understands ledger messages. Nothing changes in a Raft group. */
+  ledger: 5,
 
-/** From this level on, the log may contain `roster` entries, which list the cache's members. */
-export const CACHE_LEVEL = 4;
+  // Release 0.2.0
+  /** Retries get current results, and a token or a session's name can release. Below it, locks match `cc42d79` exactly. */
+  lockCorrections: 6,
+  /** The rate log, reasons of nacks, and corrected purges and schedules. Below it, shards match `cc42d79` exactly. */
+  queueCorrections: 6,
+  /** One message can be read, dropped or redriven. */
+  singleMessages: 6,
+  /** Shards report their replicas that are in sync, and an operator can write off a lost replica. */
+  shardRecovery: 6,
+  /** Nodes pass on the addresses of their peers. */
+  addressGossip: 6,
+  /** The cache keeps an origin's misses and stale values. */
+  originReplies: 6,
+  /** The control group keeps access tokens. */
+  accessTokens: 7,
+  /** Shards deduplicate request ids. */
+  requestIds: 7,
+  /** Shards track the subscriptions of workers. */
+  subscriptions: 7,
+  /** The cache issues fill tokens. */
+  cacheFills: 7,
 
-/** A peer that announces this level understands ledger messages. The level changes nothing in a Raft group. */
-export const LEDGER_LEVEL = 5;
+  // Release 0.3.0
+  /** Message numbers and a new cluster's other numbers start from the clock, and the control group records a restore. */
+  clockIds: 8,
+  /** Validators log their newest certificate, and announce whether they sign. */
+  signingReports: 8,
+  /** Shards know their workers by name, and session ids and fill tokens can carry a name. */
+  namedWorkers: 9,
+  /** A delivery has its history, and a worker can make a message a dead letter at once. */
+  failureControl: 9,
+  /** A schedule can have an interval, and can skip a tick. */
+  intervalSchedules: 9,
+  /** The ledger's validators can change. */
+  validatorChanges: 10,
+  /** A closed ledger can go on under a successor genesis. */
+  ledgerSuccession: 10,
+  /** Backups include the ledger and the audit logs, have a role of their own, and are recorded. */
+  fullBackups: 10,
+  /** Shards page out the body of any message. */
+  pagedBodies: 10,
+  /** Nodes report when they are short of memory. */
+  memoryReports: 10,
+  /** Shards keep job queues. */
+  jobs: 11,
+  /** A queue can have a record and can be deleted, and shards have the late ack. */
+  sqs: 12,
+  /** No leader lets a restarted node replace its predecessor early, so nodes may hand out tracked copies (rule C8). */
+  nearCache: 13,
 
-/**
- * From this level on, entries have the corrected behaviour, and commands and snapshots carry the fields that it needs.
- * Below it, the state machines match commit `cc42d79` exactly, because a rolling upgrade runs both on the same log.
- */
-export const CORRECTIONS_LEVEL = 6;
+  // Release 0.4.0
+  /** A backup is one moment of the cluster (rule M3), and peers say what they could add to it. */
+  consistentBackups: 14,
+  /** Validators claim their keys in the control group. */
+  keyClaims: 14,
+  /** Ledger frames name their genesis. */
+  genesisTags: 14,
+  /** Validators can establish that no node has an earlier ledger. */
+  lostLedgers: 14,
+  /** Shards move messages between queues exactly once, and keep move tasks. */
+  messageMoves: 14,
+  /** Bodies above 1 MiB, sends that keep a group's order, policies, and the second SQS envelope. */
+  fullSqs: 14,
+  /** Every timeout counts towards `max_deliveries`, and a run's oldest message can be delivered again. */
+  countedTimeouts: 14,
+  /** Queues can push to webhooks. */
+  push: 14,
+  /** Job commands from code 32 on, such as large flows, with long work done in steps by maintenance tasks. */
+  jobMaintenance: 14,
+  /** The cache's members count rate limits. */
+  rateLimits: 14,
+  /** Nodes tell each other that they stop. */
+  stopCoordination: 14,
+  /** A report of short memory says what holds it. */
+  memoryHolders: 14,
+  /** `peers.json` keeps the IP addresses behind the peers' names. */
+  rememberedAddresses: 14,
 
-/**
- * The level of release 0.2.0. From this level on, shards deduplicate request ids and track subscriptions, the cache
- * issues fill tokens, and the control group keeps access tokens.
- */
-export const LEVEL_0_2 = 7;
+  // Release 0.5.0
+  /** `point` entries and write pauses bound the time of a restart (rule D11). */
+  boundedRestarts: 15,
+  /** Queues can have bounds (rule U9). */
+  queueBounds: 15,
+  /** A push can be `failing`, and a queue's view shows its state. */
+  pushHealth: 15,
+  /** Shards know SQS receivers, whose failed messages go behind the waiting ones (rule U10). */
+  sqsReleaseOrder: 15,
+  /** A node keeps disk space for draining (rule D12). */
+  diskReserve: 15,
+  /** Job commands from code 64 on, such as claims of a batch, and fair turns between groups of jobs. */
+  fairClaims: 15,
 
-/**
- * From this level on, message numbers follow the clock, a new cluster's other numbers start from it, and the control
- * group records a restore. Validators log their newest certificate and announce whether they sign.
- */
-export const RESTORE_LEVEL = 8;
+  // Release 0.6.0
+  /** One replica's lagging snapshots pause no writer (rule D11). */
+  laggingSnapshots: 16,
+  /** A long list of messages keeps only its two ends in memory. */
+  tailPaging: 16,
+  /** Job queues can have a bound, and shards report their largest queues. */
+  jobBounds: 16,
+  /** The control group records how many replicas each shard has. */
+  replicaCount: 16,
+  /** Nodes report whether they are healthy enough to lead (rule R10). */
+  healthReports: 16,
+  /** A node reports that its disk reserve is spent, so locks may go on during a shortage (rule D12). */
+  lockQuota: 16,
 
-/**
- * From this level on, a worker can steer what follows a failure, shards know their workers by name, and a schedule can
- * have an interval and skip a tick.
- */
-export const WORKER_LEVEL = 9;
+  // Release 0.7.0
+  /** Shards keep topics. */
+  topics: 17,
+  /** Jobs and messages can be searched, and acted on by a filter. */
+  search: 17,
+  /** Job commands from code 96 on, which the JSON API of jobs needs. */
+  jobApi: 17,
+  /** Shards keep the wall time, the times of dead letters and the totals that the dashboard's history shows. */
+  history: 17,
+  /** A shard counts the misses of pushed messages (rule U8). */
+  pushMisses: 17,
+  /** A page of dead letters can end at a cursor. */
+  deadLetterCursors: 17,
+  /** A health report has the node's lapses and what it does not serve. */
+  healthDetails: 17,
+  /** Nodes report the entries that they have applied (rule M5). */
+  progressReports: 17,
+  /** Nodes compare their wall clocks. */
+  clockProbes: 17,
+} as const;
 
-/**
- * From this level on, the ledger's validators can change, a closed ledger can go on under a successor genesis, shards
- * page out the body of any message, and nodes report when they are short of memory.
- */
-export const CONTINUITY_LEVEL = 10;
+/** Whether a group, a cluster or a peer at `level` has the capability. */
+export function supports(level: number, needed: (typeof capability)[keyof typeof capability]): boolean {
+  return level >= needed;
+}
 
-/** From this level on, shards keep job queues. */
-export const JOBS_LEVEL = 11;
-
-/** From this level on, a queue can have a record and can be deleted, and shards have the late ack. */
-export const SQS_LEVEL = 12;
-
-/** From this level on, no leader lets a restarted node replace its predecessor early, so nodes may lend values (rule C8). */
-export const NEAR_CACHE_LEVEL = 13;
-
-/** The level of release 0.4.0. From this level on, a backup is a point-in-time copy of the cluster (rule M3). */
-export const LEVEL_0_4 = 14;
-
-/** The level of release 0.5.0. From this level on, restarts are bounded (rule D11) and queues can be (rule U9). */
-export const LEVEL_0_5 = 15;
-
-/** The level of release 0.6.0. From this level on, one replica's lagging snapshots pause no writer (rule D11). */
-export const LEVEL_0_6 = 16;
-
-/** The level of release 0.7.0. From this level on, a shard counts the misses of pushed messages (rule U8). */
-export const LEVEL_0_7 = 17;
+/** The level of release 0.1.0, which every node supports. */
+export const OLDEST_RELEASE_LEVEL = 5;
 
 /** The control group's level until an entry raises it. */
 export const FIRST_FEATURE_LEVEL = 1;
@@ -104,7 +178,7 @@ export function decodeFeatureLevel(payload: Uint8Array): number {
   return level;
 }
 
-/** Payload of the one `time` entry that tells a new cluster's control group the wall time. Needs `RESTORE_LEVEL`. */
+/** Payload of the one `time` entry that tells a new cluster's control group the wall time. Needs `capability.clockIds`. */
 export function encodeWallTime(wallMs: number): Uint8Array {
   const writer = new ByteWriter(8);
   writer.varint(Math.max(0, Math.floor(wallMs)));

@@ -83,7 +83,7 @@ export const permitsReleased = releaseVariants(
   { semaphore: string, ...handOver },
 );
 
-/** A release reports the token of the released grant. Below CORRECTIONS_LEVEL it does not, and has another code. */
+/** A release reports the token of the released grant. Without capability.lockCorrections it does not, and has another code. */
 function releaseVariants<const Type extends string, Named extends Fields>(
   type: Type,
   { code, legacyCode }: { readonly code: number; readonly legacyCode: number },

@@ -13,7 +13,7 @@ import type { LockMode, Principal } from "./types.ts";
 import { endOf, refusingHolders, refusingPermitHolders } from "./views.ts";
 
 /*
- * From CORRECTIONS_LEVEL on, a request with an idempotency key gets at most one grant (rules Q1, L7).
+ * With capability.lockCorrections, a request with an idempotency key gets at most one grant (rules Q1, L7).
  *
  * The key tracks the attempts that were answered with the grant: the first operation and its retries. An attempt is
  * cancelled when its client disconnects. After the last one is cancelled, the grant is kept for `unheardGrantKeepMs`,

@@ -7,7 +7,7 @@ import { changes, type Transitions } from "./transitions.ts";
 export class Session implements Timed, Hashed<Session>, Linked<Session> {
   readonly kind = "session";
   readonly hash: number;
-  /** The public name: `session-N`, and `@NAME` if the id ends so. Nodes create such ids from `WORKER_LEVEL` on. */
+  /** The public name: `session-N`, and `@NAME` if the id ends so. Nodes create such ids with `capability.namedWorkers`. */
   readonly name: string;
   chained: Session | undefined = undefined;
   previous: Session | undefined = undefined;

@@ -1,5 +1,5 @@
 import { GENERATION_STEP } from "../machine/clock-numbers.ts";
-import { CORRECTIONS_LEVEL, FIRST_FEATURE_LEVEL } from "../kernel/feature-level.ts";
+import { capability, FIRST_FEATURE_LEVEL, supports } from "../kernel/feature-level.ts";
 import { hashText } from "../kernel/hash-table.ts";
 import { Deadlines } from "../machine/deadlines.ts";
 import { type MachineLimits, MachineState, type MachineTypes } from "../machine/state.ts";
@@ -82,27 +82,27 @@ export abstract class LockState extends MachineState<LockTypes> {
 
   /** Whether a key tracks the attempts that got its grant, and retries get current results. See retries.ts. */
   get tracksRetries(): boolean {
-    return this.featureLevel >= CORRECTIONS_LEVEL;
+    return supports(this.featureLevel, capability.lockCorrections);
   }
 
   /** Whether a fencing token alone can identify the hold to release, and a release reports the token. */
   get releasesByToken(): boolean {
-    return this.featureLevel >= CORRECTIONS_LEVEL;
+    return supports(this.featureLevel, capability.lockCorrections);
   }
 
   /** Whether a release or a close may give a session's public name instead of its id. */
   get acceptsSessionNames(): boolean {
-    return this.featureLevel >= CORRECTIONS_LEVEL;
+    return supports(this.featureLevel, capability.lockCorrections);
   }
 
   /** Whether a request for locks that are already held ignores `maxHolds` and may use the reserve (rule R9). */
   get renewsBeyondLimits(): boolean {
-    return this.featureLevel >= CORRECTIONS_LEVEL;
+    return supports(this.featureLevel, capability.lockCorrections);
   }
 
   /** Whether {@link firstToken} is stored. Otherwise it is the start of the generation. */
   get storesFirstToken(): boolean {
-    return this.featureLevel >= CORRECTIONS_LEVEL;
+    return supports(this.featureLevel, capability.lockCorrections);
   }
 
   /** The number of locks and semaphores. */

@@ -18,7 +18,7 @@ export type Principal =
 
 /**
  * Selects the hold to release. `anonymous` selects the oldest `once` hold taken through that node. From
- * CORRECTIONS_LEVEL on, `anonymous` with a token selects any holder's hold with that token, and a session may be given
+ * capability.lockCorrections on, `anonymous` with a token selects any holder's hold with that token, and a session may be given
  * by its public name.
  */
 export type Holder =

@@ -47,17 +47,17 @@ const viewFields = {
 };
 const queueView: Field<QueueView> = struct(viewFields);
 const sqsFigures = optional(struct({ retentionMs: varint, deadLetterQueue: optional(string), moved: varint }));
-/** Only a shard at `LEVEL_0_4` has these figures, so no earlier release gets them. */
+/** Only a shard at `capability.fullSqs` has these figures, so no earlier release gets them. */
 const viewWithSqs: Field<QueueView> = struct({ ...viewFields, sqs: sqsFigures });
-/** Only a shard at `LEVEL_0_5` has bounds, and shows the state of a push here. */
+/** Only a shard at `capability.pushHealth` has bounds, and shows the state of a push here. */
 const fullView: Field<QueueView> = struct({
   ...viewFields,
   sqs: sqsFigures,
   bounds: optional(queueBounds),
   push: optional(pushState),
 });
-const fitsLevelOf04 = ({ bounds, push }: QueueView): boolean => bounds === undefined && push === undefined;
-const isPlain = (view: QueueView): boolean => view.sqs === undefined && fitsLevelOf04(view);
+const lacksBoundsAndPush = ({ bounds, push }: QueueView): boolean => bounds === undefined && push === undefined;
+const isPlain = (view: QueueView): boolean => view.sqs === undefined && lacksBoundsAndPush(view);
 const described = { record: optional(storedRecord), isUsed: flag };
 
 const scheduleTimes = struct({ schedule, setAtMs: varint, firedAtMs: varint });
@@ -84,7 +84,7 @@ const workerView: Field<WorkerView> = struct({
 
 const pushFields = { url: string, concurrency: varint, timeoutMs: varint, health: pushHealth, inFlight: varint };
 const foundPush = struct({ ...pushFields, freeMisses: constant<number | undefined>(undefined) });
-/** Only a shard at `LEVEL_0_7` has this setting, so no earlier release gets it. */
+/** Only a shard at `capability.pushMisses` has this setting, so no earlier release gets it. */
 const pushWithFreeMisses = struct({ ...pushFields, freeMisses: optional(varint) });
 export type FoundPush = ValueOf<typeof foundPush>;
 
@@ -101,7 +101,7 @@ function messageView(withReasons: boolean): Field<StoredMessageView> {
   );
 }
 
-/** Only a shard at `LEVEL_0_7` has these times, so no earlier release gets them. */
+/** Only a shard at `capability.history` has these times, so no earlier release gets them. */
 const viewWithDeathTime: Field<StoredMessageView> = {
   write(writer, view) {
     viewWithReason.write(writer, view);
@@ -156,13 +156,13 @@ const answers = union([
     type: "queues",
     code: 34,
     fields: { queues: list(viewWithSqs) },
-    when: ({ queues }) => queues.every(fitsLevelOf04),
+    when: ({ queues }) => queues.every(lacksBoundsAndPush),
   }),
   variant({
     type: "record",
     code: 35,
     fields: { ...described, view: viewWithSqs, firstClusterId: optional(string) },
-    when: ({ view }) => fitsLevelOf04(view),
+    when: ({ view }) => lacksBoundsAndPush(view),
   }),
   variant({ type: "moveTasks", code: 36, fields: { tasks: moveTasks } }),
   variant({

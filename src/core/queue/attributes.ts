@@ -1,6 +1,6 @@
 import { assert } from "../kernel/assert.ts";
 import { type ByteReader, type ByteWriter, demand } from "../kernel/bytes.ts";
-import { FIRST_FEATURE_LEVEL, LEVEL_0_4 } from "../kernel/feature-level.ts";
+import { capability, FIRST_FEATURE_LEVEL } from "../kernel/feature-level.ts";
 import type { Hash } from "../kernel/hash.ts";
 import { limits } from "../kernel/limits.ts";
 import { MESSAGE_ATTRIBUTES, type MessageAttributes, withAttributes } from "./message-attributes.ts";
@@ -85,7 +85,7 @@ export function attributesOf(message: MessageAttributes): MessageAttributes {
 
 /** The feature level that a shard needs to store these messages. */
 export function levelOfMessages(messages: readonly (MessageAttributes & { readonly body: Uint8Array })[]): number {
-  let level = messages.some(({ body }) => body.length > limits.maxBodyBytes) ? LEVEL_0_4 : FIRST_FEATURE_LEVEL;
+  let level = messages.some(({ body }) => body.length > limits.maxBodyBytes) ? capability.fullSqs : FIRST_FEATURE_LEVEL;
   for (const { name, since } of LATER) {
     if (messages.some((message) => message[name] !== undefined)) level = Math.max(level, since);
   }

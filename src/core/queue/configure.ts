@@ -1,5 +1,5 @@
 import type { QueueSettings } from "./queue-settings.ts";
-import { LEVEL_0_5 } from "../kernel/feature-level.ts";
+import { capability } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
 import { flag, name, optional, upTo } from "../machine/fields.ts";
 import { changeQueue, command } from "./command.ts";
@@ -42,7 +42,7 @@ export const pause = command({
 export const setDefaultBounds = command({
   type: "setDefaultBounds",
   code: 36,
-  since: LEVEL_0_5,
+  since: capability.queueBounds,
   keyed: false,
   fields: { maxMessages: optional(upTo(limits.maxMessages)), maxBytes: optional(upTo(limits.maxQueuedBytes)) },
   result: done,

@@ -1,4 +1,4 @@
-import { CORRECTIONS_LEVEL } from "../kernel/feature-level.ts";
+import { capability, supports } from "../kernel/feature-level.ts";
 import type { Queue } from "./queue.ts";
 import { DedupeRecord, type Message } from "./records.ts";
 import type { QueueState } from "./state.ts";
@@ -69,7 +69,7 @@ export function notePurge(
   part: "live" | "dead",
 ): void {
   // Snapshots below this level omit `purgedAt`, so setting it there would make restored replicas diverge.
-  if (featureLevel >= CORRECTIONS_LEVEL) purgedAt[part] = appliedIndex;
+  if (supports(featureLevel, capability.queueCorrections)) purgedAt[part] = appliedIndex;
 }
 
 /** Removes the id of a message that was dropped individually. */

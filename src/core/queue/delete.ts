@@ -1,4 +1,4 @@
-import { SQS_LEVEL } from "../kernel/feature-level.ts";
+import { capability } from "../kernel/feature-level.ts";
 import { name } from "../machine/fields.ts";
 import { closeInboxes } from "../topics/inboxes.ts";
 import { command } from "./command.ts";
@@ -16,11 +16,11 @@ import type { QueueState } from "./state.ts";
 import { changes } from "./transitions.ts";
 import { inFlightOf } from "./views.ts";
 
-/** Drops the messages that are ready, delayed or in flight, and from `LEVEL_0_4` on the dead letters. */
+/** Drops the messages that are ready, delayed or in flight, and with `capability.fullSqs` the dead letters. */
 export const purgeAll = command({
   type: "purgeAll",
   code: 20,
-  since: SQS_LEVEL,
+  since: capability.sqs,
   keyed: false,
   fields: { queue: name },
   result: counted,
@@ -31,7 +31,7 @@ export const purgeAll = command({
 export const deleteQueue = command({
   type: "deleteQueue",
   code: 21,
-  since: SQS_LEVEL,
+  since: capability.sqs,
   keyed: true,
   fields: { queue: name },
   result: counted,

@@ -1,7 +1,7 @@
 import { assert } from "../kernel/assert.ts";
 import { demand, readPositive } from "../kernel/bytes.ts";
 import { crc32c } from "../kernel/crc32c.ts";
-import { LEVEL_0_4, WORKER_LEVEL } from "../kernel/feature-level.ts";
+import { capability, supports } from "../kernel/feature-level.ts";
 import type { Hash } from "../kernel/hash.ts";
 import { limits } from "../kernel/limits.ts";
 import { withAttributes } from "./message-attributes.ts";
@@ -79,7 +79,9 @@ export const newMessage: Field<NewMessage> = {
   },
   read(reader, level) {
     const body = reader.blob();
-    const maxBytes = (level ?? LEVEL_0_4) >= LEVEL_0_4 ? limits.maxStoredBodyBytes : limits.maxBodyBytes;
+    const maxBytes = supports(level ?? capability.fullSqs, capability.fullSqs)
+      ? limits.maxStoredBodyBytes
+      : limits.maxBodyBytes;
     demand(body.length <= maxBytes, "message body is too large");
     const delayMs = readUpTo(reader, limits.maxDelayMs);
     const priority = readUpTo(reader, limits.maxPriority);
@@ -108,12 +110,12 @@ const scheduledMessage: Field<Schedule["message"]> = {
   },
 };
 
-/** One byte. A schedule that allows overlaps has the byte that it had before `WORKER_LEVEL`. */
+/** One byte. A schedule that allows overlaps has the byte that it had before `capability.intervalSchedules`. */
 const policies: Field<Pick<Schedule, "missed" | "overlap">> = {
   write: (writer, { missed, overlap }) => writer.u8((missed === "once" ? 1 : 0) + (overlap === "skip" ? 2 : 0)),
-  read(reader, level = WORKER_LEVEL) {
+  read(reader, level = capability.intervalSchedules) {
     const code = reader.u8();
-    demand(code < (level >= WORKER_LEVEL ? 4 : 2), "unknown code");
+    demand(code < (supports(level, capability.intervalSchedules) ? 4 : 2), "unknown code");
     const missed = code % 2 === 1 ? "once" : "skip";
     return code < 2 ? { missed } : { missed, overlap: "skip" };
   },

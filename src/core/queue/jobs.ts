@@ -4,7 +4,7 @@ import { execute } from "../jobs/execute.ts";
 import { Queues } from "../jobs/queue.ts";
 import { type JobResult, jobResult } from "../jobs/results.ts";
 import { ByteWriter } from "../kernel/bytes.ts";
-import { JOBS_LEVEL, LEVEL_0_4, LEVEL_0_7 } from "../kernel/feature-level.ts";
+import { capability } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
 import { list, optional, string, struct, text, type ValueOf, varint } from "../machine/fields.ts";
 import { encode } from "../machine/variants.ts";
@@ -20,13 +20,16 @@ const jobRequest = struct({ fingerprint: varint, memo: text(0, 64 * limits.maxCl
 export const runJobs = command({
   type: "jobs",
   code: 64,
-  since: JOBS_LEVEL,
+  since: capability.jobs,
   keyed: true,
   fields: { prefix: keyPrefix, commands: jobCommands },
   when: (batch: Omit<JobBatch, "type">) => batch.request === undefined,
   // A node of 0.3.0 cannot decode an empty prefix.
   levelOf: ({ prefix, commands }) =>
-    commands.reduce((level, each) => Math.max(level, jobCommand.variantOf(each).since), prefix === "" ? LEVEL_0_4 : 0),
+    commands.reduce(
+      (level, each) => Math.max(level, jobCommand.variantOf(each).since),
+      prefix === "" ? capability.jobMaintenance : 0,
+    ),
   result: jobResults,
   execute({ jobs }, { prefix, commands }) {
     const lastWork = jobs.work + limits.maxJobsPerStep;
@@ -53,7 +56,7 @@ export type JobReceipt = ValueOf<typeof jobReceipt>;
 export const runJobRequest = command({
   type: "jobs",
   code: 65,
-  since: LEVEL_0_7,
+  since: capability.jobApi,
   keyed: true,
   fields: { prefix: keyPrefix, commands: list(jobCommand, 1, 1), request: jobRequest },
   fingerprint: (hash, { request }) => hash.integer(request.fingerprint),

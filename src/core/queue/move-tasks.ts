@@ -1,4 +1,4 @@
-import { LEVEL_0_4 } from "../kernel/feature-level.ts";
+import { capability } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
 import { name, positive, struct, varint } from "../machine/fields.ts";
 import { limitReached } from "../machine/types.ts";
@@ -22,7 +22,7 @@ export const ONE_TASK = "runningMoveTasks";
 export const startMoveTask = command({
   type: "startMoveTask",
   code: 29,
-  since: LEVEL_0_4,
+  since: capability.messageMoves,
   keyed: true,
   fields: { queue: name, wallMs: varint, terms: struct(termFields) },
   result: counted,
@@ -56,7 +56,7 @@ export const startMoveTask = command({
 export const endMoveTask = command({
   type: "endMoveTask",
   code: 30,
-  since: LEVEL_0_4,
+  since: capability.messageMoves,
   keyed: false,
   fields: { queue: name, task: positive, end: taskEnd },
   result: counted,

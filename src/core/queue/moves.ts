@@ -1,5 +1,5 @@
 import { assert } from "../kernel/assert.ts";
-import { LEVEL_0_4 } from "../kernel/feature-level.ts";
+import { capability } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
 import { list, name, optional, positive, struct, text, upTo, varint } from "../machine/fields.ts";
 import { limitReached } from "../machine/types.ts";
@@ -31,7 +31,7 @@ const MAX_ID = Number.MAX_SAFE_INTEGER - 2 ** 40;
 export const beginMove = command({
   type: "beginMove",
   code: 26,
-  since: LEVEL_0_4,
+  since: capability.messageMoves,
   keyed: false,
   fields: {
     queue: name,
@@ -66,7 +66,7 @@ const arrival = struct({ message: newMessage, reason: optional(text(0, limits.ma
 export const offerMove = command({
   type: "offerMove",
   code: 27,
-  since: LEVEL_0_4,
+  since: capability.messageMoves,
   keyed: false,
   fields: {
     queue: name,
@@ -100,7 +100,7 @@ export const offerMove = command({
 export const finishMove = command({
   type: "finishMove",
   code: 28,
-  since: LEVEL_0_4,
+  since: capability.messageMoves,
   keyed: false,
   fields: { queue: name, id: positive, verdict: struct(verdictFields) },
   result: counted,

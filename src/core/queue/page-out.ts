@@ -1,4 +1,4 @@
-import { LEVEL_0_6 } from "../kernel/feature-level.ts";
+import { capability, supports } from "../kernel/feature-level.ts";
 import type { PagedList } from "./paged-list.ts";
 import type { Queue } from "./queue.ts";
 import type { QueueState } from "./state.ts";
@@ -38,7 +38,7 @@ function isCrowded({ hotMessages, hotBytes, limits }: QueueState): boolean {
  * snapshots can then be captured, which spares them a replay of every publish.
  */
 function isLong({ featureLevel, limits }: QueueState, list: PagedList): boolean {
-  return featureLevel >= LEVEL_0_6 && list.pageCount * limits.pageMessages > limits.maxHotMessages;
+  return supports(featureLevel, capability.tailPaging) && list.pageCount * limits.pageMessages > limits.maxHotMessages;
 }
 
 /** Pages out the bodies that no list can: those of delayed, expiring, grouped and returned messages, and of heads. */

@@ -1,5 +1,5 @@
 import { numberAt } from "../machine/clock-numbers.ts";
-import { LEVEL_0_4, RESTORE_LEVEL } from "../kernel/feature-level.ts";
+import { capability, supports } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
 import { list, name, varint } from "../machine/fields.ts";
 import { limitReached } from "../machine/types.ts";
@@ -50,7 +50,7 @@ export const publish = command({
 export const send = command({
   type: "send",
   code: 25,
-  since: LEVEL_0_4,
+  since: capability.fullSqs,
   keyed: false,
   fields,
   result: published,
@@ -190,7 +190,7 @@ export function publishNew(
   const { body, delayMs, priority } = message;
   const expiresAtMs = expiryOf(state, queue, message);
   // Otherwise a shard that lost its newest messages, or a new cluster, would give their numbers again (rule M2).
-  const least = state.featureLevel >= RESTORE_LEVEL ? numberAt(wallMs) : 0;
+  const least = supports(state.featureLevel, capability.clockIds) ? numberAt(wallMs) : 0;
   state.messageCounter = Math.max(state.messageCounter + 1, least);
   const number = state.messageCounter;
   const record = new Message(number, queue, body, priority, attributesOf(message), wallMs, expiresAtMs);

@@ -1,5 +1,5 @@
 import { demand } from "../kernel/bytes.ts";
-import { LEVEL_0_5 } from "../kernel/feature-level.ts";
+import { capability, supports } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
 import { between, type Field, list, oneOf, optional, struct, text, type ValueOf, varint } from "../machine/fields.ts";
 
@@ -29,9 +29,9 @@ export type PushState = "working" | "throttled" | "down" | "failing";
 const anyState = oneOf<PushState>(["working", "throttled", "down", "failing"]);
 export const pushState: Field<PushState> = {
   write: anyState.write,
-  read(reader, level = LEVEL_0_5) {
+  read(reader, level = capability.pushHealth) {
     const state = anyState.read(reader);
-    demand(state !== "failing" || level >= LEVEL_0_5, "unknown code");
+    demand(state !== "failing" || supports(level, capability.pushHealth), "unknown code");
     return state;
   },
 };

@@ -1,4 +1,4 @@
-import { LEVEL_0_4, LEVEL_0_5, LEVEL_0_7 } from "../kernel/feature-level.ts";
+import { capability } from "../kernel/feature-level.ts";
 import { Hash } from "../kernel/hash.ts";
 import { limits } from "../kernel/limits.ts";
 import { between, list, name, optional, positive, text, upTo, varint } from "../machine/fields.ts";
@@ -26,7 +26,7 @@ export type SetPush = Tagged<"setPush", typeof pushFields> & { readonly freeMiss
 export const setPush = command({
   type: "setPush",
   code: 31,
-  since: LEVEL_0_4,
+  since: capability.push,
   keyed: true,
   fields: pushFields,
   when: (request: Omit<SetPush, "type">) => request.freeMisses === undefined,
@@ -39,7 +39,7 @@ export const setPush = command({
 export const setPushWithFreeMisses = command({
   type: "setPush",
   code: 39,
-  since: LEVEL_0_7,
+  since: capability.pushMisses,
   keyed: true,
   fields: { ...pushFields, freeMisses },
   result: counted,
@@ -64,7 +64,7 @@ function executeSetPush(state: QueueState, request: SetPush): VariantValue<typeo
 export const stopPush = command({
   type: "stopPush",
   code: 32,
-  since: LEVEL_0_4,
+  since: capability.push,
   keyed: true,
   fields: { queue: name },
   result: counted,
@@ -81,7 +81,7 @@ export const stopPush = command({
 export const takePush = command({
   type: "takePush",
   code: 33,
-  since: LEVEL_0_4,
+  since: capability.push,
   keyed: false,
   fields: {
     queue: name,
@@ -121,10 +121,10 @@ export const takePush = command({
 export const reportPush = command({
   type: "reportPush",
   code: 34,
-  since: LEVEL_0_4,
+  since: capability.push,
   keyed: false,
   fields: { queue: name, version: positive, health: pushHealth },
-  levelOf: ({ health }) => (health.state === "failing" ? LEVEL_0_5 : 0),
+  levelOf: ({ health }) => (health.state === "failing" ? capability.pushHealth : 0),
   result: done,
   execute(state, { queue: key, version, health }) {
     const queue = state.queues.find(key);
@@ -137,7 +137,7 @@ export const reportPush = command({
 export const deferPush = command({
   type: "deferPush",
   code: 35,
-  since: LEVEL_0_4,
+  since: capability.push,
   keyed: false,
   reserved: true,
   fields: { queue: name, receipt: deliveryId, delayMs: between(1, limits.maxPushPauseMs) },
@@ -153,7 +153,7 @@ export const deferPush = command({
 export const missPush = command({
   type: "missPush",
   code: 40,
-  since: LEVEL_0_7,
+  since: capability.pushMisses,
   keyed: false,
   reserved: true,
   fields: {

@@ -1,13 +1,4 @@
-import {
-  CORRECTIONS_LEVEL,
-  JOBS_LEVEL,
-  LEVEL_0_4,
-  LEVEL_0_5,
-  LEVEL_0_6,
-  LEVEL_0_7,
-  SQS_LEVEL,
-  WORKER_LEVEL,
-} from "../kernel/feature-level.ts";
+import { capability } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
 import { constant, flag, optional, string, type ValueOf, varint } from "../machine/fields.ts";
 import { decode, encode, union, variant } from "../machine/variants.ts";
@@ -44,35 +35,35 @@ const queries = union([
   messagesQuery(2, 0, false),
   // By id, after `after`.
   variant({ type: "schedules", code: 3, fields: { queue: string, after: string } }),
-  messagesQuery(4, CORRECTIONS_LEVEL, true),
+  messagesQuery(4, capability.queueCorrections, true),
   // One message by its number: answered as `messages`.
-  variant({ type: "message", code: 5, since: CORRECTIONS_LEVEL, fields: { queue: string, message: varint } }),
+  variant({ type: "message", code: 5, since: capability.singleMessages, fields: { queue: string, message: varint } }),
   // The shard's feature level.
-  variant({ type: "level", code: 6, since: CORRECTIONS_LEVEL, fields: {} }),
-  variant({ type: "workers", code: 7, since: WORKER_LEVEL, fields: { queue: string } }),
-  variant({ type: "record", code: 32, since: SQS_LEVEL, fields: { queue: string } }),
+  variant({ type: "level", code: 6, since: capability.queueCorrections, fields: {} }),
+  variant({ type: "workers", code: 7, since: capability.namedWorkers, fields: { queue: string } }),
+  variant({ type: "record", code: 32, since: capability.sqs, fields: { queue: string } }),
   // Like `queues`, for those that have a record.
   variant({
     type: "recorded",
     code: 33,
-    since: SQS_LEVEL,
+    since: capability.sqs,
     fields: { prefix: string, after: string, limit: varint, deadLetterQueue: optional(string) },
   }),
-  variant({ type: "moveTasks", code: 34, since: LEVEL_0_4, fields: { queue: string } }),
-  variant({ type: "push", code: 35, since: LEVEL_0_4, fields: { queue: string } }),
-  variant({ type: "defaultBounds", code: 36, since: LEVEL_0_5, fields: {} }),
-  variant({ type: "jobBound", code: 37, since: LEVEL_0_6, fields: {} }),
-  variant({ type: "largest", code: 38, since: LEVEL_0_6, fields: {} }),
-  variant({ type: "search", code: 39, since: LEVEL_0_7, fields: searchRequest }),
-  variant({ type: "events", code: 40, since: LEVEL_0_7, fields: readRequest }),
-  variant({ type: "topic", code: 41, since: LEVEL_0_7, fields: { topic: string } }),
+  variant({ type: "moveTasks", code: 34, since: capability.messageMoves, fields: { queue: string } }),
+  variant({ type: "push", code: 35, since: capability.push, fields: { queue: string } }),
+  variant({ type: "defaultBounds", code: 36, since: capability.queueBounds, fields: {} }),
+  variant({ type: "jobBound", code: 37, since: capability.jobBounds, fields: {} }),
+  variant({ type: "largest", code: 38, since: capability.jobBounds, fields: {} }),
+  variant({ type: "search", code: 39, since: capability.search, fields: searchRequest }),
+  variant({ type: "events", code: 40, since: capability.topics, fields: readRequest }),
+  variant({ type: "topic", code: 41, since: capability.topics, fields: { topic: string } }),
   variant({
     type: "topics",
     code: 42,
-    since: LEVEL_0_7,
+    since: capability.topics,
     fields: { prefix: string, after: string, limit: varint, isSubscribed: flag, isBySize: flag },
   }),
-  variant({ type: "jobs", code: 64, since: JOBS_LEVEL, fields: { prefix: string, query: jobQuery } }),
+  variant({ type: "jobs", code: 64, since: capability.jobs, fields: { prefix: string, query: jobQuery } }),
 ]);
 
 /** A read-only query of a shard. Nodes without a replica send it over the network. */

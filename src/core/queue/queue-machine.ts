@@ -3,7 +3,7 @@ import { runMaintenance } from "../jobs/maintenance.ts";
 import type { AnswerOf, JobQuery } from "../jobs/queries.ts";
 import type { BlockRestoration } from "../kernel/block-restoration.ts";
 import { crc32c } from "../kernel/crc32c.ts";
-import { CORRECTIONS_LEVEL, LEVEL_0_4 } from "../kernel/feature-level.ts";
+import { capability, supports } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
 import { type FrozenState, type KeptPages, type PageFile, snapshotBytes } from "../kernel/snapshot-pages.ts";
 import { type MachineRules, ReplicatedMachine } from "../machine/replicated-machine.ts";
@@ -90,7 +90,7 @@ const rules: MachineRules<QueueTypes, QueueState> = {
     expireTopics(state.topics);
   },
   afterUpgrade(state, previousLevel) {
-    if (previousLevel >= CORRECTIONS_LEVEL || !state.usesRateLog) return;
+    if (supports(previousLevel, capability.queueCorrections) || !state.usesRateLog) return;
     for (const queue of state.queues.ordered()) adoptRateLog(queue, state.nowMs);
   },
   afterEntry,
@@ -188,7 +188,7 @@ export class QueueMachine extends ReplicatedMachine<QueueTypes, QueueState> {
   /** See `StateMachine.countsTime`. Rate limits, and the ages, locks and deduplication ids of jobs, set no deadline. */
   get countsTime(): boolean {
     const { queues, jobs } = this.state;
-    return this.featureLevel >= LEVEL_0_4 && (queues.size > 0 || jobs.tables.queues.size > 0);
+    return supports(this.featureLevel, capability.messageMoves) && (queues.size > 0 || jobs.tables.queues.size > 0);
   }
 
   /** See `StateMachine.pageFile`. */
@@ -340,7 +340,7 @@ export class QueueMachine extends ReplicatedMachine<QueueTypes, QueueState> {
     return this.state.queues.find(name)?.settings ?? DEFAULT_SETTINGS;
   }
 
-  /** The count of a message in flight. Below `LEVEL_0_7` it is always 0. */
+  /** The count of a message in flight. Without `capability.pushMisses` it is always 0. */
   missesOf(message: number): number {
     return this.state.inFlight.get(message)?.misses ?? 0;
   }

@@ -1,4 +1,4 @@
-import { SQS_LEVEL } from "../kernel/feature-level.ts";
+import { capability } from "../kernel/feature-level.ts";
 import { hashText } from "../kernel/hash-table.ts";
 import { name, varint } from "../machine/fields.ts";
 import { changeQueue, command } from "./command.ts";
@@ -13,7 +13,7 @@ import { changes } from "./transitions.ts";
 export const setRecord = command({
   type: "setRecord",
   code: 19,
-  since: SQS_LEVEL,
+  since: capability.sqs,
   keyed: false,
   fields: { queue: name, version: varint, record: queueRecord, changes: someSettings },
   levelOf: (request) => levelOfChanges(request.changes),

@@ -1,4 +1,4 @@
-import { LEVEL_0_5 } from "../kernel/feature-level.ts";
+import { capability } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
 
 /**
@@ -103,7 +103,7 @@ export const QUEUE_SETTINGS = [
     unit: "count",
     default: 0,
     range: [0, limits.maxMessages],
-    since: LEVEL_0_5,
+    since: capability.queueBounds,
     brief: "Maximum messages in the queue, in any state; 0: the cluster's default",
   }),
   setting({
@@ -111,7 +111,7 @@ export const QUEUE_SETTINGS = [
     unit: "count",
     default: 0,
     range: [0, limits.maxQueuedBytes],
-    since: LEVEL_0_5,
+    since: capability.queueBounds,
     brief: "Maximum bytes of messages in the queue; 0: the cluster's default",
   }),
 ] as const;

@@ -2,7 +2,7 @@ import type { Queue } from "./queue.ts";
 import type { QueueState } from "./state.ts";
 import type { QueueSettings } from "./queue-settings.ts";
 
-// The delivery rate limit: `RateLog` from `CORRECTIONS_LEVEL` on, and the legacy limiter below it.
+// The delivery rate limit: `RateLog` with `capability.queueCorrections`, and the legacy limiter below it.
 
 /** Deliveries that the limit allows now. */
 export function allowance({ usesRateLog, nowMs }: QueueState, queue: Queue): number {
@@ -32,7 +32,7 @@ export function allowedAtMs(state: QueueState, queue: Queue): number {
   return queue.rate.allowedAtMs(queue.settings, state.nowMs);
 }
 
-/** Switches to `RateLog` at `CORRECTIONS_LEVEL`. Deliveries that the legacy limiter still counts are dated now. */
+/** Switches to `RateLog` at `capability.queueCorrections`. Deliveries that the legacy limiter still counts are dated now. */
 export function adoptRateLog(queue: Queue, nowMs: number): void {
   const { settings } = queue;
   const used = settings.rateLimit === 0 ? 0 : settings.rateLimit - legacyAllowance(queue, nowMs);
@@ -41,7 +41,7 @@ export function adoptRateLog(queue: Queue, nowMs: number): void {
 }
 
 /*
- * The legacy limiter, used below `CORRECTIONS_LEVEL`: the generic cell rate algorithm (ITU-T I.371, annex A) with a
+ * The legacy limiter, used without `capability.queueCorrections`: the generic cell rate algorithm (ITU-T I.371, annex A) with a
  * burst of `rateLimit`. A burst plus the steady rate admits nearly twice the limit in one interval. Times are integer
  * µs of lease time.
  */

@@ -1,4 +1,4 @@
-import { LEVEL_0_5, SQS_LEVEL } from "../kernel/feature-level.ts";
+import { capability } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
 import { withAttributes } from "./message-attributes.ts";
 import { between, flag, name, optional, upTo, type Values } from "../machine/fields.ts";
@@ -44,7 +44,7 @@ export const receive = command({
 export const receiveRuns = command({
   type: "receiveRuns",
   code: 22,
-  since: SQS_LEVEL,
+  since: capability.sqs,
   keyed: false,
   fields,
   result: received,
@@ -55,7 +55,7 @@ export const receiveRuns = command({
 export const receiveSqs = command({
   type: "receiveSqs",
   code: 37,
-  since: LEVEL_0_5,
+  since: capability.sqsReleaseOrder,
   keyed: false,
   fields: { ...fields, takesRuns: flag },
   result: received,

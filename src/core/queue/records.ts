@@ -304,7 +304,7 @@ export class DedupeRecord implements Timed, Hashed<DedupeRecord, number> {
   heapIndex = -1;
   /** The chain link in `QueueState.purgeable`. */
   chained: DedupeRecord | undefined = undefined;
-  /** The part whose purge drops the message. Undefined if it was acked or predates `CORRECTIONS_LEVEL`. */
+  /** The part whose purge drops the message. Undefined if it was acked or predates `capability.queueCorrections`. */
   part: "live" | "dead" | undefined = undefined;
   /** The log index at which the message entered that part. */
   sinceIndex = 0;

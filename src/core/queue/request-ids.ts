@@ -1,6 +1,6 @@
 import { assert } from "../kernel/assert.ts";
 import { readPositive } from "../kernel/bytes.ts";
-import { LEVEL_0_2 } from "../kernel/feature-level.ts";
+import { capability } from "../kernel/feature-level.ts";
 import { hashText } from "../kernel/hash-table.ts";
 import { unreserved } from "../kernel/limits.ts";
 import { readUpTo, writePositive, writeUpTo } from "../machine/codec.ts";
@@ -53,7 +53,7 @@ export function numbered(commands: readonly Basic[]): Declared<NumberedCommand, 
   return declareCommand<"numbered", typeof fields, Variant<QueueResult>>({
     type: "numbered",
     code: 17,
-    since: LEVEL_0_2,
+    since: capability.requestIds,
     keyed: false,
     fields,
     execute: (state, request, operation) => executeOnce(state, operation, request, keyed.variantOf(request.command)),

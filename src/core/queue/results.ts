@@ -1,5 +1,5 @@
 import { unreachable } from "../kernel/assert.ts";
-import { JOBS_LEVEL, LEVEL_0_4, LEVEL_0_7, WORKER_LEVEL } from "../kernel/feature-level.ts";
+import { capability } from "../kernel/feature-level.ts";
 import { hashText } from "../kernel/hash-table.ts";
 import { limits } from "../kernel/limits.ts";
 import { readBytes, writeBytes } from "../kernel/snapshot-blocks.ts";
@@ -92,7 +92,7 @@ function batchOf<Item>(item: Field<Item>): Field<readonly Item[]> {
 }
 
 const deliveries = { visibilityMs: varint, messages: list<TakenMessage>(plainMessage, 0, limits.maxReceiveMessages) };
-/** From `WORKER_LEVEL` on, every delivered message has a history. */
+/** With `capability.failureControl`, every delivered message has a history. */
 const withHistory = { visibilityMs: varint, messages: list(messageWithHistory, 1, limits.maxReceiveMessages) };
 const lacksHistory = ({ messages }: Values<typeof deliveries>): boolean => messages[0]?.history === undefined;
 const ends = batchOf(oneOf(SETTLEMENT_RESULTS));
@@ -116,13 +116,13 @@ export const partlyAcked = variant({
   when: lacksHistory,
 });
 
-export const verdict = variant({ type: "verdict", code: 13, since: LEVEL_0_4, fields: verdictFields });
+export const verdict = variant({ type: "verdict", code: 13, since: capability.push, fields: verdictFields });
 
-export const inbox = variant({ type: "inbox", code: 14, since: LEVEL_0_7, fields: inboxFields });
+export const inbox = variant({ type: "inbox", code: 14, since: capability.topics, fields: inboxFields });
 export const topicConfigured = variant({
   type: "topicConfigured",
   code: 15,
-  since: LEVEL_0_7,
+  since: capability.topics,
   fields: { settings: topicSettings },
 });
 
@@ -130,12 +130,17 @@ export const topicConfigured = variant({
 export const jobResults = variant({
   type: "jobResults",
   code: 64,
-  since: JOBS_LEVEL,
+  since: capability.jobs,
   fields: { bytes: bytesUpTo(limits.maxFrameBytes) },
 });
 
 /** Like `jobResults`, for a request that has given its client nothing. It is not kept, so a retry runs again. */
-export const jobsUnchanged = variant({ type: "jobsUnchanged", code: 65, since: LEVEL_0_7, fields: { bytes: blob } });
+export const jobsUnchanged = variant({
+  type: "jobsUnchanged",
+  code: 65,
+  since: capability.jobApi,
+  fields: { bytes: blob },
+});
 
 const results = union([
   refused,
@@ -154,8 +159,8 @@ const results = union([
   verdict,
   inbox,
   topicConfigured,
-  variant({ type: "received", code: 11, since: WORKER_LEVEL, fields: withHistory }),
-  variant({ type: "partlyAcked", code: 12, since: WORKER_LEVEL, fields: { ...withHistory, ends } }),
+  variant({ type: "received", code: 11, since: capability.failureControl, fields: withHistory }),
+  variant({ type: "partlyAcked", code: 12, since: capability.failureControl, fields: { ...withHistory, ends } }),
 ]);
 
 /** The result of a command. Errors are values, and each is definite (rule Q2). */

@@ -4,7 +4,7 @@ import type { QueueState } from "./state.ts";
 /*
  * A run is several messages of one group that one receive takes together, in ascending order. Only a queue with a record
  * has runs. Those that return keep their order, and none is delivered while another receive holds an older one.
- * The oldest is the group's head, and the others in flight are its followers. Below `LEVEL_0_4` the head is the oldest
+ * The oldest is the group's head, and the others in flight are its followers. Without `capability.countedTimeouts` the head is the oldest
  * in flight, so the group delivers nothing until the whole run has ended.
  */
 

@@ -1,4 +1,4 @@
-import { CORRECTIONS_LEVEL, WORKER_LEVEL } from "../kernel/feature-level.ts";
+import { capability } from "../kernel/feature-level.ts";
 import { hashText } from "../kernel/hash-table.ts";
 import { name, varint } from "../machine/fields.ts";
 import { limitReached } from "../machine/types.ts";
@@ -51,7 +51,7 @@ export const setSchedule = command({
 /** The feature level that every node needs before the schedule may be stored. */
 export function levelOfSchedule({ cron, overlap, message }: Schedule): number {
   const isPlain = overlap === undefined && intervalMsOf(cron) === undefined;
-  return Math.max(isPlain ? 0 : WORKER_LEVEL, levelOfMessages([message]));
+  return Math.max(isPlain ? 0 : capability.intervalSchedules, levelOfMessages([message]));
 }
 
 function hasSameInstants(a: Schedule, b: Schedule): boolean {
@@ -114,7 +114,7 @@ const fireSchedule = command({
 const correctSchedule = command({
   type: "correctSchedule",
   code: 13,
-  since: CORRECTIONS_LEVEL,
+  since: capability.queueCorrections,
   keyed: false,
   fields: {
     queue: name,

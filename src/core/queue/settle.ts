@@ -1,4 +1,4 @@
-import { CORRECTIONS_LEVEL, WORKER_LEVEL } from "../kernel/feature-level.ts";
+import { capability } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
 import { type Field, list, name, optional, text, upTo } from "../machine/fields.ts";
 import { union, variant } from "../machine/variants.ts";
@@ -25,10 +25,10 @@ const anySettlement: Field<Settlement> = union([
   variant({
     type: "nack",
     code: 3,
-    since: CORRECTIONS_LEVEL,
+    since: capability.queueCorrections,
     fields: { delayMs: nackDelay, reason: nackReason },
   }),
-  variant({ type: "deadLetter", code: 4, since: WORKER_LEVEL, fields: { reason: nackReason } }),
+  variant({ type: "deadLetter", code: 4, since: capability.failureControl, fields: { reason: nackReason } }),
 ]);
 
 /** Requeues deliveries without counting a failure. The result is `settled` only if one has expired meanwhile. */
@@ -57,9 +57,9 @@ export const settle = command({
   keyed: true,
   reserved: true,
   fields,
-  levelOf: ({ settlement }) => (settlement.type === "deadLetter" ? WORKER_LEVEL : 0),
+  levelOf: ({ settlement }) => (settlement.type === "deadLetter" ? capability.failureControl : 0),
   result: settled,
-  // A nack loses its reason below `CORRECTIONS_LEVEL`, and its retry may arrive after the level has risen.
+  // A nack loses its reason without `capability.queueCorrections`, and its retry may arrive after the level has risen.
   fingerprint: (hash, request) => hash.value({ ...request, settlement: { ...request.settlement, reason: undefined } }),
   execute: (state, { queue, receipts, settlement }) => ({
     type: "settled",
@@ -91,7 +91,7 @@ export function timeOut(state: QueueState, message: Message): void {
   if (becomesSuspect(state, message)) {
     state.transitions.note(changes.suspected, message.number);
     message.isSuspect = true;
-    // Only below `LEVEL_0_4` does a last attempt make a suspect. That timeout does not count.
+    // Only without `capability.countedTimeouts` does a last attempt make a suspect. That timeout does not count.
     if (isLastAttempt(queue.settings, message.failures)) return requeue(state, message, 0);
   }
   fail(state, message, 0);

@@ -1,4 +1,4 @@
-import { CORRECTIONS_LEVEL, SQS_LEVEL } from "../kernel/feature-level.ts";
+import { capability } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
 import { list, name, positive, struct, varint } from "../machine/fields.ts";
 import { command } from "./command.ts";
@@ -20,7 +20,7 @@ import type { DropResult, MessageState, RedriveResult, SettlementResult } from "
 export const dropMessage = command({
   type: "dropMessage",
   code: 14,
-  since: CORRECTIONS_LEVEL,
+  since: capability.singleMessages,
   keyed: true,
   fields: { queue: name, message: positive },
   result: single,
@@ -30,7 +30,7 @@ export const dropMessage = command({
 export const redriveMessage = command({
   type: "redriveMessage",
   code: 15,
-  since: CORRECTIONS_LEVEL,
+  since: capability.singleMessages,
   keyed: true,
   fields: { queue: name, message: positive },
   result: single,
@@ -41,7 +41,7 @@ export const redriveMessage = command({
 export const ackLate = command({
   type: "ackLate",
   code: 23,
-  since: SQS_LEVEL,
+  since: capability.sqs,
   keyed: false,
   reserved: true,
   fields: { queue: name, receipts: someReceipts },
@@ -52,11 +52,11 @@ export const ackLate = command({
   }),
 });
 
-/** Drops the oldest dead letters, for as long as they are among those that a leader below `LEVEL_0_4` has moved. */
+/** Drops the oldest dead letters, for as long as they are among those that a leader without `capability.messageMoves` has moved. */
 export const dropMoved = command({
   type: "dropMoved",
   code: 24,
-  since: SQS_LEVEL,
+  since: capability.sqs,
   keyed: false,
   fields: { queue: name, messages: list(struct({ message: positive, attempt: varint }), 1, limits.maxPublishMessages) },
   result: counted,

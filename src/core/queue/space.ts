@@ -1,5 +1,5 @@
 import { JOB_STATES } from "../jobs/fields.ts";
-import { LEVEL_0_6 } from "../kernel/feature-level.ts";
+import { capability } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
 import { flag, list, oneOf, string, struct, upTo, type ValueOf, varint } from "../machine/fields.ts";
 import { command } from "./command.ts";
@@ -15,7 +15,7 @@ export const jobBound = upTo(limits.maxKeptJobBytes);
 export const setJobBound = command({
   type: "setJobBound",
   code: 38,
-  since: LEVEL_0_6,
+  since: capability.jobBounds,
   keyed: false,
   fields: { maxBytes: jobBound },
   result: done,

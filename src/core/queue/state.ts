@@ -1,18 +1,6 @@
 import { type JobTableDependencies, JobTable } from "../jobs/table.ts";
 import { ChurnMap } from "../kernel/churn.ts";
-import {
-  CONTINUITY_LEVEL,
-  CORRECTIONS_LEVEL,
-  JOBS_LEVEL,
-  LEVEL_0_2,
-  LEVEL_0_4,
-  LEVEL_0_5,
-  LEVEL_0_6,
-  LEVEL_0_7,
-  MEMBERSHIP_LEVEL,
-  SQS_LEVEL,
-  WORKER_LEVEL,
-} from "../kernel/feature-level.ts";
+import { capability, supports } from "../kernel/feature-level.ts";
 import { HashTable } from "../kernel/hash-table.ts";
 import { LinkedList } from "../kernel/linked-list.ts";
 import type { SnapshotPage } from "../kernel/snapshot-pages.ts";
@@ -87,7 +75,7 @@ export class QueueState
    * Shards start at this level, which every release that has shards supports (rule R7). At level 1, a shard that lost
    * a replica before it had reported its level could never rise, and so could never remove that replica.
    */
-  featureLevel = MEMBERSHIP_LEVEL;
+  featureLevel = capability.membership;
   messageCounter = 0;
   pageCounter = 0;
   /** The number and body bytes of all messages in the shard. */
@@ -151,52 +139,52 @@ export class QueueState
 
   /** Whether the dedupe id of a purged or dropped message can be used again. */
   get purgeForgetsDedupeIds(): boolean {
-    return this.featureLevel >= CORRECTIONS_LEVEL;
+    return supports(this.featureLevel, capability.queueCorrections);
   }
 
   /** Whether a queue's default expiry counts from the end of a message's delay, and not from its publish. */
   get expiryStartsWhenDue(): boolean {
-    return this.featureLevel >= CORRECTIONS_LEVEL;
+    return supports(this.featureLevel, capability.queueCorrections);
   }
 
   /** Whether setting an unchanged schedule again keeps its start time. */
   get scheduleKeepsStart(): boolean {
-    return this.featureLevel >= CORRECTIONS_LEVEL;
+    return supports(this.featureLevel, capability.queueCorrections);
   }
 
   /** Whether `RateLog` has replaced the legacy rate limiter. */
   get usesRateLog(): boolean {
-    return this.featureLevel >= CORRECTIONS_LEVEL;
+    return supports(this.featureLevel, capability.queueCorrections);
   }
 
-  /** Whether the shard has reached {@link LEVEL_0_2}. */
+  /** Whether the shard tracks request ids and subscriptions. */
   get tracksClients(): boolean {
-    return this.featureLevel >= LEVEL_0_2;
+    return supports(this.featureLevel, capability.requestIds);
   }
 
-  /** Whether the shard has reached {@link WORKER_LEVEL}. */
+  /** Whether the shard knows its workers by name, and keeps each message's history. */
   get knowsWorkers(): boolean {
-    return this.featureLevel >= WORKER_LEVEL;
+    return supports(this.featureLevel, capability.namedWorkers);
   }
 
   /** Whether the body of any message can be paged out. Paging then stays out of the state hash. */
   get pagesBodies(): boolean {
-    return this.featureLevel >= CONTINUITY_LEVEL;
+    return supports(this.featureLevel, capability.pagedBodies);
   }
 
-  /** Whether the shard has reached {@link JOBS_LEVEL}. */
+  /** Whether the shard can have job queues. */
   get keepsJobs(): boolean {
-    return this.featureLevel >= JOBS_LEVEL;
+    return supports(this.featureLevel, capability.jobs);
   }
 
-  /** Whether the shard has reached {@link SQS_LEVEL}. */
+  /** Whether the shard keeps the records of SQS queues. */
   get keepsRecords(): boolean {
-    return this.featureLevel >= SQS_LEVEL;
+    return supports(this.featureLevel, capability.sqs);
   }
 
   /** Whether a timeout on the last attempt makes a dead letter even if the worker held other messages (rule U5). */
   get countsEveryTimeout(): boolean {
-    return this.featureLevel >= LEVEL_0_4;
+    return supports(this.featureLevel, capability.countedTimeouts);
   }
 
   /** A restored cluster cannot know the queues that were made after its backup, but this counter has passed their ids. */
@@ -204,49 +192,49 @@ export class QueueState
     return this.firstClusterId === undefined ? 0 : this.messageCounter;
   }
 
-  /** Whether the shard has reached {@link LEVEL_0_4}, from which it keeps track of moves between queues. */
+  /** Whether the shard keeps track of moves between queues. */
   get keepsMoves(): boolean {
-    return this.featureLevel >= LEVEL_0_4;
+    return supports(this.featureLevel, capability.messageMoves);
   }
 
   /** Whether the oldest message of a run can be delivered again while later ones are in flight. */
   get redeliversWithinRuns(): boolean {
-    return this.featureLevel >= LEVEL_0_4;
+    return supports(this.featureLevel, capability.countedTimeouts);
   }
 
-  /** Whether the shard has reached {@link LEVEL_0_5}, from which its queues can have bounds. */
+  /** Whether the shard's queues can have bounds. */
   get keepsBounds(): boolean {
-    return this.featureLevel >= LEVEL_0_5;
+    return supports(this.featureLevel, capability.queueBounds);
   }
 
-  /** Whether the shard has reached {@link LEVEL_0_5}, from which a queue's view has the state of its push. */
+  /** Whether a queue's view has the state of its push. */
   get showsPushes(): boolean {
-    return this.featureLevel >= LEVEL_0_5;
+    return supports(this.featureLevel, capability.pushHealth);
   }
 
-  /** Whether the shard has reached {@link LEVEL_0_5}, from which it tells SQS receivers from native ones. */
+  /** Whether the shard tells SQS receivers from native ones. */
   get knowsSqsReceivers(): boolean {
-    return this.featureLevel >= LEVEL_0_5;
+    return supports(this.featureLevel, capability.sqsReleaseOrder);
   }
 
-  /** Whether the shard has reached {@link LEVEL_0_6}, from which its job queues can have a bound. */
+  /** Whether the shard's job queues can have a bound. */
   get keepsJobBound(): boolean {
-    return this.featureLevel >= LEVEL_0_6;
+    return supports(this.featureLevel, capability.jobBounds);
   }
 
-  /** Whether the shard has reached {@link LEVEL_0_7}, from which it records when a message becomes a dead letter. */
+  /** Whether the shard records when a message becomes a dead letter. */
   get keepsWallTime(): boolean {
-    return this.featureLevel >= LEVEL_0_7;
+    return supports(this.featureLevel, capability.history);
   }
 
-  /** Whether the shard has reached {@link LEVEL_0_7}, from which it counts the misses of pushed messages. */
+  /** Whether the shard counts the misses of pushed messages. */
   get countsMisses(): boolean {
-    return this.featureLevel >= LEVEL_0_7;
+    return supports(this.featureLevel, capability.pushMisses);
   }
 
-  /** Whether the shard has reached {@link LEVEL_0_7}, from which it can have topics. */
+  /** Whether the shard can have topics. */
   get keepsTopics(): boolean {
-    return this.featureLevel >= LEVEL_0_7;
+    return supports(this.featureLevel, capability.topics);
   }
 
   get minPagedBodyBytes(): number {

@@ -1,4 +1,4 @@
-import { LEVEL_0_2, WORKER_LEVEL } from "../kernel/feature-level.ts";
+import { capability } from "../kernel/feature-level.ts";
 import { hashText } from "../kernel/hash-table.ts";
 import { limits } from "../kernel/limits.ts";
 import { list, name, optional, positive, upTo } from "../machine/fields.ts";
@@ -34,7 +34,7 @@ export type Subscribe = Tagged<"subscribe", typeof fields> & { readonly report?:
 export const subscribe = command({
   type: "subscribe",
   code: 16,
-  since: LEVEL_0_2,
+  since: capability.subscriptions,
   keyed: false,
   fields,
   when: (request: Omit<Subscribe, "type">) => request.report === undefined,
@@ -46,7 +46,7 @@ export const subscribe = command({
 export const subscribeWithReport = command({
   type: "subscribe",
   code: 18,
-  since: WORKER_LEVEL,
+  since: capability.namedWorkers,
   keyed: false,
   fields: { ...fields, report: workerReport },
   result: [received, partlyAcked],

@@ -1,5 +1,5 @@
 import { crc32c } from "../kernel/crc32c.ts";
-import { LEVEL_0_7 } from "../kernel/feature-level.ts";
+import { capability } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
 import { flag, list, name, optional, positive, struct, varint } from "../machine/fields.ts";
 import { limitReached } from "../machine/types.ts";
@@ -16,7 +16,7 @@ import { noteWallTime } from "./wall-clock.ts";
 
 // The commands of topics. `src/core/topics` has their state, and explains the protocol of subscriptions.
 
-const since = LEVEL_0_7;
+const since = capability.topics;
 const DONE = { type: "done" } as const;
 const subscriptionKey = { topic: name, queue: name };
 const PLAIN_MESSAGE = { delayMs: 0, priority: 0, expiresMs: 0, dedupeId: undefined, groupKey: undefined };

@@ -52,7 +52,7 @@ export interface Delivery<Body extends Uint8Array = Uint8Array> extends MessageA
   readonly publishedAtMs: number;
   /** How long the receipt is valid, unless it is extended. */
   readonly visibilityMs: number;
-  /** Undefined below `WORKER_LEVEL`. */
+  /** Undefined without `capability.failureControl`. */
   readonly history?: FailureHistory | undefined;
 }
 
@@ -96,7 +96,7 @@ export type Settlement =
    * keeps the latest `reason` (at most `maxReasonBytes`) until it is redriven.
    */
   | { readonly type: "nack"; readonly delayMs: number | undefined; readonly reason?: string | undefined }
-  /** A nack that makes the message a dead letter, whatever `maxDeliveries` allows. Needs `WORKER_LEVEL`. */
+  /** A nack that makes the message a dead letter, whatever `maxDeliveries` allows. Needs `capability.failureControl`. */
   | { readonly type: "deadLetter"; readonly reason: string }
   /** Makes the receipt valid for `visibilityMs` from now. */
   | { readonly type: "extend"; readonly visibilityMs: number };
@@ -166,11 +166,11 @@ export interface QueueStatistics {
   readonly deadLettered: number;
   readonly redriven: number;
   readonly purged: number;
-  /** Set if the queue has a record, from `LEVEL_0_4` on. */
+  /** Set if the queue has a record, with `capability.fullSqs`. */
   readonly sqs?: SqsFigures | undefined;
-  /** The bounds in force, if it has any. Only `LEVEL_0_5` has them. */
+  /** The bounds in force, if it has any. Only `capability.queueBounds` has them. */
   readonly bounds?: QueueBounds | undefined;
-  /** The state of its push, if it has one. Only `LEVEL_0_5` shows it. */
+  /** The state of its push, if it has one. Only `capability.pushHealth` shows it. */
   readonly push?: PushState | undefined;
 }
 

@@ -2,7 +2,7 @@
  * A state machine has only lease time, which stands still while the shard has no leader. To give dead letters a time of
  * day, a shard keeps the difference to the wall clock. Each publish renews it, and so does the leader after an outage.
  */
-import { LEVEL_0_7 } from "../kernel/feature-level.ts";
+import { capability } from "../kernel/feature-level.ts";
 import { varint } from "../machine/fields.ts";
 import { command } from "./command.ts";
 import { done } from "./results.ts";
@@ -11,7 +11,7 @@ import type { QueueState } from "./state.ts";
 export const setClock = command({
   type: "setClock",
   code: 42,
-  since: LEVEL_0_7,
+  since: capability.history,
   keyed: false,
   fields: { wallMs: varint },
   result: done,

@@ -72,7 +72,7 @@ export interface ConfigurationFacts {
   readonly leaving?: readonly ReplicaId[];
   /** The latest revival of each shard that has permanently lost its majority, if any. */
   readonly revived?: readonly Revival[];
-  /** Replaces the replica count that the cluster was created with. Needs `LEVEL_0_6`. */
+  /** Replaces the replica count that the cluster was created with. Needs `capability.replicaCount`. */
   readonly replicaCount?: ReplicaCount;
 }
 

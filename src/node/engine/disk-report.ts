@@ -22,6 +22,6 @@ export interface DiskReport {
   readonly state: DiskState;
   /** The median duration of recent fdatasyncs in µs, or 0 if there are too few samples. */
   readonly medianSyncUs: number;
-  /** Absent for `kept`. Only a cluster at `LEVEL_0_5` has another state, and only one at `LEVEL_0_6` has `spent`. */
+  /** Absent for `kept`. Only a cluster at `capability.diskReserve` has another state, and only one at `capability.lockQuota` has `spent`. */
   readonly reserve?: ReserveState | undefined;
 }

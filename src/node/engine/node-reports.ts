@@ -1,4 +1,4 @@
-import { CONTINUITY_LEVEL, LEVEL_0_4, LEVEL_0_6, LEVEL_0_7 } from "../../core/kernel/feature-level.ts";
+import { capability } from "../../core/kernel/feature-level.ts";
 import type { ReplicaId } from "../../core/raft/types.ts";
 import type { GroupDependencies } from "./consensus/group-dependencies.ts";
 import type { DiskReport, DiskState } from "./disk-report.ts";
@@ -55,8 +55,9 @@ export class NodeReports {
     disk.tick(nowMs);
     if (!memory.tick(nowMs)) return;
     for (const peer of deps.peers()) {
-      if (features.knows(peer, LEVEL_0_4)) deps.send(peer, { type: "memoryShort", holders: memory.holders });
-      else if (features.knows(peer, CONTINUITY_LEVEL)) deps.send(peer, { type: "memoryShort" });
+      if (features.knows(peer, capability.memoryHolders))
+        deps.send(peer, { type: "memoryShort", holders: memory.holders });
+      else if (features.knows(peer, capability.memoryReports)) deps.send(peer, { type: "memoryShort" });
     }
   }
 
@@ -85,8 +86,8 @@ export class NodeReports {
     const { report } = deps.health;
     this.sentHealth = report;
     for (const peer of deps.peers()) {
-      if (deps.features.knows(peer, LEVEL_0_7)) deps.send(peer, report);
-      else if (deps.features.knows(peer, LEVEL_0_6)) deps.send(peer, { ...report, details: undefined });
+      if (deps.features.knows(peer, capability.healthDetails)) deps.send(peer, report);
+      else if (deps.features.knows(peer, capability.healthReports)) deps.send(peer, { ...report, details: undefined });
     }
   }
 
@@ -94,7 +95,7 @@ export class NodeReports {
     const { deps } = this;
     const positions = deps.progress.applied();
     for (const peer of deps.peers()) {
-      if (deps.features.knows(peer, LEVEL_0_7)) deps.send(peer, { type: "progress", positions });
+      if (deps.features.knows(peer, capability.progressReports)) deps.send(peer, { type: "progress", positions });
     }
   }
 

@@ -69,12 +69,12 @@ export type PeerMessage =
       readonly id: number;
       readonly reason: TransferRefusal;
     }
-  /** Asks the leader for a membership change. The receiver must support `MEMBERSHIP_LEVEL`. */
+  /** Asks the leader for a membership change. The receiver must support `capability.membership`. */
   | ({ readonly type: "membershipRequest"; readonly group: GroupId } & MembershipQuery)
   | ({ readonly type: "membershipReply"; readonly group: GroupId } & MembershipAnswer)
   /** The highest feature level that the sender supports (rule R7). */
   | { readonly type: "features"; readonly level: number }
-  /** The announced addresses of the sender's connected peers. The receiver must support `CORRECTIONS_LEVEL`. */
+  /** The announced addresses of the sender's connected peers. The receiver must support `capability.addressGossip`. */
   | { readonly type: "places"; readonly places: readonly ReplicaAddress[] }
   /** Coherence traffic between cache members. */
   | { readonly type: "cache"; readonly parcel: Parcel }
@@ -87,22 +87,22 @@ export type PeerMessage =
   | StopMessage
   /** The sender can parse a `stop`, although it holds a lower level. Any release may receive this: see `KNOWS_STOP`. */
   | { readonly type: "knowsStop" }
-  /** Asks or tells what a node could add to a backup besides the groups. The receiver must support `LEVEL_0_4`. */
+  /** Asks or tells what a node could add to a backup besides the groups. The receiver must support `capability.consistentBackups`. */
   | { readonly type: "holdings"; readonly payload: Uint8Array }
-  /** PBFT traffic (`src/core/pbft/frames.ts`). The receiver must support `LEDGER_LEVEL`. */
+  /** PBFT traffic (`src/core/pbft/frames.ts`). The receiver must support `capability.ledger`. */
   | { readonly type: "ledger"; readonly payload: Uint8Array }
-  /** Asks for or carries batches of a ledger that was continued. The receiver must support `CONTINUITY_LEVEL`. */
+  /** Asks for or carries batches of a ledger that was continued. The receiver must support `capability.ledgerSuccession`. */
   | { readonly type: "pastLedger"; readonly payload: Uint8Array }
-  /** The sender is a ledger validator. The receiver must support `RESTORE_LEVEL`. */
+  /** The sender is a ledger validator. The receiver must support `capability.signingReports`. */
   | { readonly type: "validator"; readonly signs: boolean }
   /** The state of the sender's disk, which all its groups share. */
   | ({ readonly type: "disk" } & DiskReport)
   | HealthReport
-  /** The last entry that the sender has applied in each group (rule M5). The receiver must support `LEVEL_0_7`. */
+  /** The last entry that the sender has applied in each group (rule M5). The receiver must support `capability.progressReports`. */
   | { readonly type: "progress"; readonly positions: readonly LogPosition[] }
-  /** Asks for the receiver's wall time, or answers with it. The receiver must support `LEVEL_0_7`. */
+  /** Asks for the receiver's wall time, or answers with it. The receiver must support `capability.clockProbes`. */
   | { readonly type: "clock"; readonly id: number; readonly wallMs?: number | undefined }
-  /** The sender is short of memory. The receiver must support `CONTINUITY_LEVEL`, and `LEVEL_0_4` for `holders`. */
+  /** The sender is short of memory. The receiver must support `capability.memoryReports`, and `capability.memoryHolders` for `holders`. */
   | { readonly type: "memoryShort"; readonly holders?: string }
   | ReplayMessage
   /** The sender's state hash at `index` (rule R8). Only hashes with the same `formula` are comparable. */
@@ -114,20 +114,20 @@ export type PeerMessage =
       readonly hash: number;
     };
 
-/** The messages that bound a restart (rule D11). The receiver must support `LEVEL_0_5`. */
+/** The messages that bound a restart (rule D11). The receiver must support `capability.boundedRestarts`. */
 type ReplayMessage =
   /** Asks the leader for a `point` entry, unless the log has one after this index. */
   | { readonly type: "pointRequest"; readonly group: GroupId; readonly after: number }
   /** Asks a node to hold its clients' writes to the group back. */
   | { readonly type: "writePause"; readonly group: GroupId; readonly pauseMs: number }
-  /** From `LEVEL_0_6` on: tells the leader that the sender's snapshots lag. */
+  /** With `capability.laggingSnapshots`: tells the leader that the sender's snapshots lag. */
   | {
       readonly type: "snapshotLag";
       readonly group: GroupId;
       readonly pauseMs: number;
       readonly wantsSuspension: boolean;
     }
-  /** From `LEVEL_0_6` on: between a leader and a follower that is suspended, or has not caught up since. */
+  /** With `capability.laggingSnapshots`: between a leader and a follower that is suspended, or has not caught up since. */
   | { readonly type: "suspension"; readonly group: GroupId };
 
 export type CacheHostMessage = Extract<PeerMessage, { type: "cache" | "leaseRequest" | "leaseGrant" }>;

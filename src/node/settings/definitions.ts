@@ -1,5 +1,5 @@
 /** Every setting of `serve` and `up`. After a change, run `npm run docs` for the reference and the example files. */
-import { FEATURE_LEVEL, LEDGER_LEVEL } from "../../core/kernel/feature-level.ts";
+import { FEATURE_LEVEL, OLDEST_RELEASE_LEVEL } from "../../core/kernel/feature-level.ts";
 import { limits } from "../../core/kernel/limits.ts";
 import { nodeLimits } from "../limits.ts";
 import {
@@ -323,8 +323,7 @@ export const nodeSettings = {
   holdLevel: {
     type: "integer",
     placeholder: "N",
-    // No hold can be lower than `LEDGER_LEVEL`, which is the level of release 0.1.0.
-    range: [LEDGER_LEVEL, FEATURE_LEVEL],
+    range: [OLDEST_RELEASE_LEVEL, FEATURE_LEVEL],
     default: FEATURE_LEVEL,
     unset: "no hold",
     example: 7,

@@ -25,7 +25,7 @@ import { type Environment, findVariable, type NodeSettings, type SettingFlags } 
 import { readCache, readQueueRedis } from "./stores.ts";
 import { readTraceExport } from "./trace-export.ts";
 import { checkWorkingDirectory } from "./working-directory.ts";
-import { LEVEL_0_2 } from "../../core/kernel/feature-level.ts";
+import { capability, supports } from "../../core/kernel/feature-level.ts";
 import { isPresent } from "../../api/text/read-file.ts";
 import { unusedNodeSettings } from "./unused-settings.ts";
 import { misplacedVariables, unknownVariables } from "./variables.ts";
@@ -244,9 +244,9 @@ function beyondLoopback(
 function readHoldLevel(settings: NodeSettings, { tokens }: SecurityConfiguration): { readonly holdLevel?: number } {
   if (settings.find("holdLevel") === undefined) return {};
   const holdLevel = settings.value("holdLevel");
-  if (holdLevel >= LEVEL_0_2 || tokens !== "require") return { holdLevel };
+  if (supports(holdLevel, capability.accessTokens) || tokens !== "require") return { holdLevel };
   throw new StartError(
-    `${settings.source("holdLevel")} is ${holdLevel}, but this node requires tokens, which need feature level ${LEVEL_0_2}: ` +
+    `${settings.source("holdLevel")} is ${holdLevel}, but this node requires tokens, which need feature level ${capability.accessTokens}: ` +
       "remove the hold, or keep the former version's settings while it holds.",
   );
 }

@@ -55,7 +55,7 @@ export function takeOrphans(session: JudgedSession, name: string, mode: LockMode
  * Updates a hold that a second request was answered with. A cancel no longer releases it, unless both requests have the
  * same idempotency key.
  *
- * @param corrected whether the feature level is at least `CORRECTIONS_LEVEL`
+ * @param corrected whether the feature level is at least `capability.lockCorrections`
  */
 export function answeredToo(
   own: JudgedLease,

@@ -1,4 +1,4 @@
-import { CORRECTIONS_LEVEL } from "../../core/kernel/feature-level.ts";
+import { capability, supports } from "../../core/kernel/feature-level.ts";
 import { limits } from "../../core/kernel/limits.ts";
 import { decodeCommand } from "../../core/control/commands.ts";
 import type { ControlMachine } from "../../core/control/control-machine.ts";
@@ -66,7 +66,7 @@ export class LockJudge {
   private ingressEnds = false;
   /** The current entry upgraded a shared hold. */
   private upgraded = false;
-  /** The feature level is at least `CORRECTIONS_LEVEL`. */
+  /** The feature level is at least `capability.lockCorrections`. */
   private corrected = false;
   grants = 0;
   readonly errors = new Map<string, number>();
@@ -82,7 +82,7 @@ export class LockJudge {
     this.appendedMs = appendedMs;
     this.leaseMs = Math.max(this.leaseMs, entry.leaseTimeMs);
     this.ingressEnds = false;
-    this.corrected = machine.featureLevel >= CORRECTIONS_LEVEL;
+    this.corrected = supports(machine.featureLevel, capability.lockCorrections);
     if (entry.kind === "time") this.expire(machine);
     else if (entry.kind === "command") this.execute(decodeCommand(entry.payload), outcomes, machine);
     for (const outcome of outcomes) this.outcome(outcome);
@@ -275,7 +275,7 @@ export class LockJudge {
     }
   }
 
-  /** From `CORRECTIONS_LEVEL` on, a retry must return the first result updated to the present. */
+  /** With `capability.lockCorrections`, a retry must return the first result updated to the present. */
   private retold(
     operation: number,
     command: ControlCommand,

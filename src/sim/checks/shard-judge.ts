@@ -1,5 +1,5 @@
 import type { Outcome } from "../../node/engine/consensus/state-machine.ts";
-import { CORRECTIONS_LEVEL, LEVEL_0_4 } from "../../core/kernel/feature-level.ts";
+import { capability, supports } from "../../core/kernel/feature-level.ts";
 import { decodeCommand, type QueueCommand, type QueueEnvelope } from "../../core/queue/commands.ts";
 import type { DeliveryId } from "../../core/queue/fields.ts";
 import type { QueueResult, TakenMessage } from "../../core/queue/results.ts";
@@ -36,7 +36,7 @@ interface LiveMessage {
   hasTimedOut: boolean;
   /** The deliveries that ended in a nack or a timeout. */
   failures: number;
-  /** The latest delivery began below `LEVEL_0_4`, where the judge cannot count the failures. */
+  /** The latest delivery began without `capability.countedTimeouts`, where the judge cannot count the failures. */
   isUncounted: boolean;
   /** Its next delivery to a worker must be the only one there (rule U5). */
   isSuspect: boolean;
@@ -67,14 +67,14 @@ export class ShardJudge {
   /** Idempotency keys that have been executed. */
   private readonly keys = new Set<string>();
   private readonly dedupe = new DedupeChecks();
-  /** The last message published below `CORRECTIONS_LEVEL`. A purge keeps the dedupe ids of messages up to it. */
+  /** The last message published without `capability.queueCorrections`. A purge keeps the dedupe ids of messages up to it. */
   private lastEarlier = 0;
   private lastNumber = 0;
   /** The index of the latest entry that any replica has applied. */
   lastIndex = 0;
   /** The retention of each queue that has a record. */
   private readonly retentions = new Map<string, number>();
-  /** How often each feature of `SQS_LEVEL` had an effect. */
+  /** How often each feature of `capability.sqs` had an effect. */
   readonly sqs = { followers: 0, lateAcks: 0, overdue: 0, moved: 0, emptied: 0 };
   readonly requestIds = new RequestIdChecks();
   readonly subscriptions = new SubscriptionChecks();
@@ -106,7 +106,7 @@ export class ShardJudge {
       if (command !== undefined) this.ends(operation, command, result, own, nowMs, machine);
     }
     this.retain(machine);
-    if (machine.featureLevel < CORRECTIONS_LEVEL) this.lastEarlier = this.lastNumber;
+    if (!supports(machine.featureLevel, capability.queueCorrections)) this.lastEarlier = this.lastNumber;
     this.level = machine.featureLevel;
     this.lastIndex = entry.index;
     this.subscriptions.afterEntry(machine, (request) => this.mayBeHeldBack(request));
@@ -235,7 +235,11 @@ export class ShardJudge {
     } else if (command.type === "purgeAll" || command.type === "deleteQueue") {
       const { queue } = command;
       const dead = new Set(machine.messages(queue, "dead", 0, ALL).map(({ message }) => message));
-      check(dead.size === 0 || machine.featureLevel < LEVEL_0_4, "a purge of SQS leaves no dead letter", () => queue);
+      check(
+        dead.size === 0 || !supports(machine.featureLevel, capability.fullSqs),
+        "a purge of SQS leaves no dead letter",
+        () => queue,
+      );
       const gone = [...this.live.values()].filter((message) => message.queue === queue && !dead.has(message.number));
       check(gone.length === count, "a purge reports the right count", () => `${count} of ${gone.length} of ${queue}`);
       this.dropped(gone);
@@ -278,7 +282,8 @@ export class ShardJudge {
       this.live.delete(number);
       this.gone.add(number);
     }
-    if (this.level >= CORRECTIONS_LEVEL) this.dedupe.purged(new Set(numbers.filter((each) => each > this.lastEarlier)));
+    if (supports(this.level, capability.queueCorrections))
+      this.dedupe.purged(new Set(numbers.filter((each) => each > this.lastEarlier)));
   }
 
   private publishes(
@@ -336,7 +341,7 @@ export class ShardJudge {
     message.releasedBehind = undefined;
     // A redrive resets the count, and lower levels do not count every timeout.
     if (message.redriven || message.isUncounted) message.failures = taken.history?.failures ?? 0;
-    message.isUncounted = machine.featureLevel < LEVEL_0_4;
+    message.isUncounted = !supports(machine.featureLevel, capability.countedTimeouts);
     message.attempt = taken.attempt;
     message.nonce = taken.nonce;
     message.inFlight = { operation, untilMs };
@@ -368,7 +373,7 @@ export class ShardJudge {
       }
       // The oldest message of a run returns while the later ones are still in flight.
       const isFollower = other.number > number && this.takesRuns(other.inFlight?.operation ?? 0);
-      if (isFollower && attempt > 0 && machine.featureLevel >= LEVEL_0_4) continue;
+      if (isFollower && attempt > 0 && supports(machine.featureLevel, capability.countedTimeouts)) continue;
       check(other.inFlight === undefined, "U1 one message per group is in flight", () => {
         return `message ${number} of ${queue} is delivered while ${other.number} of group ${group} is in flight`;
       });

@@ -1,4 +1,4 @@
-import { LEVEL_0_4, WORKER_LEVEL } from "../../core/kernel/feature-level.ts";
+import { capability, supports } from "../../core/kernel/feature-level.ts";
 import type { DeliveryId } from "../../core/queue/fields.ts";
 import type { Subscribe } from "../../core/queue/subscribe.ts";
 import type { QueueMachine } from "../../core/queue/queue-machine.ts";
@@ -60,7 +60,11 @@ export class SubscriptionChecks {
   /** Checks the timeout of a delivery whose worker held others too. In 0.3.0 it makes no dead letter. */
   timesOutInCompany(queue: string, message: number, machine: QueueMachine): void {
     this.counts.timedOutInCompany++;
-    if (machine.featureLevel < WORKER_LEVEL || machine.featureLevel >= LEVEL_0_4) return;
+    if (
+      !supports(machine.featureLevel, capability.namedWorkers) ||
+      supports(machine.featureLevel, capability.countedTimeouts)
+    )
+      return;
     const isKilled = machine.message(queue, message)?.deadReason === "deliveries";
     check(!isKilled, "U5 a timeout in company makes no dead letter", () => `message ${message} of ${queue}`);
   }

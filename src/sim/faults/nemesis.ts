@@ -1,4 +1,4 @@
-import { MEMBERSHIP_LEVEL } from "../../core/kernel/feature-level.ts";
+import { capability, supports } from "../../core/kernel/feature-level.ts";
 import type { Prng } from "../../core/kernel/prng.ts";
 import type { ReplicaId } from "../../core/raft/types.ts";
 import type { Administrator } from "../workloads/administrator.ts";
@@ -180,7 +180,7 @@ export class Nemesis {
     const voters = this.fewestVoters(node);
     const isCalm = this.administrator.pending === 0 && this.nodes.every(({ isSound }) => isSound);
     // Below this level no node can leave (rule R7), and a lost node would block the level from rising.
-    const isAble = this.nodes.some(({ process }) => (process?.locks.featureLevel ?? 0) >= MEMBERSHIP_LEVEL);
+    const isAble = this.nodes.some(({ process }) => supports(process?.locks.featureLevel ?? 0, capability.membership));
     if (!isCalm || !isAble || voters.length <= 2 || !voters.includes(node.id)) return;
     // A node that lost its votes must be replaced too. Its next start detects that.
     if (node.hasMet && this.random.chance(0.5)) {

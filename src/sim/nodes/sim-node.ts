@@ -9,7 +9,7 @@ import { queueProtocol } from "../../node/engine/shards/queue-protocol.ts";
 import { firstShardConfiguration } from "../../node/engine/shards/desired-placement.ts";
 import type { SnapshotEvent } from "../../node/engine/snapshots/group-snapshots.ts";
 import { SyncTimes } from "../../node/engine/sync-times.ts";
-import { FEATURE_LEVEL, FIRST_FEATURE_LEVEL, LEVEL_0_2 } from "../../core/kernel/feature-level.ts";
+import { capability, FEATURE_LEVEL, FIRST_FEATURE_LEVEL, supports } from "../../core/kernel/feature-level.ts";
 import type { Prng } from "../../core/kernel/prng.ts";
 import type { GroupId, ReplicaId } from "../../core/raft/types.ts";
 import { AmnesiaError, LogCorruptError, UnwrittenError } from "../../core/wal/errors.ts";
@@ -389,7 +389,7 @@ export class SimNode {
     const host = createGroup({ ...common, ...control, protocol: controlProtocol(name) }, engine, log, source);
     engine.addGroup(host);
     // Since 0.2.0, a shard waits for the control group to rise.
-    if (this.featureLevel >= LEVEL_0_2) {
+    if (supports(this.featureLevel, capability.accessTokens)) {
       engine.features.policy = {
         hold: undefined,
         controlLevel: () => locks.featureLevel,

@@ -1,6 +1,6 @@
 import type { JobCommand } from "../../core/jobs/commands.ts";
 import type { Claim, JobKey, NewJob } from "../../core/jobs/fields.ts";
-import { FEATURE_LEVEL, LEVEL_0_4 } from "../../core/kernel/feature-level.ts";
+import { capability, FEATURE_LEVEL, supports } from "../../core/kernel/feature-level.ts";
 import type { Prng } from "../../core/kernel/prng.ts";
 import type { QueueCommand } from "../../core/queue/commands.ts";
 import type { QueueResult } from "../../core/queue/results.ts";
@@ -83,7 +83,7 @@ export class JobClient implements CommandSource {
     if (dice < 0.7) return this.claim(random.pick(QUEUES), random.pick(LOCKS_MS));
     if (dice < 0.82) return recoverStalled(random.pick(QUEUES));
     const jobs = this.flow(undefined, random.pick([0, 0, 1, 2]));
-    const isStaged = jobs.length > 1 && dice < 0.9 && this.level() >= LEVEL_0_4;
+    const isStaged = jobs.length > 1 && dice < 0.9 && supports(this.level(), capability.jobMaintenance);
     return isStaged ? this.inParts(jobs) : { type: "add", wallMs: this.wallMs(), jobs };
   }
 

@@ -1,6 +1,6 @@
 import type { OperationFailure } from "../../node/engine/consensus/ingress.ts";
 import { queueOperationOptions } from "../../node/engine/shards/queue-protocol.ts";
-import { JOBS_LEVEL, LEVEL_0_2, SQS_LEVEL } from "../../core/kernel/feature-level.ts";
+import { capability } from "../../core/kernel/feature-level.ts";
 import { Hash } from "../../core/kernel/hash.ts";
 import type { Prng } from "../../core/kernel/prng.ts";
 import type { QueueCommand } from "../../core/queue/commands.ts";
@@ -79,10 +79,10 @@ export class QueueWorkload {
       for (let i = 0; i < count; i++) this.add(create(clients.length + 1), REQUESTS_PER_WORKER);
     };
     if (parts.workers) {
-      start(LEVEL_0_2, WORKERS, (id) => new WorkerClient(id, random, level));
-      start(SQS_LEVEL, 1, (id) => new SqsClient(id, random, level));
+      start(capability.subscriptions, WORKERS, (id) => new WorkerClient(id, random, level));
+      start(capability.sqs, 1, (id) => new SqsClient(id, random, level));
     }
-    if (parts.jobs) start(JOBS_LEVEL, WORKERS, (id) => new JobClient(id, random, wallMs, level));
+    if (parts.jobs) start(capability.jobs, WORKERS, (id) => new JobClient(id, random, wallMs, level));
   }
 
   /** Number of requests in flight. */

@@ -1,4 +1,4 @@
-import { LEVEL_0_4, LEVEL_0_5 } from "../../core/kernel/feature-level.ts";
+import { capability, supports } from "../../core/kernel/feature-level.ts";
 import type { Prng } from "../../core/kernel/prng.ts";
 import type { QueueCommand } from "../../core/queue/commands.ts";
 import type { DeliveryId } from "../../core/queue/fields.ts";
@@ -37,7 +37,8 @@ export class SqsClient implements CommandSource {
       return { type: "setRecord", queue, version: 0, record: RECORD, changes: { maxDeliveries: 1 + random.int(2) } };
     }
     if (dice < 0.1) return { type: random.pick(["purgeAll", "deleteQueue"] as const), queue };
-    if (dice < 0.25 && this.level() >= LEVEL_0_4) return { ...plain.publish(queue, true), type: "send" };
+    if (dice < 0.25 && supports(this.level(), capability.fullSqs))
+      return { ...plain.publish(queue, true), type: "send" };
     if (dice < 0.35) return plain.publish(queue, true);
     const receipts = this.receipts.slice(-LATEST).filter(() => random.chance(0.5));
     if (dice < 0.6 || receipts.length === 0) return this.drain();
@@ -49,7 +50,7 @@ export class SqsClient implements CommandSource {
   drain(): QueueCommand {
     const { random } = this;
     const receive = this.plain.receive(queue, random.pick([0, 400]), random.pick([100, 300]));
-    return this.level() >= LEVEL_0_5
+    return supports(this.level(), capability.sqsReleaseOrder)
       ? { ...receive, type: "receiveSqs", takesRuns: true }
       : { ...receive, type: "receiveRuns" };
   }

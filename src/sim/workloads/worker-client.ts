@@ -1,4 +1,4 @@
-import { WORKER_LEVEL } from "../../core/kernel/feature-level.ts";
+import { capability, supports } from "../../core/kernel/feature-level.ts";
 import type { Prng } from "../../core/kernel/prng.ts";
 import type { QueueCommand } from "../../core/queue/commands.ts";
 import type { DeliveryId } from "../../core/queue/fields.ts";
@@ -50,7 +50,7 @@ export class WorkerClient implements CommandSource {
     if (dice < 0.45) return this.subscribe(random.int(running.length + 1), random.pick([0, 30, 400]));
     if (dice < 0.55 && running.length > 0) {
       const settlement: Settlement =
-        this.level() >= WORKER_LEVEL && random.chance(DEAD_LETTERS)
+        supports(this.level(), capability.failureControl) && random.chance(DEAD_LETTERS)
           ? { type: "deadLetter", reason: "" }
           : plain.settlement();
       const receipts = settlement.type === "extend" ? [...running] : running.splice(0, 1);
@@ -99,7 +99,10 @@ export class WorkerClient implements CommandSource {
       max,
       acks,
       held: undefined,
-      report: this.level() >= WORKER_LEVEL && (!this.isKnown || random.chance(REPORTS)) ? report : undefined,
+      report:
+        supports(this.level(), capability.namedWorkers) && (!this.isKnown || random.chance(REPORTS))
+          ? report
+          : undefined,
     };
     if (!this.mustResume) return request;
     return { ...request, acks: [...this.unconfirmedAcks], held: [...running], max: random.pick([0, max]) };

@@ -1,4 +1,4 @@
-import { LEVEL_0_7 } from "../../core/kernel/feature-level.ts";
+import { capability, supports } from "../../core/kernel/feature-level.ts";
 import type { Caller } from "../../library/client/caller.ts";
 import type { MufakatError } from "../../library/client/errors.ts";
 import type { Output } from "../../library/client/operations.ts";
@@ -95,7 +95,7 @@ export class Live {
       groups,
       history: this.history,
       isPaused: this.isPaused,
-      canSearch: (figures.cluster.feature_level?.current ?? 0) >= LEVEL_0_7,
+      canSearch: supports(figures.cluster.feature_level?.current ?? 0, capability.search),
       hasQueuesInRedis: figures.cluster.redis?.some(({ store }) => store === "queues") ?? false,
     };
   }

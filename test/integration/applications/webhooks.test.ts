@@ -1,6 +1,6 @@
 /** A queue pushes webhooks at its default settings through everyday trouble, in virtual time (rule U8). */
 import { test } from "bun:test";
-import { LEVEL_0_6 } from "../../../src/core/kernel/feature-level.ts";
+import { LEVEL_0_6 } from "../../support/levels.ts";
 import { Prng } from "../../../src/core/kernel/prng.ts";
 import { importFrom } from "../../support/releases/releases.ts";
 import type * as Pushing from "../../unit/node/server/push/world.ts";

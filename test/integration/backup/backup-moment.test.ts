@@ -4,7 +4,7 @@ import { existsSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { connect as dial } from "node:net";
 import { join } from "node:path";
 import { connect } from "../../../src/library/client/index.ts";
-import { LEVEL_0_4 } from "../../../src/core/kernel/feature-level.ts";
+import { LEVEL_0_4 } from "../../support/levels.ts";
 import { shardOf } from "../../../src/core/ring/shard-of.ts";
 import { checkBackup } from "../../../src/node/server/backup/restore-backup.ts";
 import { cli } from "../../support/cli/cli-context.ts";

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { ConnectionClosedError, type Processor } from "bullmq";
 import { acceptCancellations, cancelJob } from "../../../src/library/bullmq/index.ts";
 import { connect, type ConnectOptions } from "../../../src/library/client/index.ts";
-import { JOBS_LEVEL } from "../../../src/core/kernel/feature-level.ts";
+import { JOBS_LEVEL } from "../../support/levels.ts";
 import { shardOf } from "../../../src/core/ring/shard-of.ts";
 import { runCommand } from "../../support/cli/run-command.ts";
 import { ProcessCluster, SLOW_HEARTBEATS } from "../../support/cluster/process-cluster.ts";

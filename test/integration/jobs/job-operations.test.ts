@@ -8,7 +8,7 @@ import { JobLink } from "../../../src/library/bullmq/link.ts";
 import type { Cluster } from "../../../src/library/client/cluster.ts";
 import { connect } from "../../../src/library/client/connect.ts";
 import type { Input } from "../../../src/library/client/operations.ts";
-import { CONTINUITY_LEVEL } from "../../../src/core/kernel/feature-level.ts";
+import { CONTINUITY_LEVEL } from "../../support/levels.ts";
 import { limits } from "../../../src/core/kernel/limits.ts";
 import { bearerHeaders } from "../../../src/node/server/access/secret.ts";
 import { fileName } from "../../../src/node/server/audit/files.ts";

@@ -1,7 +1,7 @@
 /** BullMQ's `prefix: ""` on a real node. */
 import { expect, test } from "bun:test";
 import { connect } from "../../../src/library/client/index.ts";
-import { LEVEL_0_4 } from "../../../src/core/kernel/feature-level.ts";
+import { LEVEL_0_4 } from "../../support/levels.ts";
 import { ProcessCluster } from "../../support/cluster/process-cluster.ts";
 import { eventually } from "../../support/eventually.ts";
 import { BullmqApp, failure, jobs } from "../../support/jobs/bullmq-app.ts";

@@ -2,7 +2,7 @@
 import { expect, test } from "bun:test";
 import type { FlowJob } from "bullmq";
 import { connect } from "../../../src/library/client/index.ts";
-import { LEVEL_0_4 } from "../../../src/core/kernel/feature-level.ts";
+import { LEVEL_0_4 } from "../../support/levels.ts";
 import { shardOf } from "../../../src/core/ring/shard-of.ts";
 import { ProcessCluster, SLOW_HEARTBEATS } from "../../support/cluster/process-cluster.ts";
 import { eventually } from "../../support/eventually.ts";

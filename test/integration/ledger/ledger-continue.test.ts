@@ -2,7 +2,7 @@
 import { expect, test } from "bun:test";
 import { readFileSync, writeFileSync } from "node:fs";
 import { ed25519Signer, newEd25519KeyPair } from "../../../src/node/io/crypto/ed25519.ts";
-import { CONTINUITY_LEVEL } from "../../../src/core/kernel/feature-level.ts";
+import { CONTINUITY_LEVEL } from "../../support/levels.ts";
 import { limits } from "../../../src/core/kernel/limits.ts";
 import { requestBytes } from "../../../src/core/pbft/statement.ts";
 import { readGenesis } from "../../../src/node/server/ledger/genesis.ts";

@@ -4,7 +4,7 @@
  */
 import { expect, test } from "bun:test";
 import { connect } from "../../../src/library/client/index.ts";
-import { LEVEL_0_4 } from "../../../src/core/kernel/feature-level.ts";
+import { LEVEL_0_4 } from "../../support/levels.ts";
 import { nodeLimits } from "../../../src/node/limits.ts";
 import { success } from "../../support/cluster/node-client.ts";
 import { LedgerSite } from "../../support/ledger/ledger-site.ts";

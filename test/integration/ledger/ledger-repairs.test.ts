@@ -4,7 +4,7 @@ import { cpSync, readdirSync, renameSync, rmSync, writeFileSync } from "node:fs"
 import { join } from "node:path";
 import type { ledgerStatus } from "../../../src/api/ledger/operations.ts";
 import type { OperationOutput } from "../../../src/api/operation.ts";
-import { RESTORE_LEVEL } from "../../../src/core/kernel/feature-level.ts";
+import { RESTORE_LEVEL } from "../../support/levels.ts";
 import { writeGenesis } from "../../../src/node/server/ledger/genesis.ts";
 import { eventually } from "../../support/eventually.ts";
 import { success } from "../../support/cluster/node-client.ts";

@@ -1,7 +1,7 @@
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "bun:test";
 import axe from "axe-core";
 import type { Browser, Locator, Page } from "playwright-core";
-import { LEVEL_0_6 } from "../../../src/core/kernel/feature-level.ts";
+import { LEVEL_0_6 } from "../../support/levels.ts";
 import { limits } from "../../../src/core/kernel/limits.ts";
 import type { Cluster } from "../../../src/library/client/cluster.ts";
 import { connect } from "../../../src/library/client/connect.ts";

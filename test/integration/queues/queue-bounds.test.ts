@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { SQS } from "@aws-sdk/client-sqs";
 import { connect, type MufakatError } from "../../../src/library/client/index.ts";
-import { LEVEL_0_4 } from "../../../src/core/kernel/feature-level.ts";
+import { LEVEL_0_4 } from "../../support/levels.ts";
 import { runCommand } from "../../support/cli/run-command.ts";
 import { ProcessCluster } from "../../support/cluster/process-cluster.ts";
 import { eventually } from "../../support/eventually.ts";

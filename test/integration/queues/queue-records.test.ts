@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { SQS } from "@aws-sdk/client-sqs";
-import { SQS_LEVEL } from "../../../src/core/kernel/feature-level.ts";
+import { SQS_LEVEL } from "../../support/levels.ts";
 import { ProcessCluster } from "../../support/cluster/process-cluster.ts";
 import { eventually } from "../../support/eventually.ts";
 import { runCommand } from "../../support/cli/run-command.ts";

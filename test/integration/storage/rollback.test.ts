@@ -1,6 +1,6 @@
 /** What `--hold-level` does to newer features. `upgrade.test.ts` rolls whole clusters back. */
 import { expect, test } from "bun:test";
-import { WORKER_LEVEL } from "../../../src/core/kernel/feature-level.ts";
+import { WORKER_LEVEL } from "../../support/levels.ts";
 import { eventually } from "../../support/eventually.ts";
 import { defaultProgram, ProcessCluster, type Program } from "../../support/cluster/process-cluster.ts";
 import { RedisServer } from "../../support/redis/redis-server.ts";

@@ -1,6 +1,6 @@
 /** What refuses a topic's requests: grants, the feature level, the Redis store and a full disk. */
 import { expect, test } from "bun:test";
-import { LEVEL_0_6 } from "../../../src/core/kernel/feature-level.ts";
+import { LEVEL_0_6 } from "../../support/levels.ts";
 import { connect, type MufakatError } from "../../../src/library/client/index.ts";
 import { cli } from "../../support/cli/cli-context.ts";
 import { success } from "../../support/cluster/node-client.ts";

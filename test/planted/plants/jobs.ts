@@ -1,6 +1,6 @@
 import type { StateMachine } from "../../../src/node/engine/consensus/state-machine.ts";
 import { execute } from "../../../src/core/jobs/execute.ts";
-import { NEAR_CACHE_LEVEL } from "../../../src/core/kernel/feature-level.ts";
+import { NEAR_CACHE_LEVEL } from "../../support/levels.ts";
 import type { QueueMachine } from "../../../src/core/queue/queue-machine.ts";
 import type { QueueResult } from "../../../src/core/queue/results.ts";
 import { SIM_PREFIX } from "../../../src/sim/checks/job-judge.ts";

@@ -1,7 +1,7 @@
 import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { CACHE_LEVEL } from "../../../src/core/kernel/feature-level.ts";
+import { CACHE_LEVEL } from "../levels.ts";
 import { writeFirstToken } from "../../../src/node/server/access/first-token.ts";
 import { bearerHeaders } from "../../../src/node/server/access/secret.ts";
 import { type SecurityConfiguration, SQS_KEY_FILE, tlsFileName } from "../../../src/node/server/configuration.ts";

@@ -1,6 +1,6 @@
 /** Generates the logs of a recording, and applies them. The release's own code does both. */
 import type { JobCommand } from "../../../src/core/jobs/commands.ts";
-import { CORRECTIONS_LEVEL } from "../../../src/core/kernel/feature-level.ts";
+import { CORRECTIONS_LEVEL } from "../levels.ts";
 import { Prng } from "../../../src/core/kernel/prng.ts";
 import type { MachineEntry } from "../../../src/core/machine/types.ts";
 import type { QueueCommand } from "../../../src/core/queue/commands.ts";

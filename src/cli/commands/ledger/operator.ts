@@ -3,7 +3,7 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { listValidators } from "../../../api/ledger/operations.ts";
 import { parseReply } from "../../../api/parse-reply.ts";
-import { CONTINUITY_LEVEL } from "../../../core/kernel/feature-level.ts";
+import { capability, supports } from "../../../core/kernel/feature-level.ts";
 import {
   GENESIS_FILE,
   type LedgerGenesis,
@@ -52,10 +52,10 @@ export class Operator {
   /** Checks the feature level first, because an earlier release lacks the validator operations. @throws {CliError} */
   async checkLevel(): Promise<void> {
     const { status } = await firstNode(this.context.target());
-    if ((status.feature_level?.current ?? 0) >= CONTINUITY_LEVEL) return;
+    if (supports(status.feature_level?.current ?? 0, capability.validatorChanges)) return;
     throw new CliError(
       "feature_level",
-      `changing validators needs feature level ${CONTINUITY_LEVEL}: upgrade all nodes, and remove --hold-level. "mufakat status" shows the level.`,
+      `changing validators needs feature level ${capability.validatorChanges}: upgrade all nodes, and remove --hold-level. "mufakat status" shows the level.`,
     );
   }
 

@@ -2,7 +2,7 @@
 import { shellWord } from "../../../api/text/shell-word.ts";
 import type { Output } from "../../../library/client/operations.ts";
 import { callNode, type NodeTarget } from "../../../node/server/outgoing/node-client.ts";
-import { LEVEL_0_6, LEVEL_0_7 } from "../../../core/kernel/feature-level.ts";
+import { capability, supports } from "../../../core/kernel/feature-level.ts";
 import { limits } from "../../../core/kernel/limits.ts";
 import { errorCode } from "../../../core/kernel/thrown.ts";
 import { ANSWER_MS, type AnsweringNode } from "../../support/cluster/choose-node.ts";
@@ -23,7 +23,7 @@ export function queryLargest(node: NodeTarget): Promise<LargestQueues | null> {
 
 /** The job queues that have reached their bound, or null if the node does not tell. It asks only while every shard has a leader. */
 export async function queryFull({ node, status }: AnsweringNode): Promise<LargestQueues | null> {
-  if ((status.feature_level?.current ?? 0) < LEVEL_0_6) return [];
+  if (!supports(status.feature_level?.current ?? 0, capability.jobBounds)) return [];
   if (status.groups.some(({ leader, in_sync: inSync }) => leader === null || inSync === undefined)) return [];
   try {
     if ((await callNode(node, "jobs.bound", {}, { timeoutMs: ANSWER_MS })).max_bytes === 0) return [];
@@ -51,7 +51,7 @@ export function largestText(queues: LargestQueues | null | undefined): string {
 
 /** A node that cannot list topics keeps its queues in Redis, or has a problem that the line about queues already shows. */
 export async function largestTopicsText({ node, status }: AnsweringNode): Promise<string> {
-  if ((status.feature_level?.current ?? 0) < LEVEL_0_7) return "";
+  if (!supports(status.feature_level?.current ?? 0, capability.search)) return "";
   const listing = { largest: true, limit: limits.maxLargestQueues };
   const { topics } = await callNode(node, "topics.list", listing, { timeoutMs: TIMEOUT_MS }).catch(() => ({
     topics: [],

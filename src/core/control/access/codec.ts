@@ -1,5 +1,5 @@
 import { demand } from "../../kernel/bytes.ts";
-import { CONTINUITY_LEVEL } from "../../kernel/feature-level.ts";
+import { capability } from "../../kernel/feature-level.ts";
 import { limits } from "../../kernel/limits.ts";
 import type { Steps } from "../../kernel/steps.ts";
 import { ROLES } from "../roles.ts";
@@ -38,7 +38,7 @@ export const accessChange: Field<AccessChange> = union(
       tag,
       type: "create",
       code: 4,
-      since: CONTINUITY_LEVEL,
+      since: capability.fullBackups,
       fields: { token },
       when: (change) => change.token.role === "backup",
     }),

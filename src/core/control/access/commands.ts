@@ -1,5 +1,5 @@
 import { assert } from "../../kernel/assert.ts";
-import { CONTINUITY_LEVEL, LEVEL_0_2 } from "../../kernel/feature-level.ts";
+import { capability } from "../../kernel/feature-level.ts";
 import { Hash } from "../../kernel/hash.ts";
 import { changes } from "../../locks/transitions.ts";
 import { commandsOf } from "../../machine/commands.ts";
@@ -17,8 +17,8 @@ export type AccessResult = VariantValue<typeof accessChanged>;
 export const accessCommand = commandsOf<ControlContext>()({
   type: "access",
   code: 12,
-  since: LEVEL_0_2,
-  levelOf: ({ change }) => (change.kind === "create" && change.token.role === "backup" ? CONTINUITY_LEVEL : 0),
+  since: capability.accessTokens,
+  levelOf: ({ change }) => (change.kind === "create" && change.token.role === "backup" ? capability.fullBackups : 0),
   keyed: false,
   reserved: true,
   fields: { change: accessChange },

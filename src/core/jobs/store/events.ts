@@ -1,5 +1,5 @@
 import { ByteWriter } from "../../kernel/bytes.ts";
-import { LEVEL_0_4 } from "../../kernel/feature-level.ts";
+import { capability, supports } from "../../kernel/feature-level.ts";
 import type { BlockReader, Frozen } from "../../kernel/snapshot-blocks.ts";
 import type { SnapshotPiece } from "../../kernel/snapshot-pages.ts";
 import type { Steps } from "../../kernel/steps.ts";
@@ -76,7 +76,10 @@ export class Events<Event> {
     if (extent.count > maxCount * (1 + SLACK)) this.trim(scope, Math.max(1, maxCount), MAX_DROPS);
     const { limits, featureLevel } = this.deps;
     const maxScore = number - limits.maxJobEventBytes;
-    if (extent.first <= maxScore && (featureLevel < LEVEL_0_4 || rows.bytes > limits.maxShardEventBytes)) {
+    if (
+      extent.first <= maxScore &&
+      (!supports(featureLevel, capability.jobMaintenance) || rows.bytes > limits.maxShardEventBytes)
+    ) {
       this.drop({ scope, list: "ring", maxScore }, MAX_DROPS);
     }
     return number;

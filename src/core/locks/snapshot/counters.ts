@@ -1,6 +1,6 @@
 import { type ByteReader, demand } from "../../kernel/bytes.ts";
 import { GENERATION_STEP } from "../../machine/clock-numbers.ts";
-import { RESTORE_LEVEL } from "../../kernel/feature-level.ts";
+import { capability, supports } from "../../kernel/feature-level.ts";
 import { limits } from "../../kernel/limits.ts";
 import type { BlockReader, BlockWriter } from "../../kernel/snapshot-blocks.ts";
 import { readCounter } from "../../machine/snapshot.ts";
@@ -11,13 +11,16 @@ export function writeCounters({ bytes }: BlockWriter, state: LockState): void {
   bytes.varint(state.tokenCounter);
   bytes.varint(state.serialCounter);
   if (state.storesFirstToken) bytes.varint(state.firstToken);
-  if (state.featureLevel < RESTORE_LEVEL) return;
+  if (!supports(state.featureLevel, capability.clockIds)) return;
   bytes.varint(state.firstRevision);
   bytes.varint(state.restoredAtMs);
 }
 
 export function readCounters({ bytes, format }: BlockReader, state: LockState): void {
-  demand(format >= 3 === state.featureLevel >= RESTORE_LEVEL, "the format does not match the feature level");
+  demand(
+    format >= 3 === supports(state.featureLevel, capability.clockIds),
+    "the format does not match the feature level",
+  );
   state.generation = bytes.varint();
   demand(state.generation < limits.maxGenerations, "too many generations");
   state.tokenCounter = bytes.varint();

@@ -15,7 +15,7 @@ import { readSerial } from "./counters.ts";
 /** States of a key: no result yet, or a result without retries or cancellations. */
 const OPEN = 0;
 const OVER = 1;
-/** A result followed by the attempts that retries.ts tracks. From CORRECTIONS_LEVEL on. */
+/** A result followed by the attempts that retries.ts tracks. With capability.lockCorrections. */
 const OVER_WITH_CLIENTS = 2;
 const FIRST_GONE = 1;
 const KEPT = 2;

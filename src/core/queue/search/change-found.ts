@@ -1,4 +1,4 @@
-import { LEVEL_0_7 } from "../../kernel/feature-level.ts";
+import { capability } from "../../kernel/feature-level.ts";
 import { limits } from "../../kernel/limits.ts";
 import { list, name, oneOf, positive, struct, type ValueOf } from "../../machine/fields.ts";
 import { command } from "../command.ts";
@@ -20,7 +20,7 @@ type FoundMessages = ValueOf<typeof foundMessages>;
 export const changeFound = command({
   type: "changeFound",
   code: 41,
-  since: LEVEL_0_7,
+  since: capability.search,
   keyed: false,
   fields: { queue: name, action: oneOf(["redrive", "drop"]), messages: foundMessages, dead: deadRange },
   result: counted,

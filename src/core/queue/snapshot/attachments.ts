@@ -22,7 +22,7 @@ import { readSubscriber, writeSubscriber } from "./clients.ts";
 
 // The snapshot sections for a queue's dedupe ids, schedules, receivers, record and push.
 
-/** The flags of a receiver. `IS_SQS` exists from `LEVEL_0_5` on. */
+/** The flags of a receiver. `IS_SQS` exists with `capability.sqsReleaseOrder`. */
 const TAKES_RUNS = 1;
 const IS_SQS = 2;
 
@@ -150,7 +150,7 @@ export function* readReceivers(input: BlockReader, state: QueueState, queue: Que
   }
 }
 
-/** A queue's record, its retention and its last deletion. The section exists from `SQS_LEVEL` on. */
+/** A queue's record, its retention and its last deletion. The section exists with `capability.sqs`. */
 const recordSection = storedForm(
   struct({
     deletedAt: varint,
@@ -180,7 +180,7 @@ const pushSection = storedForm(
   struct({ push: optional(storedPush), pushed: list(positive, 0, limits.maxPushConcurrency) }),
 );
 
-/** It follows the section of a queue that has a push, from `LEVEL_0_7` on. */
+/** It follows the section of a queue that has a push, with `capability.pushMisses`. */
 const optionalFreeMisses = optional(freeMisses);
 
 export function* writePush(out: BlockWriter, state: QueueState, { push, pushed }: Queue): Pieces {

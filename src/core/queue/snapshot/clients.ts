@@ -11,9 +11,9 @@ import { readResult, writeResult } from "../results.ts";
 import type { QueueState } from "../state.ts";
 import { addSubscription } from "../subscribe.ts";
 
-// The snapshot sections for request ids and subscriptions. They exist from `LEVEL_0_2` on.
+// The snapshot sections for request ids and subscriptions. They exist with `capability.requestIds`.
 
-/** From `WORKER_LEVEL` on. */
+/** With `capability.namedWorkers`. */
 const latestReport = optional(workerReport);
 
 export function* writeClients(out: BlockWriter, { clients }: QueueState): Pieces {

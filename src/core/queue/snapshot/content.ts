@@ -1,5 +1,5 @@
 import { demand } from "../../kernel/bytes.ts";
-import { CORRECTIONS_LEVEL } from "../../kernel/feature-level.ts";
+import { capability, supports } from "../../kernel/feature-level.ts";
 import { limits } from "../../kernel/limits.ts";
 import type { BlockReader, BlockWriter, Frozen, Pieces } from "../../kernel/snapshot-blocks.ts";
 import type { SnapshotPiece } from "../../kernel/snapshot-pages.ts";
@@ -52,7 +52,7 @@ function formatOf(state: QueueState): number {
   if (state.pagesBodies) return CONTINUITY_FORMAT;
   if (state.knowsWorkers) return WORKER_FORMAT;
   if (state.tracksClients) return FORMAT_OF_0_2;
-  return state.featureLevel >= CORRECTIONS_LEVEL ? CORRECTIONS_FORMAT : LEGACY_FORMAT;
+  return supports(state.featureLevel, capability.queueCorrections) ? CORRECTIONS_FORMAT : LEGACY_FORMAT;
 }
 
 function* writeTables(out: BlockWriter, state: QueueState): Pieces<SnapshotPiece> {

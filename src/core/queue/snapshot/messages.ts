@@ -25,14 +25,14 @@ import { demandPlace, type ListPlace, readPages, writePages } from "./pages.ts";
 /** Flags. `GROUPED` marks a member of a group; a delayed message joins its group only when it first becomes ready. */
 const GROUPED = 1;
 const WITH_REASON = 2;
-/** From `WORKER_LEVEL` on. */
+/** With `capability.failureControl`. */
 const SUSPECT = 4;
-/** From `CONTINUITY_LEVEL` on. The body's place in a page replaces the body. */
+/** With `capability.pagedBodies`. The body's place in a page replaces the body. */
 const PAGED = 8;
-/** Both from `LEVEL_0_5` on. `RELEASED` adds the message's place. */
+/** Both with `capability.sqsReleaseOrder`. `RELEASED` adds the message's place. */
 const WITH_SQS = 16;
 const RELEASED = 32;
-/** From `LEVEL_0_7` on. It adds the count of misses. */
+/** With `capability.pushMisses`. It adds the count of misses. */
 const MISSED = 64;
 
 /** Writes everything except the message's state, which the section implies. */

@@ -116,7 +116,7 @@ function readMetadata({ bytes }: BlockReader, state: QueueState): Queue {
   return queue;
 }
 
-/** Writes the fields added at `CORRECTIONS_LEVEL`: the rate log and the last purges. */
+/** Writes the fields added at `capability.queueCorrections`: the rate log and the last purges. */
 function writeCorrections(bytes: ByteWriter, { rate, purgedAt }: Queue): void {
   bytes.varint(rate.steps.length);
   for (const { atMs, count } of rate.steps) {

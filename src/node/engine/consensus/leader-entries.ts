@@ -1,10 +1,10 @@
 import {
+  capability,
   encodeFeatureLevel,
   encodeWallTime,
   FIRST_FEATURE_LEVEL,
-  LEDGER_LEVEL,
-  LEVEL_0_5,
-  RESTORE_LEVEL,
+  OLDEST_RELEASE_LEVEL,
+  supports,
 } from "../../../core/kernel/feature-level.ts";
 import type { Raft } from "../../../core/raft/raft.ts";
 import type { GroupId } from "../../../core/raft/types.ts";
@@ -53,7 +53,7 @@ export class LeaderEntries {
    */
   awaitsFirstLevel(): boolean {
     const { machine, node } = this;
-    if (machine.featureLevel >= LEDGER_LEVEL || this.levelIndex !== 0 || node.features.policy === undefined)
+    if (machine.featureLevel >= OLDEST_RELEASE_LEVEL || this.levelIndex !== 0 || node.features.policy === undefined)
       return false;
     return this.isLevelPostponed || node.nowMs() < this.ledSinceMs + FIRST_LEVEL_MS;
   }
@@ -79,7 +79,8 @@ export class LeaderEntries {
   /** Makes every replica take a snapshot, unless this leader has proposed a point later than `after` (rule D11). */
   proposePoint(after: number): void {
     const { raft, machine } = this;
-    if (!raft.established || this.pointIndex > after || machine.featureLevel < LEVEL_0_5) return;
+    if (!raft.established || this.pointIndex > after || !supports(machine.featureLevel, capability.boundedRestarts))
+      return;
     if (raft.propose("point", EMPTY, true) === "accepted") this.pointIndex = raft.log.lastIndex;
   }
 
@@ -106,7 +107,12 @@ export class LeaderEntries {
     this.levelIndex = raft.log.lastIndex;
     // Only a new control group has the first level. An earlier release must be able to decode the feature entry, so
     // the time goes into an entry of its own.
-    if (machine.featureLevel !== FIRST_FEATURE_LEVEL || level < RESTORE_LEVEL || features.policy === undefined) return;
+    if (
+      machine.featureLevel !== FIRST_FEATURE_LEVEL ||
+      !supports(level, capability.clockIds) ||
+      features.policy === undefined
+    )
+      return;
     raft.propose("time", encodeWallTime(features.policy.wallMs()), true);
   }
 }

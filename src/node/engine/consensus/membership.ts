@@ -1,4 +1,4 @@
-import { CORRECTIONS_LEVEL, LEVEL_0_6, MEMBERSHIP_LEVEL } from "../../../core/kernel/feature-level.ts";
+import { capability, supports } from "../../../core/kernel/feature-level.ts";
 import { revivalOf, withLeaving, withRevival } from "../../../core/raft/configuration.ts";
 import type { Raft } from "../../../core/raft/raft.ts";
 import type { Configuration, GroupId, NodeFacts, ReplicaId } from "../../../core/raft/types.ts";
@@ -181,7 +181,9 @@ export class Membership {
       if (request.askedTerm !== 0 && request.askedTerm !== term) request.triedFrom = request.nextReplica;
       request.askedTerm = term;
       const { id, triedFrom } = request;
-      const change = this.understands(leader, CORRECTIONS_LEVEL) ? request.change : withoutLostFlag(request.change);
+      const change = this.understands(leader, capability.shardRecovery)
+        ? request.change
+        : withoutLostFlag(request.change);
       const query = { id, term, triedFrom, change };
       if (leader === deps.self) this.asked(leader, query, nowMs);
       else deps.send(leader, { type: "membershipRequest", group: deps.group, ...query });
@@ -233,9 +235,9 @@ export class Membership {
     const isLate = nowMs - work.createdAtMs >= WORK_MS;
     // The pending entry may be this change's own and still commit, so a definite refusal would be wrong (rule Q2).
     if (!this.isIdle) return isLate ? unfinished(work.query, work.proposed) : undefined;
-    if (deps.featureLevel() < MEMBERSHIP_LEVEL) {
+    if (!supports(deps.featureLevel(), capability.membership)) {
       if (nowMs - work.createdAtMs < WORK_MS / 2) return undefined;
-      return { type: "outdated", replica: deps.features.lagging(raft.configuration, self, MEMBERSHIP_LEVEL) };
+      return { type: "outdated", replica: deps.features.lagging(raft.configuration, self, capability.membership) };
     }
     if (change.type === "acceptLoss") return this.acceptLoss(work, change, isLate);
     if (change.type === "replicas") return this.setReplicas(work, change, isLate);
@@ -301,8 +303,8 @@ export class Membership {
     // An idle leader's proposal has committed. Proposing it again could undo the change of a concurrent request.
     if (work.proposed || before === count || (isDefault && before !== undefined)) return { type: "done", replica: 0 };
     if (isLate) return unfinished(work.query, false);
-    if (facts === undefined || deps.featureLevel() < LEVEL_0_6) {
-      return { type: "outdated", replica: deps.features.lagging(configuration, deps.self, LEVEL_0_6) };
+    if (facts === undefined || !supports(deps.featureLevel(), capability.replicaCount)) {
+      return { type: "outdated", replica: deps.features.lagging(configuration, deps.self, capability.replicaCount) };
     }
     if (facts.leaving !== undefined) return undefined;
     work.proposed =
@@ -320,8 +322,8 @@ export class Membership {
     const before = revivalOf(configuration, group);
     if (before !== undefined && before.generation >= generation) return { type: "done", replica: before.replica };
     if (isLate && work.proposed) return unfinished(work.query, true);
-    if (deps.featureLevel() < CORRECTIONS_LEVEL) {
-      return { type: "outdated", replica: deps.features.lagging(configuration, deps.self, CORRECTIONS_LEVEL) };
+    if (!supports(deps.featureLevel(), capability.shardRecovery)) {
+      return { type: "outdated", replica: deps.features.lagging(configuration, deps.self, capability.shardRecovery) };
     }
     const acceptance = deps.acceptLoss(group);
     if (acceptance === undefined || configuration.facts === undefined) return { type: "notLost", replica: 0 };
@@ -373,7 +375,7 @@ export class Membership {
   /** Makes the changes that need no request: records announced facts and promotes learners that have caught up. */
   private proceed(nowMs: number): void {
     const { raft, deps } = this;
-    if (raft.role !== "leader" || !this.isIdle || deps.featureLevel() < MEMBERSHIP_LEVEL) return;
+    if (raft.role !== "leader" || !this.isIdle || !supports(deps.featureLevel(), capability.membership)) return;
     const { configuration } = raft;
     if (this.clearAbandonedRemoval(nowMs)) return;
     const told = withAnnounced(configuration, (replica) => deps.announced(replica));
@@ -433,8 +435,8 @@ function unfinished({ triedFrom }: MembershipQuery, proposed: boolean): Membersh
 
 /** The feature level that the leader must support to understand the change. */
 function levelOf({ type }: MembershipChange): number {
-  if (type === "replicas") return LEVEL_0_6;
-  return type === "acceptLoss" ? CORRECTIONS_LEVEL : MEMBERSHIP_LEVEL;
+  if (type === "replicas") return capability.replicaCount;
+  return type === "acceptLoss" ? capability.shardRecovery : capability.membership;
 }
 
 function withoutLostFlag(change: MembershipChange): MembershipChange {

@@ -1,5 +1,5 @@
 import { assert, unreachable } from "../../../core/kernel/assert.ts";
-import { LEVEL_0_4 } from "../../../core/kernel/feature-level.ts";
+import { capability } from "../../../core/kernel/feature-level.ts";
 import type { GroupId, ReplicaId } from "../../../core/raft/types.ts";
 import type { SnapshotStore } from "../../../core/wal/snapshot-store.ts";
 import type { GroupDependencies } from "../consensus/group-dependencies.ts";
@@ -38,7 +38,7 @@ export class ConsistentSnapshots {
   ) {
     const { self } = engine;
     const reaches = (node: ReplicaId): boolean =>
-      node === self || (engine.isConnected(node) && engine.features.knows(node, LEVEL_0_4));
+      node === self || (engine.isConnected(node) && engine.features.knows(node, capability.consistentBackups));
     this.deps = {
       self,
       group: (group) => engine.group(group),

@@ -3,7 +3,7 @@ import type { GroupId } from "../../../core/raft/types.ts";
 
 /**
  * The steps of a consistent snapshot, between the node that takes a backup and the leader of one group (rule M3). The receiver must
- * support `LEVEL_0_4`.
+ * support `capability.consistentBackups`.
  */
 export type ConsistentSnapshotMessage = {
   readonly type: "consistentSnapshot";

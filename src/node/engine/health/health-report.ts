@@ -3,7 +3,7 @@ import { readList } from "../../../core/pbft/batch-codec.ts";
 import type { ReplicaId } from "../../../core/raft/types.ts";
 import { type Standing, standings } from "./health-rule.ts";
 
-/** A node's verdict on itself. The receiver must support `LEVEL_0_6`, and `LEVEL_0_7` for the details. */
+/** A node's verdict on itself. The receiver must support `capability.healthReports`, and `capability.healthDetails` for the details. */
 export interface HealthReport {
   readonly type: "health";
   readonly standing: Standing;

@@ -9,7 +9,7 @@
 import type { DiskReport } from "../disk-report.ts";
 import type { LinkFaults } from "./link-faults.ts";
 
-/** From the best to the worst. The positions are also the codes on the wire, from `LEVEL_0_7` on. */
+/** From the best to the worst. The positions are also the codes on the wire, with `capability.healthDetails`. */
 export const standings = [
   "healthy",
   "recovering",

@@ -1,5 +1,5 @@
 import { Connectivity } from "../../../core/kernel/connectivity.ts";
-import { LEVEL_0_6, LEVEL_0_7 } from "../../../core/kernel/feature-level.ts";
+import { capability } from "../../../core/kernel/feature-level.ts";
 import type { ReplicaId } from "../../../core/raft/types.ts";
 import type { FeatureLevels } from "../consensus/feature-levels.ts";
 import type { DiskWatch } from "../disk-watch.ts";
@@ -93,7 +93,7 @@ export class HealthWatch {
     this.connectivity = new Connectivity(new Map([[self, hears], ...reports]));
     if (this.hasBeenHealthy) this.lapses.update(disk.peerIds, (peer) => nowMs - deps.heardAtMs(peer), nowMs);
     // A node below that level gets no report, so it would give back what this node hands over for these reasons.
-    const judgesOnlyDisks = deps.features.hasNodeBelow(LEVEL_0_6);
+    const judgesOnlyDisks = deps.features.hasNodeBelow(capability.healthReports);
     this.facts = {
       disk: disk.syncs.isWindowFull ? disk.report : { ...disk.report, medianSyncUs: 0 },
       othersSyncUs: typicalSyncUs(disk.peerIds.flatMap((peer) => disk.peerReport(peer) ?? [])),
@@ -126,7 +126,7 @@ export class HealthWatch {
     const { self, disk, features } = this.deps;
     // A node below that level does not report its lapses, so the blame could fall on the wrong end.
     const lapsesAt = (node: ReplicaId): readonly ReplicaId[] => {
-      if (features.hasNodeBelow(LEVEL_0_7)) return [];
+      if (features.hasNodeBelow(capability.healthDetails)) return [];
       return node === self ? this.lapses.recent : (this.peers.get(node)?.details?.lapses ?? []);
     };
     return linkFaultsOf(self, [self, ...disk.peerIds], this.connectivity, lapsesAt);

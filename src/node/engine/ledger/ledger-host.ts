@@ -1,4 +1,4 @@
-import { CONTINUITY_LEVEL, RESTORE_LEVEL } from "../../../core/kernel/feature-level.ts";
+import { capability, supports } from "../../../core/kernel/feature-level.ts";
 import { limits } from "../../../core/kernel/limits.ts";
 import { Prng } from "../../../core/kernel/prng.ts";
 import type { Answer } from "../../../core/ledger/pending-requests.ts";
@@ -208,7 +208,7 @@ export class LedgerHost implements LoopComponent<"ledger"> {
 
   /** Whether every node understands a change of validators. An older one would append it and go on. */
   get mayChange(): boolean {
-    return (this.deps.engine.features.policy?.controlLevel() ?? 0) >= CONTINUITY_LEVEL;
+    return supports(this.deps.engine.features.policy?.controlLevel() ?? 0, capability.validatorChanges);
   }
 
   /** The sequence number of the last entry executed here. */
@@ -379,7 +379,8 @@ export class LedgerHost implements LoopComponent<"ledger"> {
     if (unrecorded === undefined) return undefined;
     const mayWrite = effects === NO_EFFECTS || effects.records.length > 0;
     const isDue = isRenewal || (mayWrite && nowMs - unrecorded.sinceMs >= TICK_MS);
-    if (!isDue || (this.deps.engine.features.policy?.controlLevel() ?? 0) < RESTORE_LEVEL) return undefined;
+    if (!isDue || !supports(this.deps.engine.features.policy?.controlLevel() ?? 0, capability.signingReports))
+      return undefined;
     this.unrecorded = undefined;
     return { type: "certified", certificate: unrecorded.certificate };
   }

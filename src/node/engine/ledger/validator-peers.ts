@@ -1,4 +1,4 @@
-import { LEDGER_LEVEL, LEVEL_0_4, RESTORE_LEVEL } from "../../../core/kernel/feature-level.ts";
+import { capability, supports } from "../../../core/kernel/feature-level.ts";
 import type { Term } from "../../../core/ledger/term.ts";
 import { keepsKey, type Members } from "../../../core/ledger/validator-sets.ts";
 import type { ReplicaId as Validator } from "../../../core/pbft/types.ts";
@@ -50,7 +50,7 @@ export class ValidatorPeers {
 
   private usesTags(peer: ReplicaId): boolean {
     const { features } = this.deps.engine;
-    return features.announced >= LEVEL_0_4 && features.knows(peer, LEVEL_0_4);
+    return supports(features.announced, capability.genesisTags) && features.knows(peer, capability.genesisTags);
   }
 
   private get others(): Validator[] {
@@ -69,7 +69,10 @@ export class ValidatorPeers {
     const peer = this.connected(this.nameOf(validator));
     if (peer === undefined || this.host.term.replica.evidence.has(validator)) return false;
     // Below this level, a validator cannot announce itself.
-    return validators.get(peer) ?? (features.announced < RESTORE_LEVEL || !features.knows(peer, RESTORE_LEVEL));
+    return (
+      validators.get(peer) ??
+      (!supports(features.announced, capability.signingReports) || !features.knows(peer, capability.signingReports))
+    );
   }
 
   /** How many of a proposed set could sign: those that sign now with the same key, and those that await a new one. */
@@ -134,7 +137,7 @@ export class ValidatorPeers {
     this.hasSeenQuorum ||= Number(signs) + this.signing >= validators.quorum;
     for (const peer of nodes().keys()) {
       const told = this.told.get(peer);
-      if (!engine.isConnected(peer) || !engine.features.knows(peer, RESTORE_LEVEL)) this.told.delete(peer);
+      if (!engine.isConnected(peer) || !engine.features.knows(peer, capability.signingReports)) this.told.delete(peer);
       else if (told?.signs !== signs || nowMs - told.atMs >= ANNOUNCE_MS) {
         this.told.set(peer, { signs, atMs: nowMs });
         engine.send(peer, { type: "validator", signs });
@@ -142,11 +145,11 @@ export class ValidatorPeers {
     }
   }
 
-  /** Returns undefined if the node is disconnected or has not announced `LEDGER_LEVEL`. */
+  /** Returns undefined if the node is disconnected or has not announced `capability.ledger`. */
   connected(node: string): ReplicaId | undefined {
     const { engine } = this.deps;
     const peer = this.peerOf(node);
-    return peer !== undefined && engine.isConnected(peer) && engine.features.knows(peer, LEDGER_LEVEL)
+    return peer !== undefined && engine.isConnected(peer) && engine.features.knows(peer, capability.ledger)
       ? peer
       : undefined;
   }

@@ -1,4 +1,4 @@
-import { CORRECTIONS_LEVEL } from "../../../core/kernel/feature-level.ts";
+import { capability } from "../../../core/kernel/feature-level.ts";
 import type { Raft } from "../../../core/raft/raft.ts";
 import type { GroupId, ReplicaId } from "../../../core/raft/types.ts";
 import type { FeatureLevels } from "../consensus/feature-levels.ts";
@@ -111,7 +111,7 @@ export class ShardHealth {
     this.toldAtMs.set(group, nowMs);
     for (const peer of peers) {
       // A release that does not know this message would close the connection.
-      if (peer !== self && features.knows(peer, CORRECTIONS_LEVEL)) this.deps.send(peer, message);
+      if (peer !== self && features.knows(peer, capability.shardRecovery)) this.deps.send(peer, message);
     }
   }
 

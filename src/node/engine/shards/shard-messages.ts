@@ -38,10 +38,10 @@ export interface RelayedOutcome {
   readonly result: Uint8Array | undefined;
 }
 
-/** The messages needed because a shard lives on only some nodes. The receiver must support `PLACEMENT_LEVEL`. */
+/** The messages needed because a shard lives on only some nodes. The receiver must support `capability.shardPlacement`. */
 export type ShardMessage =
   | ({ readonly type: "shardReport" } & ShardReport)
-  /** For this message and the next, the receiver must support `CORRECTIONS_LEVEL`. */
+  /** For this message and the next, the receiver must support `capability.shardRecovery`. */
   | ({ readonly type: "inSync" } & SyncReport)
   | ({ readonly type: "remnant" } & Remnant)
   /** A node outside the group subscribes to the outcomes of its ingress. */

@@ -1,4 +1,4 @@
-import { PLACEMENT_LEVEL } from "../../../core/kernel/feature-level.ts";
+import { capability, supports } from "../../../core/kernel/feature-level.ts";
 import { generationOf } from "../../../core/raft/group-generation.ts";
 import { roleIn } from "../../../core/raft/configuration.ts";
 import type { RaftLog } from "../../../core/raft/log.ts";
@@ -75,7 +75,7 @@ export class Shards implements ShardPolicy {
     if (this.groups.size === 1) return;
     const view = viewFrom(control);
     // A new cluster begins at level 1. Its shards keep their initial replicas until the level has risen.
-    if (view.level < PLACEMENT_LEVEL) return;
+    if (!supports(view.level, capability.shardPlacement)) return;
     this.placement.update(view.members.configuration, this.groups.size - 1);
     this.revive(view);
     this.moves.tick(view, this.all(), nowMs);
@@ -280,7 +280,7 @@ export class Shards implements ShardPolicy {
       for (const peer of control.followMembers().replicas.keys()) {
         // Wait for the peer to announce its level. A release that does not know this message would close the
         // connection.
-        if (this.deps.features.knows(peer, PLACEMENT_LEVEL)) this.deps.send(peer, report);
+        if (this.deps.features.knows(peer, capability.shardPlacement)) this.deps.send(peer, report);
       }
     }
   }

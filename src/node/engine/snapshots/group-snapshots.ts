@@ -25,7 +25,7 @@
  * If builds do not keep up (rule D11), they first hurry. Writers are paused when a majority lags. A single follower is
  * *suspended* instead: it gets no entries until its build is done (`lagging-replicas.ts`).
  */
-import { LEVEL_0_5, LEVEL_0_6 } from "../../../core/kernel/feature-level.ts";
+import { capability, supports } from "../../../core/kernel/feature-level.ts";
 import { limits } from "../../../core/kernel/limits.ts";
 import type { Effects } from "../../../core/raft/outbox.ts";
 import type { Raft } from "../../../core/raft/raft.ts";
@@ -249,7 +249,7 @@ export class GroupSnapshots implements BudgetedGroup {
     this.scheduler.isUrgent = isLagging(node) || outgrowsDisk;
     if (!this.scheduler.isUrgent || !this.isBudgeted || isOutside()) return;
     if (outgrowsDisk) return lagging.demandPause(SPACE_PAUSE_MS);
-    const mayReport = machine.featureLevel >= LEVEL_0_6;
+    const mayReport = supports(machine.featureLevel, capability.laggingSnapshots);
     const { demandedRate, reportedRate, wantsSuspension } = decideOnLag({
       node,
       group: { ofWriters: this.workSinceSnapshot / budget, toBuild: this.workToBuild / budget },
@@ -272,7 +272,7 @@ export class GroupSnapshots implements BudgetedGroup {
 
   /** Earlier releases know neither `point` entries nor pauses. */
   private get isBudgeted(): boolean {
-    return this.serves && this.deps.machine.featureLevel >= LEVEL_0_5;
+    return this.serves && supports(this.deps.machine.featureLevel, capability.boundedRestarts);
   }
 
   /**

@@ -1,4 +1,4 @@
-import { LEVEL_0_5 } from "../../../core/kernel/feature-level.ts";
+import { capability } from "../../../core/kernel/feature-level.ts";
 import { majority } from "../../../core/raft/quorum.ts";
 import type { Raft } from "../../../core/raft/raft.ts";
 import type { GroupId, ReplicaId } from "../../../core/raft/types.ts";
@@ -81,7 +81,8 @@ export class LaggingReplicas {
     const { deps, group } = this;
     if (!this.pause(pauseMs)) return;
     for (const peer of deps.peers()) {
-      if (deps.features.knows(peer, LEVEL_0_5)) deps.send(peer, { type: "writePause", group, pauseMs });
+      if (deps.features.knows(peer, capability.boundedRestarts))
+        deps.send(peer, { type: "writePause", group, pauseMs });
     }
   }
 

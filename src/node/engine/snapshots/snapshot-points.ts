@@ -1,4 +1,4 @@
-import { LEVEL_0_5 } from "../../../core/kernel/feature-level.ts";
+import { capability, supports } from "../../../core/kernel/feature-level.ts";
 import type { Entry } from "../../../core/raft/types.ts";
 import { nodeLimits } from "../../limits.ts";
 import type { StateMachine } from "../consensus/state-machine.ts";
@@ -41,7 +41,7 @@ export function workOf(changes: number, bytes: number): number {
  * of leader would make a follower discard the part of a snapshot that it has received.
  *
  * A point is a multiple of `snapshotEveryEntries`, or a `point` entry, which a leader proposes when a replica asks for it.
- * Below `LEVEL_0_5` there are no such entries, and the entry that completes `snapshotEveryBytes` is a point instead.
+ * Without `capability.boundedRestarts` there are no such entries, and the entry that completes `snapshotEveryBytes` is a point instead.
  * A replica that starts from a backup's snapshot then counts bytes differently until the next multiple.
  */
 export class SnapshotPoints {
@@ -61,7 +61,7 @@ export class SnapshotPoints {
     const { snapshotEveryEntries } = this.pace;
     // The first test spares most entries the counting of records.
     if (index % snapshotEveryEntries === 0 && index % (this.stretch() * snapshotEveryEntries) === 0) return true;
-    return this.machine.featureLevel < LEVEL_0_5 && this.hasEnoughBytes(appliedBytes);
+    return !supports(this.machine.featureLevel, capability.boundedRestarts) && this.hasEnoughBytes(appliedBytes);
   }
 
   /** Counts from a point, or from a snapshot that has replaced the state. */

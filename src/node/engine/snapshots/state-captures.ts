@@ -1,4 +1,4 @@
-import { LEVEL_0_5 } from "../../../core/kernel/feature-level.ts";
+import { capability, supports } from "../../../core/kernel/feature-level.ts";
 import type { FrozenState } from "../../../core/kernel/snapshot-pages.ts";
 import { nodeLimits } from "../../limits.ts";
 import { type ExchangeDependencies, StateExchange } from "../consensus/state-agreement.ts";
@@ -62,7 +62,7 @@ export class StateCaptures {
     const { machine, pace } = this.deps;
     const { records = Infinity, frozenRecords = 0, pageRecords = 0, bodyBytes = 0 } = machine;
     const { maxCaptureRecords = nodeLimits.maxCaptureRecords } = pace;
-    if (machine.featureLevel < LEVEL_0_5) {
+    if (!supports(machine.featureLevel, capability.boundedRestarts)) {
       return records > maxCaptureRecords ? undefined : encodeSmallState(machine, SMALL_STATE_BYTES);
     }
     const liveRecords = records - frozenRecords - (1 - PAGE_FRACTION) * pageRecords;

@@ -1,4 +1,4 @@
-import { CORRECTIONS_LEVEL, FIRST_FEATURE_LEVEL, LEVEL_0_4 } from "../../../core/kernel/feature-level.ts";
+import { capability, FIRST_FEATURE_LEVEL, supports } from "../../../core/kernel/feature-level.ts";
 import { majority } from "../../../core/raft/quorum.ts";
 import { CONTROL_GROUP, type GroupId, type ReplicaId } from "../../../core/raft/types.ts";
 import type { AnyGroup } from "../consensus/group-host.ts";
@@ -101,11 +101,12 @@ export class StopWatch implements LoopComponent<"stop" | "knowsStop"> {
 
   /** Otherwise the last two nodes of a cluster with `--hold-level` would not learn that both are stopping. */
   private introduce(peer: ReplicaId): void {
-    if (this.engine.features.announced < LEVEL_0_4) this.engine.send(peer, { type: "knowsStop" });
+    if (!supports(this.engine.features.announced, capability.stopCoordination))
+      this.engine.send(peer, { type: "knowsStop" });
   }
 
   private understands(peer: ReplicaId): boolean {
-    return this.engine.features.knows(peer, LEVEL_0_4) || this.isFresh(this.introducedAtMs.get(peer));
+    return this.engine.features.knows(peer, capability.stopCoordination) || this.isFresh(this.introducedAtMs.get(peer));
   }
 
   private message(isAnswer: boolean): StopMessage {
@@ -173,7 +174,8 @@ export class StopWatch implements LoopComponent<"stop" | "knowsStop"> {
     if (answer !== undefined && (answer.commitIndexes[group] ?? 0) < recentIndex) return false;
     if (raft.leader === self) return raft.isInSync(peer);
     // A leader below this level sends no reports, and a node below it receives none.
-    const isReported = features.announced >= CORRECTIONS_LEVEL && features.knows(raft.leader, CORRECTIONS_LEVEL);
+    const isReported =
+      supports(features.announced, capability.shardRecovery) && features.knows(raft.leader, capability.shardRecovery);
     return shards.replicationOf(group).inSync?.includes(peer) ?? (raft.leader !== 0 && !isReported);
   }
 

@@ -1,4 +1,4 @@
-import { CONTINUITY_LEVEL } from "../../../core/kernel/feature-level.ts";
+import { capability } from "../../../core/kernel/feature-level.ts";
 import { clusterLevel } from "../cluster/level-gate.ts";
 import type { NodeContext, Subsystem } from "../subsystem.ts";
 import { accessMetrics } from "./metrics.ts";
@@ -11,7 +11,7 @@ const TICK_MS = 100;
 export function openAccess(context: NodeContext): Subsystem {
   const { gate } = context;
   return {
-    handlers: (register) => tokenOperations(register, gate?.store, clusterLevel(context, CONTINUITY_LEVEL)),
+    handlers: (register) => tokenOperations(register, gate?.store, clusterLevel(context, capability.fullBackups)),
     metrics: gate && accessMetrics(gate),
     tick: gate && (() => gate.tick()),
     tickMs: TICK_MS,

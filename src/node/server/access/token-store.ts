@@ -1,5 +1,5 @@
 import { ApiError } from "../../../api/errors.ts";
-import { LEVEL_0_2 } from "../../../core/kernel/feature-level.ts";
+import { capability, supports } from "../../../core/kernel/feature-level.ts";
 import { limits } from "../../../core/kernel/limits.ts";
 import {
   type AccessChange,
@@ -136,8 +136,8 @@ export class TokenStore {
   get obstacle(): string | undefined {
     const { machine, clock } = this.deps;
     if (!this.isCurrent(clock.monotonicMs())) return "the node has not verified its tokens with a leader";
-    if (machine.featureLevel < LEVEL_0_2) {
-      return `tokens need feature level ${LEVEL_0_2}: start every node once with this release, and remove --hold-level`;
+    if (!supports(machine.featureLevel, capability.accessTokens)) {
+      return `tokens need feature level ${capability.accessTokens}: start every node once with this release, and remove --hold-level`;
     }
     if (this.unadopted !== undefined) return "the token of the access file is not stored yet";
     return machine.access.table.revision === 0
@@ -269,7 +269,7 @@ export class TokenStore {
   private dueChange(): AccessChange | undefined {
     const { group, machine } = this.deps;
     const { unadopted, revision } = this;
-    if (machine.featureLevel < LEVEL_0_2) return undefined;
+    if (!supports(machine.featureLevel, capability.accessTokens)) return undefined;
     if (unadopted !== undefined) return { kind: "adopt", token: unadopted };
     return confirmedBy(machine.access.table, group.nodeId) < revision ? { kind: "confirm", revision } : undefined;
   }

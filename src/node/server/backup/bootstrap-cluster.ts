@@ -9,7 +9,7 @@ import type { NewDataDirectory } from "../../io/disk/new-data-directory.ts";
 import { systemRandom } from "../../io/crypto/random.ts";
 import { SnapshotDirectory } from "../../io/disk/snapshot-directory.ts";
 import { GENERATION_STEP } from "../../../core/machine/clock-numbers.ts";
-import { FEATURE_LEVEL, LEVEL_0_4 } from "../../../core/kernel/feature-level.ts";
+import { capability, FEATURE_LEVEL, supports } from "../../../core/kernel/feature-level.ts";
 import { limits } from "../../../core/kernel/limits.ts";
 import { snapshotBytes } from "../../../core/kernel/snapshot-pages.ts";
 import { StartError } from "../../../core/kernel/start-error.ts";
@@ -133,18 +133,18 @@ export function keepMessageIds({ shards }: States, oldClusterId: string): void {
 }
 
 /**
- * Warns of the messages that {@link keepMessageIds} cannot help. A shard below `LEVEL_0_4` has no field for the old
+ * Warns of the messages that {@link keepMessageIds} cannot help. A shard without `capability.fullSqs` has no field for the old
  * cluster's id, and must keep its level, because a restore is the way back to 0.3.0.
  */
 export function messageIdWarnings({ shards }: States): string[] {
   const losesIds = shards.some(({ machine }) => {
-    if (!(machine instanceof QueueMachine) || machine.featureLevel >= LEVEL_0_4) return false;
+    if (!(machine instanceof QueueMachine) || supports(machine.featureLevel, capability.fullSqs)) return false;
     const names = machine.recorded({ prefix: "", after: "", limit: limits.maxQueues }, undefined);
     return names.some((name) => machine.view(name).bytes > 0);
   });
   if (!losesIds) return [];
   return [
-    `the SQS messages get new MessageIds, because their data is below feature level ${LEVEL_0_4}: ` +
+    `the SQS messages get new MessageIds, because their data is below feature level ${capability.fullSqs}: ` +
       "a consumer that skips the ids it has seen may process them again",
   ];
 }

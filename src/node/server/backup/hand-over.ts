@@ -1,6 +1,6 @@
 /** Keeps a running node in the cluster while no other has its ledger entries. A removed node can never pass them on. */
 import { ApiError } from "../../../api/errors.ts";
-import { LEVEL_0_4 } from "../../../core/kernel/feature-level.ts";
+import { capability, supports } from "../../../core/kernel/feature-level.ts";
 import { nodeLimits } from "../../limits.ts";
 import type { ControlGroup } from "../cluster/control-group.ts";
 import { rangesText } from "../ledger/entry-range.ts";
@@ -14,7 +14,7 @@ const POLL_MS = 100;
 /** Returns at once for a node that is down or runs no ledger. @throws {ApiError} */
 export async function awaitHandOver(sources: PartSources, group: ControlGroup, leaving: string): Promise<void> {
   // Below this level the peers do not say what they have, and would seem to have nothing.
-  if (group.state.featureLevel < LEVEL_0_4) return;
+  if (!supports(group.state.featureLevel, capability.consistentBackups)) return;
   const { members, nodeId } = group.status();
   const peers = members.filter((member) => member.nodeId !== nodeId);
   const isValidator =

@@ -3,7 +3,7 @@ import { ApiError } from "../../../api/errors.ts";
 import type { ConsistentSnapshots } from "../../engine/consistent-snapshots/consistent-snapshots.ts";
 import type { SnapshotGroup } from "../../engine/consistent-snapshots/consistent-snapshot.ts";
 import type { SnapshotFailure, SnapshotMade } from "../../engine/snapshots/snapshot-maker.ts";
-import { LEVEL_0_4 } from "../../../core/kernel/feature-level.ts";
+import { capability, supports } from "../../../core/kernel/feature-level.ts";
 import type { GroupId, ReplicaId, Snapshot } from "../../../core/raft/types.ts";
 import type { SnapshotStore } from "../../../core/wal/snapshot-store.ts";
 import { nodeLimits } from "../../limits.ts";
@@ -72,7 +72,7 @@ export class HeldGroups {
    */
   async fix(): Promise<() => Promise<HeldGroup[]>> {
     const { group } = this.deps;
-    const hasMoments = (): boolean => group.state.featureLevel >= LEVEL_0_4;
+    const hasMoments = (): boolean => supports(group.state.featureLevel, capability.consistentBackups);
     // A node that has just started may not have applied the cluster's level yet.
     await group.readBarrier();
     if (!hasMoments()) {

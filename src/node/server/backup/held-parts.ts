@@ -1,5 +1,5 @@
 /** Finds the nodes from which a backup takes the ledger and the audit logs. */
-import { LEVEL_0_4 } from "../../../core/kernel/feature-level.ts";
+import { capability, supports } from "../../../core/kernel/feature-level.ts";
 import { messageOf } from "../../../core/kernel/thrown.ts";
 import type { ReplicaId } from "../../../core/raft/types.ts";
 import type { BackupPart } from "../../../core/wal/backup-format.ts";
@@ -31,7 +31,7 @@ export async function holdParts(sources: PartSources, group: ControlGroup, reach
   const { members, nodeId } = group.status();
   const others = members.filter((member) => member.nodeId !== nodeId);
   const query = (): Promise<Answers> => sources.query(others.map(({ replica }) => replica));
-  const answers = group.state.featureLevel >= LEVEL_0_4 ? await query() : undefined;
+  const answers = supports(group.state.featureLevel, capability.consistentBackups) ? await query() : undefined;
   const from =
     answers === undefined
       ? announcedLedger(sources, others)
@@ -90,7 +90,7 @@ export function reportsOf(sources: PartSources, others: readonly MemberStatus[],
   }));
 }
 
-/** Below `LEVEL_0_4` the peers cannot be asked, so any connected validator serves, preferably one that signs. */
+/** Without `capability.consistentBackups` the peers cannot be asked, so any connected validator serves, preferably one that signs. */
 function announcedLedger(sources: PartSources, others: readonly MemberStatus[]): MemberStatus | "here" | undefined {
   if (sources.ledger !== undefined) return "here";
   const validators = others.filter(({ replica, connected }) => connected && sources.validators.has(replica));

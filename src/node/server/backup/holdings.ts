@@ -1,7 +1,7 @@
 /** Asks the other nodes what they could add to a backup besides the groups. */
 import { z } from "zod";
 import type { Engine } from "../../engine/engine.ts";
-import { LEVEL_0_4 } from "../../../core/kernel/feature-level.ts";
+import { capability } from "../../../core/kernel/feature-level.ts";
 import type { ReplicaId } from "../../../core/raft/types.ts";
 import { nodeLimits } from "../../limits.ts";
 
@@ -75,7 +75,7 @@ export class HoldingsExchange {
 
   private send(peer: ReplicaId, message: z.infer<typeof Message>): boolean {
     const { engine } = this;
-    if (!engine.isConnected(peer) || !engine.features.knows(peer, LEVEL_0_4)) return false;
+    if (!engine.isConnected(peer) || !engine.features.knows(peer, capability.consistentBackups)) return false;
     engine.send(peer, { type: "holdings", payload: Buffer.from(JSON.stringify(message)) });
     engine.wake();
     return true;

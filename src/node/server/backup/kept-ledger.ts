@@ -4,7 +4,7 @@ import { join } from "node:path";
 import type { ControlMachine } from "../../../core/control/control-machine.ts";
 import { LEDGER_GROUP } from "../../engine/ledger/ledger-host.ts";
 import { RecordLog } from "../../engine/ledger/record-log.ts";
-import { LEVEL_0_4 } from "../../../core/kernel/feature-level.ts";
+import { capability, supports } from "../../../core/kernel/feature-level.ts";
 import type { LedgerRecord } from "../../../core/pbft/records.ts";
 import type { SegmentedLog } from "../../../core/wal/log.ts";
 import type { LogRecord } from "../../../core/wal/records.ts";
@@ -14,7 +14,7 @@ import { sha256 } from "../ledger/sha256.ts";
 export interface LedgerExtent {
   /** The last batch that the node executed. */
   readonly batches: number;
-  /** The last batch whose entries it can prove. Below `RESTORE_LEVEL` a node stores only its checkpoints' proofs. */
+  /** The last batch whose entries it can prove. Without `capability.signingReports` a node stores only its checkpoints' proofs. */
   readonly certified: number;
 }
 
@@ -31,9 +31,9 @@ export interface SurvivingLedger extends KeptLedger {
   readonly changedAtMs: number;
 }
 
-/** From `LEVEL_0_4` on, validators claim their keys in the control group. An earlier state cannot rule a ledger out. */
+/** With `capability.keyClaims`, validators claim their keys in the control group. An earlier state cannot rule a ledger out. */
 export function mayHaveHadLedger({ featureLevel, keyClaims }: ControlMachine): boolean {
-  return featureLevel < LEVEL_0_4 || keyClaims.length > 0;
+  return !supports(featureLevel, capability.keyClaims) || keyClaims.length > 0;
 }
 
 /** @returns undefined if the node was no validator */

@@ -1,6 +1,6 @@
 import { recordBackup } from "../../../api/cluster.ts";
 import { badField } from "../../../api/errors.ts";
-import { CONTINUITY_LEVEL } from "../../../core/kernel/feature-level.ts";
+import { capability, supports } from "../../../core/kernel/feature-level.ts";
 import { clusterLevel } from "../cluster/level-gate.ts";
 import { expectResult } from "../locks/replies.ts";
 import type { NodeContext, Subsystem } from "../subsystem.ts";
@@ -12,7 +12,7 @@ import type { Exposition } from "../telemetry/exposition.ts";
  */
 export function openLastBackup(context: NodeContext): Subsystem {
   const { group, identity, clock } = context;
-  const level = clusterLevel(context, CONTINUITY_LEVEL);
+  const level = clusterLevel(context, capability.fullBackups);
   return {
     handlers(register) {
       register(recordBackup, async ({ cluster_id: clusterId, taken_at_ms: claimedMs }) => {
@@ -30,7 +30,7 @@ export function openLastBackup(context: NodeContext): Subsystem {
 
 /** A lower level records no backup, so a 0 would be untrue there. */
 function addLastBackup(page: Exposition, { group: { state } }: NodeContext): void {
-  if (state.featureLevel < CONTINUITY_LEVEL) return;
+  if (!supports(state.featureLevel, capability.fullBackups)) return;
   page.add(
     "mufakat_backup_last_success_timestamp_seconds",
     "gauge",

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { LEDGER_GROUP } from "../../engine/ledger/ledger-host.ts";
 import { RecordLog } from "../../engine/ledger/record-log.ts";
 import { LEDGER_FILE } from "../../io/disk/data-directory.ts";
-import { CONTINUITY_LEVEL, LEVEL_0_4 } from "../../../core/kernel/feature-level.ts";
+import { capability, supports } from "../../../core/kernel/feature-level.ts";
 import type { ReplicaId } from "../../../core/raft/types.ts";
 import type { BackupPart } from "../../../core/wal/backup-format.ts";
 import { AUDIT_FOLDER } from "../audit/files.ts";
@@ -66,7 +66,7 @@ export function openPartSources(context: NodeContext, { service, past }: LedgerS
     receive: (peer, { payload }) => exchange.receive(peer, payload),
   });
   const sources: PartSources & Subsystem = {
-    areKnown: () => group.state.featureLevel >= CONTINUITY_LEVEL,
+    areKnown: () => supports(group.state.featureLevel, capability.fullBackups),
     async exist() {
       // This node may not have received the ledger's entries yet.
       const answers = await query([...engine.peers()]);
@@ -82,7 +82,7 @@ export function openPartSources(context: NodeContext, { service, past }: LedgerS
     tick() {
       const nowMs = engine.nowMs();
       for (const peer of engine.peers()) {
-        if (!engine.features.knows(peer, LEVEL_0_4)) {
+        if (!engine.features.knows(peer, capability.consistentBackups)) {
           surveyAtMs.delete(peer);
           if (engine.isConnected(peer) && validators.has(peer) && service?.isClosed !== true) peers.all.add(peer);
         } else if (nowMs >= (surveyAtMs.get(peer) ?? 0)) {
@@ -90,7 +90,7 @@ export function openPartSources(context: NodeContext, { service, past }: LedgerS
           void query([peer]);
         }
       }
-      if (group.state.featureLevel >= LEVEL_0_4) peers.save();
+      if (supports(group.state.featureLevel, capability.consistentBackups)) peers.save();
     },
     close: detach,
   };

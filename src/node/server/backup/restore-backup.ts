@@ -8,7 +8,7 @@ import { NewDataDirectory, requireFree } from "../../io/disk/new-data-directory.
 import { assert } from "../../../core/kernel/assert.ts";
 import { BackupError } from "../../../core/wal/backup-error.ts";
 import { DecodeError } from "../../../core/kernel/bytes.ts";
-import { LEVEL_0_4 } from "../../../core/kernel/feature-level.ts";
+import { capability, supports } from "../../../core/kernel/feature-level.ts";
 import { QueueMachine } from "../../../core/queue/queue-machine.ts";
 import { ControlMachine } from "../../../core/control/control-machine.ts";
 import { CONTROL_GROUP, type GroupId, type Snapshot } from "../../../core/raft/types.ts";
@@ -35,7 +35,6 @@ import {
 } from "./bootstrap-cluster.ts";
 import { whyLedgerHasGaps } from "./ledger-gaps.ts";
 import { type RestoredLedger, RestoredParts } from "./restored-parts.ts";
-import { LEVEL_0_6 } from "../../../core/kernel/feature-level.ts";
 import type { ReplicaCount } from "../../../core/kernel/replica-count.ts";
 
 export interface BackupInput {
@@ -229,7 +228,7 @@ function warningsOf(
   const caveats = [
     whyPartial(head),
     whyLedgerHasGaps(ledgers),
-    machine.featureLevel < LEVEL_0_4 ? NO_MOMENT : undefined,
+    !supports(machine.featureLevel, capability.consistentBackups) ? NO_MOMENT : undefined,
   ];
   const ofBackup = caveats.flatMap((caveat) => (caveat === undefined ? [] : `the backup ${caveat}`));
   return [...ofBackup, ...messageIdWarnings({ machine, shards })];
@@ -248,18 +247,21 @@ function inheritedFrom(machine: StateMachine<unknown>, snapshot: Snapshot): Inhe
   return { machine, point: { index, term, leaseTimeMs }, stateBytes };
 }
 
-/** A backup below `LEVEL_0_6` must keep its level, so it cannot record `all`. */
+/** A backup without `capability.replicaCount` must keep its level, so it cannot record `all`. */
 function replicasOf({ machine, snapshot, shardReplicas }: ReadBackup, options: RestoreOptions) {
   const changed = snapshot.configuration.facts?.replicaCount;
   const count = options.queueReplicas ?? changed ?? options.configuredReplicas ?? shardReplicas;
-  const isRecorded = changed !== undefined || (count === "all" && machine.featureLevel >= LEVEL_0_6);
+  const isRecorded =
+    changed !== undefined || (count === "all" && supports(machine.featureLevel, capability.replicaCount));
   const isLowered = count === "all" && !isRecorded;
   const remedy = 'run "mufakat cluster replicas all" once it has risen';
   return {
     shardReplicas: count === "all" ? MORE_REPLICAS : count,
     replicaCount: isRecorded ? count : undefined,
     caveats: isLowered
-      ? [`each queue gets five replicas, because the backup is below feature level ${LEVEL_0_6}: ${remedy}`]
+      ? [
+          `each queue gets five replicas, because the backup is below feature level ${capability.replicaCount}: ${remedy}`,
+        ]
       : [],
   };
 }

@@ -2,7 +2,7 @@ import { CacheHost } from "../../engine/cache/cache-host.ts";
 import { EngineCache } from "../../engine/cache/engine-cache.ts";
 import { OriginCache } from "../../engine/cache/origin-cache.ts";
 import { systemRandom } from "../../io/crypto/random.ts";
-import { CORRECTIONS_LEVEL, LEVEL_0_2, WORKER_LEVEL } from "../../../core/kernel/feature-level.ts";
+import { capability, supports } from "../../../core/kernel/feature-level.ts";
 import { sleep } from "../promises.ts";
 import { cacheBacking } from "./backing.ts";
 import { CacheApi } from "./cache-api.ts";
@@ -41,7 +41,8 @@ export function openCache(context: NodeContext): CacheSubsystem {
       random: systemRandom,
       group: groups.control,
       roster: () => machine.roster.current,
-      backing: cacheStore && cacheBacking(cacheStore.store, () => machine.featureLevel >= CORRECTIONS_LEVEL),
+      backing:
+        cacheStore && cacheBacking(cacheStore.store, () => supports(machine.featureLevel, capability.originReplies)),
       trackingMark,
       onExcluded: (values) => log.warn({ values }, EXCLUDED),
     },
@@ -57,8 +58,8 @@ export function openCache(context: NodeContext): CacheSubsystem {
     clock,
     ring: () => host.ring,
     isReadOnly: backend instanceof OriginCache,
-    mayFill: () => machine.featureLevel >= LEVEL_0_2,
-    namesFills: () => machine.featureLevel >= WORKER_LEVEL,
+    mayFill: () => supports(machine.featureLevel, capability.cacheFills),
+    namesFills: () => supports(machine.featureLevel, capability.namedWorkers),
   });
   const slowClients = new SlowClients(clock);
   host.node.tracking.onSlow = (client = "unnamed") => {

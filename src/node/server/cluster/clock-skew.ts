@@ -1,5 +1,5 @@
 /** Compares this node's wall clock with its peers', and tells the operator in the status, the log and a metric. */
-import { LEVEL_0_7 } from "../../../core/kernel/feature-level.ts";
+import { capability } from "../../../core/kernel/feature-level.ts";
 import type { ReplicaId } from "../../../core/raft/types.ts";
 import type { LoopComponent } from "../../engine/loop-component.ts";
 import type { NodeContext, Subsystem } from "../subsystem.ts";
@@ -63,7 +63,8 @@ export class ClockSkew implements Subsystem {
     this.logChange();
     this.queriedAtMs = Math.floor(engine.nowMs());
     for (const peer of engine.peers()) {
-      if (engine.features.knows(peer, LEVEL_0_7)) engine.send(peer, { type: "clock", id: this.queriedAtMs });
+      if (engine.features.knows(peer, capability.clockProbes))
+        engine.send(peer, { type: "clock", id: this.queriedAtMs });
     }
     engine.wakeComponents();
   };

@@ -3,7 +3,7 @@ import { memberMemoryShort } from "../../admission.ts";
 import type { Engine } from "../../engine/engine.ts";
 import type { GroupHost } from "../../engine/consensus/group-host.ts";
 import { operationOptions } from "../../engine/consensus/control-protocol.ts";
-import { LEVEL_0_6 } from "../../../core/kernel/feature-level.ts";
+import { capability, supports } from "../../../core/kernel/feature-level.ts";
 import { limits } from "../../../core/kernel/limits.ts";
 import type { MembershipChange, MembershipResult } from "../../engine/consensus/membership-change.ts";
 import type { TransferResult } from "../../engine/consensus/transfers.ts";
@@ -154,11 +154,12 @@ export class EngineControlGroup implements ControlGroup {
     return !this.engine.memory.allHaveRoom || this.engine.disk.isAnyRefusing;
   }
 
-  /** Below `LEVEL_0_6`, a node cannot report that its reserve is spent, so locks get no share of it. */
+  /** Without `capability.lockQuota`, a node cannot report that its reserve is spent, so locks get no share of it. */
   private refusalOfNewLocks(): ApiError | undefined {
     if (!this.isShort) return undefined;
     const { state, engine, lockQuota } = this;
-    const hasQuota = state.featureLevel >= LEVEL_0_6 && !engine.disk.isAnySpent && lockQuota.hasRoom(state.records);
+    const hasQuota =
+      supports(state.featureLevel, capability.lockQuota) && !engine.disk.isAnySpent && lockQuota.hasRoom(state.records);
     return hasQuota ? undefined : this.refusalOfNewData();
   }
 

@@ -4,7 +4,7 @@ import type { OperationOutput } from "../../../api/operation.ts";
 import type { TransferResult } from "../../engine/consensus/transfers.ts";
 import type { RedisHealth } from "../../io/redis/health.ts";
 import { unreachable } from "../../../core/kernel/assert.ts";
-import { CONTINUITY_LEVEL } from "../../../core/kernel/feature-level.ts";
+import { capability, supports } from "../../../core/kernel/feature-level.ts";
 import { NO_SECURITY } from "../configuration.ts";
 import { redisStatus } from "../redis-health.ts";
 import { describeBehind } from "./catch-up.ts";
@@ -179,7 +179,9 @@ function allView(status: NodeStatus, lastBackupAtMs: number) {
     ...healthView(status),
     ...(status.isWaitingToStop === true && { waiting_to_stop: true }),
     feature_level: { current: featureLevel, supported: supportedLevel, hold: holdLevel },
-    ...(featureLevel >= CONTINUITY_LEVEL && { last_backup_at_ms: lastBackupAtMs === 0 ? null : lastBackupAtMs }),
+    ...(supports(featureLevel, capability.fullBackups) && {
+      last_backup_at_ms: lastBackupAtMs === 0 ? null : lastBackupAtMs,
+    }),
     ...(outside && {
       client_certificate: { ...outsideView(outside), renew_at_ms: outside.renewAtMs, problem: outside.problem },
     }),

@@ -1,7 +1,7 @@
 /** Changes the queues' replication factor. The shards' leaders then move the replicas by themselves (rule R6). */
 import { ApiError } from "../../../api/errors.ts";
 import { setReplicas } from "../../../api/members.ts";
-import { LEVEL_0_6 } from "../../../core/kernel/feature-level.ts";
+import { capability } from "../../../core/kernel/feature-level.ts";
 import { messageOf } from "../../../core/kernel/thrown.ts";
 import { type ReplicaCount, replicaCountOf, replicasAmong } from "../../../core/kernel/replica-count.ts";
 import { gainedShards } from "../../../core/ring/placement.ts";
@@ -15,7 +15,7 @@ const WARN_AFTER_MS = 30_000;
 
 export function openReplicaCount(context: NodeContext): Subsystem {
   const { group } = context;
-  const level = clusterLevel(context, LEVEL_0_6);
+  const level = clusterLevel(context, capability.replicaCount);
 
   /** @param isDefault see `MembershipChange` @throws {ApiError} */
   async function change(count: ReplicaCount, isDefault: boolean): Promise<boolean> {

@@ -1,5 +1,5 @@
 import { diskSpaceOf } from "../../io/disk/disk-space.ts";
-import { LEVEL_0_5, LEVEL_0_6 } from "../../../core/kernel/feature-level.ts";
+import { capability, supports } from "../../../core/kernel/feature-level.ts";
 import type { NodeContext, Subsystem } from "../subsystem.ts";
 import { fitsCheckpoint, logAllowance, type Reserve, reserveOf } from "./reserve.ts";
 
@@ -15,7 +15,9 @@ export function openDiskReserve(context: NodeContext, directory: string): Subsys
 
   function tick(): void {
     // Earlier releases take no snapshot on demand, so the space of a drained backlog might never come back.
-    const space = groups.control.machine.featureLevel >= LEVEL_0_5 ? diskSpaceOf(directory) : undefined;
+    const space = supports(groups.control.machine.featureLevel, capability.diskReserve)
+      ? diskSpaceOf(directory)
+      : undefined;
     if (space === undefined) return;
     const hosts = engine.allGroups();
     const wasMissing = reserve.missingBytes > 0;
@@ -31,7 +33,8 @@ export function openDiskReserve(context: NodeContext, directory: string): Subsys
     const needing = hosts.filter(({ disks, raft }) => disks.needsThisDisk(raft.leader !== 0, engine.nowMs()));
     // A majority goes on without a disk that other files have filled, but waits for one that a drain would free.
     const canDrain = isBacklogLarge && engine.disk.state === "ok";
-    const refusal = reserve.isSpent && groups.control.machine.featureLevel >= LEVEL_0_6 ? "spent" : "refusing";
+    const refusal =
+      reserve.isSpent && supports(groups.control.machine.featureLevel, capability.lockQuota) ? "spent" : "refusing";
     const stateIfMissing = needing.length > 0 || canDrain ? refusal : "reached";
     engine.disk.reserve = { state: missingBytes > 0 ? stateIfMissing : "kept", missingBytes };
     // A disk that the others can do without must not slow them.

@@ -4,7 +4,7 @@ import type { OperationOutput } from "../../../api/operation.ts";
 import { splitQueueKey } from "../../../core/jobs/fields.ts";
 import type { JobQueueOverview, JobQueueSummary, QueryOf } from "../../../core/jobs/queries.ts";
 import { isWorkerName } from "../../../core/jobs/claim-batch.ts";
-import { LEVEL_0_7 } from "../../../core/kernel/feature-level.ts";
+import { capability } from "../../../core/kernel/feature-level.ts";
 import type { JobShards } from "./job-shards.ts";
 
 export type JobQueueFigures = OperationOutput<typeof listJobQueues>["queues"][number];
@@ -18,7 +18,7 @@ export async function listFigures(
 ): Promise<JobQueueFigures[]> {
   const firstOf = (queues: readonly JobQueueFigures[]): JobQueueFigures[] =>
     queues.toSorted((a, b) => (a.queue < b.queue ? -1 : 1)).slice(0, page.limit);
-  if (await shards.allHaveLevel(LEVEL_0_7)) {
+  if (await shards.allHaveLevel(capability.history)) {
     const answers = await shards.queryAll({ type: "overview", ...page });
     return firstOf(answers.flatMap(({ queues }) => queues.map(figuresOfOverview)));
   }

@@ -1,7 +1,7 @@
 import { ApiError } from "../../../api/errors.ts";
 import type { NodeClock } from "../../io/clocks.ts";
 import { type AnswerOf, isEmpty, type JobQuery } from "../../../core/jobs/queries.ts";
-import { JOBS_LEVEL, LEVEL_0_5 } from "../../../core/kernel/feature-level.ts";
+import { capability } from "../../../core/kernel/feature-level.ts";
 import type { CancelSignal } from "../../../core/kernel/interrupt.ts";
 import { decode } from "../../../core/machine/variants.ts";
 import { type JobBatch, type JobReceipt, jobReceipt, runJobRequest, runJobs } from "../../../core/queue/jobs.ts";
@@ -76,7 +76,7 @@ export class JobShards {
   async allHaveLevel(level: number): Promise<boolean> {
     // A new shard rises to all its levels at once, so the first wait is for that.
     const check = (shard: HostedShard): Promise<boolean> =>
-      reachLevel(shard, JOBS_LEVEL).then(() => hasLevel(shard, level));
+      reachLevel(shard, capability.jobs).then(() => hasLevel(shard, level));
     return !(await Promise.all(this.shards.map(check))).includes(false);
   }
 
@@ -91,9 +91,10 @@ export class JobShards {
     query: Query,
     shard: HostedShard = this.shard(prefix),
   ): Promise<AnswerOf<Query["type"]>> {
-    await reachLevel(shard, JOBS_LEVEL);
+    await reachLevel(shard, capability.jobs);
     // A worker concludes from an answer to this query that it may claim shares.
-    if (query.type === "backlog" && !(await hasLevel(shard, LEVEL_0_5))) throw new ApiError("feature_level");
+    if (query.type === "backlog" && !(await hasLevel(shard, capability.fairClaims)))
+      throw new ApiError("feature_level");
     return (await queryShard(shard, { type: "jobs", prefix, query }, "jobs")).answer as AnswerOf<Query["type"]>;
   }
 

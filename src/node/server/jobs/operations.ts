@@ -3,7 +3,7 @@ import { queryJobs, executeJobs, listJobFailures, listJobQueues } from "../../..
 import { splitQueueKey } from "../../../core/jobs/fields.ts";
 import { jobAnswer, jobQuery } from "../../../core/jobs/queries.ts";
 import { isDrop } from "../../../core/jobs/transfer-fields.ts";
-import { JOBS_LEVEL } from "../../../core/kernel/feature-level.ts";
+import { capability } from "../../../core/kernel/feature-level.ts";
 import { encode } from "../../../core/machine/variants.ts";
 import { isReservedBatch, runJobs } from "../../../core/queue/jobs.ts";
 import { Base64Bytes, base64Of } from "../../../api/text/base64.ts";
@@ -74,6 +74,6 @@ export function jobOperations(register: Register, { shards, admit, wallMs }: Job
  * until its timeout, instead of falling back at once.
  */
 function toFinalRefusal(error: unknown, field: string, level: number): unknown {
-  if (level <= JOBS_LEVEL || !(error instanceof ApiError) || error.code !== "feature_level") return error;
+  if (level <= capability.jobs || !(error instanceof ApiError) || error.code !== "feature_level") return error;
   return badField(field, `needs feature level ${level}: upgrade all nodes, and remove --hold-level`);
 }

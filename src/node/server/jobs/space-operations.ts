@@ -2,7 +2,7 @@ import { ApiError } from "../../../api/errors.ts";
 import { changeJobBound, readJobBound } from "../../../api/jobs.ts";
 import type { OperationOutput } from "../../../api/operation.ts";
 import { largestQueues } from "../../../api/queues/views.ts";
-import { LEVEL_0_6 } from "../../../core/kernel/feature-level.ts";
+import { capability } from "../../../core/kernel/feature-level.ts";
 import { largestOf, setJobBound } from "../../../core/queue/space.ts";
 import type { Register } from "../dispatch/handler.ts";
 import { QueueError } from "../queues/backend.ts";
@@ -19,7 +19,7 @@ export function spaceOperations(register: Register, shards: readonly QueueShard[
   register(changeJobBound, async ({ max_bytes: maxBytes }, { sender }) => {
     requireJobs();
     // The reads refuse the change as a whole if a shard is down or below the level.
-    await Promise.all(shards.map((shard) => reachLevel(shard, LEVEL_0_6)));
+    await Promise.all(shards.map((shard) => reachLevel(shard, capability.jobBounds)));
     await readBound(shards);
     const ends = await Promise.allSettled(shards.map((shard) => submit(shard, setJobBound, { maxBytes }, { sender })));
     if (ends.every(({ status }) => status === "fulfilled")) return { max_bytes: maxBytes };
@@ -28,7 +28,7 @@ export function spaceOperations(register: Register, shards: readonly QueueShard[
 
   register(largestQueues, async () => {
     const asked = shards.map(async (shard) => {
-      if (!(await hasLevel(shard, LEVEL_0_6))) throw new ApiError("feature_level");
+      if (!(await hasLevel(shard, capability.jobBounds))) throw new ApiError("feature_level");
       return (await queryShard(shard, { type: "largest" }, "largest")).queues;
     });
     const largest = largestOf((await Promise.all(asked)).flat());
@@ -38,7 +38,9 @@ export function spaceOperations(register: Register, shards: readonly QueueShard[
 
 async function readBound(shards: readonly QueueShard[]): Promise<OperationOutput<typeof readJobBound>> {
   const asked = shards.map(async (shard) =>
-    (await hasLevel(shard, LEVEL_0_6)) ? (await queryShard(shard, { type: "jobBound" }, "jobBound")).maxBytes : 0,
+    (await hasLevel(shard, capability.jobBounds))
+      ? (await queryShard(shard, { type: "jobBound" }, "jobBound")).maxBytes
+      : 0,
   );
   const [first = 0, ...others] = await Promise.all(asked);
   return { max_bytes: first, ...(others.some((other) => other !== first) && { partial: true }) };

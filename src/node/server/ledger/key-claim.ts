@@ -1,7 +1,7 @@
 /** Asks the cluster whether an earlier data directory has run with this node's key. Read-only keys have no mark (rule P5). */
 import { ApiError } from "../../../api/errors.ts";
 import type { KeyClaim } from "../../../core/control/key-claims.ts";
-import { LEVEL_0_4 } from "../../../core/kernel/feature-level.ts";
+import { capability, supports } from "../../../core/kernel/feature-level.ts";
 import type { Logger } from "../../../core/kernel/logger.ts";
 import { type ControlGroup, GroupError } from "../cluster/control-group.ts";
 
@@ -37,7 +37,7 @@ export class OwnKeyClaim {
   /** A node that already signs makes its claim too, once the feature level allows that. */
   tick(): void {
     if (this.isAsking || this.first !== undefined) return;
-    if (this.deps.control.featureLevel < LEVEL_0_4 && this.isFirst !== undefined) return;
+    if (!supports(this.deps.control.featureLevel, capability.keyClaims) && this.isFirst !== undefined) return;
     this.isAsking = true;
     void this.request().finally(() => (this.isAsking = false));
   }
@@ -46,8 +46,8 @@ export class OwnKeyClaim {
     const { group, control, log } = this.deps;
     try {
       // A node that has just joined still applies old entries, and so sees a level that is too low.
-      if (control.featureLevel < LEVEL_0_4) await group.readBarrier();
-      this.isUnrecorded = control.featureLevel < LEVEL_0_4;
+      if (!supports(control.featureLevel, capability.keyClaims)) await group.readBarrier();
+      this.isUnrecorded = !supports(control.featureLevel, capability.keyClaims);
       if (this.isUnrecorded) return;
       await group.submit({ type: "claimLedgerKey", ...this.own });
       log.debug({}, "the cluster has recorded the use of this node's ledger key");

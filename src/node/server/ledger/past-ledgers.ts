@@ -8,7 +8,7 @@ import { replayStored } from "../../engine/ledger/replay.ts";
 import { SqliteLedger } from "../../io/sqlite/ledger.ts";
 import { ByteReader, ByteWriter, DecodeError } from "../../../core/kernel/bytes.ts";
 import { readDigest, writeDigest } from "../../../core/kernel/digest.ts";
-import { CONTINUITY_LEVEL, LEVEL_0_4 } from "../../../core/kernel/feature-level.ts";
+import { capability, supports } from "../../../core/kernel/feature-level.ts";
 import { limits } from "../../../core/kernel/limits.ts";
 import { appendProgram } from "../../../core/ledger/appending.ts";
 import { Ledger } from "../../../core/ledger/ledger.ts";
@@ -114,13 +114,14 @@ export class PastLedgers {
 
   /** From feature level 14 on, a backup can take the ledger from another node, or learn that it is lost. */
   get delaysBackups(): boolean {
-    return (this.deps.level?.() ?? 0) < LEVEL_0_4 ? this.fetch !== undefined : this.isFetching;
+    return !supports(this.deps.level?.() ?? 0, capability.lostLedgers) ? this.fetch !== undefined : this.isFetching;
   }
 
   /** A ledger that this node lacks and can still expect. Without it, the node could take a retry for a new request. */
   get awaited(): PastLedger | undefined {
     // Below this level no peer says that it lacks a ledger, so a node would wait indefinitely for one that is lost.
-    if ((this.deps.level?.() ?? 0) < LEVEL_0_4) return this.isFetching ? this.fetch?.past : undefined;
+    if (!supports(this.deps.level?.() ?? 0, capability.lostLedgers))
+      return this.isFetching ? this.fetch?.past : undefined;
     return this.all.findLast(({ archive, isLost }) => archive === undefined && !isLost);
   }
 
@@ -134,7 +135,7 @@ export class PastLedgers {
     if (this.wanted === undefined || monotonicMs() - this.asked.atMs < ANSWER_MS) return;
     this.noteLoss(this.wanted);
     const peers = [...this.deps.validators.keys()]
-      .filter((peer) => engine.isConnected(peer) && engine.features.knows(peer, CONTINUITY_LEVEL))
+      .filter((peer) => engine.isConnected(peer) && engine.features.knows(peer, capability.ledgerSuccession))
       .toSorted((a, b) => a - b);
     const next = peers.find((peer) => peer > this.asked.peer) ?? peers[0];
     if (next !== undefined) this.request(next);

@@ -4,7 +4,7 @@ import { acquireLock, acquireLocks, checkFence, inspectLock, listLocks, releaseL
 import { defaultTtlMs } from "../../../api/names.ts";
 import { acquirePermits, inspectSemaphore, listSemaphores, releasePermits } from "../../../api/semaphores.ts";
 import { closeSession, listSessions, openSession, renewSession } from "../../../api/sessions.ts";
-import { WORKER_LEVEL } from "../../../core/kernel/feature-level.ts";
+import { capability, supports } from "../../../core/kernel/feature-level.ts";
 import { limits } from "../../../core/kernel/limits.ts";
 import type { ControlCommand } from "../../../core/control/types.ts";
 import type { LockView, Principal, SemaphoreView, WaitEdge } from "../../../core/locks/types.ts";
@@ -140,7 +140,7 @@ const SESSION = "ses_";
 function sessionOperations(register: Register, group: ControlGroup): void {
   register(openSession, async ({ ttl, name }, context) => {
     // Otherwise the replicas of an earlier release would give the session another public name (rule R7).
-    const isNamed = name !== undefined && group.state.featureLevel >= WORKER_LEVEL;
+    const isNamed = name !== undefined && supports(group.state.featureLevel, capability.namedWorkers);
     const id = SESSION + randomId() + (isNamed ? `@${name}` : "");
     const result = await group.submit({ type: "openSession", session: id, ttlMs: ttl }, context);
     const { session, expiresInMs } = expectResult(result, "sessionOpened");

@@ -1,6 +1,6 @@
 import type { Logger } from "../../../core/kernel/logger.ts";
 import type { Clock } from "../../../library/client/clock.ts";
-import { LEVEL_0_5, LEVEL_0_7 } from "../../../core/kernel/feature-level.ts";
+import { capability, supports } from "../../../core/kernel/feature-level.ts";
 import { limits } from "../../../core/kernel/limits.ts";
 import type { DeliveryId } from "../../../core/queue/fields.ts";
 import { isStalled, type PushHealth, type StoredPush } from "../../../core/queue/push-fields.ts";
@@ -147,7 +147,7 @@ export class Pusher {
   }
 
   private get storesMisses(): boolean {
-    return this.shard.machine.featureLevel >= LEVEL_0_7;
+    return supports(this.shard.machine.featureLevel, capability.pushMisses);
   }
 
   private step(): void {
@@ -298,7 +298,8 @@ export class Pusher {
 
   private noteHealth(reason: string | undefined): void {
     const { queue, target, health, deps } = this;
-    const isFailing = this.failures >= FAILURES_IN_A_ROW && this.shard.machine.featureLevel >= LEVEL_0_5;
+    const isFailing =
+      this.failures >= FAILURES_IN_A_ROW && supports(this.shard.machine.featureLevel, capability.pushHealth);
     const { reportedState } = this.pace;
     const state = reportedState === "working" && isFailing ? "failing" : reportedState;
     if (state === health.state && reason === undefined) return;

@@ -133,7 +133,7 @@ export function decideRetry(trouble: Trouble, facts: RetryFacts, random: () => n
   return { type: "miss", misses, delayMs: Math.max(delayMs, failureDelayMs), reason: trouble.reason };
 }
 
-/** The same decision for a shard below `LEVEL_0_7`, whose commands store no count and take shorter delays. */
+/** The same decision for a shard without `capability.pushMisses`, whose commands store no count and take shorter delays. */
 export function withoutCount({ delayMs, reason }: Miss): RetryDecision {
   if (reason !== undefined) return { type: "nack", delayMs, reason };
   return { type: "return", delayMs: Math.min(delayMs, limits.maxPushPauseMs) };

@@ -96,7 +96,7 @@ export interface SubscribeRequest extends ReceiveRequest {
   readonly acks: readonly Receipt[];
   /** Set for a resume: the deliveries of lower epochs that the worker keeps. */
   readonly held: readonly Receipt[] | undefined;
-  /** A shard below `WORKER_LEVEL` ignores it. */
+  /** A shard without `capability.namedWorkers` ignores it. */
   readonly report?: WorkerReport | undefined;
 }
 
@@ -159,7 +159,7 @@ export interface QueueDescription {
   readonly firstClusterId: string | undefined;
 }
 
-/** What the SQS protocol needs of a store. The methods throw {@link QueueError}, and need `SQS_LEVEL`. */
+/** What the SQS protocol needs of a store. The methods throw {@link QueueError}, and need `capability.sqs`. */
 export interface QueueRecords {
   describe(queue: string): Promise<QueueDescription>;
   /** Whether the queue's shard has reached a feature level. */
@@ -179,15 +179,15 @@ export interface QueueRecords {
     limit: number;
     deadLetterQueue?: string | undefined;
   }): Promise<string[]>;
-  /** A publish that keeps each group's order. Needs `LEVEL_0_4`. @returns nothing if the queue has no record */
+  /** A publish that keeps each group's order. Needs `capability.fullSqs`. @returns nothing if the queue has no record */
   send(queue: string, messages: readonly NewMessage[]): Promise<readonly Published[]>;
-  /** Needs `LEVEL_0_4`. @returns the task's id, or undefined if the queue has no record or already runs a task */
+  /** Needs `capability.messageMoves`. @returns the task's id, or undefined if the queue has no record or already runs a task */
   startMoveTask(queue: string, terms: MoveTerms, options?: ChangeOptions): Promise<number | undefined>;
   /** @returns whether the task was running */
   cancelMoveTask(queue: string, task: number): Promise<boolean>;
   /** The latest tasks, newest first. */
   moveTasks(queue: string): Promise<readonly MoveTask[]>;
-  /** Drops all messages. Below `LEVEL_0_4` the dead letters stay. @returns how many */
+  /** Drops all messages. Without `capability.fullSqs` the dead letters stay. @returns how many */
   purgeAll(queue: string, options?: ChangeOptions): Promise<number>;
   /** Drops the queue's messages, dedupe ids, settings, schedules and record. @returns the number of messages */
   delete(queue: string, options?: ChangeOptions): Promise<number>;
@@ -195,7 +195,7 @@ export interface QueueRecords {
    * A receive that may take several messages of a group, in order. The rest of the group waits until they are settled.
    */
   receiveRuns(queue: string, request: ReceiveRequest, options?: QueryOptions): Promise<readonly Delivery[]>;
-  /** Either kind of receive, with failed messages going behind the waiting ones (rule U10). Needs `LEVEL_0_5`. */
+  /** Either kind of receive, with failed messages going behind the waiting ones (rule U10). Needs `capability.sqsReleaseOrder`. */
   receiveSqs(queue: string, request: SqsReceiveRequest, options?: QueryOptions): Promise<readonly Delivery[]>;
   /** An ack that also removes a message whose delivery has ended, unless a later one has begun (rule U1). */
   ackLate(queue: string, receipts: readonly Receipt[]): Promise<readonly SettlementResult[]>;
@@ -275,7 +275,7 @@ export interface QueueBackend<Body extends Uint8Array = Uint8Array> {
   configure(queue: string, changes: Partial<QueueSettings>, options?: ChangeOptions): Promise<QueueSettings>;
   /** The bounds of the queues that have none of their own: one copy, or one for each shard. */
   defaultBounds(): Promise<readonly QueueBounds[]>;
-  /** Changes only the given bounds. Needs `LEVEL_0_5`. A failed call may have changed some copies, and is safe to repeat. */
+  /** Changes only the given bounds. Needs `capability.queueBounds`. A failed call may have changed some copies, and is safe to repeat. */
   setDefaultBounds(changes: Partial<QueueBounds>, options?: Pick<ChangeOptions, "sender">): Promise<void>;
   /** A paused queue delivers nothing. All other operations still work. */
   pause(queue: string, paused: boolean, options?: ChangeOptions): Promise<void>;

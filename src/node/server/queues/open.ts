@@ -1,4 +1,4 @@
-import { LEVEL_0_5, LEVEL_0_7, WORKER_LEVEL } from "../../../core/kernel/feature-level.ts";
+import { capability, supports } from "../../../core/kernel/feature-level.ts";
 import type { Steps } from "../../../core/kernel/steps.ts";
 import { shardDefinitions } from "../cluster/hosted-groups.ts";
 import { clusterLevel } from "../cluster/level-gate.ts";
@@ -47,15 +47,15 @@ export function* openQueues(context: NodeContext): Steps<QueueSubsystem> {
   const mover = queues && shards.mover(engine, { backend: queues, wallMs, hasRoom }, context.log);
   const clockSetter = new ClockSetter(shards.withLeadership(engine));
   const source = redis === undefined ? shards.metricsSource(engine, wallMs) : redisSource(redis);
-  const workerLevel = redis && clusterLevel(context, WORKER_LEVEL);
-  const boundsLevel = redis && clusterLevel(context, LEVEL_0_5);
+  const workerLevel = redis && clusterLevel(context, capability.namedWorkers);
+  const boundsLevel = redis && clusterLevel(context, capability.queueBounds);
   const store = queueStore({
     nodeId,
     queues,
     conflict: context.queueConflict,
     workerLevel,
     boundsLevel,
-    takesCursors: () => groups.control.machine.featureLevel >= LEVEL_0_7,
+    takesCursors: () => supports(groups.control.machine.featureLevel, capability.deadLetterCursors),
     wallMs,
     gate: context.gate,
   });

@@ -35,7 +35,7 @@ interface Anchor {
 
 const CURSOR = /^([\w-]+)\.(\d+)\.([\w-]+)\.(\d+)$/;
 
-/** The position between two adjacent dead letters. Nodes below `LEVEL_0_7` take it for the start of the list. */
+/** The position between two adjacent dead letters. Nodes without `capability.deadLetterCursors` take it for the start of the list. */
 export function deadLetterCursor(last: Pick<MessageView, "id" | "attempt">, following: typeof last): string {
   return `${last.id}.${last.attempt}.${following.id}.${following.attempt}`;
 }

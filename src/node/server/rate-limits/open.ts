@@ -5,7 +5,7 @@ import type { CacheHost } from "../../engine/cache/cache-host.ts";
 import { RateHost } from "../../engine/cache/rate-host.ts";
 import type { RateRequest } from "../../engine/cache/rate-messages.ts";
 import { systemRandom } from "../../io/crypto/random.ts";
-import { LEVEL_0_4 } from "../../../core/kernel/feature-level.ts";
+import { capability } from "../../../core/kernel/feature-level.ts";
 import { clusterLevel } from "../cluster/level-gate.ts";
 import { lateError } from "../dispatch/stalls.ts";
 import type { RunContext } from "../dispatch/handler.ts";
@@ -16,7 +16,7 @@ import { seriesBy } from "../telemetry/exposition.ts";
 export function openRateLimits(context: NodeContext, cache: CacheHost): Subsystem {
   const { engine, clock } = context;
   const host = new RateHost(cache, engine, clock, systemRandom);
-  const level = clusterLevel(context, LEVEL_0_4);
+  const level = clusterLevel(context, capability.rateLimits);
   const takes = { allowed: 0, refused: 0 };
   const decide = async (request: RateRequest, { idempotencyKey, sender }: RunContext): Promise<RateDecision> => {
     if (idempotencyKey !== undefined) throw badField("Idempotency-Key", "is not supported: every request counts");

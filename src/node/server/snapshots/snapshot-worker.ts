@@ -10,7 +10,7 @@ import { DirectoryReads } from "../../io/disk/directory-reads.ts";
 import { SnapshotDirectory } from "../../io/disk/snapshot-directory.ts";
 import { SqliteCheckpoints } from "../../io/sqlite/checkpoints.ts";
 import { blockingCollector, GarbageLimit } from "../../io/garbage-limit.ts";
-import { LEVEL_0_5 } from "../../../core/kernel/feature-level.ts";
+import { capability, supports } from "../../../core/kernel/feature-level.ts";
 import type { Snapshot } from "../../../core/raft/types.ts";
 import { ExcerptReader } from "../../../core/wal/entry-source.ts";
 import { type GroupKind, machineOf, openCheckpoints } from "../cluster/group-kinds.ts";
@@ -64,7 +64,7 @@ self.onmessage = ({ data }: MessageEvent<WorkerOrder>): void => {
   const machine = loaded ?? machineOf(kind, snapshotDirectory);
   const files = new SnapshotDirectory(snapshotDirectory);
   const checkpoints = openCheckpoints(
-    new SqliteCheckpoints(snapshotDirectory, () => machine.featureLevel >= LEVEL_0_5),
+    new SqliteCheckpoints(snapshotDirectory, () => supports(machine.featureLevel, capability.boundedRestarts)),
   );
   const reads = new DirectoryReads(logDirectory);
   const entries = new ExcerptReader(reads, order.excerpt, (name) => `${logDirectory}/${name}`);

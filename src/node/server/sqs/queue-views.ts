@@ -90,7 +90,7 @@ function shownAttributes(queue: SqsQueue, context: RunContext): Map<string, stri
   return new Map(texts.filter(([, text]) => text !== ""));
 }
 
-/** A policy that was set below `LEVEL_0_4` has kept only the names of its queues. */
+/** A policy that was set without `capability.fullSqs` has kept only the names of its queues. */
 function shownPolicies({ attributes, policies = {} }: SqsQueue, context: RunContext) {
   const { RedrivePolicy: redrive, RedriveAllowPolicy: allow } = attributes;
   const arn = (queue: string): string => arnOf(queue, context);

@@ -4,7 +4,7 @@ import type { JsonBytes } from "../../../api/json-text.ts";
 import { invalidValue } from "../../../api/sqs/errors.ts";
 import { isFifo, noSuchQueue } from "../../../api/sqs/fields.ts";
 import type { GivenPolicies, QueueAttributes } from "../../../api/sqs/queue-attributes.ts";
-import { LEVEL_0_4, LEVEL_0_5 } from "../../../core/kernel/feature-level.ts";
+import { capability } from "../../../core/kernel/feature-level.ts";
 import { limits } from "../../../core/kernel/limits.ts";
 import type { QueueSettings } from "../../../core/queue/queue-settings.ts";
 import { utf8Length } from "../../../core/kernel/utf8.ts";
@@ -29,9 +29,9 @@ export interface SqsQueue extends Content {
   readonly version: number;
   /** Whether it has been used, through either protocol. */
   readonly isUsed: boolean;
-  /** Whether its shard has `LEVEL_0_4`. */
-  readonly isUpgraded: boolean;
-  /** Whether its shard has `LEVEL_0_5`. */
+  /** Whether its shard has `capability.fullSqs`. */
+  readonly hasFullSqs: boolean;
+  /** Whether its shard has `capability.sqsReleaseOrder`. */
   readonly reordersReleased: boolean;
   readonly statistics: QueueStatistics;
   /** If it is set, MessageIds derive from it instead of the cluster's id. */
@@ -80,8 +80,8 @@ export class SqsQueues {
   /** The queue as it is now, also if it has no record. */
   async read(name: string): Promise<SqsQueue> {
     const { record, isUsed, settings, statistics, firstClusterId } = await this.records.describe(name);
-    const reordersReleased = await this.records.hasLevel(name, LEVEL_0_5);
-    const isUpgraded = reordersReleased || (await this.records.hasLevel(name, LEVEL_0_4));
+    const reordersReleased = await this.records.hasLevel(name, capability.sqsReleaseOrder);
+    const hasFullSqs = reordersReleased || (await this.records.hasLevel(name, capability.fullSqs));
     const nowMs = this.store.wallMs();
     const content: Content =
       record === undefined
@@ -97,7 +97,7 @@ export class SqsQueues {
       name,
       version,
       isUsed,
-      isUpgraded,
+      hasFullSqs,
       reordersReleased,
       statistics,
       firstClusterId,
@@ -140,7 +140,7 @@ export class SqsQueues {
     const modifiedAtMs = given === undefined ? queue.modifiedAtMs : this.store.wallMs();
     const content = JSON.stringify({
       attributes,
-      ...(queue.isUpgraded && { policies: { ...queue.policies, ...policies } }),
+      ...(queue.hasFullSqs && { policies: { ...queue.policies, ...policies } }),
       tags,
       createdAtMs: queue.createdAtMs,
       modifiedAtMs,
@@ -157,10 +157,10 @@ export class SqsQueues {
 
   /** @throws {ApiError} if the queue has been deleted since it was read */
   async send(
-    { name, isUpgraded }: SqsQueue,
+    { name, hasFullSqs }: SqsQueue,
     messages: readonly NewMessage<JsonBytes>[],
   ): Promise<readonly Published[]> {
-    const published = await (isUpgraded
+    const published = await (hasFullSqs
       ? this.records.send(name, messages)
       : this.store.backend.publish(name, messages));
     if (published.length > 0) return published;

@@ -77,14 +77,14 @@ function checkTotal(sizes: readonly number[], maxBytes: number = limits.maxBodyB
   throw sqsError("BatchRequestTooLong", `The messages exceed ${maxBytes} bytes together: send fewer.`);
 }
 
-function maxStoredBytes({ isUpgraded }: SqsQueue): number {
-  return isUpgraded ? limits.maxStoredBodyBytes : limits.maxBodyBytes;
+function maxStoredBytes({ hasFullSqs }: SqsQueue): number {
+  return hasFullSqs ? limits.maxStoredBodyBytes : limits.maxBodyBytes;
 }
 
 /** An overlong header is ignored, because a send must not fail for what a proxy has added. */
-function traceHeaderOf({ isUpgraded }: SqsQueue, { request }: RunContext): string | undefined {
+function traceHeaderOf({ hasFullSqs }: SqsQueue, { request }: RunContext): string | undefined {
   const header = request?.headers.get("x-amzn-trace-id");
-  return isUpgraded && header && header.length <= nodeLimits.maxTraceHeaderBytes ? header : undefined;
+  return hasFullSqs && header && header.length <= nodeLimits.maxTraceHeaderBytes ? header : undefined;
 }
 
 /** @throws {ApiError} */

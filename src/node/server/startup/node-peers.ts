@@ -8,7 +8,7 @@ import { EMBEDDED } from "../../io/peer/handshake.ts";
 import { nodeFactsOf, TcpPeerNetwork } from "../../io/peer/network.ts";
 import type { PeerIdentity } from "../../io/peer/options.ts";
 import type { HostPort } from "../../../api/text/addresses.ts";
-import { CORRECTIONS_LEVEL, LEVEL_0_4 } from "../../../core/kernel/feature-level.ts";
+import { capability, supports } from "../../../core/kernel/feature-level.ts";
 import { StartError } from "../../../core/kernel/start-error.ts";
 import type { RevertedError } from "../../../core/raft/reverted-error.ts";
 import type { NodeFacts, ReplicaId } from "../../../core/raft/types.ts";
@@ -70,7 +70,7 @@ export class NodePeers {
         knownAddress: (peer) => directory.knownAddress(peer),
         rememberAddress: (peer, address) => this.rememberAddress(peer, address),
         // After a rollback, release 0.3.0 would trust a guess like an advertised address.
-        remembersGuesses: () => (owner.control()?.machine.featureLevel ?? 0) >= LEVEL_0_4,
+        remembersGuesses: () => supports(owner.control()?.machine.featureLevel ?? 0, capability.rememberedAddresses),
         onQueueStore: (peer, store) => this.stores.heard(peer, store),
         onSqsKey: (peer, fingerprint) => this.sqsKeys.heard(peer, fingerprint),
         onSettingDigests: (peer, digests) => this.settings.heard(peer, digests),
@@ -166,7 +166,7 @@ export class NodePeers {
   }
 
   private rememberAddress(peer: ReplicaId, address: HostPort | undefined): void {
-    if ((this.owner.control()?.machine.featureLevel ?? 0) < CORRECTIONS_LEVEL) return;
+    if (!supports(this.owner.control()?.machine.featureLevel ?? 0, capability.addressGossip)) return;
     try {
       this.directory.rememberAddress(peer, address);
     } catch (error) {

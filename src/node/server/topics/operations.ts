@@ -2,7 +2,7 @@ import { ApiError } from "../../../api/errors.ts";
 import { type JsonBytes, JsonText } from "../../../api/json-text.ts";
 import { shownName } from "../../../api/names.ts";
 import * as api from "../../../api/topics.ts";
-import { LEVEL_0_7 } from "../../../core/kernel/feature-level.ts";
+import { capability } from "../../../core/kernel/feature-level.ts";
 import { limits } from "../../../core/kernel/limits.ts";
 import { configureTopic, publishEvents, unsubscribeQueue } from "../../../core/queue/topics.ts";
 import type { RequestId } from "../../../core/queue/types.ts";
@@ -94,7 +94,7 @@ export function eventOperations(
 export function topicOperations(register: Register, { shards, wallMs }: TopicDependencies): void {
   const describe = async (topic: string) => {
     const shard = shards().of(topic);
-    await reachLevel(shard, LEVEL_0_7);
+    await reachLevel(shard, capability.topics);
     return queryShard(shard, { type: "topic", topic }, "topic");
   };
 

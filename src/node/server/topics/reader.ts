@@ -1,5 +1,5 @@
 import { ApiError } from "../../../api/errors.ts";
-import { LEVEL_0_7 } from "../../../core/kernel/feature-level.ts";
+import { capability } from "../../../core/kernel/feature-level.ts";
 import type { CancelSignal } from "../../../core/kernel/interrupt.ts";
 import { setClock } from "../../../core/queue/wall-clock.ts";
 import type { EventPage } from "../../../core/topics/fields.ts";
@@ -81,7 +81,7 @@ export class TopicReader {
 
   /** The page covers every event that was confirmed before the call (rule R4). */
   private async readCurrent(shard: TopicShard, request: ReadRequest): Promise<EventPage> {
-    await reachLevel(shard, LEVEL_0_7);
+    await reachLevel(shard, capability.topics);
     for (;;) {
       const { page } = await queryShard(shard, { type: "events", ...request }, "events");
       if (page !== undefined) return page;

@@ -1,5 +1,5 @@
 import { ApiError } from "../../../api/errors.ts";
-import { LEVEL_0_7 } from "../../../core/kernel/feature-level.ts";
+import { capability } from "../../../core/kernel/feature-level.ts";
 import { forgetSubscription, openInbox, removeInbox, subscribeQueue } from "../../../core/queue/topics.ts";
 import { shardOf } from "../../../core/ring/shard-of.ts";
 import type { TopicView } from "../../../core/topics/fields.ts";
@@ -28,7 +28,7 @@ export class TopicShards {
 
   async list(listing: TopicListing): Promise<TopicView[]> {
     const answers = this.all.map(async (shard) => {
-      await reachLevel(shard, LEVEL_0_7);
+      await reachLevel(shard, capability.topics);
       return (await queryShard(shard, { type: "topics", ...listing }, "topics")).topics;
     });
     return firstListed((await Promise.all(answers)).flat(), listing);
@@ -42,7 +42,7 @@ export class TopicShards {
   ): Promise<void> {
     const { topic, queue } = key;
     const { requestId, ...submitOptions } = options;
-    await reachLevel(this.of(topic), LEVEL_0_7);
+    await reachLevel(this.of(topic), capability.topics);
     const { id, version } = await this.openInbox(key);
     try {
       await submit(

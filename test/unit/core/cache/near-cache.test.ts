@@ -1,7 +1,7 @@
 /** Rule C8, with the pure cores of both sides and a manual clock. */
 import { describe, expect, test } from "bun:test";
 import { leftMs, Tracker, NearCopies } from "../../../../src/core/cache/near-copies.ts";
-import { NEAR_CACHE_LEVEL } from "../../../../src/core/kernel/feature-level.ts";
+import { NEAR_CACHE_LEVEL } from "../../../support/levels.ts";
 import { limits } from "../../../../src/core/kernel/limits.ts";
 import { CacheHosts } from "../../../support/cache/cache-hosts.ts";
 import { NearClient } from "../../../support/cache/near-client.ts";

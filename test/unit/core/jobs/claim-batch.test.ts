@@ -2,7 +2,7 @@
 import { expect, test } from "bun:test";
 import type { ClaimTerms, NewJob } from "../../../../src/core/jobs/fields.ts";
 import type { ResultOf } from "../../../../src/core/jobs/results.ts";
-import { LEVEL_0_4, LEVEL_0_5 } from "../../../../src/core/kernel/feature-level.ts";
+import { LEVEL_0_4, LEVEL_0_5 } from "../../../support/levels.ts";
 import { Prng } from "../../../../src/core/kernel/prng.ts";
 import { claimOf, many, newJob, TestTable, WALL_MS } from "../../../support/jobs/test-table.ts";
 import { variedSeeds } from "../../../support/seed.ts";

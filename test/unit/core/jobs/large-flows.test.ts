@@ -5,7 +5,7 @@ import { type CommandOf, queuesOf } from "../../../../src/core/jobs/commands.ts"
 import { JOB_STATES, type NewJob } from "../../../../src/core/jobs/fields.ts";
 import { beyond, type JobResult, refuse, type ResultOf } from "../../../../src/core/jobs/results.ts";
 import { ByteReader, DecodeError } from "../../../../src/core/kernel/bytes.ts";
-import { LEVEL_0_4 } from "../../../../src/core/kernel/feature-level.ts";
+import { LEVEL_0_4 } from "../../../support/levels.ts";
 import { limits } from "../../../../src/core/kernel/limits.ts";
 import { encode } from "../../../../src/core/machine/variants.ts";
 import { claimOf, finishOf, many, newJob, TestTable, under, WALL_MS } from "../../../support/jobs/test-table.ts";

@@ -4,7 +4,7 @@ import { jobEvent } from "../../../../src/core/jobs/events.ts";
 import type { GroupLimits, NewJob } from "../../../../src/core/jobs/fields.ts";
 import { isEmpty } from "../../../../src/core/jobs/queries.ts";
 import { beyond, counted, type JobResult, refuse } from "../../../../src/core/jobs/results.ts";
-import { LEVEL_0_4, LEVEL_0_5 } from "../../../../src/core/kernel/feature-level.ts";
+import { LEVEL_0_4, LEVEL_0_5 } from "../../../support/levels.ts";
 import { bytes, claimOf, finishOf, many, newJob, TestTable, under, WALL_MS } from "../../../support/jobs/test-table.ts";
 
 const queue = "q";

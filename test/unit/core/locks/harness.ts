@@ -1,4 +1,5 @@
-import { CORRECTIONS_LEVEL, encodeFeatureLevel } from "../../../../src/core/kernel/feature-level.ts";
+import { encodeFeatureLevel } from "../../../../src/core/kernel/feature-level.ts";
+import { CORRECTIONS_LEVEL } from "../../../support/levels.ts";
 import { limits } from "../../../../src/core/kernel/limits.ts";
 import { encodeCommand } from "../../../../src/core/control/commands.ts";
 import { ControlMachine } from "../../../../src/core/control/control-machine.ts";

@@ -1,5 +1,6 @@
 import fc from "fast-check";
-import { CORRECTIONS_LEVEL, encodeFeatureLevel } from "../../../../src/core/kernel/feature-level.ts";
+import { encodeFeatureLevel } from "../../../../src/core/kernel/feature-level.ts";
+import { CORRECTIONS_LEVEL } from "../../../support/levels.ts";
 import { limits } from "../../../../src/core/kernel/limits.ts";
 import { encodeCommand } from "../../../../src/core/control/commands.ts";
 import { ControlMachine } from "../../../../src/core/control/control-machine.ts";

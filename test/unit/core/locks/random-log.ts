@@ -1,5 +1,6 @@
 import { ByteWriter } from "../../../../src/core/kernel/bytes.ts";
-import { CORRECTIONS_LEVEL, encodeFeatureLevel } from "../../../../src/core/kernel/feature-level.ts";
+import { encodeFeatureLevel } from "../../../../src/core/kernel/feature-level.ts";
+import { CORRECTIONS_LEVEL } from "../../../support/levels.ts";
 import { Prng } from "../../../../src/core/kernel/prng.ts";
 import { type RosterChange, writeRosterEntry } from "../../../../src/core/control/roster.ts";
 import { encodeCommand } from "../../../../src/core/control/commands.ts";

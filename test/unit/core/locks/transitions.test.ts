@@ -1,11 +1,7 @@
 import { afterEach, describe, expect, test } from "bun:test";
 import { InvariantError } from "../../../../src/core/kernel/assert.ts";
-import {
-  CONTINUITY_LEVEL,
-  encodeFeatureLevel,
-  LEVEL_0_2,
-  LEVEL_0_4,
-} from "../../../../src/core/kernel/feature-level.ts";
+import { encodeFeatureLevel } from "../../../../src/core/kernel/feature-level.ts";
+import { CONTINUITY_LEVEL, LEVEL_0_2, LEVEL_0_4 } from "../../../support/levels.ts";
 import { limits } from "../../../../src/core/kernel/limits.ts";
 import { ControlMachine } from "../../../../src/core/control/control-machine.ts";
 import { SESSION_EXPIRED } from "../../../../src/core/locks/operations.ts";

@@ -1,7 +1,7 @@
 /** A shard at level 14 shares its log, snapshots and answers with nodes of release 0.4.0 (rule R7). */
 import { describe, expect, test } from "bun:test";
 import { crc32c } from "../../../../src/core/kernel/crc32c.ts";
-import { LEVEL_0_4, LEVEL_0_5, LEVEL_0_6 } from "../../../../src/core/kernel/feature-level.ts";
+import { LEVEL_0_4, LEVEL_0_5, LEVEL_0_6 } from "../../../support/levels.ts";
 import { decodeAnswer, encodeAnswer } from "../../../../src/core/queue/answers.ts";
 import { answerTo, levelOfQuery, type QueueQuery } from "../../../../src/core/queue/queries.ts";
 import { BOUNDS_COMMANDS, SET_JOB_BOUND } from "../../../support/queues/queue-commands.ts";

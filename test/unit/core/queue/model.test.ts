@@ -1,13 +1,13 @@
 import { describe, expect, test } from "bun:test";
+import { FEATURE_LEVEL } from "../../../../src/core/kernel/feature-level.ts";
 import {
   CONTINUITY_LEVEL,
   CORRECTIONS_LEVEL,
-  FEATURE_LEVEL,
   LEVEL_0_4,
   LEVEL_0_5,
   SQS_LEVEL,
   WORKER_LEVEL,
-} from "../../../../src/core/kernel/feature-level.ts";
+} from "../../../support/levels.ts";
 import { limits } from "../../../../src/core/kernel/limits.ts";
 import { Prng } from "../../../../src/core/kernel/prng.ts";
 import type { QueueCommand } from "../../../../src/core/queue/commands.ts";

@@ -1,4 +1,4 @@
-import { CORRECTIONS_LEVEL, LEVEL_0_4, WORKER_LEVEL } from "../../../../src/core/kernel/feature-level.ts";
+import { CORRECTIONS_LEVEL, LEVEL_0_4, WORKER_LEVEL } from "../../../support/levels.ts";
 import { backOffMs, deliveryNonce } from "../../../../src/core/queue/back-off.ts";
 import type { QueueCommand } from "../../../../src/core/queue/commands.ts";
 import type { DeliveryId } from "../../../../src/core/queue/fields.ts";

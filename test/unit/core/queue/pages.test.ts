@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { DecodeError } from "../../../../src/core/kernel/bytes.ts";
-import { CONTINUITY_LEVEL, LEVEL_0_5, LEVEL_0_6 } from "../../../../src/core/kernel/feature-level.ts";
+import { CONTINUITY_LEVEL, LEVEL_0_5, LEVEL_0_6 } from "../../../support/levels.ts";
 import { pageSum, type KeptPages, type SnapshotPage } from "../../../../src/core/kernel/snapshot-pages.ts";
 import type { MemoryPages } from "../../../../src/core/queue/pages.ts";
 import { QueueMachine } from "../../../../src/core/queue/queue-machine.ts";

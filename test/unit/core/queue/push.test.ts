@@ -1,6 +1,6 @@
 /** Rule U8 in the state machine. */
 import { describe, expect, test } from "bun:test";
-import { LEVEL_0_4, LEVEL_0_5, LEVEL_0_6, LEVEL_0_7 } from "../../../../src/core/kernel/feature-level.ts";
+import { LEVEL_0_4, LEVEL_0_5, LEVEL_0_6, LEVEL_0_7 } from "../../../support/levels.ts";
 import { limits } from "../../../../src/core/kernel/limits.ts";
 import { decodeAnswer, encodeAnswer } from "../../../../src/core/queue/answers.ts";
 import { pushVisibilityMs } from "../../../../src/core/queue/push-fields.ts";

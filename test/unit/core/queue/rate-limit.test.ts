@@ -1,6 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
-import { CORRECTIONS_LEVEL, encodeFeatureLevel } from "../../../../src/core/kernel/feature-level.ts";
+import { encodeFeatureLevel } from "../../../../src/core/kernel/feature-level.ts";
+import { CORRECTIONS_LEVEL } from "../../../support/levels.ts";
 import { limits } from "../../../../src/core/kernel/limits.ts";
 import { RateLog } from "../../../../src/core/queue/rate-log.ts";
 import { Harness } from "./harness.ts";

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { SQS_LEVEL } from "../../../../src/core/kernel/feature-level.ts";
+import { SQS_LEVEL } from "../../../support/levels.ts";
 import { limits } from "../../../../src/core/kernel/limits.ts";
 import type { TakenMessage } from "../../../../src/core/queue/results.ts";
 import { DEFAULT_SETTINGS } from "../../../../src/core/queue/settings.ts";

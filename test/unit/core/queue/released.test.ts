@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { LEVEL_0_4 } from "../../../../src/core/kernel/feature-level.ts";
+import { LEVEL_0_4 } from "../../../support/levels.ts";
 import { limits } from "../../../../src/core/kernel/limits.ts";
 import type { TakenMessage } from "../../../../src/core/queue/results.ts";
 import { RECEIVE_SQS } from "../../../support/queues/queue-commands.ts";

@@ -2,7 +2,7 @@
 import { expect, test } from "bun:test";
 import { queueOperationOptions } from "../../../../src/node/engine/shards/queue-protocol.ts";
 import { DecodeError } from "../../../../src/core/kernel/bytes.ts";
-import { LEVEL_0_2 } from "../../../../src/core/kernel/feature-level.ts";
+import { LEVEL_0_2 } from "../../../support/levels.ts";
 import { limits } from "../../../../src/core/kernel/limits.ts";
 import { Prng } from "../../../../src/core/kernel/prng.ts";
 import { limitReached } from "../../../../src/core/machine/types.ts";

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { LEVEL_0_6 } from "../../../../src/core/kernel/feature-level.ts";
+import { LEVEL_0_6 } from "../../../support/levels.ts";
 import { limits } from "../../../../src/core/kernel/limits.ts";
 import { Prng } from "../../../../src/core/kernel/prng.ts";
 import { decodeAnswer } from "../../../../src/core/queue/answers.ts";

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { CORRECTIONS_LEVEL } from "../../../../src/core/kernel/feature-level.ts";
+import { CORRECTIONS_LEVEL } from "../../../support/levels.ts";
 import { Prng } from "../../../../src/core/kernel/prng.ts";
 import { variedSeed } from "../../../support/seed.ts";
 import { bodyOf, Harness, message, small, snapshotOf } from "./harness.ts";

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import type { GroupHost } from "../../../../src/node/engine/consensus/group-host.ts";
 import type { OpenConsistentSnapshot } from "../../../../src/node/engine/consistent-snapshots/consistent-snapshots.ts";
-import { LEVEL_0_4 } from "../../../../src/core/kernel/feature-level.ts";
+import { LEVEL_0_4 } from "../../../support/levels.ts";
 import { Prng } from "../../../../src/core/kernel/prng.ts";
 import { nodeLimits } from "../../../../src/node/limits.ts";
 import { type EchoMachine, type FakeNode, FakeNodes } from "../../../support/engine/engine-fakes.ts";

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { LEVEL_0_5, LEVEL_0_6 } from "../../../../src/core/kernel/feature-level.ts";
+import { LEVEL_0_5, LEVEL_0_6 } from "../../../support/levels.ts";
 import { type FakeNode, FakeNodes } from "../../../support/engine/engine-fakes.ts";
 
 /** Node 1 leads, and all disks take 1 ms. */

@@ -1,6 +1,7 @@
 import { expect, test } from "bun:test";
 import { LeaderEntries } from "../../../../src/node/engine/consensus/leader-entries.ts";
-import { FIRST_FEATURE_LEVEL, LEVEL_0_4 } from "../../../../src/core/kernel/feature-level.ts";
+import { FIRST_FEATURE_LEVEL } from "../../../../src/core/kernel/feature-level.ts";
+import { LEVEL_0_4 } from "../../../support/levels.ts";
 
 /** A leader, and the kinds of the entries that it proposes. Its no-op is entry 9, the first of term 2. */
 function leaderAt(appliedIndex: number, nowMs = () => 0, established = true) {

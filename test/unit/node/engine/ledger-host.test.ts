@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { LEDGER_GROUP, type LedgerTicket } from "../../../../src/node/engine/ledger/ledger-host.ts";
 import { RecordLog } from "../../../../src/node/engine/ledger/record-log.ts";
-import { LEVEL_0_4 } from "../../../../src/core/kernel/feature-level.ts";
+import { LEVEL_0_4 } from "../../../support/levels.ts";
 import { appendProgram } from "../../../../src/core/ledger/appending.ts";
 import { Ledger } from "../../../../src/core/ledger/ledger.ts";
 import { LogVerifier } from "../../../../src/core/ledger/log-verifier.ts";

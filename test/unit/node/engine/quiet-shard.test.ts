@@ -2,7 +2,7 @@
 import { expect, test } from "bun:test";
 import { LeaderEntries } from "../../../../src/node/engine/consensus/leader-entries.ts";
 import type { JobCommand } from "../../../../src/core/jobs/commands.ts";
-import { NEAR_CACHE_LEVEL } from "../../../../src/core/kernel/feature-level.ts";
+import { NEAR_CACHE_LEVEL } from "../../../support/levels.ts";
 import { limits } from "../../../../src/core/kernel/limits.ts";
 import { jobMetrics } from "../../../../src/node/server/jobs/metrics.ts";
 import { add } from "../../../support/jobs/sample-jobs.ts";

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { LEVEL_0_5, LEVEL_0_6 } from "../../../../src/core/kernel/feature-level.ts";
+import { LEVEL_0_5, LEVEL_0_6 } from "../../../support/levels.ts";
 import { limits } from "../../../../src/core/kernel/limits.ts";
 import { nodeLimits } from "../../../../src/node/limits.ts";
 import { EchoMachine, type FakeNode, FakeNodes } from "../../../support/engine/engine-fakes.ts";

@@ -2,7 +2,7 @@ import { describe, expect, test } from "bun:test";
 import type { LeaseGrant, LeaseRequest } from "../../../../src/node/engine/cache/cache-leases.ts";
 import { type ControlGroup, RosterKeeper } from "../../../../src/node/engine/cache/roster-keeper.ts";
 import { overAfterMs } from "../../../../src/core/cache/lease.ts";
-import { CACHE_LEVEL } from "../../../../src/core/kernel/feature-level.ts";
+import { CACHE_LEVEL } from "../../../support/levels.ts";
 import { decodeRosterEntry, emptyRoster, rosterAfter } from "../../../../src/core/control/roster.ts";
 
 const LEASE_MS = 1_000;

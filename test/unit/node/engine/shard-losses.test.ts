@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import type { MembershipChange, MembershipResult } from "../../../../src/node/engine/consensus/membership-change.ts";
 import { ShardLosses } from "../../../../src/node/engine/shards/shard-losses.ts";
-import { CORRECTIONS_LEVEL } from "../../../../src/core/kernel/feature-level.ts";
+import { CORRECTIONS_LEVEL } from "../../../support/levels.ts";
 import { generationOf } from "../../../../src/core/raft/group-generation.ts";
 import { FakeNodes, nodeFactsOf } from "../../../support/engine/engine-fakes.ts";
 

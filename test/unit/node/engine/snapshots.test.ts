@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { LEVEL_0_4, LEVEL_0_5 } from "../../../../src/core/kernel/feature-level.ts";
+import { LEVEL_0_4, LEVEL_0_5 } from "../../../support/levels.ts";
 import { nodeLimits } from "../../../../src/node/limits.ts";
 import { FakeNode, FakeNodes, nodeFactsOf } from "../../../support/engine/engine-fakes.ts";
 

@@ -7,7 +7,7 @@ import {
   ed25519Signer,
   newEd25519KeyPair,
 } from "../../../../src/node/io/crypto/ed25519.ts";
-import { WORKER_LEVEL } from "../../../../src/core/kernel/feature-level.ts";
+import { WORKER_LEVEL } from "../../../support/levels.ts";
 import { appendProgram } from "../../../../src/core/ledger/appending.ts";
 import { Ledger } from "../../../../src/core/ledger/ledger.ts";
 import { changeBytes, keyOf } from "../../../../src/core/ledger/validator-sets.ts";

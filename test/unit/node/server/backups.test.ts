@@ -6,7 +6,7 @@ import type {
   ConsistentSnapshotDone,
   SnapshotGroup,
 } from "../../../../src/node/engine/consistent-snapshots/consistent-snapshot.ts";
-import { LEVEL_0_4 } from "../../../../src/core/kernel/feature-level.ts";
+import { LEVEL_0_4 } from "../../../support/levels.ts";
 import { nodeLimits } from "../../../../src/node/limits.ts";
 import { type BackupRequest, Backups, type OpenBackup } from "../../../../src/node/server/backup/backups.ts";
 import type { HeldLedger, Holdings } from "../../../../src/node/server/backup/holdings.ts";

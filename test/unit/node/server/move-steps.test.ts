@@ -1,5 +1,6 @@
 import { describe, expect, test } from "bun:test";
-import { FEATURE_LEVEL, LEVEL_0_4 } from "../../../../src/core/kernel/feature-level.ts";
+import { FEATURE_LEVEL } from "../../../../src/core/kernel/feature-level.ts";
+import { LEVEL_0_4 } from "../../../support/levels.ts";
 import { limits } from "../../../../src/core/kernel/limits.ts";
 import { Prng } from "../../../../src/core/kernel/prng.ts";
 import { encodeCommand, type QueueCommand } from "../../../../src/core/queue/commands.ts";

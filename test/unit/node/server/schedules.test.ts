@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { CORRECTIONS_LEVEL } from "../../../../src/core/kernel/feature-level.ts";
+import { CORRECTIONS_LEVEL } from "../../../support/levels.ts";
 import { limitReached } from "../../../../src/core/machine/types.ts";
 import type { QueueCommand } from "../../../../src/core/queue/commands.ts";
 import { intervalText } from "../../../../src/core/queue/intervals.ts";

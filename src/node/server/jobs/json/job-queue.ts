@@ -63,7 +63,7 @@ class RequestHash extends Hash {
   }
 }
 
-/** One job queue, as the handlers of the JSON API use it. Its shard has `LEVEL_0_7`. */
+/** One job queue, as the handlers of the JSON API use it. Its shard has `capability.jobApi`. */
 export class JobQueue {
   readonly prefix: string;
   readonly name: string;

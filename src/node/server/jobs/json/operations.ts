@@ -1,5 +1,5 @@
 import { splitQueueKey } from "../../../../core/jobs/fields.ts";
-import { LEVEL_0_7 } from "../../../../core/kernel/feature-level.ts";
+import { capability } from "../../../../core/kernel/feature-level.ts";
 import type { Register } from "../../dispatch/handler.ts";
 import type { SearchPacer } from "../../search/pacer.ts";
 import type { NodeContext } from "../../subsystem.ts";
@@ -21,7 +21,7 @@ type JsonJobDependencies = Pick<JobDependencies, "shards" | "admit"> &
 /** Jobs as JSON, for any language. These handlers send the commands that `mufakat/bullmq` sends. */
 export function jsonJobOperations(register: Register, { shards, admit, clock, log, pacer }: JsonJobDependencies): void {
   const open: OpenJobQueue = async (key) => {
-    await shards().reachLevel(splitQueueKey(key).prefix, LEVEL_0_7);
+    await shards().reachLevel(splitQueueKey(key).prefix, capability.jobApi);
     return new JobQueue(shards(), clock, key);
   };
   addOperations(register, open, admit);

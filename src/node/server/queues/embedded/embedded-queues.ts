@@ -16,7 +16,7 @@ import {
 import { type Batch, readPage } from "../paging.ts";
 import { ApiError } from "../../../../api/errors.ts";
 import { assert } from "../../../../core/kernel/assert.ts";
-import { LEVEL_0_4, LEVEL_0_5, SQS_LEVEL, WORKER_LEVEL } from "../../../../core/kernel/feature-level.ts";
+import { capability } from "../../../../core/kernel/feature-level.ts";
 import { NO_BOUNDS, type QueueBounds } from "../../../../core/queue/bounds.ts";
 import { withAttributes } from "../../../../core/queue/message-attributes.ts";
 import { configure, pause, setDefaultBounds } from "../../../../core/queue/configure.ts";
@@ -96,7 +96,7 @@ export class EmbeddedQueues implements QueueBackend {
   };
   private readonly records: QueueRecords = {
     describe: async (queue) => {
-      await reachLevel(this.shard(queue), SQS_LEVEL);
+      await reachLevel(this.shard(queue), capability.sqs);
       const { record, isUsed, firstClusterId, view } = await this.commands.query({ type: "record", queue }, "record");
       return { record, isUsed, firstClusterId, settings: view.settings, statistics: this.statisticsOf(view) };
     },
@@ -105,7 +105,7 @@ export class EmbeddedQueues implements QueueBackend {
       (await this.commands.execute(setRecord, { queue, version, record, changes }, options)).count > 0,
     names: async ({ prefix, after, limit, deadLetterQueue }) => {
       const asked = this.deps.shards.map(async (shard) => {
-        await reachLevel(shard, SQS_LEVEL);
+        await reachLevel(shard, capability.sqs);
         return (await queryShard(shard, { type: "recorded", prefix, after, limit, deadLetterQueue }, "names")).names;
       });
       return (await Promise.all(asked)).flat().sort().slice(0, limit);
@@ -127,7 +127,7 @@ export class EmbeddedQueues implements QueueBackend {
     cancelMoveTask: async (queue, task) =>
       (await this.commands.execute(endMoveTask, { queue, task, end: "cancelled" })).count > 0,
     moveTasks: async (queue) => {
-      await reachLevel(this.shard(queue), LEVEL_0_4);
+      await reachLevel(this.shard(queue), capability.messageMoves);
       return (await this.commands.query({ type: "moveTasks", queue }, "moveTasks")).tasks;
     },
     purgeAll: async (queue, options) => (await this.commands.execute(purgeAll, { queue }, options)).count,
@@ -226,7 +226,7 @@ export class EmbeddedQueues implements QueueBackend {
   }
 
   async workers(queue: string): Promise<readonly WorkerView[]> {
-    await reachLevel(this.shard(queue), WORKER_LEVEL);
+    await reachLevel(this.shard(queue), capability.namedWorkers);
     return (await this.commands.query({ type: "workers", queue }, "workers")).workers;
   }
 
@@ -248,7 +248,7 @@ export class EmbeddedQueues implements QueueBackend {
 
   defaultBounds(): Promise<readonly QueueBounds[]> {
     const asked = this.deps.shards.map(async (shard) => {
-      if (!(await hasLevel(shard, LEVEL_0_5))) return NO_BOUNDS;
+      if (!(await hasLevel(shard, capability.queueBounds))) return NO_BOUNDS;
       return (await queryShard(shard, { type: "defaultBounds" }, "defaultBounds")).bounds;
     });
     return Promise.all(asked);
@@ -257,7 +257,7 @@ export class EmbeddedQueues implements QueueBackend {
   async setDefaultBounds({ maxMessages, maxBytes }: Partial<QueueBounds>, options?: ChangeOptions): Promise<void> {
     const { shards } = this.deps;
     // The reads refuse the change as a whole if a shard is down or below the level.
-    await Promise.all(shards.map((shard) => reachLevel(shard, LEVEL_0_5)));
+    await Promise.all(shards.map((shard) => reachLevel(shard, capability.queueBounds)));
     await this.defaultBounds();
     const ends = await Promise.allSettled(
       shards.map((shard) => submit(shard, setDefaultBounds, { maxMessages, maxBytes }, { sender: options?.sender })),

@@ -1,6 +1,6 @@
 import type { JsonBytes } from "../../../../api/json-text.ts";
 import { assert } from "../../../../core/kernel/assert.ts";
-import { LEVEL_0_4 } from "../../../../core/kernel/feature-level.ts";
+import { capability, supports } from "../../../../core/kernel/feature-level.ts";
 import { limits } from "../../../../core/kernel/limits.ts";
 import { contentsOf, countFitting, exceededBound, type QueueContents } from "../../../../core/queue/bounds.ts";
 import { withAttributes } from "../../../../core/queue/message-attributes.ts";
@@ -62,7 +62,8 @@ export class MoveSteps {
     if ("move" in due) return this.finish(shard, due.queue, due.move);
     this.underWay.delete(due.queue);
     if ("task" in due) return this.advance(shard, due.queue, due.task);
-    if (shard.machine.featureLevel < LEVEL_0_4) return this.publishAndDrop(shard, due.queue, due.target);
+    if (!supports(shard.machine.featureLevel, capability.messageMoves))
+      return this.publishAndDrop(shard, due.queue, due.target);
     if (this.full.has(due.target)) return false;
     const letters = shard.machine.messages(due.queue, "dead", 0, limits.maxMoveMessages);
     return this.begin(shard, due.queue, due.target, 0, letters);
@@ -184,7 +185,7 @@ export class MoveSteps {
     return this.begin(shard, queue, target, task.id, letters);
   }
 
-  /** The move below `LEVEL_0_4`. Only the target's dedupe window keeps it from repeating a message. */
+  /** The move without `capability.messageMoves`. Only the target's dedupe window keeps it from repeating a message. */
   private async publishAndDrop(shard: MovedShard, queue: string, target: string): Promise<boolean> {
     if ((await this.records.describe(target)).record === undefined) return false;
     const letters = shard.machine.messages(queue, "dead", 0, limits.maxMoveMessages);
@@ -224,19 +225,19 @@ function fitting<Item extends { readonly body: Uint8Array }>(messages: readonly 
 /**
  * Returns the message as its dead-letter queue stores it.
  *
- * @param isUpgraded whether the shards have `LEVEL_0_4`
+ * @param hasFullSqs whether the shards have `capability.fullSqs`
  */
-function asDeadLetter(source: string, id: string, letter: StoredMessageView, isUpgraded: boolean): NewMessage {
+function asDeadLetter(source: string, id: string, letter: StoredMessageView, hasFullSqs: boolean): NewMessage {
   const { attempt, publishedAtMs, reason } = letter;
   const envelope = decodeEnvelope(letter.body);
   const first = envelope.moved ?? { id, receives: 0, sent_at_ms: publishedAtMs };
   const moved = { ...first, source, receives: first.receives + attempt };
   const hidesTrace = nativeData(letter.body as JsonBytes).bytes !== letter.body;
-  const more = isUpgraded && { reason, ...(hidesTrace && { hides_trace: true }) };
+  const more = hasFullSqs && { reason, ...(hidesTrace && { hides_trace: true }) };
   const wrapped = encodeEnvelope({ ...envelope, moved: { ...moved, ...more } });
   // A message that has no room for its history moves without it.
-  const body = wrapped.length <= (isUpgraded ? limits.maxStoredBodyBytes : limits.maxBodyBytes) ? wrapped : letter.body;
-  // The dedupe id prevents a second copy if the message was already published to the target below `LEVEL_0_4`.
+  const body = wrapped.length <= (hasFullSqs ? limits.maxStoredBodyBytes : limits.maxBodyBytes) ? wrapped : letter.body;
+  // The dedupe id prevents a second copy if the message was already published to the target without `capability.messageMoves`.
   return newMessageOf(letter, body, `moved:${id}:${attempt}`);
 }
 

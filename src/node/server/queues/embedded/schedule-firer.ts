@@ -1,4 +1,4 @@
-import { CORRECTIONS_LEVEL } from "../../../../core/kernel/feature-level.ts";
+import { capability, supports } from "../../../../core/kernel/feature-level.ts";
 import type { Logger } from "../../../../core/kernel/logger.ts";
 import type { QueueCommand } from "../../../../core/queue/commands.ts";
 import type { QueueMachine } from "../../../../core/queue/queue-machine.ts";
@@ -76,7 +76,7 @@ export class ScheduleFirer {
   private fireIfDue(shard: FiredShard, queue: string, state: ScheduleState, known: Known, wallMs: number): void {
     if (known.firing) return;
     const sinceMs = Math.max(state.setAtMs, state.firedAtMs);
-    if (sinceMs > wallMs + AHEAD_MS && shard.machine.featureLevel >= CORRECTIONS_LEVEL) {
+    if (sinceMs > wallMs + AHEAD_MS && supports(shard.machine.featureLevel, capability.queueCorrections)) {
       this.correct(shard, queue, state, known, wallMs);
       return;
     }

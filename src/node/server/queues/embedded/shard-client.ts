@@ -2,7 +2,7 @@ import { ApiError, badField } from "../../../../api/errors.ts";
 import { shownName } from "../../../../api/names.ts";
 import { type QueueFailure, QueueError } from "../backend.ts";
 import { assert } from "../../../../core/kernel/assert.ts";
-import { CORRECTIONS_LEVEL, LEVEL_0_2, MEMBERSHIP_LEVEL, WORKER_LEVEL } from "../../../../core/kernel/feature-level.ts";
+import { capability, supports } from "../../../../core/kernel/feature-level.ts";
 import type { Declared } from "../../../../core/queue/command.ts";
 import type { BasicCommand, QueueCommand } from "../../../../core/queue/commands.ts";
 import type { QueueRefusal, QueueResult } from "../../../../core/queue/results.ts";
@@ -32,7 +32,7 @@ export interface QueueShard {
   /** Whether the shard has reached a feature level. @throws {GroupError} */
   hasLevel(level: number): Promise<boolean>;
   /**
-   * Waits until the shard has reached a level from `LEVEL_0_2` on. Omitted if it always has.
+   * Waits until the shard has reached a level with `capability.requestIds`. Omitted if it always has.
    *
    * @returns undefined if that is already known, so that the caller need not await
    * @throws {GroupError}
@@ -50,7 +50,7 @@ export async function submit<Command extends BasicCommand | Subscribe | JobBatch
   id?: RequestId,
 ): Promise<Result> {
   const command = { type: declared.type, ...fields } as unknown as Command;
-  const level = Math.max(declared.levelOf(command), id === undefined ? 0 : LEVEL_0_2);
+  const level = Math.max(declared.levelOf(command), id === undefined ? 0 : capability.requestIds);
   let result: QueueResult;
   try {
     const waiting = passLevel(shard, level);
@@ -68,8 +68,8 @@ export async function submit<Command extends BasicCommand | Subscribe | JobBatch
 
 /** A shard would skip a command of a later level as undecodable, and never answer it (rule R7). */
 function passLevel(shard: QueueShard, level: number): Promise<void> | undefined {
-  if (level <= MEMBERSHIP_LEVEL) return undefined;
-  if (level >= LEVEL_0_2) return shard.awaitLevel?.(level);
+  if (level <= capability.membership) return undefined;
+  if (supports(level, capability.requestIds)) return shard.awaitLevel?.(level);
   return shard.hasLevel(level).then((isReached) => {
     if (!isReached) throw new ApiError("feature_level");
   });
@@ -93,14 +93,14 @@ export function hasLevel(shard: QueueShard, level: number): Promise<boolean> {
 
 /** Whether the shard can store the reason of a nack. @throws {QueueError} */
 export function storesReasons(shard: QueueShard): Promise<boolean> {
-  return shard.hasLevel(CORRECTIONS_LEVEL).catch(rethrow);
+  return shard.hasLevel(capability.queueCorrections).catch(rethrow);
 }
 
 /** Whether the shard can store the report of a worker. @throws {QueueError} */
 export async function storesReports(shard: QueueShard): Promise<boolean> {
   // A new shard rises to all its levels at once. Without this wait, it would miss a worker's first report.
-  await reachLevel(shard, LEVEL_0_2);
-  return shard.hasLevel(WORKER_LEVEL).catch(rethrow);
+  await reachLevel(shard, capability.requestIds);
+  return shard.hasLevel(capability.namedWorkers).catch(rethrow);
 }
 
 /** @throws {QueueError} @throws {ApiError} `feature_level` */

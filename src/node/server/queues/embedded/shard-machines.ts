@@ -3,7 +3,7 @@ import type { Logger } from "../../../../core/kernel/logger.ts";
 import type { Engine } from "../../../engine/engine.ts";
 import { queueOperationOptions, queueProtocol } from "../../../engine/shards/queue-protocol.ts";
 import { unreachable } from "../../../../core/kernel/assert.ts";
-import { CORRECTIONS_LEVEL } from "../../../../core/kernel/feature-level.ts";
+import { capability } from "../../../../core/kernel/feature-level.ts";
 import type { QueueCommand } from "../../../../core/queue/commands.ts";
 import type { QueueResult } from "../../../../core/queue/results.ts";
 import { decodeAnswer, type QueueAnswer } from "../../../../core/queue/answers.ts";
@@ -187,7 +187,7 @@ class ShardReader {
    */
   async hasLevel(level: number): Promise<boolean> {
     if (this.knownLevel >= level) return true;
-    if (this.client.host.isOutside && !(await this.clusterHas(CORRECTIONS_LEVEL))) return false;
+    if (this.client.host.isOutside && !(await this.clusterHas(capability.queueCorrections))) return false;
     const answer = await this.read({ type: "level" });
     if (answer.type === "level") this.level = Math.max(this.level, answer.level);
     return this.level >= level;
@@ -202,7 +202,7 @@ class ShardReader {
 
   /** Sends the query to the shard's leader, which may run an older release. */
   private async query(query: QueueQuery): Promise<QueueAnswer> {
-    const isKnown = await this.clusterHas(Math.max(CORRECTIONS_LEVEL, levelOfQuery(query)));
+    const isKnown = await this.clusterHas(Math.max(capability.queueCorrections, levelOfQuery(query)));
     return decodeAnswer(await this.client.query(encodeQuery(isKnown ? query : downgradeQuery(query))));
   }
 }

@@ -1,4 +1,4 @@
-import { LEVEL_0_7 } from "../../../../core/kernel/feature-level.ts";
+import { capability } from "../../../../core/kernel/feature-level.ts";
 import { changeFound } from "../../../../core/queue/search/change-found.ts";
 import type { FoundMessages, QueueSearch } from "../backend.ts";
 import { numberOf, queryShard, type QueueShard, reachLevel, submit, viewOf } from "./shard-client.ts";
@@ -14,7 +14,7 @@ export async function searchShard(
   queue: string,
   { nonce, admit }: Dependencies,
 ): Promise<QueueSearch> {
-  await reachLevel(shard, LEVEL_0_7);
+  await reachLevel(shard, capability.search);
   const isRemote = shard.readLocally?.({ type: "level" }) === undefined;
   // One read barrier serves all steps, so that no step holds up other searches while it waits for the leader.
   if (!isRemote) await queryShard(shard, { type: "level" }, "level");

@@ -5,7 +5,7 @@ import { shownName } from "../../../../api/names.ts";
 import { listSchedules, removeSchedule, setSchedule } from "../../../../api/queues/schedules.ts";
 import { durationMsOf } from "../../../../api/text/duration.ts";
 import { limits } from "../../../../core/kernel/limits.ts";
-import { WORKER_LEVEL } from "../../../../core/kernel/feature-level.ts";
+import { capability, supports } from "../../../../core/kernel/feature-level.ts";
 import { intervalMsOf, intervalText } from "../../../../core/queue/intervals.ts";
 import { levelOfSchedule } from "../../../../core/queue/schedules.ts";
 import type { ScheduleView } from "../../../../core/queue/types.ts";
@@ -24,7 +24,7 @@ export function scheduleOperations(register: Register, store: QueueStore): void 
     const { dedupeId: _none, ...message } = newMessage(input);
     const schedule = { id, cron, zone, missed, message, ...(overlap === "skip" && { overlap }) };
     // Otherwise a node of release 0.2.0 would publish in spite of `overlap`, and never fire an interval.
-    if (levelOfSchedule(schedule) >= WORKER_LEVEL) await store.workerLevel?.pass();
+    if (supports(levelOfSchedule(schedule), capability.intervalSchedules)) await store.workerLevel?.pass();
     await store.backend.setSchedule(queue, schedule, changeOptions(request_id, context));
     return { status: "scheduled" as const, queue, ...store.confirmed(), schedule: id, next_at_ms: nextAtMs };
   });

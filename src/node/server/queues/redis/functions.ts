@@ -1,4 +1,4 @@
-import { LEVEL_0_5 } from "../../../../core/kernel/feature-level.ts";
+import { capability } from "../../../../core/kernel/feature-level.ts";
 import { limits } from "../../../../core/kernel/limits.ts";
 import { QUEUE_SETTINGS, type SettingKey, settingKey } from "../../../../core/queue/queue-settings.ts";
 import { COUNTERS } from "../../../../core/queue/queue.ts";
@@ -44,7 +44,7 @@ import views from "./lua/views.lua" with { type: "text" };
 import worker from "./lua/worker.lua" with { type: "text" };
 
 /** The scripts implement the settings and message attributes up to this feature level, and know no later ones. */
-export const SCRIPTS_LEVEL = LEVEL_0_5;
+export const SCRIPTS_LEVEL = capability.queueBounds;
 export const SETTING_NAMES: readonly SettingKey[] = QUEUE_SETTINGS.filter(({ since }) => since <= SCRIPTS_LEVEL).map(
   settingKey,
 );

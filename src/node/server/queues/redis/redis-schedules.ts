@@ -1,4 +1,4 @@
-import { CORRECTIONS_LEVEL } from "../../../../core/kernel/feature-level.ts";
+import { capability } from "../../../../core/kernel/feature-level.ts";
 import { decodeRecord, encodeRecord } from "./records.ts";
 import type { QueueCommand } from "../../../../core/queue/commands.ts";
 import type { QueueResult } from "../../../../core/queue/results.ts";
@@ -59,7 +59,7 @@ export class RedisSchedules implements FiredShard {
     private readonly wallMs: () => number,
   ) {}
 
-  readonly machine = { allSchedules: () => this.all(), featureLevel: CORRECTIONS_LEVEL };
+  readonly machine = { allSchedules: () => this.all(), featureLevel: capability.queueCorrections };
   readonly client = { submit: (command: QueueCommand) => this.fire(command) };
 
   leads(): boolean {

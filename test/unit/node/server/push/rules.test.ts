@@ -1,6 +1,6 @@
 /** Rule U8: scripted endpoints in virtual time. */
 import { expect, test } from "bun:test";
-import { LEVEL_0_4, LEVEL_0_5 } from "../../../../../src/core/kernel/feature-level.ts";
+import { LEVEL_0_4, LEVEL_0_5 } from "../../../../support/levels.ts";
 import { Prng } from "../../../../../src/core/kernel/prng.ts";
 import { type Ending, named, World } from "./world.ts";
 

@@ -1,6 +1,6 @@
 /** Rule U8: how misses are counted, and what they cost. */
 import { describe, expect, test } from "bun:test";
-import { LEVEL_0_6, LEVEL_0_7 } from "../../../../../src/core/kernel/feature-level.ts";
+import { LEVEL_0_6, LEVEL_0_7 } from "../../../../support/levels.ts";
 import { limits } from "../../../../../src/core/kernel/limits.ts";
 import { type Ending, named, type Settings, World } from "./world.ts";
 

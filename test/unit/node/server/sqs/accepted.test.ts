@@ -1,7 +1,8 @@
 /** What SQS accepts is accepted, and reads back as it was given. */
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import { createApp } from "../../../../../routes/app.ts";
-import { FEATURE_LEVEL, NEAR_CACHE_LEVEL } from "../../../../../src/core/kernel/feature-level.ts";
+import { FEATURE_LEVEL } from "../../../../../src/core/kernel/feature-level.ts";
+import { NEAR_CACHE_LEVEL } from "../../../../support/levels.ts";
 import { limits } from "../../../../../src/core/kernel/limits.ts";
 import { snapshotBytes } from "../../../../../src/core/kernel/snapshot-pages.ts";
 import { QueueMachine } from "../../../../../src/core/queue/queue-machine.ts";

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { LEVEL_0_4 } from "../../../../../src/core/kernel/feature-level.ts";
+import { LEVEL_0_4 } from "../../../../support/levels.ts";
 import { has } from "../../../../support/needs.ts";
 import { releases } from "../../../../support/releases/releases.ts";
 import { localSqs } from "../../../../support/sqs/local-sqs.ts";

@@ -1,0 +1,17 @@
+/**
+ * The feature levels by number, for tests that run a group at one level. They do not derive from the table of
+ * capabilities, so such a test fails if a released capability moves to another level.
+ */
+export const CACHE_LEVEL = 4;
+export const CORRECTIONS_LEVEL = 6;
+export const LEVEL_0_2 = 7;
+export const RESTORE_LEVEL = 8;
+export const WORKER_LEVEL = 9;
+export const CONTINUITY_LEVEL = 10;
+export const JOBS_LEVEL = 11;
+export const SQS_LEVEL = 12;
+export const NEAR_CACHE_LEVEL = 13;
+export const LEVEL_0_4 = 14;
+export const LEVEL_0_5 = 15;
+export const LEVEL_0_6 = 16;
+export const LEVEL_0_7 = 17;

@@ -1,7 +1,7 @@
 import { parseAccept } from "hono/utils/accept";
 import { clusterStatus, health, nodeStatus, readiness, recordBackup, transferLeadership } from "../src/api/cluster.ts";
 import { downloadBackup, readMetrics } from "../src/api/documents.ts";
-import { readsOnlyFirstBackups } from "../src/api/first-release.ts";
+import { readsOnlyFirstBackups } from "./http/old-clients.ts";
 import { addNode, recoverShard, removeNode, setReplicas } from "../src/api/members.ts";
 import type { ApplicationDependencies } from "../src/node/server/application.ts";
 import { MOMENT_HEADER, UNAUDITED_HEADER } from "../src/node/server/backup/backup-caveats.ts";

@@ -1,6 +1,6 @@
 import { upgradeConnection } from "../../src/api/documents.ts";
 import { ApiError, throwIfRefused } from "../../src/api/errors.ts";
-import { asInFirstRelease, isOfFirstRelease } from "../../src/api/first-release.ts";
+import { adaptReply } from "./old-clients.ts";
 import { printJson } from "../../src/api/json-text.ts";
 import { type Operation, waitMsOf } from "../../src/api/operation.ts";
 import { assert } from "../../src/core/kernel/assert.ts";
@@ -258,10 +258,10 @@ export class HttpExchange implements Exchange<Response> {
 
   private printed(output: unknown): Response {
     const { operation, print, init } = this.endpoint;
-    if (!isOfFirstRelease(operation.name, this.request)) return new Response(print(output), init);
-    const shortened = new Response(print(asInFirstRelease(operation.name, output)), init);
-    shortened.headers.set("Mufakat-Reply-Version", "0.1.0");
-    return shortened;
+    const adapted = adaptReply(operation.name, output, this.request);
+    const response = new Response(print(adapted?.output ?? output), init);
+    if (adapted?.guessedVersion !== undefined) response.headers.set("Mufakat-Reply-Version", adapted.guessedVersion);
+    return response;
   }
 
   protected limitSockets(response: Response): Response {

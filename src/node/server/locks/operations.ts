@@ -1,5 +1,4 @@
 import { ApiError } from "../../../api/errors.ts";
-import { isOfSecondRelease } from "../../../api/first-release.ts";
 import { acquireLock, acquireLocks, checkFence, inspectLock, listLocks, releaseLock } from "../../../api/locks.ts";
 import { defaultTtlMs } from "../../../api/names.ts";
 import { acquirePermits, inspectSemaphore, listSemaphores, releasePermits } from "../../../api/semaphores.ts";
@@ -19,7 +18,6 @@ import {
   grantsOutput,
   listedLock,
   lockOutput,
-  lockState,
   permitsOutput,
   permitsReleasedOutput,
   releasedOutput,
@@ -212,12 +210,11 @@ function lockReadOperations(register: Register, group: ControlGroup): void {
     return lockOutput(group.state.locks.view(lock), group.leaseTimeMs(), index);
   });
 
-  register(listLocks, async ({ prefix, after, limit, consistency }, { requester, request }) => {
+  register(listLocks, async ({ prefix, after, limit, consistency }, { requester }) => {
     const index = await readIndex(group, consistency);
     const { shown, last } = readPage(group.state, prefix, after, limit);
     const nowMs = group.leaseTimeMs();
-    const describe = isOfSecondRelease(request) ? lockState : listedLock;
-    const locks = Object.fromEntries(shown.map((view) => [view.lock, describe(view, nowMs)]));
+    const locks = Object.fromEntries(shown.map((view) => [view.lock, listedLock(view, nowMs)]));
     const isGranted = ({ lock }: WaitEdge): boolean => requester?.rights?.allows("locks", lock) !== false;
     const { nodeId, role, leader } = group.status();
     return {

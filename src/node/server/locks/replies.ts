@@ -90,7 +90,7 @@ export function listedLock(view: LockView, nowMs: number) {
 }
 
 /** Omits the value, which can be long and would multiply the size of a page of locks. */
-export function lockState(view: LockView, nowMs: number) {
+function lockState(view: LockView, nowMs: number) {
   const { mode, holders, waiters, fencingToken, revision, holderTimes, waiterTimes } = view;
   return {
     status: mode === undefined ? ("available" as const) : ("held" as const),

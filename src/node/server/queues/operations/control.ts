@@ -8,11 +8,9 @@ import {
   readSettings,
   resumeQueue,
 } from "../../../../api/queues/control.ts";
-import { isOfSecondRelease } from "../../../../api/first-release.ts";
 import type { OperationOutput } from "../../../../api/operation.ts";
 import { NO_BOUNDS } from "../../../../core/queue/bounds.ts";
-import type { QueueSettings } from "../../../../core/queue/queue-settings.ts";
-import type { Register, RunContext } from "../../dispatch/handler.ts";
+import type { Register } from "../../dispatch/handler.ts";
 import { QueueError } from "../backend.ts";
 import { recordsFor } from "../capabilities.ts";
 import { sourcesOf } from "../move-back.ts";
@@ -30,8 +28,8 @@ export function queueControlOperations(register: Register, store: QueueStore): v
       backend.settings(queue, { signal }),
       records && backend.statistics(queue, { signal }),
     ]);
-    const sqs = statistics && sqsFields(statistics, context);
-    const reply = { queue, ...store.confirmed(), ...shownSettings(settings, context), ...sqs };
+    const sqs = statistics && sqsFields(statistics);
+    const reply = { queue, ...store.confirmed(), ...settingFields(settings), ...sqs };
     if (records === undefined || sqs === undefined || include === undefined) return reply;
     const sources = await sourcesOf(records, queue);
     return { ...reply, source_queues: sources.filter((name) => requester?.rights?.allows("queues", name) !== false) };
@@ -39,7 +37,7 @@ export function queueControlOperations(register: Register, store: QueueStore): v
   register(changeSettings, async ({ queue, request_id, ...changes }, context) => {
     if ((changes.max_messages ?? changes.max_bytes) !== undefined) await store.boundsLevel?.pass();
     const settings = await store.backend.configure(queue, settingsOf(changes), changeOptions(request_id, context));
-    return { queue, ...store.confirmed(), ...shownSettings(settings, context) };
+    return { queue, ...store.confirmed(), ...settingFields(settings) };
   });
   register(readDefaults, () => defaultsOutput(store));
   register(changeDefaults, async (changes, { sender }) => {
@@ -75,9 +73,4 @@ async function defaultsOutput(store: QueueStore): Promise<OperationOutput<typeof
     max_bytes: maxBytes,
     ...(isPartial && { partial: true }),
   };
-}
-
-/** Hides the bounds from the commands of the first two releases, which refuse a reply with an unknown field. */
-function shownSettings(settings: QueueSettings, { request }: RunContext): ReturnType<typeof settingFields> {
-  return settingFields(isOfSecondRelease(request) ? { ...settings, ...NO_BOUNDS } : settings);
 }

@@ -1,5 +1,4 @@
 import { ApiError } from "../../../../api/errors.ts";
-import { isOfSecondRelease } from "../../../../api/first-release.ts";
 import { redriveQueue } from "../../../../api/queues/control.ts";
 import { lacksGrant } from "../../access/refusals.ts";
 import type { Register, RunContext } from "../../dispatch/handler.ts";
@@ -43,7 +42,7 @@ async function redrive(
     if (sources.length === 0) return redriveOwn();
     checkGrants([from, ...sources], context, store);
     const redriven = await moveBack(records, { queue: from, sources, isSelective: isSource, max }, options);
-    return { redriven, ...(!isOfSecondRelease(context.request) && { dead_letter_queue: from }) };
+    return { redriven, dead_letter_queue: from };
   };
   if (isSource) return returnMoved();
 

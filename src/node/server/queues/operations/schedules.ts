@@ -1,5 +1,4 @@
 import { ApiError, badField } from "../../../../api/errors.ts";
-import { isOfSecondRelease } from "../../../../api/first-release.ts";
 import { type JsonBytes, JsonText } from "../../../../api/json-text.ts";
 import { shownName } from "../../../../api/names.ts";
 import { listSchedules, removeSchedule, setSchedule } from "../../../../api/queues/schedules.ts";
@@ -36,10 +35,9 @@ export function scheduleOperations(register: Register, store: QueueStore): void 
     throw new ApiError("not_found", { message: `The queue has no schedule ${shownName(schedule)}.` });
   });
 
-  register(listSchedules, async ({ queue }, { signal, request }) => {
+  register(listSchedules, async ({ queue }, { signal }) => {
     const schedules = await store.backend.schedules(queue, { signal });
-    const output = isOfSecondRelease(request) ? releasedOutput : scheduleOutput;
-    return { queue, ...store.confirmed(), schedules: schedules.map((view) => output(view, store.wallMs())) };
+    return { queue, ...store.confirmed(), schedules: schedules.map((view) => scheduleOutput(view, store.wallMs())) };
   });
 }
 
@@ -107,11 +105,7 @@ function attempt<T>(field: string, refusal: string, work: () => T, saysWhy = fal
 }
 
 function scheduleOutput(view: ScheduleView<JsonBytes>, nowMs: number) {
-  const { cron, overlap, skipped } = view;
-  return { ...releasedOutput(view, nowMs), every_ms: intervalMsOf(cron), overlap, skipped };
-}
-
-function releasedOutput({ id, cron, zone, missed, message, firedAtMs }: ScheduleView<JsonBytes>, nowMs: number) {
+  const { id, cron, zone, missed, message, firedAtMs, overlap, skipped } = view;
   return {
     schedule: id,
     cron,
@@ -124,6 +118,9 @@ function releasedOutput({ id, cron, zone, missed, message, firedAtMs }: Schedule
     expires_ms: message.expiresMs,
     fired_at_ms: firedAtMs ?? null,
     next_at_ms: nextInstant(cron, zone, nowMs),
+    every_ms: intervalMsOf(cron),
+    overlap,
+    skipped,
   };
 }
 

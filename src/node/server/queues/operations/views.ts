@@ -1,4 +1,3 @@
-import { isOfSecondRelease } from "../../../../api/first-release.ts";
 import type { JsonBytes } from "../../../../api/json-text.ts";
 import {
   browseMessages,
@@ -19,8 +18,8 @@ import { attributeFields } from "../../../../api/queues/declared.ts";
 
 /** Read-only queue handlers. */
 export function queueViewOperations(register: Register, store: QueueStore): void {
-  register(queueStatistics, async ({ queue }, context) => ({
-    ...figures(await store.backend.statistics(queue, { signal: context.signal }), context),
+  register(queueStatistics, async ({ queue }, { signal }) => ({
+    ...figures(await store.backend.statistics(queue, { signal })),
     ...store.confirmed(),
   }));
 
@@ -30,14 +29,13 @@ export function queueViewOperations(register: Register, store: QueueStore): void
     return { queue, ...store.confirmed(), workers, truncated: found.length > workers.length };
   });
 
-  register(listQueues, async ({ prefix, after, limit }, context) => {
-    const { signal } = context;
+  register(listQueues, async ({ prefix, after, limit }, { signal }) => {
     // Fetch one extra to detect a next page.
     const found = await store.backend.list({ prefix, after, limit: limit + 1 }, { signal });
     const shown = found.slice(0, limit);
     const last = found.length > limit ? shown.at(-1) : undefined;
     return {
-      queues: shown.map((each) => figures(each, context)),
+      queues: shown.map(figures),
       ...(last === undefined ? {} : { next: last.queue }),
       ...store.confirmed(),
     };
@@ -100,8 +98,8 @@ function workerOutput({ name, subscription, inFlight, capacity, isStopping, last
   return { name, subscription, in_flight: inFlight, capacity, stopping: isStopping, last_seen_ms: lastSeenMs };
 }
 
-function figures(of: QueueStatistics, context: RunContext) {
-  const sqs = sqsFields(of, context);
+function figures(of: QueueStatistics) {
+  const sqs = sqsFields(of);
   const { queue, paused, ready, delayed, dead, bytes, receivers, bounds, push } = of;
   const { published, duplicates, delivered, acked, nacked, returned, redriven, purged } = of;
   return {
@@ -124,10 +122,8 @@ function figures(of: QueueStatistics, context: RunContext) {
     dead_lettered: of.deadLettered,
     redriven,
     purged,
-    // The commands of the first two releases refuse a reply with an unknown field.
-    ...(bounds !== undefined &&
-      !isOfSecondRelease(context.request) && { max_messages: bounds.maxMessages, max_bytes: bounds.maxBytes }),
-    ...(push !== undefined && !isOfSecondRelease(context.request) && { push }),
+    ...(bounds !== undefined && { max_messages: bounds.maxMessages, max_bytes: bounds.maxBytes }),
+    ...(push !== undefined && { push }),
     ...(sqs && { moved: of.sqs?.moved ?? 0, ...sqs }),
   };
 }

@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { type IncomingMessage, request, type RequestOptions } from "node:http";
 import { json } from "node:stream/consumers";
-import { asInFirstRelease } from "../../../src/api/first-release.ts";
+import { adaptReply, asInFirstRelease } from "../../../routes/http/old-clients.ts";
 import { toJsonText } from "../../../src/api/json-text.ts";
 import { appOver } from "../../support/http/app.ts";
 import { LocalControlGroup } from "../../support/engine/local-control-group.ts";
@@ -75,4 +75,26 @@ test("user data and maps by node reach the commands of 0.1.0 unchanged", () => {
   expect<unknown>(asInFirstRelease("cache.batch", batch)).toEqual({ results: [{ key: "k", data }] });
   const nodes = { suspicions: { node1: { mute: 3 } } };
   expect(asInFirstRelease("ledger.status", nodes)).toEqual(nodes);
+});
+
+describe("the commands of 0.2.0", () => {
+  const from = (agent: string) => new Request(url, { headers: { "user-agent": agent } });
+  const locks = { locks: { constructor: { status: "held", election: true } }, leader: "node1" };
+
+  test.each([
+    ["locks.list", locks, { locks: { constructor: { status: "held" } }, leader: "node1" }],
+    ["queues.list", { queues: [{ queue: "q", max_bytes: 9, fifo: true, push: "ok" }] }, { queues: [{ queue: "q" }] }],
+    ["queues.redrive", { redriven: 1, dead_letter_queue: "d" }, { redriven: 1 }],
+    [
+      "schedules.list",
+      { schedules: [{ cron: "@daily", overlap: "skip", skipped: 0 }] },
+      { schedules: [{ cron: "@daily" }] },
+    ],
+  ])("get %s without its later fields", (operation, whole, known) => {
+    expect(adaptReply(operation, whole, from("mufakat/0.2.0"))).toEqual({ output: known });
+  });
+
+  test("are told apart from those of 0.20.0", () => {
+    expect(adaptReply("locks.list", locks, from("mufakat/0.20.0"))).toBeUndefined();
+  });
 });

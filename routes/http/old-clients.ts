@@ -1,0 +1,88 @@
+/**
+ * Adapts replies to the commands of releases 0.1.0 and 0.2.0, which reject a reply with an unknown field. Handlers always
+ * return the whole reply. Later releases ignore what they do not know, and need nothing here.
+ */
+import released from "./replies-of-0.1.json" with { type: "json" };
+
+/** A tree of field names. `1` marks a leaf, and `*` matches any name. */
+type Fields = { readonly [name: string]: Fields | 1 };
+
+/** The fields of the replies that 0.1.0 parses strictly. */
+const replies = released as unknown as Readonly<Record<string, Fields>>;
+
+const BOUNDS = { max_messages: 1, max_bytes: 1 } as const;
+const SQS = { fifo: 1, retention_ms: 1, dead_letter_queue: 1 } as const;
+const STATISTICS: Fields = { ...BOUNDS, ...SQS, push: 1, moved: 1 };
+
+/** The fields that the replies which 0.2.0 parses have gained since. Other new fields appear only on request. */
+const addedAfterSecondRelease: Readonly<Record<string, Fields>> = {
+  "locks.list": { locks: { "*": { election: 1 } } },
+  "queues.configure": BOUNDS,
+  "queues.list": { queues: STATISTICS },
+  "queues.redrive": { dead_letter_queue: 1 },
+  "queues.settings": { ...BOUNDS, ...SQS, source_queues: 1 },
+  "queues.stats": STATISTICS,
+  "schedules.list": { schedules: { every_ms: 1, overlap: 1, skipped: 1 } },
+};
+
+export interface AdaptedReply {
+  readonly output: unknown;
+  /** The value of `Mufakat-Reply-Version`. It is set if the client did not name its release, so that a wrong guess shows. */
+  readonly guessedVersion?: string;
+}
+
+/** @returns undefined if the client takes the reply as it is */
+export function adaptReply(operation: string, output: unknown, request: Request): AdaptedReply | undefined {
+  if (isOfFirstRelease(operation, request))
+    return { output: asInFirstRelease(operation, output), guessedVersion: "0.1.0" };
+  const added = addedAfterSecondRelease[operation];
+  return added !== undefined && isOfSecondRelease(request) ? { output: filtered(output, added, "drop") } : undefined;
+}
+
+/**
+ * Whether the request may come from a command or a joining node of release 0.1.0, which rejects replies with unknown
+ * fields. That release does not name itself, so this matches its requests as narrowly as their bytes allow.
+ */
+function isOfFirstRelease(operation: string, request: Request): boolean {
+  if (!mayBeOfFirstRelease(request) || request.headers.get("accept") !== "application/json") return false;
+  if (replies[operation] === undefined) return false;
+  return operation !== "cluster.status" || new URL(request.url).search === "?consistency=local";
+}
+
+/** Whether the request comes from a command of release 0.2.0, which rejects replies with unknown fields too. */
+function isOfSecondRelease(request: Request): boolean {
+  return request.headers.get("user-agent")?.startsWith("mufakat/0.2.") === true;
+}
+
+/** Whether a download may be for the `backup` command of 0.1.0 or 0.2.0, which cannot read a backup with parts. */
+export function readsOnlyFirstBackups(request: Request): boolean {
+  const { headers } = request;
+  if (isOfSecondRelease(request)) return true;
+  return mayBeOfFirstRelease(request) && !headers.has("accept");
+}
+
+function mayBeOfFirstRelease({ headers, url }: Request): boolean {
+  if (headers.has("user-agent") || headers.has("authorization")) return false;
+  // It uses each connection once. Behind a proxy, the `Connection` header is the proxy's.
+  if (headers.get("connection") !== "close" && !headers.has("x-forwarded-for")) return false;
+  return !new URL(url).pathname.startsWith("/v1/");
+}
+
+/** The reply of an operation without the fields that release 0.1.0 does not have. */
+export function asInFirstRelease<Reply>(operation: string, reply: Reply): Reply {
+  return filtered(reply, replies[operation], "keep") as Reply;
+}
+
+/** @param mode whether to keep only the listed fields, or to drop the listed leaves */
+function filtered(value: unknown, fields: Fields | 1 | undefined, mode: "keep" | "drop"): unknown {
+  if (fields === 1 || fields === undefined || typeof value !== "object" || value === null) return value;
+  if (Array.isArray(value)) return value.map((item) => filtered(item, fields, mode));
+  // Class instances such as `JsonText` serialize themselves and pass through unchanged.
+  if (Object.getPrototypeOf(value) !== Object.prototype) return value;
+  const entries = Object.entries(value).flatMap(([name, field]): [string, unknown][] => {
+    const inner = Object.hasOwn(fields, name) ? fields[name] : fields["*"];
+    const isKept = mode === "keep" ? inner !== undefined : inner !== 1;
+    return isKept ? [[name, filtered(field, inner, mode)]] : [];
+  });
+  return Object.fromEntries(entries);
+}

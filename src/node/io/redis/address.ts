@@ -36,13 +36,15 @@ export interface RedisAddress {
   readonly shown: string;
   /** Absent if the URL names a single server, without Sentinel or Cluster. */
   readonly topology?: RedisTopology;
-  /** The name in every server's certificate, if it is not the server's host. */
+  /**
+   * The name that every server's TLS certificate must have (`--redis-tls-name`). By default it is the server's host.
+   */
   readonly tlsName?: string;
   /** The paths of `--redis-cert` and `--redis-key`. They may name the same file. */
   readonly certificateFiles?: { readonly cert: string; readonly key: string };
-  /** Returns what those files hold now. */
+  /** Returns the current contents of `certificateFiles`, which change when the certificate is renewed. */
   readonly certificate?: () => ClientCertificate;
-  /** How many replicas must confirm a change that a failover would otherwise lose. */
+  /** `--redis-wait`: how many replicas must confirm a write before it succeeds, so that a failover does not lose it. */
   readonly wait?: number;
 }
 

@@ -7,7 +7,7 @@ import type { ProbeConnections, Locator, RedisShard, ServerProblem } from "./pro
 import type { Recognizer } from "./recognizer.ts";
 import { barredBy } from "./server-checks.ts";
 
-/** What one server says. */
+/** One server's reply to `CLUSTER SLOTS`: its layout, a problem, or both. */
 interface Answer {
   readonly layout?: Inspected;
   readonly serverProblem?: ServerProblem | undefined;
@@ -19,8 +19,9 @@ const NO_HOST_NAME: ServerProblem = {
 };
 
 /**
- * Reads a Cluster's slots from its servers in turn, so that one dead or isolated server cannot hide a failover. It also
- * asks the URL's servers each time, to report one that has gone to another Cluster.
+ * Finds the primaries of a Redis Cluster. Each poll takes the layout from the next server in rotation, so that one dead
+ * or isolated server cannot hide a failover. Each poll also queries all seeds (the servers in the URL), so that the
+ * node can report a seed that has joined another Cluster.
  */
 export class ClusterLocator implements Locator {
   private hasLayout = false;
@@ -37,7 +38,7 @@ export class ClusterLocator implements Locator {
   async locate(): Promise<readonly ServerProblem[]> {
     const { seeds, recognizer, hasLayout } = this;
     const others = recognizer.knownServers.filter((server) => !this.isSeed(server));
-    // The seeds keep their turns, because all other addresses may change at once.
+    // The seeds stay in the rotation, because all discovered addresses may change at once.
     const servers = [...seeds, ...others];
     const due = servers[this.turn++ % servers.length];
     const queryServer = async (server: HostPort): Promise<Answer> => {
@@ -49,7 +50,8 @@ export class ClusterLocator implements Locator {
     const answers = await Promise.all(servers.filter(isAskedFirst).map(queryServer));
     const layoutsOf = (): Inspected[] => answers.flatMap(({ layout }) => layout ?? []);
     if (layoutsOf().length > 0 && !layoutsOf().some(({ recognition }) => recognition === "own")) {
-      // No other Cluster is accepted while any known server still answers for this one.
+      // None of the answers so far is from this node's Cluster. Query the remaining known servers too, because another
+      // Cluster may be accepted only if none of them still belongs to this node's.
       answers.push(
         ...(await Promise.all(servers.filter((server) => !isAskedFirst(server)).map((each) => this.queryServer(each)))),
       );
@@ -60,7 +62,8 @@ export class ClusterLocator implements Locator {
 
     const refused = layouts.filter((layout) => !accepted.includes(layout) && this.isSeed(layout.source));
     const serverProblems = answers.slice(0, seeds.length).flatMap(({ layout, serverProblem }) =>
-      // Once there is a layout, the checks of primaries and replicas report a server that is down.
+      // Report a server that gave no layout only while the node has none. Afterwards, the checks of the primaries and
+      // replicas report a server that is down.
       serverProblem && (layout === undefined ? !hasLayout : accepted.includes(layout)) ? serverProblem : [],
     );
     serverProblems.push(...refused.map((layout) => this.conflictOf(layout, accepted.length > 0)));

@@ -17,7 +17,10 @@ export function slotOf(key: string): number {
   return crc % SLOTS;
 }
 
-/** The endpoint of a server that is to be announced by its host name, but has none. It need not be the server that replies. */
+/**
+ * What Redis reports as a server's endpoint if the Cluster prefers host names and that server has none. Unlike an empty
+ * endpoint, it does not mean the host that was queried.
+ */
 export const UNKNOWN_ENDPOINT = "?";
 
 /** A null or empty endpoint means the host that was asked. */

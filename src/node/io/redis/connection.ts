@@ -18,7 +18,7 @@ export interface RedisOptions {
   readonly name: string;
   readonly log: Logger;
   readonly timings?: Partial<RedisTimings>;
-  /** What is stored there. It selects the required permissions and appears in messages. */
+  /** What the node stores in this Redis. It selects the required permissions and appears in messages. */
   readonly keeps: RedisUse;
   readonly clusterName: string;
   /** What the node knows about its deployment. By default it knows nothing at first. */
@@ -32,8 +32,9 @@ export interface RedisTimings {
   readonly startMs: number;
   /** Requests wait during this first part of an outage, in case Redis is only restarting. */
   readonly outageGraceMs: number;
-  /** Heartbeat interval. `examineMs` is the interval between configuration checks. */
+  /** The interval between heartbeat pings. */
   readonly beatMs: number;
+  /** The interval between checks of the server's configuration. */
   readonly examineMs: number;
   /** Heartbeat timeout. */
   readonly silenceMs: number;
@@ -45,7 +46,10 @@ export interface RedisTimings {
   readonly waitMs: number;
   /** How long shutdown waits for calls in flight. */
   readonly closeGraceMs: number;
-  /** How long a promoted primary must be unreachable before a node follows sentinels that have missed its promotion. */
+  /**
+   * How long the current primary must be unreachable before the node switches to one that most sentinels name without a
+   * higher epoch. Those sentinels may have missed the last failover.
+   */
   readonly lostPrimaryMs: number;
 }
 
@@ -70,20 +74,25 @@ export type RedisArgument = string | number | Buffer;
  */
 export type Effect = "read" | "change" | "kept";
 
-/** Sends commands for one key. Each goes to a new result of `next`. */
+/**
+ * Sends the commands for one key. It must call `next` before each command, because a slot that is being imported needs
+ * an ASKING before every one.
+ */
 export type Send<T> = (next: () => Redis) => Promise<T>;
 
 /**
- * The connection to one primary.
+ * The connection to one primary. It is in one of three states:
  *
- * It is in one of three states. Away: Redis does not answer. Unhealthy: Redis is reachable, but its settings or permissions
- * are unsuitable, or it belongs to another deployment. Usable: requests are sent, and the checks are repeated periodically.
+ * - Away: Redis does not answer.
+ * - Unhealthy: Redis is reachable, but its settings or permissions are unsuitable, or it belongs to another deployment.
+ * - Usable: requests are sent, and the checks are repeated periodically.
+ *
  * A missed heartbeat closes the connection and fails all calls in flight. Commands are never resent.
  */
 export class RedisConnection {
   readonly redis: Redis;
   readonly shown: string;
-  /** Undefined while Redis is away. */
+  /** The result of the latest check of the server. Undefined while Redis is unreachable. */
   health: ServerHealth | undefined;
   /** The first attempt to connect has ended. */
   isTried = false;
@@ -106,7 +115,10 @@ export class RedisConnection {
   private running = 0;
   private onIdle: (() => void) | undefined;
   private isClosed = false;
-  /** Counts the sockets, because WAIT covers only the writes of its own. */
+  /**
+   * Incremented on each disconnect. WAIT covers only the writes that were sent on the same socket, so its reply proves
+   * nothing about a write from before a reconnect.
+   */
   private socket = 0;
   /** The WAIT that has not been sent yet. */
   private nextWait: Promise<number> | undefined;
@@ -182,13 +194,19 @@ export class RedisConnection {
     return barredBy(this.why, this.shown);
   }
 
-  /** Whether requests fail at once. A replica or a foreign server that is named as a primary is about to be promoted or replaced. */
+  /**
+   * Whether requests fail at once instead of waiting. Under Sentinel or in a Cluster, they wait if the server is a
+   * replica or belongs to another deployment, because a promotion or a new layout is likely to correct that soon.
+   */
   get isRefused(): boolean {
     const { health } = this;
     return health?.refusal !== undefined && !(health.isTransient && this.options.address.topology !== undefined);
   }
 
-  /** Why `kept` commands are refused. Their WAITs would time out, and hold up receives and acks. */
+  /**
+   * The error message for `kept` commands while the primary has too few replicas, or undefined. They are refused
+   * without being sent, because each WAIT would block the connection until it times out, and delay receives and acks.
+   */
   get shortage(): string | undefined {
     const { wait = 0 } = this.options.address;
     const replicas = this.health?.replicas ?? wait;
@@ -266,7 +284,10 @@ export class RedisConnection {
     this.redis.disconnect();
   }
 
-  /** How many replicas have all writes whose replies have arrived. The replies of one turn share a WAIT. */
+  /**
+   * Resolves with the number of replicas that have every write that Redis has answered so far. All callers in one
+   * iteration of the event loop share one WAIT.
+   */
   private confirmations(wanted: number): Promise<number> {
     return (this.nextWait ??= new Promise((resolve) => setImmediate(resolve)).then(() => {
       this.nextWait = undefined;
@@ -306,7 +327,8 @@ export class RedisConnection {
   private async admitted(health: ServerHealth): Promise<ServerHealth> {
     if (health.refusal !== undefined) return health;
     const refusal = await this.recognizer.admit(this.redis, this.server, this.shown, this.isAdmitted);
-    // The node starts all the same, because the right server may come back, and locks do not need it.
+    // Marking the refusal as transient lets the node start. The right server may come back, and locks do not need
+    // Redis.
     return refusal === undefined ? health : { ...health, refusal, isTransient: true, isForeign: true };
   }
 
@@ -338,7 +360,7 @@ export class RedisConnection {
   }
 
   private failed(error: Error): void {
-    // That error's message is about ioredis options, which operators cannot set.
+    // The message of `MaxRetriesPerRequestError` refers to ioredis options, which operators cannot set.
     this.why = error.name === "MaxRetriesPerRequestError" ? "it does not answer" : error.message;
     this.isTried = true;
     this.onChange(false);

@@ -9,7 +9,7 @@ export interface KnownDeployment {
   readonly markId?: string | undefined;
   /** The servers of each shard, with the primary first. Empty for a single server. */
   readonly shards: readonly (readonly ServerPlace[])[];
-  /** Under Sentinel, the epoch in which that primary was named. */
+  /** Under Sentinel, the sentinels' failover counter (`config-epoch`) at the time when they named this primary. */
   readonly epoch?: number | undefined;
 }
 
@@ -18,17 +18,22 @@ export const NO_DEPLOYMENT: KnownDeployment = { shards: [] };
 /** Holds what the node knows about its deployment. The queues and the cache's store share one instance. */
 export interface DeploymentMemory {
   known: KnownDeployment;
-  /** Nothing is written to Redis. */
+  /** If true, the node only reads the mark and never writes it. */
   readonly isReadOnly: boolean;
 }
 
 /**
- * `own`: it has this node's mark, or the known Cluster nodes. `blank`: it has no mark and no earlier data. `foreign`: it has
- * another mark, or only other data. `new`: the node has no mark to compare. `unreadable`: the mark's primary does not answer.
+ * How a deployment compares with the one that this node has used.
+ *
+ * - `own`: it has this node's mark, or the Cluster nodes that this node knows.
+ * - `blank`: it has no mark and no earlier data, like a Redis that has restarted without persistence.
+ * - `foreign`: it has another mark, or it has data but no mark.
+ * - `new`: nothing can be compared, because this node has no mark id yet or may not read the mark.
+ * - `unreadable`: the primary that stores the mark does not answer.
  */
 export type Recognition = "own" | "blank" | "foreign" | "new" | "unreadable";
 
-/** A layout, with what its primary says about the mark. */
+/** A layout, together with the result of reading the mark from its primary. */
 export interface Inspected {
   /** The sentinel or Cluster node that reported the layout. */
   readonly source: HostPort;
@@ -61,7 +66,12 @@ export function hasKnownNodes(known: KnownDeployment, shards: readonly RedisShar
   return servers.filter(isThere).length > 1 || (servers.length === 1 && ids.size === 1);
 }
 
-/** @param layouts those of all servers that answer */
+/**
+ * Returns the layouts that the node may follow. It prefers those of its own deployment, then those of an empty
+ * successor, and then, if it has no mark to compare, those of a single new deployment.
+ *
+ * @param layouts the layouts from all servers that have answered
+ */
 export function acceptedAmong<Layout extends Inspected>(
   layouts: readonly Layout[],
   known: KnownDeployment,
@@ -79,7 +89,8 @@ export function acceptedAmong<Layout extends Inspected>(
     else if (candidates.length > 0) return [];
   }
   if (topology.type === "cluster") return accepted;
-  // A connection checks its server before it sends a request, so a primary that is down can be followed meanwhile.
+  // Under Sentinel, a layout whose primary is down may be followed although its mark is unread. That is safe, because
+  // the connection checks the mark before it sends a request.
   const isPlausible = (layout: Layout): boolean =>
     layout.shards.some(({ primary }) => isKnownServer(known, primary)) ||
     accepted.some((other) => isRelated(layout, other));
@@ -87,7 +98,10 @@ export function acceptedAmong<Layout extends Inspected>(
   return plausible.length > 0 || known.shards.length > 0 ? plausible : having("unreadable");
 }
 
-/** A blank deployment succeeds the known one if it has taken over its addresses, or if most servers of the URL lead to it. */
+/**
+ * Whether an empty deployment may replace the known one. It may if each known shard has a server at the address of one
+ * of its primaries, or if most servers in the URL report it.
+ */
 function isSuccessor(
   layout: Inspected,
   layouts: readonly Inspected[],

@@ -1,7 +1,7 @@
 import type { HostPort } from "../../../api/text/addresses.ts";
 import { UNKNOWN_ENDPOINT } from "./cluster-slots.ts";
 
-/** `outcome_unknown`: the command may have run. The other codes are definite (rule Q2). */
+/** `outcome_unknown`: the command may have run. The other codes guarantee that it had no effect (rule Q2). */
 export type RedisFailure = "store_unavailable" | "store_full" | "outcome_unknown";
 
 export class RedisError extends Error {
@@ -70,7 +70,10 @@ export function toRedisError(error: unknown, isChange: boolean, shown: string): 
   return unreachable(shown, "the connection was lost");
 }
 
-/** Where a command that did not run can succeed: on another server for good or for once, or later. */
+/**
+ * How to retry a command that did not run. `moved`: another server owns the slot from now on. `ask`: send only this
+ * request to another server, which is importing the slot. `later`: wait, and route the command again.
+ */
 export type Detour = { readonly type: "moved" | "ask"; readonly to: HostPort } | { readonly type: "later" };
 
 /** @param from the server that replied, whose host a redirection may omit */
@@ -80,7 +83,7 @@ export function detourOf(error: unknown, from: HostPort): Detour | undefined {
   if (/^(TRYAGAIN|CLUSTERDOWN|READONLY|LOADING) /.test(message) || message.startsWith(UNSENT)) return { type: "later" };
   const [, code, host, port] = /^(MOVED|ASK) \d+ (.*):(\d+)$/.exec(message) ?? [];
   if (code === undefined) return undefined;
-  // The next layout has that server's IP address.
+  // The redirection has no usable host. Wait for the next layout, which lists that server by its IP address.
   if (host === UNKNOWN_ENDPOINT) return { type: "later" };
   return { type: code === "ASK" ? "ask" : "moved", to: { host: host || from.host, port: Number(port) } };
 }

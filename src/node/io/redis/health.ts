@@ -24,7 +24,7 @@ export interface RedisReport {
   }[];
   /** Whether every key has a usable primary. */
   readonly isUp: boolean;
-  /** How many primaries have left the layout since the start. */
+  /** How many primaries have been removed from the layout since the start, for example by a failover. */
   readonly replaced: number;
   /** The unreachable primaries, or why none is known. */
   readonly outages: readonly string[];
@@ -35,7 +35,10 @@ export interface RedisReport {
   readonly warnings: readonly string[];
 }
 
-/** Clients end a delivery at most this long before its visibility timeout. */
+/**
+ * The clock skew between Redis servers above which the node warns. Clients give up a delivery at most this long before
+ * its visibility timeout, so they do not tolerate more.
+ */
 const MAX_SKEW_MS = 200;
 
 /** Examines the replicas, because any of them may be promoted, and reports on the whole of a store's Redis. */
@@ -110,7 +113,7 @@ export class RedisHealth {
     };
   }
 
-  /** What the connections to the primaries do not log themselves. */
+  /** Collects the problems and warnings that the connections to the primaries do not log themselves. */
   private findings(): { problems: string[]; warnings: string[] } {
     const { options, primaries, serverProblems, durability, recognizer } = this.router;
     const { shown } = options.address;
@@ -151,7 +154,8 @@ export class RedisHealth {
     try {
       const health = await probes.query(optionsFor(address, replica), async (redis) => {
         const found = await examine(redis, shown, address.topology?.type);
-        // The temporary refusal only says that it is a replica.
+        // `examine` refuses every replica, as a transient problem. Clear that refusal, so that the permissions are
+        // checked too.
         return permitted(
           redis,
           found.isTransient ? { ...found, refusal: undefined, isTransient: false } : found,

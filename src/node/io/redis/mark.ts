@@ -1,18 +1,18 @@
 /**
- * The mark is the key by which nodes recognize their Redis deployment. It is a hash with a random `id`, and one more
- * field for each id that the deployment has adopted.
+ * The mark is the key by which nodes recognize their Redis deployment. It is a hash with a random `id`. It has one more
+ * field for the id of each earlier deployment that this one replaces, so that nodes which remember that id accept it.
  */
 import type { Redis } from "ioredis";
 import { nodeLimits } from "../../limits.ts";
 import { factsOfInfo, ifAllowed } from "./server-checks.ts";
 
-/** What a server says about the mark. */
+/** The result of reading the mark from a server. */
 export interface FoundMark {
   /** Undefined if no node has marked this deployment. */
   readonly id: string | undefined;
-  /** The deployment lists the id that was asked about. */
+  /** The mark has the id that this node remembers, either as its `id` or as that of a replaced deployment. */
   readonly isListed: boolean;
-  /** It has no mark, and no data from before its start. A deployment that has lost its data looks like this. */
+  /** The server has no mark, and no data from before its start. A deployment that has lost its data looks like this. */
   readonly isBlank: boolean;
 }
 
@@ -21,7 +21,10 @@ if not redis.call('HMGET', KEYS[1], 'id')[1] then redis.call('HSET', KEYS[1], 'i
 if ARGV[2] == '1' then redis.call('HSET', KEYS[1], ARGV[1], '1') end
 return redis.call('HMGET', KEYS[1], 'id')[1]`;
 
-/** This is the place of the empty cache key, which no client can use. An ACL for only the cache's keys covers it too. */
+/**
+ * The mark is stored where the empty cache key would be, which no client can use. An ACL that allows only the cache's
+ * keys therefore covers the mark too.
+ */
 export function markKey(clusterName: string): string {
   return `${clusterName}:cache:`;
 }
@@ -39,7 +42,8 @@ export async function readMark(redis: Redis, key: string, own: string | undefine
   try {
     const found = await read(false);
     if (own === undefined || found.isListed || found.id !== undefined) return found;
-    // The mark is read again, because the keys may be those of a node that has written the mark meanwhile.
+    // Read the mark again after the check for data. Another node may have written the mark and its first keys in
+    // between, which would look like foreign data.
     return await read(await hasStartedEmpty(redis));
   } catch (error) {
     if (error instanceof Error && error.message.startsWith("NOPERM")) return undefined;
@@ -60,12 +64,16 @@ export async function writeMark(redis: Redis, key: string, own: string | undefin
   );
 }
 
-/** A shared server gets other programs' keys at once, so its age counts instead of its keys. */
+/**
+ * Whether the server is empty, or has started recently without loading any data. Counting keys is not enough, because
+ * other programs that share the server write to it right after its restart.
+ */
 async function hasStartedEmpty(redis: Redis): Promise<boolean> {
   const [keys = 0, info = ""] = await Promise.all([ifAllowed(redis.dbsize()), ifAllowed(redis.info())]);
   if (keys === 0) return true;
   const facts = factsOfInfo(info);
-  // The count of keys leaves out those that an append-only file holds as commands. Its base size is 0 after a start without it.
+  // `rdb_last_load_keys_loaded` omits the keys that an append-only file holds as commands. So check `aof_base_size`
+  // too, which is 0 if the server started without that file.
   const hasLoadedNothing = ["rdb_last_load_keys_loaded", "aof_base_size"].every((name) => (facts[name] ?? "0") === "0");
   return hasLoadedNothing && 1_000 * Number(facts["uptime_in_seconds"]) <= nodeLimits.redisRestartMs;
 }

@@ -57,7 +57,7 @@ export function newsChannel(clusterName: string): string {
 interface MissingRules {
   /** Redis is unusable without these. */
   readonly needed: readonly string[];
-  /** Without these, nodes poll instead of being notified. */
+  /** The rules for pub/sub. Without them, nodes poll instead of being notified. */
   readonly news: readonly string[];
 }
 
@@ -123,7 +123,8 @@ async function unlessForbidden(query: Promise<readonly string[]>): Promise<reado
     return await query;
   } catch (error) {
     const message = error instanceof Error ? error.message : "";
-    // A Cluster checks the permissions before the slot.
+    // Redis checks the ACL before it looks up the script or the slot, so these errors prove that the command is
+    // allowed.
     if (/^(NOSCRIPT|MOVED|ASK|CLUSTERDOWN) /.test(message)) return [];
     if (!message.startsWith("NOPERM")) throw error;
     return [/'([a-z|]+)' command/i.exec(message)?.[1] ?? "key"];

@@ -2,10 +2,11 @@
 import { formatHostPort } from "../../../api/text/addresses.ts";
 import { type Inspected, isKnownServer, type KnownDeployment, serversOf } from "./deployment.ts";
 
+/** One sentinel's answer to the question which server is the primary. */
 export interface Answer extends Inspected {
   /** The address of the primary. */
   readonly primary: string;
-  /** Each failover raises it. Sentinels that restart from fresh files count from 0 again. */
+  /** The sentinel's failover counter (`config-epoch`). Sentinels that restart from fresh files count from 0 again. */
   readonly epoch: number;
 }
 
@@ -17,8 +18,11 @@ export interface SentinelView {
   /** Undefined until this process has followed an answer. */
   readonly followed: Answer | undefined;
   readonly known: KnownDeployment;
-  /** What the present primary says about itself. Undefined until `decidePrimary` has asked for it. */
+  /**
+   * The role and the mark of the primary in use. Undefined until `decidePrimary` requests them by returning `inspect`.
+   */
   readonly inspected: Inspected | undefined;
+  /** Since when most sentinels have named another primary while the one in use has not answered. */
   readonly lostSinceMs: number | undefined;
   readonly lostPrimaryMs: number;
   readonly nowMs: number;
@@ -30,9 +34,13 @@ export type PrimaryDecision =
   | { readonly type: "stay"; readonly lostSinceMs: number | undefined };
 
 /**
- * The highest epoch wins. Without a higher epoch, an answer may come from a sentinel that has missed the last failover.
- * Going back to its primary would lose confirmed writes, so even a majority cannot take the node off a promoted primary
- * that works, or that may only be stalled or restarting.
+ * Chooses the primary from the sentinels' answers. If the choice depends on the state of the primary in use, this
+ * returns `inspect`, and the caller calls it again with `view.inspected` set.
+ *
+ * The answer with the highest epoch wins. An answer without a higher epoch may come from a sentinel that has missed the
+ * last failover, and going back to its primary would lose confirmed writes. So even a majority of such answers does not
+ * move the node off a promoted primary that works, or that may only be stalled or restarting. docs/internals/redis.md
+ * lists the exceptions.
  */
 export function decidePrimary(
   view: SentinelView,
@@ -53,7 +61,8 @@ export function decidePrimary(
   const isMajority = 2 * accepted.length > view.sentinels;
   if (isSame) return isMajority ? followBest : { type: "follow", answer: { ...best, epoch: present.epoch } };
   const isReplaced = best.epoch === present.epoch || isForgotten(present, view);
-  // Sentinels that restart from their first files may name a server that is a replica by now, or is down.
+  // Sentinels that restart from their original configuration may name a server that has since become a replica, or is
+  // down. So the named server must itself confirm that it is a primary.
   if (isMajority && isReplaced && best.isReplica === false) return followBest;
 
   if (inspected === undefined) return { type: "inspect", present };
@@ -99,7 +108,11 @@ function rememberedAfter(best: Answer, { epoch, shards }: KnownDeployment): Answ
   };
 }
 
-/** While a node was down, its sentinels may have been reset and have made a failover with a lower epoch. */
+/**
+ * Whether the URL has several sentinels, and all of them name the same working primary. A starting node may then accept
+ * an epoch below the one that it remembers, because the sentinels may have been reset and have failed over while it was
+ * down.
+ */
 function isUnanimous(best: Answer, { accepted, sentinels }: SentinelView): boolean {
   const votes = accepted.filter(({ primary }) => primary === best.primary).length;
   return votes > 1 && votes === sentinels && best.isReplica === false;

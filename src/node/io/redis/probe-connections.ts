@@ -21,15 +21,15 @@ export interface RedisShard {
 export interface ServerProblem {
   readonly text: string;
   /**
-   * `refusal`: the settings are wrong, so waiting does not help. `conflict`: servers contradict each other, or one belongs to
-   * another deployment.
+   * `passing`: the problem may end by itself. `refusal`: the settings are wrong, so waiting does not help. `conflict`:
+   * servers contradict each other, or one belongs to another deployment.
    */
   readonly kind: "passing" | "refusal" | "conflict";
 }
 
 /** Finds the primaries of a Sentinel set or a Cluster, and reports each layout to a callback. */
 export interface Locator {
-  /** Asks once. Calls may overlap. */
+  /** Polls the servers once, and returns the problems that it has found. Calls may overlap. */
   locate(): Promise<readonly ServerProblem[]>;
 }
 
@@ -92,7 +92,7 @@ export class ProbeConnections {
       enableOfflineQueue: false,
       retryStrategy: () => null,
     });
-    // Only the event has the cause. `connect` says that the connection is closed.
+    // Only the `error` event has the cause of a failure. `connect` merely rejects with "connection is closed".
     const failed = new Promise<never>((_resolve, reject) => redis.on("error", reject));
     return { redis, ready: Promise.race([failed, redis.connect().then(() => onOpen?.(redis))]) };
   }

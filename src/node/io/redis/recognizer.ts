@@ -20,8 +20,9 @@ import { type FoundMark, markKey, readMark, writeMark } from "./mark.ts";
 import { factsOfPairs, ifAllowed } from "./server-checks.ts";
 
 /**
- * Tells this node's Redis deployment from others (rule U7). The locators ask it about each layout that a server reports,
- * and each connection asks it about its own server, because an address can change hands at any time.
+ * Tells this node's Redis deployment from others (rule U7). The locators ask it about each layout that a server
+ * reports, and each connection asks it about its own server, because another Redis can take over an address at any
+ * time.
  */
 export class Recognizer {
   /** Says which permission the user lacks to read the mark, if so. */
@@ -46,7 +47,7 @@ export class Recognizer {
     return this.memory.known.shards.flat();
   }
 
-  /** Finds out whose deployment has these shards. @param source the server that reported them */
+  /** Checks whether these shards belong to this node's deployment. @param source the server that reported them */
   async inspect(source: HostPort, shards: readonly RedisShard[]): Promise<Inspected> {
     const { address } = this.options;
     if (hasKnownNodes(this.memory.known, shards)) return { source, shards, recognition: "own" };
@@ -76,7 +77,7 @@ export class Recognizer {
     this.memory.known = { ...this.memory.known, shards: shards.map(serversOf), epoch };
   }
 
-  /** Why this node does not use a layout, if it has accepted none. */
+  /** Explains to the operator why a layout was rejected. It is meant for the case that no layout was accepted. */
   refusalOf({ source, shards, recognition, failure }: Inspected): string {
     const server = formatHostPort(this.holderOfMark(shards) ?? source);
     if (recognition === "unreadable") return `this node cannot check that ${server} is its own Redis: ${failure}`;
@@ -121,7 +122,8 @@ export class Recognizer {
     const { address } = this.options;
     const { markId } = this.memory.known;
     const found = await readMark(redis, this.key, markId);
-    // Another connection may have learned the node's id meanwhile, and this answer says nothing about that id.
+    // Another connection may have learned the mark id during the read. The result was compared with the old id, so read
+    // again.
     if (markId !== this.memory.known.markId) return this.read(redis);
     const remedy = `ACL SETUSER ${address.options.username ?? "default"} '~${this.key}'`;
     this.warning = found ? undefined : `${address.shown} hides the key by which nodes recognize it: ${remedy}`;

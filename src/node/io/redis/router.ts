@@ -1,3 +1,32 @@
+/**
+ * The Redis client of the Redis queues and of the cache's store. Each of them has its own {@link RedisRouter}, which
+ * works with a single server, with Sentinel and with Redis Cluster. docs/internals/redis.md explains how a node chooses
+ * its servers, and rule U7 says why it must not use the wrong ones.
+ *
+ * Terms:
+ *
+ * - A *deployment* is one Redis installation: a server, a primary with its replicas and sentinels, or a Cluster.
+ * - A *shard* is a Redis primary with its replicas, not one of mufakat's Raft groups.
+ * - A *layout* is the list of shards that one sentinel or Cluster node reports. The node *follows* a layout by routing
+ *   its commands to those primaries.
+ * - The *seeds* are the servers that the `--redis` URL names.
+ * - The *mark* is a key with a random id that nodes write into their deployment, to recognize it later (mark.ts).
+ * - A *refusal* is the reason why the node does not use a server that it can reach, worded for the operator.
+ *
+ * Discovery runs in the background:
+ *
+ * 1. A `Locator` polls for layouts over `ProbeConnections`: sentinels.ts for Sentinel, cluster-locator.ts for a
+ *    Cluster. A single server needs none.
+ * 2. The `Recognizer` reads the mark of each layout, and rejects the layouts of other deployments. The decisions are
+ *    pure functions: deployment.ts accepts layouts, and primary-decision.ts chooses when sentinels disagree.
+ * 3. The router opens a `RedisConnection` to each primary of the accepted layout.
+ * 4. Before its first request, and periodically afterwards, a connection *examines* its server. It checks the settings
+ *    (server-checks.ts), the ACL (permissions.ts) and the mark. heartbeat.ts closes a connection that hangs.
+ *
+ * A request enters through `run` or `query`. The router picks the connection for its key, waits through a short outage,
+ * and follows a Cluster's redirections. failures.ts turns an error into either a definite failure or `outcome_unknown`.
+ * health.ts examines the replicas, and reports the state of the whole deployment.
+ */
 import type { Redis } from "ioredis";
 import { formatHostPort, type HostPort } from "../../../api/text/addresses.ts";
 import type { Sender } from "../../../core/kernel/interrupt.ts";
@@ -26,26 +55,27 @@ interface Evaluating {
   evalBuffer(lua: string, keys: number, ...inputs: RedisArgument[]): Promise<unknown>;
 }
 
-/** How often a request tries again while its slot moves or its primary is replaced. */
+/** The longest delay before a request is retried while its slot moves or its primary is replaced. */
 const RETRY_MS = 50;
 const LATE = "The change waited too long for Redis, and could have undone a later one. It had no effect.";
 
 /**
- * Sends each command to the primary of its key: the one server, the primary that the sentinels name, or the owner of
- * the slot in a Cluster. A request waits up to `outageGraceMs` into an outage, and then goes to the primary of that time.
+ * Sends each command to the primary of its key: the single server, the primary that the sentinels name, or the owner of
+ * the slot in a Cluster. During the first `outageGraceMs` of an outage, a request waits for a usable primary.
  *
- * A command is sent again only if Redis has said that it did not run (rule Q2). That rules out the modes of ioredis 6.
- * Its Cluster resends a command whose reply was lost, and with pipelining it does not follow a moved slot. Its Sentinel
- * mode keeps writing to a replaced primary, or with `failoverDetector` can stop reconnecting.
+ * A command is sent again only if it is certain not to have run (rule Q2). The Cluster and Sentinel modes of ioredis 6
+ * cannot be used for that. Its Cluster mode resends a command whose reply was lost, and with pipelining it does not
+ * follow a moved slot. Its Sentinel mode keeps writing to a replaced primary, or with `failoverDetector` can stop
+ * reconnecting.
  */
 export class RedisRouter {
   /** The latest layout. */
   shards: readonly RedisShard[] = [];
   /** The connections to the primaries of {@link shards}, in the same order. */
   primaries: readonly RedisConnection[] = [];
-  /** What went wrong when the layout was last asked for. */
+  /** The problems that the locator found in its latest poll. */
   serverProblems: readonly ServerProblem[] = [];
-  /** How many primaries have left the layout. */
+  /** How many primaries have been removed from the layout since the start, for example by a failover. */
   replaced = 0;
   readonly isCluster: boolean;
   readonly probes: ProbeConnections;
@@ -55,7 +85,10 @@ export class RedisRouter {
   private readonly connections = new Map<string, RedisConnection>();
   /** The connection to each slot's primary. Without a Cluster, every key has slot 0. */
   private readonly owners: (RedisConnection | undefined)[];
-  /** The connections that redirections have named since the last layout, which may not list them yet. */
+  /**
+   * Connections to the targets of MOVED and ASK redirections since the last layout. The next layout may not list those
+   * servers yet, and must not close these connections.
+   */
   private readonly named = new Set<RedisConnection>();
   private readonly createdAtMs = performance.now();
   private locateAtMs = 0;
@@ -124,14 +157,15 @@ export class RedisRouter {
   }
 
   /**
-   * Registers a listener for changes of the connections. `isBack`: keys are served again, possibly by another server
-   * and in an earlier state. A moved slot is no change, because its keys move with it.
+   * Registers a listener for changes in the state of the connections. `isBack` is true if keys are available again
+   * after an outage. Another server may then serve them, and it may lack the latest writes. A slot migration does not
+   * call the listener, because the slot's keys move with it.
    */
   onChange(listener: (isBack: boolean) => void): void {
     this.listeners.push(listener);
   }
 
-  /** Whether such a command would be sent at once. */
+  /** Whether a command with this key and effect would be sent at once, without waiting or being refused. */
   isUsable(key: string, effect: Effect = "read"): boolean {
     const connection = this.ownerOf(key);
     return connection?.isUsable === true && (effect !== "kept" || connection.shortage === undefined);
@@ -140,7 +174,8 @@ export class RedisRouter {
   /**
    * Runs a Lua script by its hash, and sends its text if the server has not cached it.
    *
-   * @param sender the script is not sent once it is late, for example after a wait for the connection (rule Q5)
+   * @param sender the client that issued the write. If it may have given up meanwhile, for example while the request
+   * waited for a connection, the script is not sent, because it could overwrite a newer write (rule Q5)
    * @throws {RedisError}
    */
   run(
@@ -192,7 +227,8 @@ export class RedisRouter {
         const sinceMs = Math.min(startedAtMs, connection === undefined ? this.createdAtMs : connection.awaySinceMs);
         const isOver = performance.now() - sinceMs >= outageGraceMs || connection?.isRefused === true || this.isClosed;
         if (isOver) throw this.reported(connection?.outage() ?? this.unowned(key));
-        // After a redirection to a foreign server, only a new layout leads back.
+        // A redirection has pointed this slot at a server of another deployment. Only a new layout corrects that, so
+        // poll for one at the next tick.
         if (connection?.health?.isForeign === true) this.locateAtMs = 0;
         await this.changed();
         continue;
@@ -206,7 +242,7 @@ export class RedisRouter {
         importer = detour.type === "ask" ? detour.to : undefined;
         if (detour.type === "moved") this.owners[slotOf(key)] = this.redirectedTo(detour.to);
         if (detour.type !== "ask") this.locateAtMs = 0;
-        // Two servers can point at each other for a moment.
+        // Two servers can briefly redirect to each other. Pause after two redirections to avoid a tight loop.
         if (detour.type === "later" || ++detours > 2) await this.changed();
       }
     }
@@ -248,13 +284,15 @@ export class RedisRouter {
     for (const [key, connection] of this.connections) {
       if (this.primaries.includes(connection) || this.named.has(connection)) continue;
       this.connections.delete(key);
-      // Under Sentinel, the old primary would confirm writes that are about to be discarded.
+      // Under Sentinel, close without waiting for calls in flight. The old primary would acknowledge writes that it
+      // discards when it becomes a replica.
       void connection.close(this.isCluster ? this.timings.closeGraceMs : 0);
     }
     this.named.clear();
     const gone = before.filter((connection) => !this.primaries.includes(connection));
     if (gone.length === 0) {
-      // A repair gives the slots of a lost primary to those that remain, and no connection changes.
+      // A repair of the Cluster can give a lost primary's slots to the remaining primaries. No connection changes its
+      // state then, so the listeners must be told here that those keys are available again.
       if (this.servedSlots() > served) this.tell(true);
       return;
     }
@@ -284,7 +322,7 @@ export class RedisRouter {
     return connection;
   }
 
-  /** Resolves at the next change of a connection, or soon. */
+  /** Resolves when any connection changes its state, or after `RETRY_MS`. */
   private async changed(): Promise<void> {
     const { promise, resolve } = Promise.withResolvers<void>();
     this.waiting.add(resolve);

@@ -10,8 +10,9 @@ import type { Recognizer } from "./recognizer.ts";
 import { certificateRefusal, factsOfPairs } from "./server-checks.ts";
 
 /**
- * Asks all sentinels for the primary, and follows the one that {@link decidePrimary} picks. A replaced primary
- * accepts writes for some seconds and then discards them, so a sentinel's event makes this ask at once.
+ * Queries all sentinels for the primary, and follows the one that {@link decidePrimary} picks. A replaced primary
+ * accepts writes for some seconds and then discards them. So this class also subscribes to the sentinels' failover
+ * events, and queries at once when one arrives.
  */
 export class Sentinels implements Locator {
   private followed: Answer | undefined;
@@ -37,7 +38,7 @@ export class Sentinels implements Locator {
       try {
         const answer = await this.query(sentinel);
         answers.push(answer);
-        // A failover must not wait for a silent sentinel.
+        // Follow a failover at once, without waiting for the other sentinels, which may not answer.
         if (isFailover(answer, this.followed, this.recognizer.known)) this.follow(answer);
       } catch (error) {
         serverProblems.push(this.toServerProblem(formatHostPort(sentinel), messageOf(error)));
@@ -56,13 +57,17 @@ export class Sentinels implements Locator {
     return serverProblems.toSorted((a, b) => a.text.localeCompare(b.text));
   }
 
-  /** Inspects the present primary only if the decision depends on it, because a primary that is down answers late. */
+  /**
+   * Inspects the present primary only if the decision depends on it, because inspecting a primary that is down waits
+   * for a timeout.
+   */
   private async decide(followed: Answer | undefined, accepted: readonly Answer[]): Promise<PrimaryDecision> {
     const { recognizer, lostPrimaryMs } = this;
     const view = { followed, accepted, known: recognizer.known, sentinels: this.topology.seeds.length, lostPrimaryMs };
     for (let inspected: Inspected | undefined; ;) {
       const next = decidePrimary({ ...view, inspected, lostSinceMs: this.lostSinceMs, nowMs: performance.now() });
-      // After an `await`, this could overwrite the reset of an overlapping call.
+      // Store this before any `await`. Otherwise it could overwrite the value that an overlapping call has reset in
+      // `follow`.
       if (next.type === "stay") this.lostSinceMs = next.lostSinceMs;
       if (next.type !== "inspect") return next;
       inspected = await recognizer.inspect(next.present.source, next.present.shards);
@@ -87,7 +92,10 @@ export class Sentinels implements Locator {
     return [{ text, kind: "conflict" }];
   }
 
-  /** No other sentinel can contradict the URL's only one. If it names a new, empty primary, the known servers are asked instead. */
+  /**
+   * Whether the URL's only sentinel names an unknown, empty primary while a known server still has this node's mark. No
+   * second sentinel could contradict a wrong answer, so the known servers are checked instead.
+   */
   private async isLoneStray([answer]: readonly Answer[]): Promise<boolean> {
     const { recognizer } = this;
     if (this.topology.seeds.length > 1 || answer?.recognition !== "blank" || namesKnownServer(answer, recognizer.known))
@@ -148,7 +156,10 @@ export class Sentinels implements Locator {
     return { ...layout, primary: formatHostPort(primary), epoch: Number(factsOfPairs(master)["config-epoch"]) };
   }
 
-  /** The sentinel that leads a failover announces the switch only at its end, but the promotion at once. */
+  /**
+   * Subscribes to failover events. The sentinel that leads a failover publishes `+switch-master` only at its end, but
+   * `+promoted-slave` as soon as the new primary is promoted.
+   */
   private listen(redis: Redis): void {
     redis.on("message", () => void this.locate());
     // Without the permission, the periodic query finds the new primary.

@@ -26,18 +26,20 @@ export interface ServerHealth {
   readonly warnings?: readonly string[] | undefined;
   /** How many replicas are online and current. Undefined if the server does not report them. */
   readonly replicas?: number | undefined;
-  /** Bounds on how far its clock is ahead of this node's. */
+  /** Bounds on how far the server's clock is ahead of this node's. */
   readonly aheadMs?: { readonly least: number; readonly most: number } | undefined;
 }
 
-/** Undefined for one server. */
+/** Undefined for a single server without Sentinel or Cluster. */
 type Topology = RedisTopology["type"] | undefined;
 
 /** Fields from INFO and CONFIG. Those that Redis does not reveal are absent. */
 export type RedisFacts = Readonly<Record<string, string>>;
 
 const OLDEST = [6, 2] as const;
-/** Before version 7, the check of permissions runs commands on a key that it does not declare. */
+/**
+ * Before version 7, permissions.lua runs commands on a key that it does not declare, which does not work in a Cluster.
+ */
 const OLDEST_IN_CLUSTER = [7, 0] as const;
 /** A replica reports to its primary once a second. */
 const MAX_LAG_SECONDS = 2;
@@ -45,7 +47,7 @@ const SETTINGS = [
   ...["maxmemory-policy", "appendonly", "appendfsync", "no-appendfsync-on-rewrite"],
   ...["client-output-buffer-limit", "save", "cluster-require-full-coverage"],
 ] as const;
-/** Several pipelined replies can be in the output buffer at once. */
+/** The smallest `client-output-buffer-limit` that is safe. Several pipelined replies can be in the buffer at once. */
 const REPLY_BYTES = 4 * limits.maxReceiveBytes;
 
 /**

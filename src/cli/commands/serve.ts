@@ -1,8 +1,9 @@
 import { formatHostPort } from "../../api/text/addresses.ts";
 import { StartError } from "../../core/kernel/start-error.ts";
+import type { NodeConfiguration } from "../../node/server/assembly/configuration.ts";
 import { checkStart } from "../../node/server/startup/check-start.ts";
 import type { StartPlan } from "../../node/server/startup/cluster-bootstrap.ts";
-import { DEFAULT_CACHE, NO_SECURITY, type NodeConfiguration } from "../../node/server/configuration.ts";
+import { DEFAULT_CACHE, NO_SECURITY } from "../../node/server/configuration.ts";
 import type { RedisProbe, RedisProbes } from "../../node/server/queues/redis/probe.ts";
 import type { RunningNode } from "../../node/server/running-node.ts";
 import { CliError, supervised } from "../support/cli-error.ts";

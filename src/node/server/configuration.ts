@@ -1,9 +1,5 @@
-import type { Adversaries } from "./ledger/ledger-service.ts";
-import type { LedgerIdentity } from "./ledger/genesis.ts";
 import type { RedisAddress } from "../io/redis/address.ts";
 import type { HostPort } from "../../api/text/addresses.ts";
-import type { AllowedTargets } from "./push/allowed-targets.ts";
-import type { OutsideFiles } from "./tls/outside-certificate.ts";
 import type { ReplicaCount } from "../../core/kernel/replica-count.ts";
 
 export const DEFAULT_CLUSTER_NAME = "mufakat";
@@ -29,6 +25,12 @@ export const DEFAULT_CACHE: CacheConfiguration = { maxEntries: 1_000_000, maxByt
 export const DEFAULT_IDLE_SECONDS = 240;
 
 export const DEFAULT_METRICS_QUEUES = 100;
+
+/** The paths of `--client-cert` and `--client-key`, or of `--redis-cert` and `--redis-key`. They may name the same file. */
+export interface OutsideFiles {
+  readonly cert: string;
+  readonly key: string;
+}
 
 /** How a node protects its ports. A running cluster moves through the values of each step from left to right. */
 export interface SecurityConfiguration {
@@ -67,8 +69,8 @@ export function tlsFileName(nodeId: string): string {
   return `${nodeId}.tls.pem`;
 }
 
-/** A node's validated settings. `settings/` builds them from flags, variables, a file and defaults. */
-export interface NodeConfiguration {
+/** The settings that need no type of a feature. `NodeConfiguration` adds the rest. */
+export interface BaseConfiguration {
   readonly nodeId: string;
   /** If undefined, the name in the data directory or the default name applies. */
   readonly clusterName: string | undefined;
@@ -102,17 +104,11 @@ export interface NodeConfiguration {
   readonly dataDirectory: string;
   /** The Redis that stores queues. By default they are stored in the cluster's log. */
   readonly redis?: RedisAddress | undefined;
-  /** Where pushes may go. Without it, they go nowhere. */
-  readonly pushTo?: AllowedTargets | undefined;
   /** Defaults to {@link DEFAULT_CACHE}. */
   readonly cache?: CacheConfiguration;
-  /** This node's validator identity, or undefined if the ledger is disabled. */
-  readonly ledger?: LedgerIdentity | undefined;
-  /** Loads the simulated Byzantine behaviours. Set only by `--chaos`, which requires loopback addresses. */
-  readonly chaos?: (() => Promise<Adversaries>) | undefined;
   /** Defaults to {@link NO_SECURITY}. */
   readonly security?: SecurityConfiguration;
-  /** Where the numbers of a cluster that this node founds start. Defaults to `clock`. */
+  /** Where the numbers of a cluster that this node creates start. Defaults to `clock`. */
   readonly numbersFrom?: "clock" | "1";
   /** The feature level past which this node keeps the cluster from rising. */
   readonly holdLevel?: number;
@@ -130,6 +126,6 @@ export interface NodeConfiguration {
 }
 
 /** The count that a new cluster's id contains. `all` is set through the log instead. Undefined means the default. */
-export function initialReplicaCount({ queueReplicas }: Pick<NodeConfiguration, "queueReplicas">): number | undefined {
+export function initialReplicaCount({ queueReplicas }: Pick<BaseConfiguration, "queueReplicas">): number | undefined {
   return queueReplicas === "all" ? undefined : queueReplicas;
 }

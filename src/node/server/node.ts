@@ -11,18 +11,18 @@ import { lossOf } from "../io/disk/directory-loss.ts";
 import { refuseReverted } from "../io/disk/reverted-mark.ts";
 import { descriptorLimit, openDescriptors } from "../io/platform.ts";
 import type { HostPort } from "../../api/text/addresses.ts";
+import type { NodeConfiguration } from "./assembly/configuration.ts";
 import { withPublishedPorts } from "./cluster/published-ports.ts";
 import type { CreateApplication } from "./application.ts";
 import type { NodeCore, NodeReport } from "./assembly/assemble-node.ts";
 import { trackingMarkIn } from "./cache/tracking-mark.ts";
-import type { NodeConfiguration } from "./configuration.ts";
 import { SocketBudget } from "./dispatch/socket-budget.ts";
 import { type HttpServer, startHttpServer } from "./http-server.ts";
 import type { Adversaries } from "./ledger/ledger-service.ts";
 import { openPastLedgers } from "./ledger/open-past-ledgers.ts";
 import { openValidator } from "./ledger/open-validator.ts";
 import { succeedLedger } from "./ledger/succession.ts";
-import type { OnClose, Reloaded, RunningNode } from "./running-node.ts";
+import type { Reloaded, RunningNode } from "./running-node.ts";
 import { ServingNode, type ServingDependencies } from "./assembly/serving-node.ts";
 import { ClusterBootstrap } from "./startup/cluster-bootstrap.ts";
 import { NodeFiles } from "./startup/node-files.ts";
@@ -33,6 +33,7 @@ import { openEndpoints, openStores, openTracer } from "./startup/open-services.t
 import { canRepair, explaining, type Opening, openJournal, openStorage, type Storage } from "./startup/open-storage.ts";
 import { StartProgress } from "./startup/start-progress.ts";
 import { answerStarting } from "./startup/starting.ts";
+import type { OnClose } from "./subsystem.ts";
 import { logInternalError } from "./telemetry/logging.ts";
 import { SeriesFiles } from "./telemetry/time-series/series-files.ts";
 

@@ -1,6 +1,6 @@
 import type { HostPort } from "../../api/text/addresses.ts";
 import type { Logger } from "../../core/kernel/logger.ts";
-import type { NodeConfiguration } from "./configuration.ts";
+import type { NodeConfiguration } from "./assembly/configuration.ts";
 
 /** The result of a reload, as names of settings. */
 export interface Reloaded {
@@ -25,9 +25,6 @@ export interface RunningNode {
   /** Resolves with a fatal error: a disk failure, a rejection by a peer or a broken invariant. It never rejects. */
   readonly failed: Promise<Error>;
 }
-
-/** Registers a cleanup function. A stopping node calls them in reverse order. */
-export type OnClose = (close: () => void | Promise<void>) => void;
 
 /**
  * Starts a node. The caller handles signals and the exit code.

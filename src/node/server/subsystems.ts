@@ -1,22 +1,25 @@
 import type { Steps } from "../../core/kernel/steps.ts";
 import { openAccess } from "./access/open.ts";
 import { openLastBackup } from "./backup/last-backup.ts";
-import { type CacheSubsystem, openCache } from "./cache/open.ts";
+import { type CacheContext, type CacheSubsystem, openCache } from "./cache/open.ts";
 import { openCluster } from "./cluster/open.ts";
 import { openReplicaCount } from "./cluster/replica-count.ts";
 import { openNodeHealth } from "./cluster/node-health.ts";
 import { openJobs } from "./jobs/open.ts";
-import { type LedgerSubsystem, openLedger } from "./ledger/open.ts";
+import { type LedgerContext, type LedgerSubsystem, openLedger } from "./ledger/open.ts";
 import { openLocks } from "./locks/open.ts";
-import { openPush } from "./push/open.ts";
-import { openQueues } from "./queues/open.ts";
+import { openPush, type PushContext } from "./push/open.ts";
+import { openQueues, type QueueContext } from "./queues/open.ts";
 import type { QueueStore } from "./queues/operations/store.ts";
 import { openRateLimits } from "./rate-limits/open.ts";
 import { openRedisHealth } from "./redis-health.ts";
-import type { NodeContext, Subsystem } from "./subsystem.ts";
-import { type MonitorSubsystem, openMonitor } from "./telemetry/monitor/open.ts";
+import type { Subsystem } from "./subsystem.ts";
+import { type MonitorContext, type MonitorSubsystem, openMonitor } from "./telemetry/monitor/open.ts";
 import { openTimeSeries } from "./telemetry/time-series/open.ts";
 import { openTopics } from "./topics/open.ts";
+
+/** Everything that any feature needs. Only the assembly sees it whole. */
+export type AssemblyContext = CacheContext & LedgerContext & MonitorContext & PushContext & QueueContext;
 
 /** The subsystems that other parts of a node use directly. */
 export interface OpenSubsystems {
@@ -32,9 +35,9 @@ export class Subsystems {
   readonly all: Subsystem[] = [];
 
   /** Pauses while it loads the queues' shards. */
-  *open(context: NodeContext): Steps<OpenSubsystems> {
+  *open(context: AssemblyContext): Steps<OpenSubsystems> {
     this.add(openCluster(context, (nodeId) => this.beforeRemoval(nodeId)));
-    this.add(openReplicaCount(context));
+    this.add(openReplicaCount(context, context.queueStore !== undefined));
     this.add(openNodeHealth(context));
     this.add(openLocks(context));
     const queues = this.add(yield* openQueues(context));

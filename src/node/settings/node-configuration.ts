@@ -1,7 +1,8 @@
 import { formatHostPort, type HostPort, isLoopback, isWildcard } from "../../api/text/addresses.ts";
 import { limits } from "../../core/kernel/limits.ts";
 import { StartError } from "../../core/kernel/start-error.ts";
-import { type NodeConfiguration, type SecurityConfiguration } from "../server/configuration.ts";
+import type { NodeConfiguration } from "../server/assembly/configuration.ts";
+import type { SecurityConfiguration } from "../server/configuration.ts";
 import { AllowedTargets } from "../server/push/allowed-targets.ts";
 import { hasNodeData } from "../server/startup/data-survey.ts";
 import {

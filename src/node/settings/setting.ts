@@ -1,5 +1,6 @@
+import type { NodeConfiguration } from "../server/assembly/configuration.ts";
+
 /** What can be declared about a setting, and the names and help that follow from it. */
-import type { NodeConfiguration } from "../server/configuration.ts";
 
 /**
  * Defines one setting. Its camelCase name (`peerListen`) yields a flag (`--peer-listen`), an environment variable

@@ -1,6 +1,7 @@
 /** Reads the settings for Redis and the cache backend. */
 import { StartError } from "../../core/kernel/start-error.ts";
-import type { CacheConfiguration, NodeConfiguration } from "../server/configuration.ts";
+import type { NodeConfiguration } from "../server/assembly/configuration.ts";
+import type { CacheConfiguration } from "../server/configuration.ts";
 import { parseRedisUrl } from "../server/queues/redis/redis-url.ts";
 import type { forwardedSettings } from "./definitions.ts";
 import { type Environment, findVariable, type Setting, type Settings } from "./settings.ts";

@@ -10,21 +10,23 @@ import { assert } from "../../../src/core/kernel/assert.ts";
 import { finished } from "../../../src/core/kernel/steps.ts";
 import { replicaOf } from "../../../src/node/engine/consensus/members.ts";
 import type { NodeFacts, ReplicaId } from "../../../src/core/raft/types.ts";
+import type { NodeConfiguration } from "../../../src/node/server/assembly/configuration.ts";
 import { groupsOf, kindOf, machineOf, openCheckpoints } from "../../../src/node/server/cluster/group-kinds.ts";
 import { clusterId, firstConfiguration } from "../../../src/node/server/cluster/membership.ts";
 import {
   DEFAULT_CLUSTER_NAME,
   DEFAULT_IDLE_SECONDS,
+  initialReplicaCount,
   NO_SECURITY,
-  type NodeConfiguration,
 } from "../../../src/node/server/configuration.ts";
 import { startHttpServer } from "../../../src/node/server/http-server.ts";
 import { AllowedTargets } from "../../../src/node/server/push/allowed-targets.ts";
-import type { OnClose, RunningNode } from "../../../src/node/server/running-node.ts";
+import type { RunningNode } from "../../../src/node/server/running-node.ts";
 import { ServingNode, type ServingDependencies } from "../../../src/node/server/assembly/serving-node.ts";
 import { NEW_CLUSTER_SHARDS } from "../../../src/node/server/startup/cluster-bootstrap.ts";
 import { StartProgress } from "../../../src/node/server/startup/start-progress.ts";
 import { answerStarting } from "../../../src/node/server/startup/starting.ts";
+import type { OnClose } from "../../../src/node/server/subsystem.ts";
 import { logInternalError } from "../../../src/node/server/telemetry/logging.ts";
 import { MemoryJournal } from "../../../src/sim/fakes/memory-journal.ts";
 import type { SimNetwork } from "../../../src/sim/fakes/network.ts";
@@ -39,7 +41,6 @@ import { SnapshotStore } from "../../../src/core/wal/snapshot-store.ts";
 import type { Volume } from "../../../src/core/wal/volume.ts";
 import { simulatedEndpoints } from "./endpoints.ts";
 import type { SimProcess } from "./world.ts";
-import { initialReplicaCount } from "../../../src/node/server/configuration.ts";
 
 /** The time that a write or a sync takes. */
 const DISK_MS = { min: 0.5, max: 4 };

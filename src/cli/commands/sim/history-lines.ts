@@ -1,5 +1,6 @@
 import { ApiError, errorCodes } from "../../../api/errors.ts";
 import { unreachable } from "../../../core/kernel/assert.ts";
+import { lockError } from "../../../node/server/cluster/control-errors.ts";
 import * as outputs from "../../../node/server/locks/replies.ts";
 import { version } from "../../../node/server/version.ts";
 import type {
@@ -168,7 +169,7 @@ function failure(error: ApiError): Fields {
 
 function errorOf(command: Command, error: Extract<Result, { type: "error" }>): ApiError {
   const ofPermits = command.type === "acquirePermits" || command.type === "releasePermits";
-  return ofPermits ? outputs.permitError(error) : outputs.lockError(error);
+  return ofPermits ? outputs.permitError(error) : lockError(error);
 }
 
 /** Converts a successful result to the API's reply. */

@@ -1,7 +1,6 @@
 import type { AccessToken } from "../../../core/control/access/table.ts";
-import { type Exposition, seriesBy } from "../telemetry/exposition.ts";
+import { type Exposition, seriesBy, type SubsystemMetrics } from "../telemetry/exposition.ts";
 import type { AccessGate } from "./gate.ts";
-import type { SubsystemMetrics } from "../telemetry/metrics.ts";
 
 const NOTICE_MS = 14 * 86_400_000;
 

@@ -11,8 +11,8 @@ import {
 import type { ControlMachine } from "../../../core/control/control-machine.ts";
 import type { Logger } from "../../../core/kernel/logger.ts";
 import { nodeLimits } from "../../limits.ts";
+import { expectResult } from "../cluster/control-errors.ts";
 import { type ControlGroup, GroupError } from "../cluster/control-group.ts";
-import { expectResult } from "../locks/replies.ts";
 import { sleep } from "../promises.ts";
 import { Rights } from "./rights.ts";
 import { loadTokens, type SavedTokens, saveTokens } from "./saved-tokens.ts";

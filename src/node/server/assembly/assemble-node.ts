@@ -7,25 +7,24 @@ import type { ReplicaId } from "../../../core/raft/types.ts";
 import { EngineControlGroup } from "../cluster/engine-control-group.ts";
 import { controlDefinition, HostedGroups, type HostingDependencies } from "../cluster/hosted-groups.ts";
 import { nodeStatus, type ReportSources } from "../cluster/node-report.ts";
-import type { NodeConfiguration } from "../configuration.ts";
-import type { OnClose } from "../running-node.ts";
-import type { NodeContext } from "../subsystem.ts";
-import { type OpenSubsystems, Subsystems } from "../subsystems.ts";
+import type { OnClose } from "../subsystem.ts";
+import { type AssemblyContext, type OpenSubsystems, Subsystems } from "../subsystems.ts";
+import type { NodeConfiguration } from "./configuration.ts";
 
 /** The part of a node that exists before its subsystems. */
-export type NodeCore = Pick<NodeContext, "engine" | "groups" | "group">;
+export type NodeCore = Pick<AssemblyContext, "engine" | "groups" | "group">;
 
-type Basics = Pick<NodeContext, "identity" | "initialMembers" | "clock" | "log">;
+type Basics = Pick<AssemblyContext, "identity" | "initialMembers" | "clock" | "log">;
 
 /** What the subsystems get in addition to the core. */
-export type NodeServiceDependencies = Omit<NodeContext, keyof NodeCore | keyof Basics | "configuration">;
+export type NodeServiceDependencies = Omit<AssemblyContext, keyof NodeCore | keyof Basics | "configuration">;
 
 /** The part of a node's status that its engine does not know. */
 export type NodeReport = Omit<ReportSources, "identity" | "members" | "groups" | "disk" | "shards" | "isConnected">;
 
 /** `Pause` is what the steps of a start yield: a promise to wait for, or nothing. */
 export interface AssemblyDependencies<Pause> extends Basics {
-  readonly configuration: NodeContext["configuration"] &
+  readonly configuration: AssemblyContext["configuration"] &
     Pick<NodeConfiguration, "heartbeatIntervalMs" | "electionTimeoutMs">;
   readonly self: ReplicaId;
   readonly engine: Omit<EngineDependencies, "clock" | "heartbeatIntervalMs" | "shards">;
@@ -41,7 +40,7 @@ export interface AssemblyDependencies<Pause> extends Basics {
 type Timing = Pick<HostingDependencies, "heartbeatIntervalMs" | "electionTimeoutMs">;
 
 export interface AssembledNode {
-  readonly context: NodeContext;
+  readonly context: AssemblyContext;
   readonly subsystems: Subsystems;
   readonly opened: OpenSubsystems;
 }

@@ -12,6 +12,7 @@ import type { Steps } from "../../../core/kernel/steps.ts";
 import { CONTROL_GROUP, type ReplicaId } from "../../../core/raft/types.ts";
 import type { SegmentedLog } from "../../../core/wal/log.ts";
 import type { ApplicationDependencies, CreateApplication } from "../application.ts";
+import type { AssemblyContext } from "../subsystems.ts";
 import {
   type AssembledNode,
   assembleNode,
@@ -27,7 +28,6 @@ import { isReady, nodeStatistics } from "../cluster/node-report.ts";
 import { Readiness, SILENT_PEER_MS } from "../cluster/readiness.ts";
 import { StopWait } from "../cluster/stop-wait.ts";
 import { healthProblemOf } from "../cluster/node-health.ts";
-import type { NodeConfiguration } from "../configuration.ts";
 import { Stalls, TICK_MS } from "../dispatch/stalls.ts";
 import type { Run } from "../dispatch/handler.ts";
 import { createRun } from "../dispatch/run.ts";
@@ -37,12 +37,12 @@ import { openSqs, type SqsDependencies } from "../sqs/open.ts";
 import type { StartProgress } from "../startup/start-progress.ts";
 import { runWithPauses } from "../startup/starting.ts";
 import { verifyPages } from "../startup/verify-pages.ts";
-import type { NodeContext } from "../subsystem.ts";
 import { loggedEvents } from "../telemetry/engine-log.ts";
 import { HttpStatistics } from "../telemetry/http-statistics.ts";
 import { LeaderChangeLogger, logInternalError } from "../telemetry/logging.ts";
 import { Metrics } from "../telemetry/metrics.ts";
 import type { OtlpTracer } from "../telemetry/tracing/otlp-tracer.ts";
+import type { NodeConfiguration } from "./configuration.ts";
 
 /** The steps of a start that may wait. */
 export type StartSteps<Result> = Steps<Result, Promise<unknown>>;
@@ -102,7 +102,7 @@ const CATCH_UP_ELECTION_TIMEOUTS = 4;
 export class ServingNode {
   private readonly turns = new EventLoopTurns();
   private readonly waits = new ChurnSet<Interrupt>();
-  private readonly counters: NonNullable<NodeContext["counters"]>;
+  private readonly counters: NonNullable<AssemblyContext["counters"]>;
   private readonly leaderChanges: LeaderChangeLogger;
   /** Set once a stop turns requests away. */
   private stopCause: "planned" | "failed" | undefined;
@@ -119,7 +119,7 @@ export class ServingNode {
   }
 
   /** Undefined until the node has started. */
-  get context(): NodeContext | undefined {
+  get context(): AssemblyContext | undefined {
     return this.running?.context;
   }
 

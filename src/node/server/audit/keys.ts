@@ -5,8 +5,8 @@ import { certifiedNode, issuerAmong } from "../../io/crypto/certificates.ts";
 import { Ed25519Checker, type Ed25519KeyPair, ed25519Signer } from "../../io/crypto/ed25519.ts";
 import { StartError } from "../../../core/kernel/start-error.ts";
 import { keyOf } from "../../../core/ledger/validator-sets.ts";
-import type { NodeConfiguration } from "../configuration.ts";
-import { type LedgerGenesis, predecessorsOf } from "../ledger/genesis.ts";
+import type { BaseConfiguration } from "../configuration.ts";
+import { type LedgerConfiguration, type LedgerGenesis, predecessorsOf } from "../ledger/genesis.ts";
 import { readNodeCertificate } from "../tls/node-certificate.ts";
 import { type AuditKey, type AuditLine, signedBytes } from "./line.ts";
 
@@ -30,7 +30,7 @@ export function ledgerSigner(keys: Ed25519KeyPair): AuditSigner {
 
 /** Prefers the ledger key, so that the genesis file verifies both the log and its anchors. */
 export function signerOf(
-  { nodeId, ledger, security }: Pick<NodeConfiguration, "nodeId" | "ledger" | "security">,
+  { nodeId, ledger, security }: Pick<BaseConfiguration, "nodeId" | "security"> & LedgerConfiguration,
   log: Logger,
 ): AuditSigner {
   if (ledger !== undefined) return ledgerSigner(ledger.keys);

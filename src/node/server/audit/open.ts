@@ -2,7 +2,8 @@ import { join } from "node:path";
 import type { Logger } from "../../../core/kernel/logger.ts";
 import { systemClock } from "../../io/clocks.ts";
 import type { AccessGate } from "../access/gate.ts";
-import type { NodeConfiguration } from "../configuration.ts";
+import type { BaseConfiguration } from "../configuration.ts";
+import type { LedgerConfiguration } from "../ledger/genesis.ts";
 import type { LedgerService } from "../ledger/ledger-service.ts";
 import { Anchors } from "./anchors.ts";
 import { AuditLog } from "./audit-log.ts";
@@ -16,7 +17,7 @@ const TICK_MS = 2_000;
 
 /** Starts the audit log. Only a node that checks tokens keeps one. */
 export function openAudit(
-  configuration: NodeConfiguration,
+  configuration: BaseConfiguration & LedgerConfiguration,
   access: AccessGate,
   ledger: LedgerService | undefined,
   log: Logger,

@@ -4,25 +4,13 @@ import type { ConsistentSnapshots } from "../../engine/consistent-snapshots/cons
 import type { SnapshotGroup } from "../../engine/consistent-snapshots/consistent-snapshot.ts";
 import type { SnapshotFailure, SnapshotMade } from "../../engine/snapshots/snapshot-maker.ts";
 import { capability, supports } from "../../../core/kernel/feature-level.ts";
-import type { GroupId, ReplicaId, Snapshot } from "../../../core/raft/types.ts";
+import type { GroupId, Snapshot } from "../../../core/raft/types.ts";
 import type { SnapshotStore } from "../../../core/wal/snapshot-store.ts";
 import { nodeLimits } from "../../limits.ts";
 import type { ControlGroup } from "../cluster/control-group.ts";
+import type { BackupSource } from "../cluster/hosted-groups.ts";
 import { MemberError } from "../cluster/member-requests.ts";
 import type { Peer, Reach } from "./peer-downloads.ts";
-
-/** One group's contribution to a backup. */
-export interface BackupSource {
-  readonly group: GroupId;
-  /** Whether this node is a current replica of the group. */
-  isHere(): boolean;
-  /** The group's leader if it is this node or a connected one, and otherwise 0. */
-  leader(): ReplicaId;
-  /** Resolves when the local state covers all earlier acknowledged changes (rule R4). @throws {GroupError} */
-  readBarrier(): Promise<unknown>;
-  /** Takes a snapshot of the applied state. */
-  take(done: SnapshotMade): void;
-}
 
 /** A group's state: a pinned local snapshot, or the node and the query with which to fetch it. */
 export type HeldGroup =

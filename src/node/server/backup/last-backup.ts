@@ -1,8 +1,8 @@
 import { recordBackup } from "../../../api/cluster.ts";
 import { badField } from "../../../api/errors.ts";
 import { capability, supports } from "../../../core/kernel/feature-level.ts";
+import { expectResult } from "../cluster/control-errors.ts";
 import { clusterLevel } from "../cluster/level-gate.ts";
-import { expectResult } from "../locks/replies.ts";
 import type { NodeContext, Subsystem } from "../subsystem.ts";
 import type { Exposition } from "../telemetry/exposition.ts";
 

@@ -10,7 +10,7 @@ import type { BackupPart } from "../../../core/wal/backup-format.ts";
 import { AUDIT_FOLDER } from "../audit/files.ts";
 import { predecessorsOf } from "../ledger/genesis.ts";
 import { databaseFiles } from "../ledger/ledger-files.ts";
-import type { LedgerSubsystem } from "../ledger/open.ts";
+import type { LedgerContext, LedgerSubsystem } from "../ledger/open.ts";
 import { sha256 } from "../ledger/sha256.ts";
 import type { NodeContext, Subsystem } from "../subsystem.ts";
 import { auditParts, holdLedger, type LedgerSource } from "./backup-parts.ts";
@@ -38,7 +38,7 @@ export interface PartSources {
   readonly validators: ReadonlyMap<ReplicaId, boolean>;
 }
 
-export function openPartSources(context: NodeContext, { service, past }: LedgerSubsystem): PartSources & Subsystem {
+export function openPartSources(context: LedgerContext, { service, past }: LedgerSubsystem): PartSources & Subsystem {
   const { configuration, directory, engine, group, gate, log, validators } = context;
   const genesis = configuration.ledger?.genesis;
   const source = service && genesis && { genesis, host: service.host, past };

@@ -1,5 +1,4 @@
 import type { CancelSignal } from "../../../core/kernel/interrupt.ts";
-import type { Durability, QueueBackend } from "../queues/backend.ts";
 import { ApiError } from "../../../api/errors.ts";
 import {
   type CacheBackend,
@@ -10,6 +9,8 @@ import {
 import type { CacheRing } from "../../engine/cache/cache-host.ts";
 import { DurationHistogram } from "../../engine/duration-histogram.ts";
 import { type NodeClock, systemClock } from "../../io/clocks.ts";
+import type { RedisRouter } from "../../io/redis/router.ts";
+import type { RedisDurability } from "../../io/redis/server-checks.ts";
 import { Fills } from "./fills.ts";
 import { PlaceholderFilter } from "./placeholders.ts";
 
@@ -44,7 +45,7 @@ export class CacheApi {
   constructor(
     backend: CacheBackend,
     /** The durability of acknowledged writes (rule C7). Absent without a store. */
-    private readonly store?: Pick<QueueBackend, "durability" | "replicas">,
+    private readonly store?: Pick<RedisRouter, "durability" | "replicas">,
     {
       clock = systemClock,
       isReadOnly = false,
@@ -62,7 +63,7 @@ export class CacheApi {
   }
 
   /** The fields that a store adds to each write's reply. */
-  confirmed(): { readonly durability?: Durability; readonly replicas?: number } {
+  confirmed(): { readonly durability?: RedisDurability; readonly replicas?: number } {
     if (this.store === undefined) return {};
     const { durability, replicas } = this.store;
     return replicas === undefined ? { durability } : { durability, replicas };

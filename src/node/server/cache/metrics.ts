@@ -1,9 +1,8 @@
 import { cacheStateOf } from "../../../api/cache/words.ts";
 import type { TrackingTable } from "../../../core/cache/tracking-table.ts";
 import { nodeLimits } from "../../limits.ts";
+import { type Exposition, seriesBy, type SubsystemMetrics } from "../telemetry/exposition.ts";
 import type { CacheApi } from "./cache-api.ts";
-import { type Exposition, seriesBy } from "../telemetry/exposition.ts";
-import type { SubsystemMetrics } from "../telemetry/metrics.ts";
 
 type TrackingFigures = Pick<TrackingTable, "counts" | "clients" | "copies">;
 

@@ -1,4 +1,4 @@
-import { CacheHost } from "../../engine/cache/cache-host.ts";
+import { CacheHost, type TrackingMark } from "../../engine/cache/cache-host.ts";
 import { EngineCache } from "../../engine/cache/engine-cache.ts";
 import { OriginCache } from "../../engine/cache/origin-cache.ts";
 import { systemRandom } from "../../io/crypto/random.ts";
@@ -8,10 +8,20 @@ import { cacheBacking } from "./backing.ts";
 import { CacheApi } from "./cache-api.ts";
 import { DEFAULT_CACHE } from "../configuration.ts";
 import type { NodeContext, Subsystem } from "../subsystem.ts";
+import type { OpenStore } from "./open-store.ts";
 import { trackingOperations } from "./tracking-operations.ts";
 import { cacheMetrics } from "./metrics.ts";
 import { cacheOperations } from "./operations.ts";
 import { SlowClients } from "./slow-clients.ts";
+
+/** What the cache needs beyond the common context. */
+export interface CacheContext extends NodeContext {
+  readonly cacheStore?: OpenStore | undefined;
+  /** Remembers across restarts that a near cache has used this node. */
+  readonly trackingMark?: TrackingMark;
+  /** Replaces the duration of the cache's lease. */
+  readonly cacheLeaseMs?: number;
+}
 
 /** How long a stopping node waits for the near caches, and then for its write-backs. */
 const LEAVE_MS = 1_000;
@@ -28,7 +38,7 @@ export interface CacheSubsystem extends Subsystem {
 }
 
 /** Connects a node's cache to its engine, its store or origin, and the API. */
-export function openCache(context: NodeContext): CacheSubsystem {
+export function openCache(context: CacheContext): CacheSubsystem {
   const { configuration, clock, engine, groups, group, cacheStore, trackingMark, log } = context;
   const { maxEntries, maxBytes } = configuration.cache ?? DEFAULT_CACHE;
   const bounds = { maxEntries, maxBytes };

@@ -3,7 +3,7 @@ import { capability } from "../../../core/kernel/feature-level.ts";
 import type { ReplicaId } from "../../../core/raft/types.ts";
 import type { LoopComponent } from "../../engine/loop-component.ts";
 import type { NodeContext, Subsystem } from "../subsystem.ts";
-import type { SubsystemMetrics } from "../telemetry/metrics.ts";
+import type { SubsystemMetrics } from "../telemetry/exposition.ts";
 
 const QUERY_EVERY_MS = 5_000;
 /** A measurement is wrong by at most half its round trip, so a slower one is discarded. */

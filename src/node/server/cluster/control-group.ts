@@ -11,6 +11,7 @@ import type { ControlCommand, ControlResult } from "../../../core/control/types.
 import type { Role } from "../../../core/raft/types.ts";
 import type { SecurityConfiguration } from "../configuration.ts";
 import type { PeerNotice } from "../../io/peer/notices.ts";
+import type { Histogram } from "../telemetry/exposition.ts";
 import type { ShardBehind } from "./catch-up.ts";
 import type { StoppedGroup } from "./stopped-group.ts";
 import type { ClientPortStatus } from "../tls/client-port.ts";
@@ -290,15 +291,6 @@ export interface NodeStatistics extends EngineCounters {
   /** The delay between a turn becoming due and starting, in ms. */
   readonly turnWaitMs: Histogram;
   readonly longestTurnWaitMs: number;
-}
-
-export interface Histogram {
-  /** Upper bounds, ascending. */
-  readonly bounds: readonly number[];
-  /** Non-cumulative counts per bound, followed by one overflow bucket. */
-  readonly buckets: readonly number[];
-  readonly count: number;
-  readonly sum: number;
 }
 
 /** Converts a {@link GroupError} to an `ApiError`. Other errors pass through. */

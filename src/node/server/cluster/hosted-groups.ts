@@ -11,7 +11,7 @@ import { firstShardConfiguration } from "../../engine/shards/desired-placement.t
 import type { ControlCommand, ControlResult } from "../../../core/control/types.ts";
 import { roleIn } from "../../../core/raft/configuration.ts";
 import { CONTROL_GROUP, type Configuration, type GroupId, type ReplicaId } from "../../../core/raft/types.ts";
-import type { BackupSource } from "../backup/held-groups.ts";
+import type { SnapshotMade } from "../../engine/snapshots/snapshot-maker.ts";
 import { sleep, withResolvers } from "../promises.ts";
 import { type ControlGroup, GroupError } from "./control-group.ts";
 import { lostShard } from "./group-client.ts";
@@ -210,4 +210,17 @@ export async function handOver<Command, Result>(
     clearTimeout(timer);
     if (result !== "transferred") await sleep(RETRY_MS);
   }
+}
+
+/** One group's contribution to a backup. */
+export interface BackupSource {
+  readonly group: GroupId;
+  /** Whether this node is a current replica of the group. */
+  isHere(): boolean;
+  /** The group's leader if it is this node or a connected one, and otherwise 0. */
+  leader(): ReplicaId;
+  /** Resolves when the local state covers all earlier acknowledged changes (rule R4). @throws {GroupError} */
+  readBarrier(): Promise<unknown>;
+  /** Takes a snapshot of the applied state. */
+  take(done: SnapshotMade): void;
 }

@@ -1,6 +1,8 @@
 import { ApiError } from "../../../api/errors.ts";
+import type { Engine } from "../../engine/engine.ts";
 import { sleep } from "../promises.ts";
-import type { NodeContext } from "../subsystem.ts";
+import type { ControlGroup } from "./control-group.ts";
+import type { HostedGroups } from "./hosted-groups.ts";
 
 /** What a node knows about one feature level of a group. */
 export interface LevelSource {
@@ -52,8 +54,14 @@ export class LevelGate {
   }
 }
 
+interface NodeGroups {
+  readonly engine: Engine;
+  readonly groups: HostedGroups;
+  readonly group: ControlGroup;
+}
+
 /** Passes once every node has the level, which the control group's own level proves (rule R7). */
-export function clusterLevel({ engine, groups, group }: NodeContext, level: number): LevelGate {
+export function clusterLevel({ engine, groups, group }: NodeGroups, level: number): LevelGate {
   const isKnown = (): boolean => groups.control.machine.featureLevel >= level;
   return new LevelGate({
     isKnown,

@@ -1,5 +1,5 @@
 import { formatHostPort, isLoopback, isWildcard, readHostPort } from "../../../api/text/addresses.ts";
-import type { NodeConfiguration } from "../configuration.ts";
+import type { BaseConfiguration } from "../configuration.ts";
 import type { DialMember } from "../outgoing/http-request.ts";
 
 interface MemberAddresses {
@@ -16,7 +16,7 @@ interface MemberAddresses {
  */
 export function withPublishedPorts(
   dial: DialMember,
-  { listen, advertise }: Pick<NodeConfiguration, "listen" | "advertise">,
+  { listen, advertise }: Pick<BaseConfiguration, "listen" | "advertise">,
   members: () => readonly MemberAddresses[],
 ): DialMember {
   if (!isWildcard(listen.host) || !isLoopback(advertise.host)) return dial;

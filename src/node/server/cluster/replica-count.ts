@@ -13,13 +13,13 @@ const CHECK_MS = 1_000;
 /** A new cluster needs some seconds until its nodes are connected and its level has risen. */
 const WARN_AFTER_MS = 30_000;
 
-export function openReplicaCount(context: NodeContext): Subsystem {
+export function openReplicaCount(context: NodeContext, areQueuesInRedis: boolean): Subsystem {
   const { group } = context;
   const level = clusterLevel(context, capability.replicaCount);
 
   /** @param isDefault see `MembershipChange` @throws {ApiError} */
   async function change(count: ReplicaCount, isDefault: boolean): Promise<boolean> {
-    if (context.queueStore !== undefined) {
+    if (areQueuesInRedis) {
       throw refused("redis", "The queues are kept in Redis, which has its own replicas.", []);
     }
     await level.pass();

@@ -3,7 +3,7 @@ import type { LedgerHost } from "../../engine/ledger/ledger-host.ts";
 import { decideStop, type StopDecision } from "../../engine/stopping/stop-decision.ts";
 import { StopWatch } from "../../engine/stopping/stop-watch.ts";
 import type { NodeContext, Subsystem } from "../subsystem.ts";
-import type { SubsystemMetrics } from "../telemetry/metrics.ts";
+import type { SubsystemMetrics } from "../telemetry/exposition.ts";
 
 const POLL_MS = 100;
 /** The peers of a healthy cluster answer within this time, so an ordinary stop logs no warning. */

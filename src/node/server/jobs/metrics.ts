@@ -4,8 +4,7 @@ import { shardOf } from "../../../core/ring/shard-of.ts";
 import type { HostedShard } from "../queues/embedded/shard-machines.ts";
 import type { ReportedShard } from "../queues/metrics/queue-sources.ts";
 import { type QueueSource, QueueSurvey } from "../queues/metrics/queue-survey.ts";
-import { labels, seriesBy } from "../telemetry/exposition.ts";
-import type { SubsystemMetrics } from "../telemetry/metrics.ts";
+import { labels, seriesBy, type SubsystemMetrics } from "../telemetry/exposition.ts";
 import { figuresOf, hasWorker, type JobQueueFigures, needsWorker } from "./figures.ts";
 
 type TimedShard = ReportedShard & Pick<HostedShard, "leaseTimeMs">;

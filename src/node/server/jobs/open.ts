@@ -1,9 +1,9 @@
 import { ApiError } from "../../../api/errors.ts";
 import { DEFAULT_METRICS_QUEUES } from "../configuration.ts";
 import { toQueueError } from "../queues/embedded/shard-client.ts";
-import type { QueueSubsystem } from "../queues/open.ts";
+import type { QueueContext, QueueSubsystem } from "../queues/open.ts";
 import { queueApiError } from "../queues/operations/store.ts";
-import type { NodeContext, Subsystem } from "../subsystem.ts";
+import type { Subsystem } from "../subsystem.ts";
 import { EventTrimmer, TRIM_EVERY_MS } from "./event-trimmer.ts";
 import { JobShards } from "./job-shards.ts";
 import { jsonJobOperations } from "./json/operations.ts";
@@ -12,7 +12,7 @@ import { jobOperations } from "./operations.ts";
 import { spaceOperations } from "./space-operations.ts";
 
 /** BullMQ's job queues, which live in the shards of the queues. */
-export function openJobs(context: NodeContext, { shards: hosted, pacer }: QueueSubsystem): Subsystem {
+export function openJobs(context: QueueContext, { shards: hosted, pacer }: QueueSubsystem): Subsystem {
   const { clock, group, queueStore: redis } = context;
   const jobs = new JobShards(hosted, clock);
   const wallMs = (): number => clock.wallMs();

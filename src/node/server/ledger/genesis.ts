@@ -340,3 +340,8 @@ function refused(path: string, error: unknown): unknown {
       return new StartError(`The file ${path} cannot be used (${errorCode(error)}).`);
   }
 }
+
+export interface LedgerConfiguration {
+  /** This node's validator identity, or undefined if the ledger is disabled. */
+  readonly ledger?: LedgerIdentity | undefined;
+}

@@ -1,7 +1,6 @@
 import { suspicionReasons } from "../../../core/pbft/suspicions.ts";
+import { type Exposition, labels, type Series, type SubsystemMetrics } from "../telemetry/exposition.ts";
 import type { LedgerService } from "./ledger-service.ts";
-import { type Exposition, labels, type Series } from "../telemetry/exposition.ts";
-import type { SubsystemMetrics } from "../telemetry/metrics.ts";
 
 export function ledgerMetrics(ledger: LedgerService): SubsystemMetrics {
   return { text: (page) => addLedger(page, ledger) };

@@ -1,10 +1,10 @@
 import { membersOf } from "../cluster/membership.ts";
-import type { NodeContext } from "../subsystem.ts";
 import type { LedgerService } from "./ledger-service.ts";
+import type { LedgerContext } from "./open.ts";
 import { PastLedgers } from "./past-ledgers.ts";
 
 /** @returns undefined unless this node's genesis continues another */
-export function openPastLedgers(context: NodeContext, ledger: LedgerService): PastLedgers | undefined {
+export function openPastLedgers(context: LedgerContext, ledger: LedgerService): PastLedgers | undefined {
   const { configuration, directory, engine, groups, group, log } = context;
   const genesis = configuration.ledger?.genesis;
   if (genesis?.predecessor === undefined || directory === undefined) return undefined;

@@ -15,21 +15,21 @@ import { appendProgram } from "../../../core/ledger/appending.ts";
 import { keyOf, type ValidatorSet } from "../../../core/ledger/validator-sets.ts";
 import type { ControlMachine } from "../../../core/control/control-machine.ts";
 import { clusterId as idOfCluster, firstConfiguration } from "../cluster/membership.ts";
-import type { OnClose } from "../running-node.ts";
+import type { OnClose } from "../subsystem.ts";
 import type { LedgerGenesis, LedgerIdentity } from "./genesis.ts";
 import { OwnKeyClaim } from "./key-claim.ts";
 import { isMarkedUsed, markUsed, USED } from "./key-use.ts";
 import { type Adversaries, LedgerService } from "./ledger-service.ts";
+import type { LedgerContext } from "./open.ts";
 import { OwnKeys } from "./own-keys.ts";
 import { ledgerPath } from "./ledger-files.ts";
 import { sha256 } from "./sha256.ts";
 import { SigningPolicy } from "./silence.ts";
 import { systemClock } from "../../io/clocks.ts";
-import type { NodeContext } from "../subsystem.ts";
 
 const SHARED = { sha256, program: appendProgram, bounds: limits, timing: ledgerTiming };
 
-interface ValidatorDependencies extends Pick<NodeContext, "engine" | "validators" | "groups" | "group" | "log"> {
+interface ValidatorDependencies extends Pick<LedgerContext, "engine" | "validators" | "groups" | "group" | "log"> {
   readonly control: ControlMachine;
   readonly onClose: OnClose;
 }

@@ -1,6 +1,6 @@
 import type { ControlGroup } from "../cluster/control-group.ts";
 import type { NodeContext, Subsystem } from "../subsystem.ts";
-import type { SubsystemMetrics } from "../telemetry/metrics.ts";
+import type { SubsystemMetrics } from "../telemetry/exposition.ts";
 import { lockOperations } from "./operations.ts";
 
 /** Locks, semaphores, sessions and fences. Their state is in the control group. */

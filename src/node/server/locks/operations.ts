@@ -7,13 +7,13 @@ import { capability, supports } from "../../../core/kernel/feature-level.ts";
 import { limits } from "../../../core/kernel/limits.ts";
 import type { ControlCommand } from "../../../core/control/types.ts";
 import type { LockView, Principal, SemaphoreView, WaitEdge } from "../../../core/locks/types.ts";
+import { expectResult } from "../cluster/control-errors.ts";
 import type { ControlGroup, LockStateReader } from "../cluster/control-group.ts";
 import { stoppedError } from "../cluster/stopped-group.ts";
 import type { Register } from "../dispatch/handler.ts";
 import {
   expectGrant,
   expectRelease,
-  expectResult,
   grantOutput,
   grantsOutput,
   listedLock,

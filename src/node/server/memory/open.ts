@@ -3,7 +3,7 @@ import type { CacheHost } from "../../engine/cache/cache-host.ts";
 import { BackgroundCollector, blockingCollector, GarbageLimit } from "../../io/garbage-limit.ts";
 import { heapUsage } from "../../io/process-memory.ts";
 import { nodeLimits } from "../../limits.ts";
-import { DEFAULT_CACHE, type NodeConfiguration } from "../configuration.ts";
+import { DEFAULT_CACHE, type BaseConfiguration } from "../configuration.ts";
 import type { NodeContext, Subsystem } from "../subsystem.ts";
 import { MemoryBudget, type ProcessMemory } from "./budget.ts";
 import { CacheQuota } from "./cache-quota.ts";
@@ -26,7 +26,7 @@ const GROWTH_FRACTION = 1 / 24;
 const MIN_INTERVAL_MS = 10;
 const TICK_MS = 250;
 
-type MemoryConfiguration = Pick<NodeConfiguration, "memoryMib" | "cache">;
+type MemoryConfiguration = Pick<BaseConfiguration, "memoryMib" | "cache">;
 type MemoryContext = Pick<NodeContext, "engine" | "clock" | "log" | "configuration">;
 
 export interface MemorySubsystem extends Subsystem {

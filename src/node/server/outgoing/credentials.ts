@@ -5,7 +5,7 @@ import { StartError } from "../../../core/kernel/start-error.ts";
 import { decodeText, TextError } from "../../../api/text/decode.ts";
 import { readFileWithin, STANDARD_STREAM } from "../../../api/text/read-file.ts";
 import { nodeLimits } from "../../limits.ts";
-import { NO_SECURITY, type NodeConfiguration, type SecurityConfiguration } from "../configuration.ts";
+import { NO_SECURITY, type BaseConfiguration, type SecurityConfiguration } from "../configuration.ts";
 import { certificatesPem, checkKeyFileMode, readPemFile } from "../tls/pem-file.ts";
 import { tlsPaths } from "../tls/tls-paths.ts";
 
@@ -40,7 +40,7 @@ function isRereadable(path: string | undefined): path is string {
 }
 
 /** @throws {StartError} */
-export function joinCredentials({ join = "", insecure, security = NO_SECURITY }: NodeConfiguration): Credentials {
+export function joinCredentials({ join = "", insecure, security = NO_SECURITY }: BaseConfiguration): Credentials {
   const isSecure = join.startsWith("https:");
   if (!isSecure && !insecure && security.clientTls === "require") {
     throw new StartError(`This node requires TLS, so --join must begin with https://, not "${join}".`);

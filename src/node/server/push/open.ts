@@ -1,15 +1,23 @@
 import { isStalled } from "../../../core/queue/push-fields.ts";
+import type { Clock } from "../../../library/client/clock.ts";
 import { DEFAULT_METRICS_QUEUES } from "../configuration.ts";
 import type { QueueStore } from "../queues/operations/store.ts";
 import type { NodeContext, Subsystem } from "../subsystem.ts";
-import { seriesBy } from "../telemetry/exposition.ts";
-import type { SubsystemMetrics } from "../telemetry/metrics.ts";
+import { seriesBy, type SubsystemMetrics } from "../telemetry/exposition.ts";
+import type { Tracer } from "../telemetry/tracing/trace.ts";
+import type { Endpoints } from "./endpoints.ts";
 import { pushOperations } from "./operations.ts";
 import type { PushedShard, PusherDependencies } from "./pusher.ts";
 import { Pushers } from "./pushers.ts";
 
+/** What push needs beyond the common context. */
+export interface PushContext extends NodeContext {
+  /** What the pushers use. Their clock has timers. */
+  readonly push: { readonly endpoints: Endpoints; readonly clock: Clock; readonly tracer?: Tracer | undefined };
+}
+
 /** Sends the messages of queues that have a push to their endpoints. */
-export function openPush(context: NodeContext, store: QueueStore, shards: readonly PushedShard[]): Subsystem {
+export function openPush(context: PushContext, store: QueueStore, shards: readonly PushedShard[]): Subsystem {
   const { clock, endpoints, tracer } = context.push;
   const deps: PusherDependencies = {
     clock,

@@ -6,6 +6,7 @@ import { DEFAULT_METRICS_QUEUES } from "../configuration.ts";
 import type { Register } from "../dispatch/handler.ts";
 import { SearchPacer } from "../search/pacer.ts";
 import type { NodeContext, Subsystem } from "../subsystem.ts";
+import type { QueueBackend } from "./backend.ts";
 import { ClockSetter } from "./embedded/clock-setter.ts";
 import { type HostedShard, QueueShards } from "./embedded/shard-machines.ts";
 import { queueMetrics } from "./metrics/queue-metrics.ts";
@@ -22,6 +23,14 @@ import { subscribeOperation } from "./operations/subscribe.ts";
 import { queueViewOperations } from "./operations/views.ts";
 import { queueApiError, type QueueStore, queueStore } from "./operations/store.ts";
 
+/** What the queues need beyond the common context. */
+export interface QueueContext extends NodeContext {
+  /** Replaces the shards as the store of the queues. */
+  readonly queueStore?: QueueBackend | undefined;
+  /** Returns the reason if the nodes disagree about their queue store. */
+  readonly queueConflict?: () => string | undefined;
+}
+
 export interface QueueSubsystem extends Subsystem {
   readonly store: QueueStore;
   /** The shards store job queues as well as message queues. */
@@ -35,7 +44,7 @@ export interface QueueSubsystem extends Subsystem {
  *
  * @throws {SnapshotFormatError} if this version cannot read a shard's snapshot
  */
-export function* openQueues(context: NodeContext): Steps<QueueSubsystem> {
+export function* openQueues(context: QueueContext): Steps<QueueSubsystem> {
   const { engine, groups, queueStore: redis } = context;
   const { nodeId, metricsQueues = DEFAULT_METRICS_QUEUES } = context.configuration;
   const shards = yield* loadShards(context);

@@ -1,9 +1,9 @@
 import type { Logger } from "../../../core/kernel/logger.ts";
 import { unwritableDirectory } from "../../io/disk/data-directory.ts";
+import type { NodeConfiguration } from "../assembly/configuration.ts";
 import { signerOf } from "../audit/keys.ts";
 import { openCacheStore } from "../cache/open-store.ts";
 import { planStart, type StartPlan } from "./cluster-bootstrap.ts";
-import type { NodeConfiguration } from "../configuration.ts";
 import { memoryWarnings } from "../memory/open.ts";
 import { NodeFiles } from "./node-files.ts";
 import { probeStores, type RedisProbes } from "../queues/redis/probe.ts";

@@ -20,7 +20,8 @@ import { type HostPort, isLoopback, readHostPort } from "../../../api/text/addre
 import { assert } from "../../../core/kernel/assert.ts";
 import { StartError } from "../../../core/kernel/start-error.ts";
 import type { Configuration, NodeFacts, ReplicaId } from "../../../core/raft/types.ts";
-import { initialReplicaCount, DEFAULT_CLUSTER_NAME, type NodeConfiguration } from "../configuration.ts";
+import type { NodeConfiguration } from "../assembly/configuration.ts";
+import { initialReplicaCount, DEFAULT_CLUSTER_NAME } from "../configuration.ts";
 import { joinCredentials } from "../outgoing/credentials.ts";
 import { type ClusterStatus, ExistingCluster } from "../cluster/join-cluster.ts";
 import { missingKeys } from "../ledger/open-validator.ts";

@@ -1,7 +1,7 @@
 import type { AccessToken } from "../../../core/control/access/table.ts";
 import type { Logger } from "../../../core/kernel/logger.ts";
 import { firstTokenOf } from "../access/first-token.ts";
-import type { NodeConfiguration } from "../configuration.ts";
+import type { NodeConfiguration } from "../assembly/configuration.ts";
 import type { Reloaded } from "../running-node.ts";
 import { type SqsKey, sqsKeyOf } from "../sqs/key.ts";
 import { ClientPort } from "../tls/client-port.ts";

@@ -5,18 +5,18 @@ import type { Logger } from "../../../core/kernel/logger.ts";
 import { systemClock } from "../../io/clocks.ts";
 import { systemResolve } from "../../io/peer/addresses.ts";
 import { RedisHealth } from "../../io/redis/health.ts";
+import type { NodeConfiguration } from "../assembly/configuration.ts";
 import { openCacheStore } from "../cache/open-store.ts";
 import type { HostedGroups } from "../cluster/hosted-groups.ts";
-import type { NodeConfiguration } from "../configuration.ts";
 import { AddressGuard } from "../push/address-guard.ts";
 import { systemDial } from "../push/dial.ts";
 import type { Endpoints } from "../push/endpoints.ts";
 import { NetworkEndpoints } from "../push/network-endpoints.ts";
 import { openRedisQueues } from "../queues/redis/redis-queues.ts";
 import { randomNonce } from "../random-id.ts";
+import type { OnClose } from "../subsystem.ts";
+import type { AssemblyContext } from "../subsystems.ts";
 import { openRedisAccess } from "./redis-access.ts";
-import type { OnClose } from "../running-node.ts";
-import type { NodeContext } from "../subsystem.ts";
 import type { OtlpTracer } from "../telemetry/tracing/otlp-tracer.ts";
 
 /** Loads OpenTelemetry only if tracing is on. */
@@ -38,7 +38,7 @@ export async function openStores(
   clusterName: string,
   log: Logger,
   onClose: OnClose,
-): Promise<Pick<NodeContext, "queueStore" | "cacheStore" | "redisHealth">> {
+): Promise<Pick<AssemblyContext, "queueStore" | "cacheStore" | "redisHealth">> {
   const { nodeId, redis, cache } = configuration;
   const access = await openRedisAccess(configuration, log, false);
   const user = { clusterName, nodeId, log };

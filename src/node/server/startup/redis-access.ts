@@ -8,7 +8,7 @@ import type { ClientCertificate, RedisAddress } from "../../io/redis/address.ts"
 import { type DeploymentMemory, type KnownDeployment, NO_DEPLOYMENT } from "../../io/redis/deployment.ts";
 import { type HostPort, isSameAddress } from "../../../api/text/addresses.ts";
 import { ExistingCluster } from "../cluster/join-cluster.ts";
-import type { NodeConfiguration } from "../configuration.ts";
+import type { BaseConfiguration } from "../configuration.ts";
 import { joinCredentials } from "../outgoing/credentials.ts";
 import { parseRedisUrl } from "../queues/redis/redis-url.ts";
 import { identityView } from "../redis-health.ts";
@@ -29,7 +29,7 @@ export interface RedisAccess {
  * @throws {StartError} if the certificate is unusable
  */
 export async function openRedisAccess(
-  configuration: NodeConfiguration,
+  configuration: BaseConfiguration,
   log: Logger,
   isReadOnly: boolean,
 ): Promise<RedisAccess | undefined> {
@@ -86,7 +86,7 @@ function namesSameDeployment(former: RedisAddress, present: RedisAddress): boole
 }
 
 /** A node that joins takes over the deployment of the cluster, whatever its own URL leads to. */
-async function queryCluster(configuration: NodeConfiguration, log: Logger): Promise<KnownDeployment> {
+async function queryCluster(configuration: BaseConfiguration, log: Logger): Promise<KnownDeployment> {
   if (configuration.join === undefined) return NO_DEPLOYMENT;
   const cluster = new ExistingCluster(configuration.join.split(","), log, undefined, () =>
     joinCredentials(configuration),

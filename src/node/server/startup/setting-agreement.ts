@@ -1,6 +1,6 @@
 import { createHash } from "node:crypto";
 import type { Logger } from "../../../core/kernel/logger.ts";
-import type { NodeConfiguration } from "../configuration.ts";
+import type { NodeConfiguration } from "../assembly/configuration.ts";
 
 const DIGEST_BYTES = 2;
 

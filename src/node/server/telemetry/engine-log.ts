@@ -5,7 +5,7 @@ import type { SnapshotEvent } from "../../engine/snapshots/group-snapshots.ts";
 import { systemClock } from "../../io/clocks.ts";
 import { unreachable } from "../../../core/kernel/assert.ts";
 import { CONTROL_GROUP, type ReplicaId } from "../../../core/raft/types.ts";
-import type { NodeConfiguration } from "../configuration.ts";
+import type { BaseConfiguration } from "../configuration.ts";
 import { TurnWarnings } from "./logging.ts";
 
 /** Long turns are normal while the JIT compiler warms up. */
@@ -13,7 +13,7 @@ const WARM_UP_MS = 10_000;
 
 /** The engine's events that a node only logs. */
 export function loggedEvents(
-  { electionTimeoutMs }: NodeConfiguration,
+  { electionTimeoutMs }: BaseConfiguration,
   directory: string,
   log: Logger,
   nodeIdOf: (replica: ReplicaId) => string | undefined,

@@ -1,5 +1,3 @@
-import type { Histogram } from "../cluster/control-group.ts";
-
 export const contentTypes = {
   prometheus: "text/plain; version=0.0.4; charset=utf-8",
   openmetrics: "application/openmetrics-text; version=1.0.0; charset=utf-8",
@@ -81,4 +79,26 @@ export class Exposition {
 
 function escaped(text: string): string {
   return text.replace(/[\\"\n]/g, (character) => (character === "\n" ? "\\n" : `\\${character}`));
+}
+
+export interface Histogram {
+  /** Upper bounds, ascending. */
+  readonly bounds: readonly number[];
+  /** Non-cumulative counts per bound, followed by one overflow bucket. */
+  readonly buckets: readonly number[];
+  readonly count: number;
+  readonly sum: number;
+}
+
+/** Whether the scraper may see the name of a queue, a job queue or a topic, or a cache key. */
+export type MayShow = (name: string, scope?: "jobs" | "topics") => boolean;
+
+/** A subsystem's part of a scrape. */
+export interface SubsystemMetrics {
+  /** The metrics that appear in both the text format and the JSON format. */
+  figures?(): readonly Figure[];
+  /** Adds the series that appear only in the text format. */
+  text?(page: Exposition, mayShow: MayShow): void | Promise<void>;
+  /** Returns the fields that appear only in the JSON format. */
+  json?(mayShow: MayShow): Record<string, unknown>;
 }

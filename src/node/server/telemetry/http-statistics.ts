@@ -2,7 +2,7 @@ import type { ApiError } from "../../../api/errors.ts";
 import type { Access, Operation } from "../../../api/operation.ts";
 import type { limits } from "../../../core/kernel/limits.ts";
 import type { nodeLimits } from "../../limits.ts";
-import type { Histogram } from "../cluster/control-group.ts";
+import type { Histogram } from "./exposition.ts";
 
 /** The limits of docs/reference/limits.md that `mufakat_limit_hits_total` counts. */
 export const CLIENT_LIMITS = [

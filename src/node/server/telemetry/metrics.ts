@@ -1,24 +1,20 @@
 import { REFUSAL_REASONS } from "../../io/peer/options.ts";
 import type { GroupStatus, NodeStatistics, NodeStatus } from "../cluster/control-group.ts";
 import { certificateFigures } from "../tls/tls-metrics.ts";
-import { Exposition, type Figure, labels, NO_LABELS, seriesBy, type TextFormat } from "./exposition.ts";
+import {
+  Exposition,
+  type Figure,
+  labels,
+  type MayShow,
+  NO_LABELS,
+  seriesBy,
+  type SubsystemMetrics,
+  type TextFormat,
+} from "./exposition.ts";
 import type { HttpStatistics } from "./http-statistics.ts";
 import { groupFigures, nodeFigures } from "./metric-figures.ts";
 import { addInsecure, addRequests } from "./request-metrics.ts";
 import type { SpanCounts } from "./tracing/otlp-tracer.ts";
-
-/** Whether the scraper may see the name of a queue, a job queue or a topic, or a cache key. */
-export type MayShow = (name: string, scope?: "jobs" | "topics") => boolean;
-
-/** A subsystem's part of a scrape. */
-export interface SubsystemMetrics {
-  /** The metrics that appear in both the text format and the JSON format. */
-  figures?(): readonly Figure[];
-  /** Adds the series that appear only in the text format. */
-  text?(page: Exposition, mayShow: MayShow): void | Promise<void>;
-  /** Returns the fields that appear only in the JSON format. */
-  json?(mayShow: MayShow): Record<string, unknown>;
-}
 
 /** The objects that the node's own metrics are read from. */
 export interface MetricsSources {

@@ -1,6 +1,5 @@
-import type { Histogram } from "../cluster/control-group.ts";
+import { type Exposition, type Histogram, type Labels, labels, type Series, seriesBy } from "./exposition.ts";
 import type { HttpStatistics, RouteStatistics } from "./http-statistics.ts";
-import { type Exposition, type Labels, labels, type Series, seriesBy } from "./exposition.ts";
 
 type Pairs = Readonly<Record<string, string>>;
 

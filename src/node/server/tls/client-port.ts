@@ -1,7 +1,7 @@
 import { errorCode, messageOf } from "../../../core/kernel/thrown.ts";
 import { memberUrl } from "../../../library/client/member-url.ts";
 import { assert } from "../../../core/kernel/assert.ts";
-import { NO_SECURITY, type NodeConfiguration, type SecurityConfiguration } from "../configuration.ts";
+import { NO_SECURITY, type BaseConfiguration, type SecurityConfiguration } from "../configuration.ts";
 import { trustedByNode } from "../outgoing/credentials.ts";
 import type { DialMember } from "../outgoing/http-request.ts";
 import type { ClientTls, HttpServer } from "../http-server.ts";
@@ -48,7 +48,7 @@ export class ClientPort {
 
   /** @throws {StartError} */
   constructor(
-    { security = NO_SECURITY, listen, advertise }: NodeConfiguration,
+    { security = NO_SECURITY, listen, advertise }: BaseConfiguration,
     private readonly own: NodeTls | undefined,
   ) {
     this.security = security;

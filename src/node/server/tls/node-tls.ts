@@ -1,7 +1,7 @@
 import type { PeerTls } from "../../io/peer/options.ts";
 import { PEER_SERVER_NAME } from "../../io/peer/tls.ts";
 import { StartError } from "../../../core/kernel/start-error.ts";
-import type { NodeConfiguration, SecurityConfiguration } from "../configuration.ts";
+import type { BaseConfiguration, SecurityConfiguration } from "../configuration.ts";
 import { type Expiry, expiryOf, expiryWarning } from "./expiry.ts";
 import { FollowedFiles, type RefreshOptions } from "./followed-files.ts";
 import { type NodeCertificate, readNodeCertificate, renewalAdvice } from "./node-certificate.ts";
@@ -41,7 +41,7 @@ export class NodeTls {
   }
 
   /** @returns undefined if no port uses the node's certificate @throws {StartError} */
-  static open({ nodeId, security }: Pick<NodeConfiguration, "nodeId" | "security">): NodeTls | undefined {
+  static open({ nodeId, security }: Pick<BaseConfiguration, "nodeId" | "security">): NodeTls | undefined {
     if (security?.tlsFile === undefined) return undefined;
     const servesClients = security.clientTls !== "off" && security.outsideFiles === undefined;
     if (security.peerTls === "off" && !servesClients) return undefined;

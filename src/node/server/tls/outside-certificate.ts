@@ -1,13 +1,8 @@
 import type { X509Certificate } from "node:crypto";
 import { certifiedHosts, validityFault } from "../../io/crypto/certificates.ts";
 import { StartError } from "../../../core/kernel/start-error.ts";
+import type { OutsideFiles } from "../configuration.ts";
 import { certificatesPem, checkKeyFileMode, keyPem, readPemFile } from "./pem-file.ts";
-
-/** The paths of `--client-cert` and `--client-key`, or of `--redis-cert` and `--redis-key`. They may name the same file. */
-export interface OutsideFiles {
-  readonly cert: string;
-  readonly key: string;
-}
 
 /** A certificate for the client port or for Redis that the cluster's CA did not issue. It holds the key, so it must never be logged. */
 export interface OutsideCertificate {

@@ -2,8 +2,7 @@ import { ageMs } from "../../../core/queue/views.ts";
 import type { TopicView } from "../../../core/topics/fields.ts";
 import type { TopicTable } from "../../../core/topics/table.ts";
 import { listTopics } from "../../../core/topics/views.ts";
-import { labels } from "../telemetry/exposition.ts";
-import type { SubsystemMetrics } from "../telemetry/metrics.ts";
+import { labels, type SubsystemMetrics } from "../telemetry/exposition.ts";
 import type { TopicShard } from "./topic-shards.ts";
 
 /** What this node has served since it started. */

@@ -1,9 +1,9 @@
 import { ApiError } from "../../../api/errors.ts";
 import { DEFAULT_METRICS_QUEUES } from "../configuration.ts";
 import { toQueueError } from "../queues/embedded/shard-client.ts";
-import type { QueueSubsystem } from "../queues/open.ts";
+import type { QueueContext, QueueSubsystem } from "../queues/open.ts";
 import { queueApiError } from "../queues/operations/store.ts";
-import type { NodeContext, Subsystem } from "../subsystem.ts";
+import type { Subsystem } from "../subsystem.ts";
 import { Forwarder } from "./forwarder.ts";
 import { topicMetrics } from "./metrics.ts";
 import { eventOperations, topicOperations } from "./operations.ts";
@@ -11,7 +11,7 @@ import { TopicReader } from "./reader.ts";
 import { TopicShards } from "./topic-shards.ts";
 
 /** Topics, which live in the shards of the queues. */
-export function openTopics(context: NodeContext, { shards: hosted }: QueueSubsystem): Subsystem {
+export function openTopics(context: QueueContext, { shards: hosted }: QueueSubsystem): Subsystem {
   const { clock, engine, group, log, queueStore: redis } = context;
   const wallMs = (): number => clock.wallMs();
   const shards = new TopicShards(hosted, wallMs);

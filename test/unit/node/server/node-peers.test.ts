@@ -3,11 +3,8 @@ import { expect, spyOn, test } from "bun:test";
 import type { HostPort } from "../../../../src/api/text/addresses.ts";
 import type { DataDirectory } from "../../../../src/node/io/disk/data-directory.ts";
 import { frameTypes } from "../../../../src/node/io/peer/frames.ts";
-import {
-  type CacheConfiguration,
-  DEFAULT_CACHE,
-  type NodeConfiguration,
-} from "../../../../src/node/server/configuration.ts";
+import type { NodeConfiguration } from "../../../../src/node/server/assembly/configuration.ts";
+import { type CacheConfiguration, DEFAULT_CACHE } from "../../../../src/node/server/configuration.ts";
 import { AllowedTargets } from "../../../../src/node/server/push/allowed-targets.ts";
 import { FirstContact } from "../../../../src/node/server/startup/first-contact.ts";
 import { NodePeers, type PeerOwner } from "../../../../src/node/server/startup/node-peers.ts";

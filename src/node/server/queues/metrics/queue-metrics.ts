@@ -1,8 +1,7 @@
 import { fillOf } from "../../../../core/queue/bounds.ts";
 import type { QueueStatistics } from "../../../../core/queue/types.ts";
-import { type Exposition, seriesBy } from "../../telemetry/exposition.ts";
+import { type Exposition, seriesBy, type SubsystemMetrics } from "../../telemetry/exposition.ts";
 import type { QueueReport, QueueSurvey } from "./queue-survey.ts";
-import type { SubsystemMetrics } from "../../telemetry/metrics.ts";
 
 type QueueFigure = readonly [
   name: string,

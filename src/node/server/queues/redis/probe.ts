@@ -5,7 +5,7 @@ import { RedisHealth } from "../../../io/redis/health.ts";
 import type { RedisUse } from "../../../io/redis/permissions.ts";
 import { RedisRouter } from "../../../io/redis/router.ts";
 import { StartError } from "../../../../core/kernel/start-error.ts";
-import type { NodeConfiguration } from "../../configuration.ts";
+import type { BaseConfiguration } from "../../configuration.ts";
 import { openRedisAccess } from "../../startup/redis-access.ts";
 import { redisView } from "../../redis-health.ts";
 
@@ -28,7 +28,7 @@ export interface RedisProbes {
 
 /** @param log gets the warnings about the node's own files */
 export async function probeStores(
-  configuration: NodeConfiguration,
+  configuration: BaseConfiguration,
   clusterName: string,
   log: Logger,
 ): Promise<RedisProbes> {

@@ -5,7 +5,8 @@ import { formatHostPort, type HostPort } from "../../../../api/text/addresses.ts
 import type { Counters, RouteCounts } from "../../../../core/kernel/rates.ts";
 import { residentBytes } from "../../../io/process-memory.ts";
 import type { CacheSubsystem } from "../../cache/open.ts";
-import type { Histogram, NodeStatistics, NodeStatus } from "../../cluster/control-group.ts";
+import type { NodeStatistics, NodeStatus } from "../../cluster/control-group.ts";
+import type { Histogram } from "../exposition.ts";
 import type { HttpStatistics, RequestDurations, RouteStatistics } from "../http-statistics.ts";
 import type { LedgerService } from "../../ledger/ledger-service.ts";
 import { statusOf } from "../../ledger/status.ts";

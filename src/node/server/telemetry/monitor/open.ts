@@ -1,8 +1,19 @@
 import type { CacheSubsystem } from "../../cache/open.ts";
+import type { NodeStatistics } from "../../cluster/control-group.ts";
 import type { LedgerService } from "../../ledger/ledger-service.ts";
 import type { NodeContext, Subsystem } from "../../subsystem.ts";
+import type { HttpStatistics } from "../http-statistics.ts";
+import type { SeriesFiles } from "../time-series/series-files.ts";
 import { Monitor } from "./monitor.ts";
 import { monitorOperations } from "./operations.ts";
+
+/** What the dashboard's figures need beyond the common context. */
+export interface MonitorContext extends NodeContext {
+  /** The counters that the dashboard shows. */
+  readonly counters?: { readonly http: HttpStatistics; readonly statistics: () => NodeStatistics };
+  /** Opens the files that keep the history of one kind of queue. */
+  readonly openSeriesFiles?: (kind: string) => SeriesFiles;
+}
 
 export interface MonitorSubsystem extends Subsystem {
   /** Undefined if the node has no counters. */
@@ -11,7 +22,7 @@ export interface MonitorSubsystem extends Subsystem {
 
 /** The figures and overviews that the dashboard reads. */
 export function openMonitor(
-  context: NodeContext,
+  context: MonitorContext,
   cache: CacheSubsystem,
   ledger: LedgerService | undefined,
 ): MonitorSubsystem {

@@ -1,10 +1,11 @@
 import { ApiError } from "../../../../api/errors.ts";
 import { jobTimeSeries, queueTimeSeries, type TimeSeriesReply } from "../../../../api/time-series.ts";
-import type { NodeContext, Subsystem } from "../../subsystem.ts";
+import type { Subsystem } from "../../subsystem.ts";
+import type { MonitorContext } from "../monitor/open.ts";
 import { jobQueues, messageQueues, Sampler } from "./sampler.ts";
 import type { Range } from "./series.ts";
 
-type Dependencies = Pick<NodeContext, "counters" | "openSeriesFiles"> & {
+type Dependencies = Pick<MonitorContext, "counters" | "openSeriesFiles"> & {
   readonly configuration: { readonly nodeId: string };
 };
 

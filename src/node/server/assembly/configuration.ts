@@ -1,0 +1,12 @@
+import type { BaseConfiguration } from "../configuration.ts";
+import type { LedgerConfiguration } from "../ledger/genesis.ts";
+import type { Adversaries } from "../ledger/ledger-service.ts";
+import type { AllowedTargets } from "../push/allowed-targets.ts";
+
+/** A node's validated settings. `settings/` builds them from flags, variables, a file and defaults. */
+export interface NodeConfiguration extends BaseConfiguration, LedgerConfiguration {
+  /** Where pushes may go. Without it, they go nowhere. */
+  readonly pushTo?: AllowedTargets | undefined;
+  /** Loads the simulated Byzantine behaviours. Set only by `--chaos`, which requires loopback addresses. */
+  readonly chaos?: (() => Promise<Adversaries>) | undefined;
+}

@@ -54,7 +54,7 @@ export class Applier<Result> {
   }
 
   /**
-   * Applies entries for its `fraction` of the budget, and at least one slice.
+   * Applies entries until the group's `fraction` of `APPLY_BUDGET_MS` is used up, but at least one slice.
    *
    * @throws {ApplyError} if the process must exit
    */
@@ -73,7 +73,7 @@ export class Applier<Result> {
     journal.end();
   }
 
-  /** Called after a snapshot replaced the state, possibly skipping the suspect entries. */
+  /** Called after a snapshot replaced the state. The snapshot may cover the entries that are suspected of a crash. */
   jumped(): void {
     this.forgetSuspect();
   }
@@ -89,7 +89,7 @@ export class Applier<Result> {
     return Math.min(this.deps.log.commitIndex, this.deps.log.durableIndex);
   }
 
-  /** Suspect entries are applied one per slice, so that the next crash identifies the entry. */
+  /** Entries suspected of a crash are applied one per slice, so that the next crash identifies the entry. */
   private lastOfSlice(first: number): number {
     const { suspect } = this;
     const last = Math.min(this.applicable, first + APPLY_ENTRIES - 1);

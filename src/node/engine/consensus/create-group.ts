@@ -90,7 +90,10 @@ export function createGroup<Command, Result>(
   return new GroupHost(group, raft, machine, ingress, barriers, transfers, deps, { ...apply, renew });
 }
 
-/** A replica that discards its log is treated as one that lost it (rule D7). */
+/**
+ * The hard state that a replica keeps when it discards its log. Like a replica that lost its log, it keeps its term and
+ * vote, and a `floor`: the position at which the log ended, by which it votes from then on (rule D7).
+ */
 function promisesOf({ term, vote, floor, log }: Raft): HardState {
   return { term, vote, floor: floor ?? { index: log.lastIndex, term: log.lastTerm } };
 }

@@ -1,22 +1,28 @@
 import { CONTROL_GROUP, type Configuration, type GroupId, type ReplicaId } from "../../../core/raft/types.ts";
 
-/** Ties the levels of a node's groups together, so that one node can hold them all. */
+/**
+ * Ties the feature levels of a node's groups together, so that `--hold-level` on one node keeps them all from rising.
+ */
 export interface LevelPolicy {
-  /** The level at which an operator holds the cluster through this node. */
+  /** The value of `--hold-level` on this node: the feature level above which the cluster must not rise. */
   readonly hold: number | undefined;
   /** The level that this node's replica of the control group has applied. */
   controlLevel(): number;
-  /** Whether the control group is new and about to rise, because all its replicas have announced a higher level. */
+  /**
+   * Whether the control group is new and about to raise its level, because all its replicas have announced a higher
+   * one.
+   */
   isFirstLevelDue(): boolean;
-  /** The clock from which a new cluster's numbers start. If it returns 0, they start at 1. */
+  /** The wall time from which a new cluster's fencing tokens and message numbers start. If it is 0, they start at 1. */
   wallMs(): number;
 }
 
 /**
  * The feature levels that this node and its connected peers announce (rule R7).
  *
- * A node that holds a level announces it as if it ran that release. The control group has a replica on every node, so
- * it cannot rise past the hold, even while that node is down. Shards never rise past the control group.
+ * A node with `--hold-level` announces that level, as if it ran the older release. The control group has a replica on
+ * every node, so its level cannot rise past the hold, even while that node is down. A shard's level never rises past
+ * the control group's.
  */
 export class FeatureLevels {
   private readonly peers = new Map<ReplicaId, number>();
@@ -27,7 +33,8 @@ export class FeatureLevels {
   constructor(readonly own: number) {}
 
   /**
-   * Never below the cluster's level. Otherwise a node whose hold came too late could never become a voter of a shard.
+   * The level that this node announces to its peers. A hold never lowers it below the cluster's present level.
+   * Otherwise a node whose hold was set after the cluster had risen could never become a voter of a shard.
    */
   get announced(): number {
     const { own, policy } = this;
@@ -53,7 +60,7 @@ export class FeatureLevels {
     return (this.peers.get(peer) ?? 0) >= level;
   }
 
-  /** Whether this node or a connected peer lacks `level`, or holds a lower one. */
+  /** Whether this node or a connected peer announces less than `level`, because of its release or a hold. */
   hasNodeBelow(level: number): boolean {
     return [this.announced, ...this.peers.values()].some((known) => known < level);
   }

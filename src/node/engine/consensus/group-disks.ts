@@ -7,7 +7,7 @@ import { type DiskWatch, ENTRY_BYTES } from "../disk-watch.ts";
 /** Whether this leader should append. `elsewhere`: its own disk is full, but a majority has room and will take over. */
 export type Admission = "yes" | "elsewhere" | "diskFull";
 
-/** A peer that is up has connected and reported within this time. */
+/** A voter that sends no disk report for this long counts as down. A running one connects and reports sooner. */
 const UNHEARD_MS = 2_000;
 
 /**
@@ -31,7 +31,10 @@ export class GroupDisks {
     this.selfVotes = voters.includes(this.self);
   }
 
-  /** Whether this node, or too many for a majority, cannot even write keepalives. Lease time must then stop. */
+  /**
+   * Whether even keepalives cannot be written, because this node's disk is exhausted or no majority has space left.
+   * Lease time must then stop, or leases would expire although their holders try to renew them.
+   */
   get isStalled(): boolean {
     const { node } = this;
     if (node.allHaveRoom) return false;
@@ -52,10 +55,11 @@ export class GroupDisks {
   }
 
   /**
-   * Whether the other voters with room for new data are no majority by themselves (rule D12). Call it regularly.
+   * Whether the group needs this node's disk for new data, because the other voters that have room do not form a
+   * majority (rule D12). Call it regularly, since it times how long reports have been missing.
    *
-   * A voter without a report counts as down only once the group has had a leader for a while. Otherwise a node that
-   * has just connected to its first peer would make the whole cluster refuse.
+   * A voter without a report counts as down only once the group has had a leader for a while. Otherwise a node that has
+   * just connected to its first peer would make the whole cluster refuse new data.
    */
   needsThisDisk(hasLeader: boolean, nowMs: number): boolean {
     let unheard = 0;
@@ -76,8 +80,8 @@ export class GroupDisks {
   }
 
   /**
-   * Called periodically on the leader. Halts lease time during a stall, and pauses replication to exhausted and
-   * suspended followers.
+   * Called periodically on the leader. Halts lease time while {@link isStalled}, and pauses replication to followers
+   * whose disk is exhausted, or that are suspended because their snapshots lag.
    */
   check(raft: Raft, isSuspended: (replica: ReplicaId) => boolean): void {
     raft.leaseTime.halted = this.isStalled;

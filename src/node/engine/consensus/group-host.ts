@@ -1,3 +1,22 @@
+/**
+ * This folder connects one Raft group to the engine. The pure Raft core is in `src/core/raft/`. `create-group.ts`
+ * recovers a group from disk, and `GroupHost` owns all its parts. docs/internals/architecture.md follows a request.
+ *
+ * A client's command is an *operation*. Each attempt to get it into the log is a *proposal*, and what the state machine
+ * emits for it is an *outcome*. An operation passes through four files:
+ *
+ * 1. `ingress.ts` numbers the operation, and retries it until it has an outcome. The state machine deduplicates.
+ * 2. `router.ts` takes the proposal to the leader, which may be this node.
+ * 3. `replica.ts` hands it to the leader's Raft, if the disks have room (`group-disks.ts`).
+ * 4. `applier.ts` applies the committed entry on every replica. The router returns the outcome to the ingress.
+ *
+ * A read appends nothing. It waits at a *read barrier* until this node has applied the leader's commit index
+ * (`read-barriers.ts`). A node that is not a voter of a shard is *outside* it, and cannot rely on a local replica. The
+ * leader *relays* that node's outcomes (`outcome-relay.ts`) and answers its reads (`queries.ts`).
+ *
+ * The other files change the membership (`membership.ts`), the leader (`transfers.ts`) and the feature level
+ * (`feature-levels.ts`, `leader-entries.ts`), or stop a faulty replica (`apply-journal.ts`, `state-agreement.ts`).
+ */
 import { generationOf } from "../../../core/raft/group-generation.ts";
 import type { ChunkOrder, Effects } from "../../../core/raft/outbox.ts";
 import type { FlushMark, Raft } from "../../../core/raft/raft.ts";
@@ -47,9 +66,6 @@ const EMPTY = new Uint8Array(0);
  * One Raft group on one node. The host connects the pure Raft core and the state machine to the engine, which calls
  * `receive`, `tick`, `pump`, `persisted` and `apply` in its turns.
  *
- * A proposal moves one way: {@link Ingress} → {@link Router} → {@link GroupReplica}. Once its entry is committed and
- * durable, the {@link Applier} runs it and the router takes the outcome back to the ingress.
- *
  * Every node has a host for every group. A host normally serves from its own replica. It is *outside* while the node is
  * not a voter of the shard, and then relies on the leader for results. It is *stopped* after a {@link GroupStop}, and
  * then votes and replicates but no longer applies.
@@ -74,7 +90,9 @@ export class GroupHost<Command, Result> {
   private readonly membership: Membership;
   private readonly inForce: MembersInForce;
   private members: Members;
-  /** The position in `voters` of the last transfer target of a stopped leader. */
+  /**
+   * The position in `voters` of the last node to which this replica, after it stopped, tried to transfer leadership.
+   */
   private requestedAt = 0;
 
   constructor(
@@ -171,7 +189,9 @@ export class GroupHost<Command, Result> {
     );
   }
 
-  /** Whether a request has not been answered, and may have to be sent again. Those in a lock's queue do not count. */
+  /**
+   * Whether a request is unanswered and may have to be sent again. Requests that wait in a lock's queue do not count.
+   */
   get isWaiting(): boolean {
     return this.router.isWaiting || this.membership.hasWork;
   }
@@ -267,7 +287,9 @@ export class GroupHost<Command, Result> {
     else this.entries.raiseFeatureLevel(this.group);
   }
 
-  /** Makes a leader react to full disks, its own or its peers' (rule D9), and hand over if it is unhealthy (rule R10). */
+  /**
+   * Makes a leader react to full disks, its own or its peers' (rule D9), and hand over if it is unhealthy (rule R10).
+   */
   checkHealth(nowMs: number): void {
     if (this.raft.role !== "leader") return;
     this.disks.check(this.raft, this.lagging.isSuspended);
@@ -321,9 +343,10 @@ export class GroupHost<Command, Result> {
   }
 
   /**
-   * Discards the log and state if a message comes from a later generation of the group, which they may contradict.
+   * Discards the log and state if a message comes from a later *generation* of the group. A lost shard is revived in a
+   * new generation, whose log may contradict this replica's.
    *
-   * @param term the message's term
+   * @param term the message's term, whose high part is the generation
    * @returns false if they cannot be discarded yet; the caller drops the message, and Raft resends it
    */
   enterGeneration(term: number): boolean {

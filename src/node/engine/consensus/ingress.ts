@@ -6,11 +6,11 @@ import { checkIngress, checkProposal, LEADER_OVERLOADED, type Priority, type Ref
 export interface Proposal {
   readonly ingress: number;
   readonly sequence: number;
-  /** Increases with every proposal from the ingress. The leader drops late copies and duplicates by it. */
+  /** Increases with every proposal from the ingress. The leader uses it to drop duplicates and delayed copies. */
   readonly attempt: number;
   readonly reserved: boolean;
   readonly payload: Uint8Array;
-  /** Set on its own node if the operation could undo a later one. */
+  /** Set if the operation could overwrite a later write of its client. It is not forwarded to the leader. */
   readonly sender?: Sender | undefined;
 }
 
@@ -49,7 +49,7 @@ export type Failed =
   | { readonly failure: "limit"; readonly refusal: Refusal };
 export type OperationFailure = Failed["failure"];
 
-/** `sent`: the leader may have the proposal. `unsent`: it is retried at the next pump. Other values are refusals. */
+/** `sent`: the leader may have the proposal. `unsent`: the next `pump` retries it. Other values are refusals. */
 export type AttemptResult = "sent" | "unsent" | Exclude<ProposalRefusal, "notLeader">;
 type Propose = (operation: Proposal) => AttemptResult;
 
@@ -58,20 +58,23 @@ export type Settle<Result> = (end: { result: Result } | Failed) => void;
 
 export interface OperationOptions {
   readonly idempotencyKey?: string | undefined;
-  /** Draws on the reserved tenth of every limit (rule R9). */
+  /** May use the tenth of every limit that is reserved for renewals and releases (rule R9). */
   readonly reserved?: boolean;
   /** The operation may acquire a hold or a place in a queue, which must be released if its client leaves (rule L7). */
   readonly cancellable?: boolean;
   /** How long the operation may wait in the state machine, in ms of lease time. */
   readonly waitMs?: number;
-  /** Once it is late, the operation is proposed no more (rule Q5). Not for an operation that may wait. */
+  /**
+   * Tells whether the client may have timed out and written again. The operation is then no longer proposed, because it
+   * could overwrite the newer value (rule Q5). Do not set it for an operation that may wait in the state machine.
+   */
   readonly sender?: Sender | undefined;
 }
 
 interface PendingOperation<Result> extends Proposal {
   attempt: number;
   readonly settle: Settle<Result> | undefined;
-  /** Cleared after its call. */
+  /** Cleared once it has been called, so that it runs at most once. */
   onQueued: (() => void) | undefined;
   readonly onProposed: (() => void) | undefined;
   readonly cancellable: boolean;
@@ -94,7 +97,10 @@ interface PendingOperation<Result> extends Proposal {
 export const LEADER_WAIT_MS = 5_000;
 /** An operation without an outcome is proposed again, under its id, after this long. */
 const REPROPOSE_MS = 1_000;
-/** It waits that long again for each such part of its size. Copies of large entries would swamp a log that is slow. */
+/**
+ * The retry delay grows by `REPROPOSE_MS` for each this many bytes of payload. Otherwise copies of large entries would
+ * swamp a log that is already slow.
+ */
 const REPROPOSE_BYTES = 256 * 1024;
 /** The retry delay after a refusal. It also paces registrations, in case two processes compete for one node id. */
 const REFUSED_RETRY_MS = 100;
@@ -131,9 +137,12 @@ export class Ingress<Command, Result> {
   private registering = 0;
   private registered = false;
   private registerNotBeforeMs = Number.NEGATIVE_INFINITY;
-  /** No attempt up to this one is still in flight, because the connection and the log preserve order. */
+  /**
+   * The highest attempt known to have been applied. The connection and the log preserve order, so no earlier attempt is
+   * still in flight.
+   */
   private arrivedAttempt = 0;
-  /** The outcomes so far, their number at the last sweep, and when a sweep last saw it grow. */
+  /** Tracks whether outcomes keep arriving: their count, the count at the last sweep, and when a sweep saw it grow. */
   private outcomes = 0;
   private sweptOutcomes = 0;
   private lastOutcomeMs = Number.NEGATIVE_INFINITY;
@@ -145,7 +154,7 @@ export class Ingress<Command, Result> {
     readonly protocol: OperationProtocol<Command, Result>,
   ) {}
 
-  /** Operations whose entries this node has not seen applied, cancels that wait for room included. */
+  /** The number of operations that this node has not seen applied, including cancels that are not submitted yet. */
   get outstandingCount(): number {
     return this.outstanding.size + this.cancels.size;
   }
@@ -237,7 +246,11 @@ export class Ingress<Command, Result> {
     this.submitCancels(nowMs);
   }
 
-  /** Calls `propose` for each operation that is due to be sent. @param isPaused leaves out those that are not reserved */
+  /**
+   * Calls `propose` for each operation that is due to be sent.
+   *
+   * @param isPaused writes are paused, so only reserved operations, such as renewals, are sent
+   */
   pump(nowMs: number, propose: Propose, isPaused = false): void {
     this.register(nowMs);
     this.submitCancels(nowMs);
@@ -296,7 +309,7 @@ export class Ingress<Command, Result> {
     );
   }
 
-  /** Handles attempts that the presumed leader refused. Operations that do not fail for it are retried later. */
+  /** Handles attempts that the presumed leader refused. Each operation either fails now or is retried after a delay. */
   refused(attempts: readonly RefusedAttempt[], reason: ProposalRefusal, nowMs: number): void {
     for (const { sequence, attempt } of attempts) {
       const operation = this.outstanding.get(sequence);
@@ -400,7 +413,8 @@ export class Ingress<Command, Result> {
 
   private offer(operation: PendingOperation<Result>, nowMs: number, propose: Propose): void {
     if (operation.sender?.isLate === true) {
-      // An earlier attempt may be committed already, so its outcome can still arrive.
+      // The client may have moved on, so send no further attempt. An earlier one may have committed, in which case its
+      // outcome can still arrive.
       if (operation.open.length > 0) operation.retryAtMs = Number.POSITIVE_INFINITY;
       else this.expire(operation, nowMs);
       return;
@@ -446,7 +460,7 @@ export class Ingress<Command, Result> {
       reason === "overloaded" ? { failure: "limit", refusal: LEADER_OVERLOADED } : { failure: "disk_full" };
     operation.refusal = failed;
     if (operation.open.length > 0) return;
-    // Operations waiting for the registration would only time out.
+    // The registration cannot be written, so fail the operations that wait for it instead of letting them time out.
     if (operation.sequence === this.registering && reason === "diskFull") this.refuseUnregistered();
     if (operation.reserved) return;
     this.forget(operation);

@@ -12,13 +12,19 @@ import type { GroupDisks } from "./group-disks.ts";
 import type { GroupDependencies } from "./group-dependencies.ts";
 import type { StateMachine } from "./state-machine.ts";
 
-/** The longest interval between time entries while the state depends on time, in ms. A restart loses that much (rule T1). */
+/**
+ * The longest interval between time entries while the state depends on time, in ms. Lease time resumes from the log
+ * after a restart, so it can fall back by this much (rule T1).
+ */
 const TIME_ENTRY_MS = 5_000;
-/** How long a new group holds its first commands for a replica that has not announced its level. */
+/** How long a new group delays its first commands while a replica has not announced its feature level. */
 const FIRST_LEVEL_MS = 2_000;
 const EMPTY = new Uint8Array(0);
 
-/** The entries that a leader proposes on its own: time entries, points and feature-level increases. */
+/**
+ * The entries that a leader proposes on its own. A `time` entry advances the state machine's clock, so that deadlines
+ * expire. A `point` entry makes every replica take a snapshot. A `feature` entry raises the feature level.
+ */
 export class LeaderEntries {
   /** The index of this leader's last time entry. */
   private timeIndex = 0;
@@ -29,7 +35,10 @@ export class LeaderEntries {
   private levelIndex = 0;
   /** When this replica first knew a leader. */
   private ledSinceMs = Number.POSITIVE_INFINITY;
-  /** This leader cannot decide on the first feature entry yet, because it waits for its log or the control group. */
+  /**
+   * Whether this leader cannot propose the first feature entry yet, because it is still applying its log or the control
+   * group has not raised its own level.
+   */
   private isLevelPostponed = false;
 
   constructor(
@@ -92,11 +101,12 @@ export class LeaderEntries {
     if (!raft.established) return;
     const { features, self } = this.node;
     const ceiling = features.ceiling(group);
-    // A shard cannot rise before the control group has.
+    // A shard cannot raise its feature level before the control group has.
     this.isLevelPostponed = ceiling === FIRST_FEATURE_LEVEL && features.policy?.isFirstLevelDue() === true;
     if (machine.featureLevel >= ceiling) return;
     if (raft.log.appliedIndex < this.levelIndex) return;
-    // A machine that still replays its log has the first level too, and a second time entry would move its numbers.
+    // A state machine that is still replaying its log also shows the first level, so it would be mistaken for a new
+    // one. A second entry with the wall time would then shift its tokens and message numbers.
     if (machine.featureLevel === FIRST_FEATURE_LEVEL && raft.log.term(raft.log.appliedIndex) !== raft.term) {
       this.isLevelPostponed = true;
       return;
@@ -105,8 +115,8 @@ export class LeaderEntries {
     if (level <= machine.featureLevel) return;
     if (raft.propose("feature", encodeFeatureLevel(level), true) !== "accepted") return;
     this.levelIndex = raft.log.lastIndex;
-    // Only a new control group has the first level. An earlier release must be able to decode the feature entry, so
-    // the time goes into an entry of its own.
+    // A new control group also logs the wall time, from which its numbers start. The time goes into a separate entry,
+    // because earlier releases must be able to decode the feature entry.
     if (
       machine.featureLevel !== FIRST_FEATURE_LEVEL ||
       !supports(level, capability.clockIds) ||

@@ -13,7 +13,9 @@ export interface Members {
    * unknown; the previous value then still applies.
    */
   readonly onlyVoter: ReplicaId | undefined;
-  /** The removal of any replica with a lower id that is not in `replicas` has committed. */
+  /**
+   * A replica whose id is below this and that is not in `replicas` has been removed, and that removal has committed.
+   */
   readonly settledBelow: ReplicaId;
 }
 
@@ -43,16 +45,19 @@ export class MembersInForce {
     return this.members;
   }
 
-  /** A voter is the only one from when that configuration is appended until one with a second voter commits. */
+  /**
+   * A voter counts as the sole voter from the moment that such a configuration is appended until a configuration with a
+   * second voter commits.
+   */
   private onlyVoter(): ReplicaId | undefined {
     const { log, repairing } = this.replica;
     const { index, configuration } = log.configurations.current;
-    // An initial member that lost its log sees only its initial configuration until it is repaired, although others have
-    // joined.
+    // The answer is unknown during a repair. An initial member that lost its log sees only its initial configuration,
+    // although other nodes may have joined since.
     if (repairing) return undefined;
     if (configuration.voters.length === 1) return configuration.voters[0];
-    // An uncommitted entry that adds the second voter may be rolled back. Just after a restart, the commit index is
-    // unknown.
+    // The answer is unknown until the configuration commits, because the entry that adds the second voter may be rolled
+    // back. Just after a restart, the commit index is not known either.
     return index <= log.commitIndex ? 0 : undefined;
   }
 }

@@ -75,13 +75,13 @@ const WORK_MS = 6_000;
 const RETRY_MS = 500;
 /** How long the requester of a removal may still retry with a new leader. */
 const ABANDONED_MS = MEMBERSHIP_WAIT_MS + 2 * RETRY_MS;
-/** Ample time between the two requests of a replacement: the removal of a lost node, and its addition. */
+/** An upper bound on the time between the two requests that replace a lost node: its removal and its addition. */
 const REPLACEMENT_GAP_MS = 2_000;
 /** The fewest voters that tolerate the loss of one. */
 const SAFE_VOTERS = 3;
 /** Requests come only from operators and joining nodes, so they are few. */
 const MAX_REQUESTS = 64;
-/** Far more requests than can end while a duplicate is in flight. */
+/** How many results are kept to answer duplicates. Far fewer requests can end while a duplicate is in flight. */
 const MAX_ENDED = 256;
 
 /**
@@ -97,7 +97,10 @@ export class Membership {
   private endedTerm = 0;
   /** Since when a replica has been marked as leaving without a pending request to remove it. */
   private abandonedSinceMs: number | undefined;
-  /** Until then, no other node begins to leave: the shards may need it until a lost node's replacement has joined. */
+  /**
+   * Until this time, only a lost node is marked as leaving. The removal of a lost node has just been requested, and the
+   * shards may need the other nodes until its replacement has joined.
+   */
   private replacingUntilMs = 0;
   private nextId: number;
 
@@ -263,7 +266,8 @@ export class Membership {
         return undefined;
       }
     }
-    // Wait for the shards to release the node. One in which it is one of two voters would never commit again (rule R6).
+    // Wait until every shard has removed the node. A shard in which it is one of two voters would otherwise never
+    // commit again (rule R6).
     if (change.type === "remove" && !deps.mayLeave(change.replica, isLost)) return undefined;
     if (change.type === "remove" && change.replica === self && this.givesWay(work)) return undefined;
     if (raft.proposeConfiguration(next.configuration) === "accepted") work.proposed = true;
@@ -271,8 +275,9 @@ export class Membership {
   }
 
   /**
-   * One node leaves at a time. Otherwise the last two nodes could both be leaving, and pass leadership back and forth
-   * indefinitely. A node that is down takes the turn of a running one, whose shards may be waiting for that very node.
+   * Whether the removal must wait because another node is already leaving. If the last two nodes were both leaving,
+   * they would pass leadership back and forth indefinitely. The exception is a node that is down: it goes ahead of a
+   * running one, because the shards of the running node may be waiting for that removal.
    */
   private waitsForLeaver(replica: ReplicaId): boolean {
     const { leaving } = this.raft.configuration.facts ?? {};
@@ -300,7 +305,8 @@ export class Membership {
     const { configuration } = raft;
     const { facts } = configuration;
     const before = facts?.replicaCount;
-    // An idle leader's proposal has committed. Proposing it again could undo the change of a concurrent request.
+    // This runs only while no configuration is uncommitted, so an earlier proposal has committed. Proposing it again
+    // could undo the change of a concurrent request.
     if (work.proposed || before === count || (isDefault && before !== undefined)) return { type: "done", replica: 0 };
     if (isLate) return unfinished(work.query, false);
     if (facts === undefined || !supports(deps.featureLevel(), capability.replicaCount)) {
@@ -346,7 +352,8 @@ export class Membership {
     if (!voters.includes(replica) || !this.isThere(replica)) return false;
     const others = voters.filter((other) => other !== replica);
     if (others.some((other) => raft.follower(other)?.repairing === true)) return true;
-    // A place reserved for a future node does not delay the removal if enough voters remain.
+    // Wait for learners to be promoted. A learner that is not connected, such as a place reserved for a future node,
+    // delays the removal only if too few voters would remain.
     return learners.some((learner) => this.isThere(learner) || others.length < SAFE_VOTERS);
   }
 

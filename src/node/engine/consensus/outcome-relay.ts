@@ -5,7 +5,10 @@ import type { RelayedOutcome } from "../shards/shard-messages.ts";
 
 /** A message of outcomes is sent once its results reach this size. */
 const MESSAGE_BYTES = 256 * 1024;
-/** A peer that needs the relay asks for it before all its proposals, and one that may soon need it asks regularly. */
+/**
+ * A subscription that is not renewed for this long ends with the peer's next proposal. A peer that needs the relay
+ * renews it before each batch of proposals, and a peer that may soon be suspended renews it regularly.
+ */
 const FOLLOW_MS = 10_000;
 
 /**
@@ -31,7 +34,10 @@ export class OutcomeRelay<Result> {
     this.requestedAtMs.set(peer, nowMs);
   }
 
-  /** Ends the relay for a peer that learns its outcomes from its own replica again. */
+  /**
+   * Called for each batch of proposals from a peer. If the peer has not subscribed recently, it learns its outcomes
+   * from its own replica again, so the relay ends.
+   */
   proposed(peer: ReplicaId, nowMs: number): void {
     if (nowMs - (this.requestedAtMs.get(peer) ?? nowMs) > FOLLOW_MS) this.forget(peer);
   }

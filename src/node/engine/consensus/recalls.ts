@@ -11,9 +11,9 @@ interface Forwarded {
 }
 
 /**
- * Takes back forwarded operations that could undo a later one (rule Q5). TCP would deliver them when a cut in the
- * network has healed, seconds after their clients have given up. Resetting the connection discards them in the kernel.
- * The ingress then proposes again whatever is not late.
+ * Takes back forwarded writes that could overwrite a later write (rule Q5). After a network partition heals, TCP would
+ * still deliver them, seconds after their clients have given up. Resetting the connection discards them from the
+ * kernel's buffer. The ingress then proposes again those whose clients are still waiting.
  */
 export class Recalls {
   private forwarded: Forwarded[] = [];
@@ -27,7 +27,9 @@ export class Recalls {
     this.forwarded.push(forwarded);
   }
 
-  /** Resets the connections to silent leaders. A leader that is only slow still sends heartbeats, so it is spared. */
+  /**
+   * Resets the connections to silent leaders. A leader that is only slow still sends heartbeats, so it is not reset.
+   */
   sweep(nowMs: number): void {
     if (this.forwarded.length === 0) return;
     this.forwarded = this.forwarded.filter(({ sequence }) => this.isOutstanding(sequence));

@@ -39,7 +39,7 @@ export class GroupReplica {
     if (admission !== "yes") return admission === "elsewhere" ? "notLeader" : admission;
     const proposed = this.raft.propose("command", payload, reserved);
     if (proposed !== "noRoom") return proposed;
-    // Without a disk error the next segment is merely late. "notLeader" makes the ingress retry.
+    // Without a disk error, the log's next segment is just not ready yet. "notLeader" makes the ingress retry.
     return disk.refusal === undefined ? "notLeader" : "diskFull";
   }
 

@@ -21,7 +21,7 @@ type RouterMessage = Extract<
 
 /** A message of forwarded proposals is sent once its payloads reach this size. */
 const FORWARD_BYTES = 256 * 1024;
-/** Writes pass for at least this long between two pauses, however many replicas ask for one. */
+/** The minimum gap between two write pauses, so that writes make progress however many replicas ask for a pause. */
 const BETWEEN_PAUSES_MS = 50;
 
 /**
@@ -42,15 +42,18 @@ export class Router<Command, Result> {
   private readonly relay: OutcomeRelay<Result>;
   /** Each peer's ingress and its latest attempt, so that an attempt is proposed or refused only once. */
   private readonly attempts = new Map<ReplicaId, { readonly ingress: number; last: number }>();
-  /** Forwarded proposals that arrived during a pause. A refusal would delay them until the peer's next retry. */
+  /**
+   * Forwarded proposals that arrived while the group was paused for a backup. They are held and not refused, because a
+   * refusal would delay them until the peer's next retry.
+   */
   private held: { readonly peer: ReplicaId; readonly proposals: readonly Proposal[] }[] = [];
   /** Whether this node is not a voter of the shard. */
   isOutside = false;
   /** The leader, while this node's requests are relayed. */
   private relayer: ShardLeader | undefined;
-  /** Until then, a voter relies on the leader instead of its own replica. */
+  /** Until this time, the local replica counts as suspended, and the leader relays this node's outcomes and reads. */
   relayedUntilMs = Number.NEGATIVE_INFINITY;
-  /** Until then, only reserved proposals leave the ingress. */
+  /** Until this time, writes are paused: only reserved proposals, such as renewals, leave the ingress. */
   private pausedUntilMs = Number.NEGATIVE_INFINITY;
 
   constructor(
@@ -93,7 +96,11 @@ export class Router<Command, Result> {
 
   // Requests of this node, on their way to the leader.
 
-  /** Holds this node's writes back while a replica's snapshots catch up (rule D11). @returns false if it is too soon */
+  /**
+   * Pauses this node's writes while a replica's snapshots catch up (rule D11).
+   *
+   * @returns false if the previous pause has not ended, or has only just ended
+   */
   pause(pauseMs: number, nowMs: number): boolean {
     if (nowMs < this.pausedUntilMs + BETWEEN_PAUSES_MS) return false;
     this.pausedUntilMs = nowMs + Math.min(pauseMs, nodeLimits.maxWritePauseMs);
@@ -117,7 +124,7 @@ export class Router<Command, Result> {
   private pumpHere(nowMs: number): void {
     if (!this.replica.raft.isPaused) this.ingress.pump(nowMs, this.proposeHere, nowMs < this.pausedUntilMs);
     this.barriers.pump(nowMs, this.readHere);
-    // Queries can be left over from when this node was outside.
+    // Queries can be left over from when this node was not a voter of the group.
     this.queries.pump(nowMs, this.answerHere);
   }
 
@@ -200,7 +207,7 @@ export class Router<Command, Result> {
     }
   }
 
-  /** Proposes what peers have forwarded during a pause, which has ended. */
+  /** Call when a backup's pause ends. Proposes what the peers forwarded during the pause. */
   proposeHeld(): void {
     const { held } = this;
     this.held = [];

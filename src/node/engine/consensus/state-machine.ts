@@ -20,7 +20,10 @@ export interface StateMachine<Result> {
   apply(entry: Entry, emit: (outcome: Outcome<Result>) => void): void;
   /** Earliest lease time at which a time entry would expire something, in ms; undefined when nothing is pending. */
   nextDeadlineMs(): number | undefined;
-  /** Whether the state has ages or windows without a deadline. The leader then logs the time regularly (rule T1). */
+  /**
+   * Whether the state depends on elapsed time even without a deadline, as ages and rate windows do. The leader then
+   * appends time entries regularly (rule T1).
+   */
   readonly countsTime?: boolean;
   /** A digest of the whole state, for comparing replicas. */
   digest(): string;
@@ -38,16 +41,16 @@ export interface StateMachine<Result> {
    * without it is never encoded on the loop.
    */
   readonly records?: number | undefined;
-  /** Those of the {@link records} that {@link freeze} leaves to be encoded later. */
+  /** How many of the {@link records} can be encoded in later turns after {@link freeze}, while entries are applied. */
   readonly frozenRecords?: number | undefined;
-  /** Those of the other {@link records} that only refer to a page. */
+  /** How many of the {@link records} that are not frozen are only references to a page, and so are cheap to encode. */
   readonly pageRecords?: number | undefined;
   readonly backlog?: Backlog | undefined;
-  /** Grows with each change of the state, and so with the time that a replay takes. It starts anywhere. */
+  /** A counter of state changes, used to estimate how long a replay takes. Only differences are meaningful. */
   readonly changes?: number | undefined;
   /** The bytes of clients' data that the state keeps in memory beside its records. */
   readonly bodyBytes?: number | undefined;
-  /** Where the state keeps what is not in memory. */
+  /** The file that holds the state's pages, which are the parts that it does not keep in memory. */
   readonly pageFile?: PageFile | undefined;
   /**
    * The whole state as of the last applied entry, as pages and pieces of at most `limits.maxSnapshotChunkBytes`. No

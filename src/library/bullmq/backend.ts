@@ -39,8 +39,9 @@ import { type Finished, Work } from "./work.ts";
 import { type FlowEntry, Writes } from "./writes.ts";
 
 /**
- * BullMQ's backend for one queue. It owns the lifecycle, and forwards BullMQ's other calls to six parts. It forwards
- * with methods instead of bound fields, because a FlowProducer creates a backend for every job of a flow.
+ * BullMQ's backend for one queue. It owns the lifecycle, and forwards BullMQ's other calls to `Reads`, `Writes`,
+ * `Schedulers`, `Fetches`, `Work` and `EventStream`. It forwards with methods instead of bound fields, because a
+ * FlowProducer creates a backend for every job of a flow, so construction must be cheap.
  *
  * It must have no member `client` or `connection`, by which bull-board recognises Redis and PostgreSQL.
  */
@@ -64,7 +65,7 @@ export class JobBackend extends EventEmitter implements IQueueBackend {
   private readonly events: EventStream;
   private ready: Promise<void> | undefined;
   private name: string | undefined;
-  /** Set once the backend is listed. */
+  /** Set once this backend has been added to the queue's list of workers and listeners. */
   private entry: ClientEntry | undefined;
 
   /** @param queueName is empty for a FlowProducer */
@@ -112,8 +113,9 @@ export class JobBackend extends EventEmitter implements IQueueBackend {
   }
 
   /**
-   * Lists this backend for `getWorkers` and `getQueueEvents`, from when it is ready until it closes. QueueEvents calls
-   * this as it begins to run, so its "from now" is fixed again.
+   * Adds this backend to the results of `getWorkers` and `getQueueEvents`, from when it is ready until it closes.
+   * QueueEvents calls this when it starts to run. Resetting `ready` makes the backend look up the latest event again,
+   * so that the listener gets only the events from that moment on.
    */
   async setName(name: string): Promise<void> {
     this.name = name;
@@ -156,7 +158,7 @@ export class JobBackend extends EventEmitter implements IQueueBackend {
     return result.type === "count" && result.count === 1;
   }
 
-  /** Waits for active jobs that were cancelled with a number above `after`. */
+  /** Long-polls for cancellations of active jobs. Cancellations are numbered, and `after` is the last one seen. */
   cancellations(after: number): Promise<AnswerOf<"cancellations">> {
     const { session, prefix, name: queue } = this.queue;
     return session.wait(prefix, { type: "cancellations", queue, after }, limits.maxWaitMs, session.signal);
@@ -167,12 +169,12 @@ export class JobBackend extends EventEmitter implements IQueueBackend {
     await this.queue.execute({ type: "beginMove", queue: this.queue.name });
   }
 
-  /** Writes for `moveJobs`. */
+  /** Applies one write step of `moveJobs` to this queue. */
   transfer(step: TransferStep): Promise<JobResult> {
     return this.queue.execute({ type: "transfer", queue: this.queue.name, step });
   }
 
-  /** Reads for `moveJobs`. */
+  /** Reads jobs, or a scheduler's latest job id, with the internal state that `moveJobs` needs to copy them. */
   export(ids: readonly string[], scheduler = ""): Promise<AnswerOf<"export">> {
     return this.queue.query({ type: "export", queue: this.queue.name, ids, scheduler });
   }

@@ -7,14 +7,17 @@ import type { RemoteQueue } from "./remote-queue.ts";
 import { after } from "./session.ts";
 import type { LoopToken, Slots } from "./slots.ts";
 
-/** A cluster that knows no batches is asked again after this time, because it may have been upgraded. */
+/** If the cluster does not support batch claims, check again after this time, because it may have been upgraded. */
 const RETRY_MS = 60_000;
-/** The longest that a Worker leaves the rest of a burst to other workers, which may be busy or dead. */
+/** The longest that a Worker holds off its next claim to leave jobs to other workers, which may be busy or dead. */
 const MAX_YIELD_MS = 100;
-/** A processor that blocks the event loop delays the fetches. No lock is renewed meanwhile, so the jobs go back. */
+/**
+ * The longest that claimed jobs wait for the Worker to fetch them. A processor that blocks the event loop delays the
+ * fetches. The jobs' locks are not renewed meanwhile, so after this time the jobs are returned to the queue.
+ */
 const MAX_HANDOVER_MS = 1_000;
 
-/** What a batch answers to the Worker's next fetches, which follow within one turn of the event loop. */
+/** The jobs of a batch claim, held for the Worker's next fetches, which follow within one turn of the event loop. */
 interface Handover {
   readonly answers: { readonly token: string; readonly job: JobView | undefined }[];
   readonly limitedMs: number;
@@ -23,16 +26,19 @@ interface Handover {
 }
 
 /**
- * Fills a Worker's free slots with one commit (rule J7). A Worker fetches for one slot after another, so a claim locks
- * its jobs with the tokens of the fetches that will follow. The jobs that the Worker does not fetch at once go back.
+ * Fills a Worker's free slots with one commit (rule J7). A *slot* is one unit of the Worker's concurrency.
+ *
+ * BullMQ fetches one job at a time, each with a lock token that ends in a counter. A batch claim predicts the tokens of
+ * the following fetches, and locks one job with each. Jobs that the Worker does not fetch at once are returned to the
+ * queue.
  */
 export class BatchClaims {
-  /** Whether the cluster is known to have the feature level for shares. */
+  /** Whether the cluster is known to support batch claims. */
   isSupported = false;
   /** How many jobs were waiting when the Worker was last woken, or 0 if it has claimed since. */
   seen = 0;
   private retryAtMs = -Infinity;
-  /** Pending from a claim until its jobs are handed over or on their way back. */
+  /** Pending from the start of a claim until its jobs have been handed to the Worker or are being returned. */
   private current: Promise<void> | undefined;
   private handover: Handover | undefined;
   private mayYield = false;
@@ -44,12 +50,12 @@ export class BatchClaims {
     private readonly slots: Slots,
   ) {}
 
-  /** Whether jobs may be claimed that have not been handed over. */
+  /** Whether a batch claim is in flight, or holds jobs that the Worker has not fetched yet. */
   get isUnderWay(): boolean {
     return this.current !== undefined;
   }
 
-  /** Asks a query, because a refused command would also fail the others in its request. */
+  /** Probes with a query instead of a command, because a refused command would also fail the others in its request. */
   async checkSupport(signal: AbortSignal): Promise<void> {
     if (this.isSupported || performance.now() < this.retryAtMs) return;
     const { session, prefix, name: queue } = this.queue;
@@ -61,7 +67,7 @@ export class BatchClaims {
     }
   }
 
-  /** @returns whether the error says that the cluster knows no batches */
+  /** @returns whether the error means that the cluster does not support batch claims */
   noteRefusal(error: unknown): boolean {
     if (!isUnsupported(error)) return false;
     this.isSupported = false;
@@ -70,7 +76,10 @@ export class BatchClaims {
     return true;
   }
 
-  /** Sends a command that claims. It waits for a batch that is under way, whose earlier jobs might yet go back. */
+  /**
+   * Sends a command that claims jobs. It first waits for any batch claim in progress, which may still return jobs to
+   * the queue. Those jobs are older, and would otherwise be overtaken.
+   */
   async inOrder<Result>(send: () => Promise<Result>): Promise<Result> {
     while (this.current !== undefined) await this.current;
     // Each result must take the same number of microtasks from here on, or the jobs of one reply would change places.
@@ -92,7 +101,8 @@ export class BatchClaims {
       throw error;
     }
     const { jobs, limitedMs, hasMore, isDivided } = batch;
-    // The same reply may have had earlier jobs for other slots, which take longer on their way through BullMQ.
+    // Wait one turn to keep jobs in order. The same reply may have carried older jobs for other slots, which take more
+    // steps through BullMQ before they reach the processor.
     if (jobs.length > 0) await new Promise<void>((resolve) => queue.session.defer(resolve));
     const nowMs = performance.now();
     const isLast = jobs.length === 0 || !hasMore || limitedMs > 0;
@@ -100,7 +110,8 @@ export class BatchClaims {
     if (isDivided && !isLast) this.yieldUntilMs = nowMs + Math.min((jobs.length - 1) * (nowMs - sentMs), MAX_YIELD_MS);
 
     const answers = nexts.map((job, at) => ({ token: `${first.tokenStem}${first.firstToken + at}`, job }));
-    // The locks began with the commit. After a late reply, other workers may have taken the jobs over.
+    // The locks have been running since the commit. If the reply was slow, they may have expired, and other workers may
+    // have taken the jobs. So the handover also ends a quarter of the lock duration after the claim was sent.
     const untilMs = Math.min(nowMs + MAX_HANDOVER_MS, sentMs + terms.lockMs / 4);
     const handover = { answers, limitedMs, untilMs, end };
     this.handover = handover;
@@ -108,7 +119,7 @@ export class BatchClaims {
     return isAbandoned() ? NO_JOB : this.next(handover);
   }
 
-  /** The answer to a fetch, if the last share has one. */
+  /** Answers a fetch from the last batch claim. Returns undefined unless that is still valid and expects this token. */
   take(token: string): NextJob | undefined {
     const { handover } = this;
     if (handover?.answers[0]?.token !== token) return undefined;
@@ -116,8 +127,9 @@ export class BatchClaims {
   }
 
   /**
-   * After its batch of a burst, a Worker leaves the rest to the others for as long as single claims would have taken.
-   * Otherwise it would take the batch of a worker that is one commit late.
+   * When a burst of jobs is divided among workers, a Worker that has got its batch delays its next claim for as long as
+   * claiming those jobs one by one would have taken. Otherwise it would also take the batch of a worker whose claim is
+   * one commit behind.
    */
   async yieldToOthers(): Promise<void> {
     const restMs = this.yieldUntilMs - performance.now();
@@ -132,17 +144,22 @@ export class BatchClaims {
     });
   }
 
-  /** A job has ended, or the Worker stops. While it yields, it could neither start a slot's next job nor close. */
+  /**
+   * Ends the delay of {@link yieldToOthers}. Called when a job ends or the Worker stops, because during that delay the
+   * Worker can neither start a slot's next job nor close.
+   */
   hurry(): void {
     this.mayYield = false;
     this.stopYielding();
   }
 
-  /** @returns a function that lets other claims be sent, and the session close */
+  /**
+   * Marks a claim as in progress. @returns a function that ends it, so other claims can go and the session can close
+   */
   private begin(): () => void {
     let release = (): void => {};
     const current = new Promise<void>((resolve) => (release = resolve));
-    // The further `await` keeps the session open until the commands that wait in `inOrder` are sent.
+    // The extra `await` keeps the session open until the commands that wait in `inOrder` have been sent.
     this.queue.session.keepOpen(async () => await current).catch(() => {});
     this.current = current;
     this.seen = 0;

@@ -47,7 +47,7 @@ export function batchWorker<Data = unknown, Result = unknown, Name extends strin
   // BullMQ's constructor assigns `concurrency` the number of slots, before `batches` exists.
   let isConstructed = false;
 
-  // The class is local, because the copy of BullMQ that it extends is known only now.
+  // The class is declared here, because the copy of BullMQ that it must extend is known only at run time.
   class BatchWorker extends workerClassFor(factory) {
     override get concurrency(): number {
       return concurrency;
@@ -98,7 +98,10 @@ export function batchWorker<Data = unknown, Result = unknown, Name extends strin
   return worker as unknown as Worker<Data, Result, Name>;
 }
 
-/** A linked package imports another copy of BullMQ than the one whose default backend the application has set. */
+/**
+ * Finds the `Worker` class of the copy of BullMQ that uses our backend. If this package is linked (`npm link`), it
+ * imports a different copy than the one whose default backend the application has set.
+ */
 function workerClassFor(factory: object | undefined): typeof Worker {
   const copies: Partial<typeof bullmq>[] = [bullmq, ...loadedCopies().map((copy) => copy.exports)];
   const found = copies.find((copy) => OWN_FACTORY in Object(factory ?? copy.getDefaultBackendFactory?.()));

@@ -19,7 +19,7 @@ export interface BatchSource {
   readonly isStopping: boolean;
   /** Runs at the end of this turn of the event loop. */
   defer(run: () => void): void;
-  /** Resolves when the commands that are under way have been answered, and their jobs have reached the processor. */
+  /** Resolves when the commands in flight have been answered, and the jobs they claimed have reached the processor. */
   whenFetched(): Promise<void>;
 }
 
@@ -29,7 +29,7 @@ class Member {
   cancellation: { readonly reason: string | undefined } | undefined;
   private failure: Error | undefined;
   private result: { readonly value: unknown } | undefined;
-  /** It is made on first use, because a controller for each job would cost more than the rest of the batching. */
+  /** Created on first use, because a controller for every job would cost more than the rest of the batching. */
   private controller: AbortController | undefined;
   private isSettled = false;
 
@@ -97,7 +97,7 @@ export class Batches {
     private readonly source: BatchSource,
   ) {}
 
-  /** The Worker's processor. */
+  /** The function that the Worker calls for each job. Its promise settles when the job's batch has ended. */
   add(job: Job): Promise<unknown> {
     return new Promise((resolve, reject) => {
       const arrivedMs = this.rules.timeoutMs === undefined ? 0 : performance.now();
@@ -152,7 +152,7 @@ export class Batches {
   abandon(): void {
     this.isAbandoned = true;
     this.enter("gathering");
-    // Each job goes to the front of the queue, so the last one goes first.
+    // Each returned job goes to the front of the queue, so return them in reverse to keep their order.
     for (const member of this.gathered.splice(0).reverse()) {
       // If the return fails, the stalled check recovers the job.
       member.job.moveToWait(member.job.token).catch(() => {});
@@ -180,7 +180,10 @@ export class Batches {
     this.enter("timing", () => clearTimeout(timer));
   }
 
-  /** The jobs of one reply arrive one by one within a turn. From a backlog they fill the batch, so no timer is needed. */
+  /**
+   * Delays the decision about a partial batch to the end of this turn of the event loop. The jobs of one reply arrive
+   * one by one within a turn, so with a backlog the batch fills up before any timer is needed.
+   */
   private awaitTurnEnd(): void {
     if (this.isDeferred) return;
     this.isDeferred = true;
@@ -191,8 +194,8 @@ export class Batches {
   }
 
   /**
-   * Delays a partial batch for as long as the Worker's fetches bring further jobs. Otherwise a batch that a retry has split
-   * would stay split for the whole backlog.
+   * Delays a partial batch for as long as the Worker's fetches bring more jobs. Otherwise, once a retry has split a
+   * batch, its parts would finish and refetch at different times, and batches would stay small for the whole backlog.
    */
   private async refill(): Promise<void> {
     const end = (): void => {
@@ -229,7 +232,10 @@ export class Batches {
   }
 }
 
-/** BullMQ reads the members of a failure. This avoids `instanceof`, because an error may come from another realm. */
+/**
+ * BullMQ reads properties of what was thrown, so it must be an object. This avoids `instanceof Error`, because an error
+ * may come from another realm.
+ */
 function toError(thrown: unknown): Error {
   if (typeof thrown === "object" && thrown !== null) return thrown as Error;
   return new Error(String((thrown as string | undefined) ?? "The job failed without an error."));

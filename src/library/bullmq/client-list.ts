@@ -7,15 +7,18 @@ import { pause, type Session } from "./session.ts";
 
 /** A worker stays listed this long after its process has died. A live one renews its entry twice as often. */
 const LISTED_MS = 60_000;
-/** Between renewals, a worker asks this often whether its entry is there. A restored cluster may lack it. */
+/** Between renewals, a worker checks this often that its entry still exists. A restored cluster may have lost it. */
 const CHECK_MS = 5_000;
 const CHECKS_PER_RENEWAL = LISTED_MS / 2 / CHECK_MS;
 
 /** Keeps one worker or listener in its queue's list. */
 export class ClientEntry {
-  /** The id carries the address and the start time, because the clients of 0.3.0 compare the whole name. */
+  /**
+   * The id also carries the process name and the start time. They cannot go into `name`, because clients of 0.3.0
+   * compare that as a whole.
+   */
   private readonly id = `${randomUUID()} ${toWord(processName() ?? "unknown")} ${Date.now()}`;
-  /** A listener whose token may only read cannot be listed, and works all the same. */
+  /** Set if the token is read-only. Such a listener cannot add itself to the list, but otherwise works normally. */
   private isForbidden = false;
 
   constructor(
@@ -49,7 +52,7 @@ export class ClientEntry {
     if (this.isForbidden || session.signal.aborted) return false;
     const askedMs = performance.now();
     const answer = await session.wait(prefix, { type: "clientEntries", queue, id }, 0, session.signal).catch(() => {});
-    // An outage has put off the renewal, so the entry may be about to end.
+    // A slow answer means that an outage has delayed the renewal, so the entry may be about to expire.
     return answer?.clients.length === 0 || performance.now() - askedMs > CHECK_MS;
   }
 

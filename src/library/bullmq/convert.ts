@@ -103,7 +103,8 @@ export function toJobJson(prefix: string, view: JobView): JobJson {
   const { id, parent, timestamp } = view;
   const opts = parseOptions(decodeText(view.options)) as JobsOptions;
   if (view.scheduler !== undefined && "repeat" in opts) {
-    // The table chose the due time, which ends the id, after the options were written.
+    // The options were serialized before the cluster chose the due time, so derive these two from the job's id, which
+    // ends with that time.
     opts.jobId = id;
     opts.delay = toNonNegativeInteger(Number(id.slice(id.lastIndexOf(":") + 1)) - timestamp);
   }
@@ -145,10 +146,13 @@ export interface Failure {
   readonly stacktrace: Uint8Array | undefined;
 }
 
-/** Cuts the reason and keeps the latest stack traces. Otherwise a job with a huge error could not fail. */
+/**
+ * Truncates the reason and keeps only the latest stack traces. Otherwise a huge error would exceed the size limit, and
+ * the job could not be marked as failed.
+ */
 export function encodeFailure(fields: { failedReason?: unknown; stacktrace?: string } | undefined): Failure {
   if (fields === undefined) return { failedReason: undefined, stacktrace: undefined };
-  // JSON has at most six bytes for a character.
+  // JSON takes at most six bytes per character, so dividing by seven leaves a margin.
   const max = Math.floor(limits.maxJobNoteBytes / 7);
   let { stacktrace } = fields;
   if (stacktrace !== undefined && stacktrace.length > max) {
@@ -161,7 +165,7 @@ export function encodeFailure(fields: { failedReason?: unknown; stacktrace?: str
   };
 }
 
-/** The job and its id, or else how long the rate limit lasts and when the next job is due. */
+/** BullMQ's result of a fetch: the job and its id, or else the rate limit's remaining time and the next due time. */
 export type NextJob = [job: JobJson | null, id: string | null, limitedMs: number, dueMs: number];
 export const NO_JOB: NextJob = [null, null, 0, 0];
 

@@ -98,7 +98,7 @@ export function acrossPrefixes(prefix: string, other: string): MufakatError {
   return new MufakatError("bad_request", `A flow cannot span the prefixes ${names}. Give its queues one prefix.`);
 }
 
-/** Whether the cluster has refused a command or a query because it is of a later release. */
+/** Whether the cluster has refused a command or query because only a later release supports it. */
 export function isUnsupported(error: unknown): boolean {
   if (!(error instanceof MufakatError) || error.code !== "bad_request") return false;
   const { fields = [] } = (error.details ?? {}) as { readonly fields?: readonly { readonly field: string }[] };
@@ -117,7 +117,10 @@ const OUTAGES: ReadonlySet<MufakatError["code"]> = new Set([
   "group_stopped",
 ]);
 
-/** Converts an error of the link. A Worker fails its job for every error but a `ConnectionClosedError`. */
+/**
+ * Converts an error of `JobLink` for BullMQ. Outages become a `ConnectionClosedError`, because a Worker fails its job
+ * on any other error.
+ */
 export function forBullmq(error: unknown, isForWorker: boolean): unknown {
   if (error instanceof InvariantError) {
     return new MufakatError("bad_request", `A name, an id or a token is invalid: ${error.message}.`, { cause: error });
@@ -126,7 +129,8 @@ export function forBullmq(error: unknown, isForWorker: boolean): unknown {
   if (error.code === "closed" || error.code === "aborted") return closed(error);
   if (!OUTAGES.has(error.code) && error.outcome === "definite") return error;
   const { code, outcome } = error;
-  // A linked package imports another copy of BullMQ. The application's copy then knows only the default message.
+  // If this package is linked, it imports a different copy of BullMQ than the application, so `instanceof` fails there.
+  // The application's Worker then recognizes the error only by its default message.
   return Object.assign(new bullmq.ConnectionClosedError(isForWorker ? undefined : error.message, error), {
     code,
     outcome,

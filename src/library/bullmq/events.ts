@@ -19,7 +19,7 @@ export class EventStream {
     private readonly backend: Pick<IQueueBackend, "waitUntilReady">,
   ) {}
 
-  /** Asks for the queue's latest event, after which the id `$` begins. */
+  /** Looks up the queue's latest event. Reading from the stream id `$` returns the events after it. */
   async findLatest(): Promise<void> {
     const { session, prefix, name } = this.queue;
     this.latest = (await session.greet(prefix, { type: "events", queue: name, after: undefined })).last;
@@ -40,13 +40,17 @@ export class EventStream {
     }
   }
 
-  /** @param id `$` is the moment at which the backend became ready. Otherwise `waitUntilFinished` could miss its job. */
+  /**
+   * @param id `$` means the moment at which the backend became ready, not the moment of this call. Otherwise
+   * `waitUntilFinished` could miss the event of a job that finishes in between.
+   */
   async readEvents(id: string, blockTimeout: number): Promise<StreamReadRaw> {
     await this.backend.waitUntilReady();
     const { latest } = this;
     const { session, name: queue } = this.queue;
     const timeoutMs = toNonNegativeInteger(blockTimeout, limits.maxWaitMs) || limits.maxWaitMs;
-    // An id from Redis, or from before a restore, lies in the future. No event would ever come after it.
+    // An id from Redis, or from before a restore, can be higher than any event here, so no event would ever follow it.
+    // Clamp it to the latest event.
     const after = id === "$" ? latest : toNonNegativeInteger(parseInt(id), latest);
     const { events, last } = await session.wait(
       this.queue.prefix,

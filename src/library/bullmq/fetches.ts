@@ -13,14 +13,14 @@ import { toClaim, toClaimTerms } from "./worker-options.ts";
 
 /** How long a Worker that pauses or closes waits for a claim that is under way. */
 const LAST_CLAIM_MS = 250;
-/** How long a forced close waits for such a claim and the return of its jobs. It covers an election. */
+/** How long a forced close waits for a claim in flight and for the return of its jobs. It covers an election. */
 const RETURN_MS = 3_000;
 
 /** The methods by which a Worker waits for jobs and fetches them (rule J7). */
 export class Fetches {
   /** The last wait has just ended without work, so the next fetch can skip its claim. */
   private isIdle = false;
-  /** When the next delayed job is due, or 0. Only a node of 0.3.0 says so; later ones wake one worker at that time. */
+  /** When the next delayed job is due, or 0. Only 0.3.0 nodes report it; later ones wake one worker at that time. */
   private dueMs = 0;
   /** Aborts when the Worker pauses or closes. */
   private fetching = new AbortController();
@@ -46,8 +46,8 @@ export class Fetches {
       if (job === null) this.slots.empty(token);
       else this.slots.fill(token);
       if (job !== null && this.slots.areSeveral) this.queue.session.turns.start();
-      // A Worker fills all its slots before it starts any job, unless a further job is due. With many slots and a slow
-      // disk, the first job's lock could end meanwhile.
+      // A Worker fills all its slots before it starts any job, unless it is told that another job is due. So report one
+      // as due. Otherwise, with many slots and a slow disk, the first job's lock could expire before it starts.
       return [job, id, limitedMs, job === null ? 0 : Date.now()];
     } catch (error) {
       this.slots.empty(token);
@@ -57,7 +57,10 @@ export class Fetches {
     }
   }
 
-  /** The Worker never learns of a later due time, because every idle Worker would then claim at that time. */
+  /**
+   * Long-polls for work. It never tells the Worker when a delayed job is due, because all idle Workers would then claim
+   * at that same moment.
+   */
   async waitForJob(blockTimeout: number): Promise<{ member: string; score: number } | null> {
     // With an aborted signal, the Worker would loop without ever giving the event loop a turn.
     if (this.backend.closing !== undefined) throw closed();
@@ -84,7 +87,10 @@ export class Fetches {
     if (this.fetching.signal.aborted && this.backend.closing === undefined) this.fetching = new AbortController();
   }
 
-  /** The process may exit after a forced close. So even that waits, if unstarted jobs have to go back. */
+  /**
+   * Waits briefly for claimed but unstarted jobs to be returned to the queue. Even a forced close does this, because
+   * the process may exit right after it.
+   */
   async awaitReturns(closing: Promise<void>): Promise<void> {
     if (!this.batchClaims.isUnderWay) return;
     const hasClosed = new AbortController();
@@ -105,8 +111,8 @@ export class Fetches {
   }
 
   /**
-   * If the Worker pauses or closes meanwhile, it still gets the job, as from Redis. It waits only briefly for that, so
-   * that it can close while the cluster is unreachable.
+   * Claims a job. If the Worker pauses or closes during the claim, it still gets the job, as it would from Redis. It
+   * then waits only {@link LAST_CLAIM_MS} for the reply, so that it can close while the cluster is unreachable.
    */
   private claimUnlessStopped(token: string, ofLoop: LoopToken | undefined, signal: AbortSignal): Promise<NextJob> {
     let isAbandoned = false;
@@ -117,7 +123,8 @@ export class Fetches {
           resolve(NO_JOB);
         });
       });
-      // After a forced close, the Worker would still start the job, and then discard its result.
+      // A closing backend also abandons the claim. After a forced close, the Worker would still start the job, and then
+      // discard its result.
       void this.queue.session
         .keepOpen(() => this.claim(token, ofLoop, signal, () => isAbandoned || this.backend.closing !== undefined))
         .then(resolve, reject)
@@ -137,7 +144,7 @@ export class Fetches {
     await batchClaims.yieldToOthers();
     return batchClaims.inOrder(async () => {
       if (signal.aborted) return NO_JOB;
-      // Even one free slot takes a batch, which keeps its job in order with those of the other slots.
+      // Use a batch claim even for a single free slot, so that its job stays in order with those of the other slots.
       if (ofLoop !== undefined && batchClaims.isSupported) {
         return batchClaims.claim(ofLoop, toClaimTerms(options), isAbandoned);
       }

@@ -30,7 +30,7 @@ interface CancellableWorker extends Backed {
   emit(event: "error", error: Error): boolean;
 }
 
-/** How soon a worker looks again at a cancelled job that it has claimed but not started, or after an error. */
+/** The delay before a worker retries a cancellation, if it has claimed the job but not started it, or on an error. */
 const CANCEL_AGAIN_MS = 250;
 
 /**
@@ -75,15 +75,16 @@ export function backend(cluster: Cluster): BackendFactory<IQueueBackend, unknown
   return Object.assign(factory, { [OWN_FACTORY]: true });
 }
 
-/** A linked package imports another copy of BullMQ than the application does. */
+/** Checks every loaded copy of BullMQ, because a linked package imports a different copy than the application. */
 function isDefault(factory: unknown): boolean {
   const copies: Partial<typeof bullmq>[] = [bullmq, ...loadedCopies().map((copy) => copy.exports)];
   return copies.some((copy) => copy.getDefaultBackendFactory?.() === factory);
 }
 
 /**
- * In BullMQ 6.2, QueueEvents duplicates the application's Redis client and leaves the duplicate to its backend. It would
- * keep the process alive. By 6.7, the backend gets the application's own client, which must stay open.
+ * In BullMQ 6.2, QueueEvents duplicates the application's Redis client and expects its backend to close the duplicate,
+ * which would otherwise keep the process alive. By 6.7, the backend gets the application's own client, which must stay
+ * open.
  */
 function closeDuplicateClient(options: object): void {
   const { connection } = options as { readonly connection: { disconnect(): void } };

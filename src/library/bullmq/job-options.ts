@@ -8,7 +8,7 @@ import type { GroupOptions } from "./options.ts";
 import { checkRetention } from "./retention.ts";
 
 /**
- * Only new jobs are checked, so that a stored scheduler goes on and `moveJobs` leaves nothing behind.
+ * Only new jobs are checked, so that an existing scheduler keeps running and `moveJobs` can move any stored job.
  *
  * @throws {MufakatError} if the job would never be due
  */
@@ -27,7 +27,7 @@ export function checkJobOptions(options: JobsOptions): void {
     "backoff.delay": typeof backoff === "object" && backoff?.delay,
     "deduplication.ttl": deduplication?.ttl,
   });
-  // Options that were copied from a scheduler's job have a count.
+  // A `repeat` with a count was copied from the options of a scheduler's job, and deserves no warning.
   const { repeat } = options as { readonly repeat?: { readonly count?: number } };
   if (repeat && repeat.count === undefined) {
     warnOnce("BullMQ 6 ignores a job's option repeat, so the job runs once. Use upsertJobScheduler.");
@@ -65,7 +65,8 @@ export function checkSchedule({ every, offset, limit, startDate, endDate }: Repe
 
 /** JSON would turn `Infinity` into `null`, so that `attempts: Infinity` would allow one attempt. */
 export function stringifyOptions(given: JobsOptions): string {
-  // BullMQ expands only a number. It would take text for an unknown strategy, and leave a failed job active.
+  // BullMQ expands only a numeric `backoff` to a fixed delay. It would treat a string as an unknown strategy, and leave
+  // a failed job active.
   const delay = toNumber(given.backoff);
   const options = typeof given.backoff === "string" ? { ...given, backoff: delay && { type: "fixed", delay } } : given;
   const json = JSON.stringify(options);

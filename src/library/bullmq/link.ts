@@ -9,7 +9,7 @@ import { limits } from "../../core/kernel/limits.ts";
 import { decode, encode } from "../../core/machine/variants.ts";
 import { Base64Bytes, base64Of, bytesOfField } from "../../api/text/base64.ts";
 
-/** The most that the encoded commands of a request may take. Their count takes the rest. */
+/** The maximum size of a request's encoded commands. Two bytes are reserved for the number of commands. */
 export const MAX_COMMAND_BYTES: number = limits.maxJobRequestBytes - 2;
 
 const scratch = new ByteWriter();
@@ -31,9 +31,9 @@ interface Pending {
 }
 
 /**
- * Sends the calls for the job queues of one prefix. Like a Redis connection, a link keeps their order, even
- * across a fail-over: it has one request under way, and the commands that arrive meanwhile share the next.
- * Only {@link JobLink.sendNow} departs from that.
+ * Sends the calls for the job queues of one prefix. Like a Redis connection, a link keeps their order, even across a
+ * fail-over: it has at most one request in flight, and the commands that arrive meanwhile are batched into the next.
+ * The only exception is {@link JobLink.sendNow}.
  *
  * Every method rejects with a `MufakatError`.
  */
@@ -45,7 +45,10 @@ export class JobLink {
   private isDeferred = false;
   private readonly options: { readonly signal?: AbortSignal; readonly timeoutMs?: number };
 
-  /** @param until makes calls outlast an outage of up to `maxRetryMs` instead of the client's timeout, unless it aborts */
+  /**
+   * @param until if given, calls are retried for up to `maxRetryMs` instead of the client's timeout, so that they
+   * survive an outage. Aborting it ends them.
+   */
   constructor(
     private readonly cluster: Pick<Cluster, "call">,
     private readonly prefix: string,
@@ -69,7 +72,7 @@ export class JobLink {
     return await promise;
   }
 
-  /** The answer covers this link's earlier commands, and everything that was confirmed before the call (rule R4). */
+  /** The answer reflects this link's earlier commands, and everything that was confirmed before the call (rule R4). */
   async query<Query extends JobQuery>(query: Query): Promise<AnswerOf<Query["type"]>> {
     if (this.pending.length + this.underWay.size > 0) await this.whenAnswered();
     return await this.wait(query, 0);
@@ -93,8 +96,9 @@ export class JobLink {
   }
 
   /**
-   * Writes the next batch to the socket, even beside a request that is under way, whose reply a blocked event loop cannot
-   * read. The two may take effect in either order, so it does nothing if they concern the same job.
+   * Writes the next batch to the socket at once, even if a request is in flight. This is for processors that block the
+   * event loop, which then cannot read that request's reply. The two requests may take effect in either order, so the
+   * batch stays unsent if both concern the same job.
    */
   sendNow(): void {
     const jobsOf = (batch: readonly Pending[]): unknown[] =>
@@ -104,7 +108,7 @@ export class JobLink {
     backendAccessOf(this.cluster)?.flush?.();
   }
 
-  /** Waits for the end of the turn, in which the handlers of the last results give their next commands. */
+  /** Sends at the end of this event loop turn, so that commands prompted by the last results join the same batch. */
   private sendSoon(): void {
     if (this.isDeferred || this.underWay.size > 0 || this.pending.length === 0) return;
     this.isDeferred = true;
@@ -125,8 +129,9 @@ export class JobLink {
   }
 
   /**
-   * A Worker gets each result in a task of its own. In one task, the microtasks of all jobs would alternate, and none
-   * would report its end before the synchronous work of all the others.
+   * A Worker, whose link has a signal, gets each result in a separate event loop task. Within a single task, the
+   * microtasks of all jobs would interleave, and no job could report its result until all the others had done their
+   * synchronous work.
    */
   private handOver(resolve: () => void): void {
     if (this.options.signal === undefined) resolve();
@@ -139,7 +144,8 @@ export class JobLink {
     writer.varint(batch.length);
     for (const { bytes } of batch) writer.raw(bytes);
     try {
-      // The public type of this field is text. The client also takes it as an attachment, and may then return one.
+      // The public type of `commands` is base64 text. The client also accepts raw bytes, which it can send as a binary
+      // attachment, and `results` may then come back as bytes too.
       const input = { key_prefix: this.prefix, commands: new Base64Bytes(writer.written()) as unknown as string };
       const reply = await this.cluster.call("jobs.execute", input, this.options);
       const reader = new ByteReader(bytesOfField(reply.results));
@@ -156,7 +162,10 @@ export class JobLink {
     }
   }
 
-  /** A cluster that does not know large flows would refuse each part, and may take seconds for each refusal. */
+  /**
+   * After the first part of a large flow was refused, fails its unsent parts too. A cluster that does not support large
+   * flows would refuse each of them, and may take seconds for each refusal.
+   */
   private giveUpFlow(refused: JobCommand | undefined, error: MufakatError): void {
     if (refused?.type !== "stage" || refused.index > 0) return;
     const isOfFlow = ({ command }: Pending): boolean => "flow" in command && command.flow === refused.flow;
@@ -165,8 +174,9 @@ export class JobLink {
   }
 
   /**
-   * Fails the first commands, which have waited while the client repeated a request in vain. Otherwise each batch of a
-   * backlog would take a timeout of its own. A node that has no room for new jobs may still take the other commands.
+   * Fails the first `count` pending commands, which waited while the client retried the previous request in vain.
+   * Otherwise each batch of a backlog would wait out its own timeout. If the cause is a limit or a full disk, only the
+   * commands that add jobs fail, because the node may still accept the others.
    */
   private giveUp(count: number, cause: MufakatError): void {
     const isUnknown = cause.outcome === "unknown";
@@ -186,7 +196,10 @@ export class JobLink {
   }
 }
 
-/** A node refuses a request as a whole, so only commands of one kind share it. */
+/**
+ * How many pending commands go into the next request. A node refuses a request as a whole, so commands that add jobs
+ * are not mixed with others, and an operator's command goes alone.
+ */
 function batchLength(pending: readonly Pending[]): number {
   const [first] = pending;
   if (first === undefined || first.isAlone || OPERATOR_COMMANDS.has(first.command.type)) return 1;
@@ -200,7 +213,7 @@ function batchLength(pending: readonly Pending[]): number {
   return end < 0 ? pending.length : end;
 }
 
-/** @returns whether a refused batch was changed so that some of it may pass */
+/** Changes a refused batch so that a retry may succeed in part. @returns whether the batch should be retried */
 function prepareRetry(batch: readonly Pending[], error: unknown): boolean {
   if (!(error instanceof MufakatError) || error.outcome !== "definite") return false;
   const isFull = error.code === "disk_full";
@@ -208,7 +221,7 @@ function prepareRetry(batch: readonly Pending[], error: unknown): boolean {
     for (const each of batch) each.isAlone = true;
     return true;
   }
-  // A full disk still takes the end of a job, but not the claim of the next (rule R9).
+  // A node with a full disk still lets a job finish, but not claim the next one (rule R9). Retry without the claim.
   const [only] = batch;
   if (!isFull || only === undefined || !("next" in only.command) || only.command.next === undefined) return false;
   only.command = { ...only.command, next: undefined };

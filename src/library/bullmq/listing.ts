@@ -1,4 +1,4 @@
-// Puts a listing together from its answers (rule J8).
+// Assembles a listing from the pages that the cluster returns (rule J8).
 import { warnOnce } from "../client/warnings.ts";
 import { JOB_STATES, type JobState, MAX_MS } from "../../core/jobs/fields.ts";
 import type { ListCursor, ListItem, ListSubject } from "../../core/jobs/listing-fields.ts";
@@ -45,7 +45,8 @@ async function readByPlace(runQuery: RunQuery, queue: string, of: ListSubject, r
   } while (cursor !== undefined);
 
   const { start, end, ascending } = ranks;
-  // Items may have moved into the range. They were read last, so they are the ones to go if there are too many.
+  // Items that moved into the range during the listing can make it too long. They were read last, so `slice` drops
+  // those.
   const most = start < 0 === end < 0 ? end - start + 1 : Infinity;
   return totals.map((total, list) => {
     const items = [...latest.values()].filter((item) => item.list === list).slice(0, most);
@@ -67,7 +68,7 @@ function toRankQueries(queue: string, of: ListSubject, ranks: Ranks): RankQuery[
   }
 }
 
-/** For a cluster below feature level 14. Ranks shift between two answers, so this may omit or repeat items. */
+/** The fallback for a cluster below feature level 14. Ranks shift between pages, so it may omit or repeat items. */
 async function readByRank(runQuery: RunQuery, query: RankQuery, skipped: number): Promise<Listed> {
   const items: Listed["items"][number][] = [];
   let total: number | undefined;

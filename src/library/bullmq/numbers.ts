@@ -1,4 +1,4 @@
-// Warnings and errors for numbers that have no evident meaning.
+// Warnings and errors for numeric options that are not numbers or are out of range.
 import { MufakatError } from "../client/errors.ts";
 import { warnOnce } from "../client/warnings.ts";
 import { toNonNegativeInteger, toNumber } from "../../api/job-options/numbers.ts";

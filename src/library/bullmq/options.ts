@@ -8,7 +8,7 @@ export interface GroupOptions {
   readonly limit?: RateLimiterOptions | undefined;
 }
 
-/** A job's group. Its limits take the place of the worker's while the group has jobs. */
+/** A job's group. While the group has jobs, limits that are set here override the worker's `group` option. */
 export interface JobGroup extends GroupOptions {
   readonly id: string | number;
 }

@@ -1,13 +1,13 @@
 import { MufakatError } from "../client/errors.ts";
 import { forBullmq, isOutage } from "./errors.ts";
 
-/** An outage counts as temporary for this long, which covers an election or a restart. */
+/** An outage shorter than this is not reported, because it may be only an election or a restart. */
 const PASSING_MS = 30_000;
 const REPORT_EVERY_MS = 10_000;
 /** The longest gap between two failures of one outage. A longer gap means that the cluster worked meanwhile. */
 const MAX_GAP_MS = 15_000;
 
-/** The clients that have had an answer. */
+/** The clients that have reached the cluster at least once, so their address is known to be right. */
 const answeredClients = new WeakSet<object>();
 
 /**

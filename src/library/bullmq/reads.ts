@@ -36,7 +36,7 @@ export class Reads {
     private readonly backend: Pick<IQueueBackend, "forQueue" | "getJobSchedulersCount">,
   ) {}
 
-  /** `getJobs` asks for each job of a list at once, so such calls share a query. */
+  /** BullMQ's `getJobs` calls this for all jobs of a list at once, so simultaneous calls are merged into one read. */
   async getJobData(jobId: string): Promise<JobJson | undefined> {
     const id = String(jobId);
     if (Buffer.byteLength(id) > limits.maxJobIdBytes) return undefined;
@@ -56,7 +56,10 @@ export class Reads {
     return (await this.getState(jobId)) === toJobState(state);
   }
 
-  /** Only `waitUntilFinished` asks for the value. It does not handle a rejection, which would end the process. */
+  /**
+   * Only `waitUntilFinished` sets `returnValue`. It does not handle a rejection, which would end the process. So in
+   * that case this retries during an outage, and returns any other error as status -1.
+   */
   async isFinished(jobId: string, returnValue = false): Promise<number | [number, string]> {
     if (!returnValue) return (await this.readOutcome(jobId))[0];
     for (const { signal } = this.queue.session; ; await pause(RETRY_MS, signal)) {
@@ -122,7 +125,7 @@ export class Reads {
       const state = toJobState(type);
       if (state === undefined) return [];
       const ids = lists[states.indexOf(state)]?.items.map(({ id }) => id) ?? [];
-      // BullMQ reverses these two, because they are lists in Redis.
+      // BullMQ reverses the ids of these two states, because they are lists in Redis. Reversing them here undoes that.
       return asc && (state === "waiting" || state === "active") ? ids.reverse() : ids;
     };
     return (await Promise.all(types.map(idsOf))) as [string][];
@@ -182,7 +185,10 @@ export class Reads {
     return Object.fromEntries((await this.children(jobId, "ignored")).items);
   }
 
-  /** A cursor is the sequence of a page's last child, or 0 at the end. Without any kind in `opts`, it returns all. */
+  /**
+   * A cursor is the sequence number of a page's last child, or 0 after the last page. If `opts` names no kind of child,
+   * all children are returned.
+   */
   async getDependencies(jobId: string, opts: DependenciesOpts = {}): Promise<Dependencies> {
     const paged = CHILD_KINDS.filter((kind) => opts[kind]);
     if (paged.length === 0) {

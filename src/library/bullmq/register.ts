@@ -77,11 +77,12 @@ function setDefault(copy: BullmqModule): void {
   let factory: Factory | undefined;
   const lazyFactory: Factory = (...parameters) => {
     factory ??= loadFactory(copy);
-    // A factory prepares its workers' sandboxes only while it is the default itself.
+    // Replace the lazy factory with the real one, which prepares its workers' sandboxes only if it is the default.
     if (defaults.getDefaultBackendFactory() === lazyFactory) defaults.setDefaultBackendFactory(factory);
     return factory(...parameters);
   };
-  // A test may have chosen `memoryCluster()` before it imports the application, and must not reach the real cluster.
+  // Keep a mufakat backend that is already the default. A test may have chosen `memoryCluster()` before it imports the
+  // application, and must not reach the real cluster.
   if (!(OWN_FACTORY in defaults.getDefaultBackendFactory())) defaults.setDefaultBackendFactory(lazyFactory);
   knownConnections.add(RedisConnection);
   watchRedisUse(RedisConnection.prototype, warnOfRedis);

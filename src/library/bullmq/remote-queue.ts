@@ -17,9 +17,9 @@ export class RemoteQueue {
   private hasReportedClose = false;
 
   /**
-   * Rethrows the error of a call that a Worker repeats. While it closes, a Worker of BullMQ 6.2 repeats it without a
-   * pause after each connection error, which blocks the process. A closed client or backend therefore reports such an
-   * error only once. This can go when `closing.test.ts` passes without it.
+   * Rethrows the error of a call that a Worker retries. While it closes, a Worker of BullMQ 6.2 retries after each
+   * connection error without a pause, which blocks the process. So a closed client or backend throws a connection error
+   * only once, and after that an error that is not retried. This can go when `closing.test.ts` passes without it.
    */
   readonly endRetries = (error: unknown): never => {
     if (!(error instanceof bullmq.ConnectionClosedError) || isOutage(error)) throw error;
@@ -60,7 +60,9 @@ export class RemoteQueue {
     return (await this.run("count", command, attempt)).count;
   }
 
-  /** Returns jobs that never started to their places. Closing waits for it. */
+  /**
+   * Returns claimed jobs that never started to their old positions in the queue. Closing the session waits for this.
+   */
   unclaim(locks: CommandOf<"unclaim">["locks"]): void {
     const report = (count: number, cause: string): void => {
       if (count > 0) warn(`A Worker of ${this.qualifiedName} could not return ${count} unstarted jobs: ${cause}`);
@@ -79,7 +81,7 @@ export class RemoteQueue {
     return this.session.query(this.prefix, query);
   }
 
-  /** Closing waits for all answers of a listing. */
+  /** Reads a listing. Closing the session waits until all its pages have arrived. */
   lists(subject: ListSubject, ranks: Ranks): Promise<Listed[]> {
     return this.session.keepOpen(() => readLists((query) => this.query(query), this.name, subject, ranks));
   }

@@ -13,7 +13,7 @@ import { expected, type RemoteQueue } from "./remote-queue.ts";
 
 type Iteration = Omit<CommandOf<"advanceScheduler">, "type" | "producer">;
 
-/** The methods of job schedulers. BullMQ computes the due times of cron patterns, and the table those of intervals. */
+/** The methods of job schedulers. BullMQ computes the due times for cron patterns, and the cluster for intervals. */
 export class Schedulers {
   constructor(private readonly queue: RemoteQueue) {}
 
@@ -66,7 +66,7 @@ export class Schedulers {
     return 1 - (await this.queue.count({ type: "removeScheduler", queue: this.queue.name, id: String(id) }));
   }
 
-  /** @returns the names and values of the scheduler's fields in turn, and its next due time */
+  /** @returns the scheduler's fields as `[name, value, name, value, ...]`, and its next due time */
   async getJobScheduler(id: string): Promise<[string[] | null, string | null]> {
     const [found] = await this.find(String(id));
     return found === undefined ? [null, null] : [toRedisFields(found).flat(), String(found.nextMs)];

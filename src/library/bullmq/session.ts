@@ -16,9 +16,14 @@ const { setTimeout, clearTimeout } = globalThis;
 
 /** How long a closing backend waits for the results of its last commands. */
 const CLOSE_MS = 5_000;
-/** A claimed job reaches its processor within this many turns of the event loop: the link and the share each defer it. */
+/**
+ * A claimed job reaches its processor within this many turns of the event loop, because `JobLink` and `BatchClaims`
+ * each defer it.
+ */
 const HANDOVER_TURNS = 3;
-/** The pause after a failure that BullMQ would repeat at once. Otherwise it would flood the node and the log. */
+/**
+ * The pause after a failed call. BullMQ retries such a call at once, and would otherwise flood the node and the log.
+ */
 export const RETRY_MS = 1_000;
 
 /** @returns a function that cancels the timer */
@@ -47,15 +52,16 @@ export class Session {
   private readonly links = new Map<string, JobLink>();
   private readonly prefixes = new Set<string>();
   private readonly closer = new AbortController();
-  /** Aborts when the session has closed, and ends the calls that still repeat. */
+  /** Aborts when the session has finished closing, and so ends the calls that are still retrying. */
   private readonly ender = new AbortController();
   private readonly outageReports: OutageReports;
   private pending = 0;
   private releaseClient: (() => void) | undefined;
 
   /**
-   * @param outlastsOutages makes calls outlast an outage, as a Worker's must. A producer's fail after the client's timeout.
-   * @param onOutage gets the failures that the application should hear of, although the calls go on
+   * @param outlastsOutages keeps retrying calls during an outage, as a Worker needs. Otherwise, as for a producer, they
+   * fail after the client's timeout.
+   * @param onOutage gets the failed attempts that should be reported to the application, although retries continue
    */
   constructor(
     private readonly cluster: Cluster,
@@ -104,7 +110,8 @@ export class Session {
   }
 
   /**
-   * Asks the first query. A link that outlasts outages would also repeat it while the cluster is below the level of jobs, and the
+   * Sends a backend's first query, on a separate link with the normal timeout. The session's own link may retry through
+   * outages. It would then also keep retrying while the cluster's feature level is too low for jobs, and the
    * application would never learn why nothing happens.
    */
   async greet<Query extends JobQuery>(prefix: string, query: Query): Promise<AnswerOf<Query["type"]>> {
@@ -152,7 +159,7 @@ export class Session {
 
   private end(): void {
     this.ender.abort();
-    // A call that still repeats would connect the client again.
+    // Keep the client until the last call has ended, because a retry would connect it again.
     if (this.pending > 0) return;
     this.releaseClient?.();
     this.releaseClient = undefined;

@@ -5,26 +5,29 @@ import { libraryLimits } from "../limits.ts";
 /** A Worker's loop numbers its fetches: `WORKER_ID:0`, `WORKER_ID:1` and so on. */
 const LOOP_TOKEN = /^([\da-f-]{36}:)(0|[1-9]\d{0,13})$/;
 
-/** The token of a fetch, from which those of the following fetches are known. */
+/** A fetch's token, split into `WORKER_ID:` and its counter, so that the next fetches' tokens can be predicted. */
 export interface LoopToken {
   readonly tokenStem: string;
   readonly firstToken: number;
 }
 
-/** BullMQ does not promise the form of its tokens. With another form, Workers would become slow without a word. */
+/**
+ * Warns if the Worker's source does not seem to build tokens as {@link LOOP_TOKEN} expects. BullMQ does not promise
+ * that form. With another one, Workers would silently fall back to slower single claims.
+ */
 export function checkLoopTokens(workerClass: new (...args: never[]) => unknown): void {
   if (/this\.id\W{1,8}:[^;]{1,40}\+\+/.test(String(workerClass))) return;
   warnOnce("This BullMQ makes its tokens in an unknown way, so Workers may claim one job at a time. Upgrade mufakat.");
 }
 
 /**
- * Estimates a Worker's free slots. The backend is told only the initial concurrency, and learns of a change from the
- * Worker's fetches.
+ * Estimates a Worker's free slots, where a slot is one unit of its concurrency. BullMQ tells the backend only the
+ * initial concurrency, so a later change is inferred from the Worker's fetches.
  */
 export class Slots {
   /** The tokens that have a job. A slot keeps its token while it ends one job and takes the next. */
   private readonly busy = new Set<string>();
-  /** The latest tokens whose jobs have gone back to wait. */
+  /** The latest tokens whose jobs were moved back to `waiting`. The Worker may or may not fetch with them again. */
   private readonly undecided = new Set<string>();
 
   constructor(private size: number) {}
@@ -39,7 +42,8 @@ export class Slots {
   }
 
   /**
-   * Notes a fetch. `getNextJob` fetches only one job, and so does a slot after a `DelayedError` or a `WaitingError`.
+   * Records a fetch. Only the Worker's main loop fetches for several slots in a row. A manual `getNextJob` fetches one
+   * job, and so does a slot after a `DelayedError` or a `WaitingError`.
    *
    * @returns undefined unless the Worker's loop is filling its slots
    */
@@ -57,7 +61,8 @@ export class Slots {
 
   fill(token: string): void {
     if (this.busy.has(token) || !LOOP_TOKEN.test(token)) return;
-    // A program that fetches jobs itself may end them through other objects, which this one never hears of.
+    // The set needs a bound. A program that fetches jobs manually may finish them through other BullMQ objects, so
+    // their tokens are never removed here.
     if (this.busy.size < libraryLimits.maxWorkerSlots) this.busy.add(token);
   }
 
@@ -71,7 +76,7 @@ export class Slots {
     if (this.undecided.size > this.size) this.undecided.delete(oldest);
   }
 
-  /** The Worker has left claimed jobs unfetched. The estimate grows again with each fetch beyond it. */
+  /** Lowers the estimate after the Worker has left claimed jobs unfetched. Each fetch beyond it raises it again. */
   shrink(): void {
     this.size = this.busy.size;
   }

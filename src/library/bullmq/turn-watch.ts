@@ -1,11 +1,11 @@
-/** Results wait at most about this long for a batch while processors block the event loop. */
+/** While processors block the event loop, a job's result waits about this long at most before it is sent. */
 const LONG_MS = 40;
 /** A command normally leaves the process after this many turns of the event loop. */
 const TURNS = 3;
 
 /**
- * Notices that processors block the event loop. Results are sent in batches when the loop turns, so synchronous jobs
- * would hold up those of earlier jobs, and a crash would run them all again.
+ * Detects processors that block the event loop. Results are sent in batches when the loop turns, so a run of
+ * synchronous jobs would hold back the results of earlier jobs. After a crash, all those jobs would run again.
  */
 export class TurnWatch {
   private turnsLeft = 0;
@@ -21,7 +21,10 @@ export class TurnWatch {
     this.defer(this.countTurn);
   }
 
-  /** Call it when a job ends. It is true at most once in {@link LONG_MS}, so many short jobs still share their requests. */
+  /**
+   * Whether the waiting results should be sent at once. Call it when a job ends. It is true at most once per
+   * {@link LONG_MS}, so many short jobs still share their requests.
+   */
   isOverdue(): boolean {
     this.start();
     const nowMs = performance.now();

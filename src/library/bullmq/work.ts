@@ -141,9 +141,10 @@ export class Work {
     const finishedOn = Date.now();
     const { session, prefix } = this.queue;
     const isOverdue = this.slots.areSeveral && session.turns.isOverdue();
-    // The next job has probably stalled in the same crash, and may be its cause. The loop fetches such jobs one by one.
+    // If this job has stalled before, the next one has probably stalled in the same crash, and may be its cause. So
+    // leave the next claim to the Worker's loop, which fetches such jobs one by one.
     const hasStalled = (job.stalledCounter ?? 0) > 0;
-    // A result that also claims would have to wait for the batch.
+    // An overdue result must not claim the next job either, because it would then wait for the batch claim in progress.
     const leavesNextToLoop = (hasStalled || (isOverdue && this.batchClaims.isUnderWay)) && this.slots.isBusy(token);
     const next = fetchNext && !leavesNextToLoop ? toClaim(this.options, token) : undefined;
     const ofWorker = state === "completed" ? this.options.removeOnComplete : this.options.removeOnFail;
@@ -197,7 +198,10 @@ function hasJob(result: JobResult): boolean {
   return result.type === "claimed" && result.jobs.length > 0;
 }
 
-/** @throws {MufakatError} with the name by which BullMQ spares a job's further attempts, which would repeat its work */
+/**
+ * @throws {MufakatError} if the result is too large. The error is named `UnrecoverableError`, so that BullMQ does not
+ * retry the job, which has already done its work.
+ */
 function encodeResult(value: unknown): Uint8Array {
   const bytes = Buffer.from(JSON.stringify(value) ?? "null");
   if (bytes.length <= limits.maxJobBytes) return bytes;

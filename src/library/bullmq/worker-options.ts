@@ -14,7 +14,7 @@ const DEFAULT_STALL_CHECK_MS = 30_000;
 
 /**
  * @param options is the Worker's own copy, so a correction also reaches BullMQ
- * @throws {MufakatError} for a lock with which no job could finish. Redis fails only later on it.
+ * @throws {MufakatError} for a `lockDuration` with which no job could finish. On Redis, such a value fails only later.
  */
 export function checkWorkerOptions(options: BackendOptions): void {
   const { lockDuration, limiter, maxStalledCount, metrics } = options;
@@ -34,7 +34,10 @@ export function checkWorkerOptions(options: BackendOptions): void {
   }
 }
 
-/** BullMQ's timer would fire every millisecond. An endless interval would also end the checks of all other workers. */
+/**
+ * Corrects an interval of Infinity or NaN, with which BullMQ's timer would fire every millisecond. In the cluster, an
+ * infinite interval would also suppress the stalled checks of all other workers.
+ */
 function correctStalledInterval(options: BackendOptions): void {
   const { stalledInterval, skipStalledCheck } = options;
   if (skipStalledCheck) return;

@@ -27,7 +27,7 @@ export interface FlowEntry {
 
 /** Leaves room for the command's own fields. */
 const MAX_ADDED_BYTES = MAX_COMMAND_BYTES - 16;
-/** The part of a flow also names a queue and the flow. */
+/** The command for one part of a large flow also carries a queue name and the flow's id. */
 const MAX_PART_BYTES = MAX_ADDED_BYTES - limits.maxNameBytes - 64;
 
 /** The methods that add, change and remove jobs, and that steer a queue. */
@@ -40,7 +40,7 @@ export class Writes {
     return idOrThrow(outcome);
   }
 
-  /** It checks every job before it sends the first. A list that exceeds one command takes several. */
+  /** Validates all jobs before it sends any. Jobs that do not fit into one command are split over several. */
   async addJobs(entries: { job: JobJson }[], onJobAdded?: (index: number, id: string) => void): Promise<string[]> {
     for (const { job } of entries) checkJobOptions(job.opts);
     const batches = splitIntoBatches(entries.map(({ job }) => toNewJob(this.queue.prefix, this.queue.name, job)));
@@ -161,7 +161,7 @@ export class Writes {
     return this.removeDeduplicationKey(id, undefined);
   }
 
-  /** Does all steps, so BullMQ need not call again. */
+  /** Retries all matching jobs in this call, and returns 0 to tell BullMQ that none remain. */
   async retryFinishedJobs(state: FinishedState = "failed", _count?: number, timestamp = Date.now()): Promise<number> {
     if (Number.isNaN(Number(timestamp)))
       warnOnce("The timestamp of retryJobs is not a number, so it retries nothing. Pass milliseconds since 1970.");
@@ -271,7 +271,7 @@ export class Writes {
   }
 }
 
-/** @returns for each job its id, or why its parent cannot have it */
+/** @returns for each job its id, or the error if it could not be attached to its parent */
 function toOutcomes(prefix: string, jobs: readonly NewJob[], added: ResultOf<"added">["jobs"]): (string | Error)[] {
   return added.map((outcome, at) => {
     if (outcome.type === "job") return outcome.id;
@@ -302,10 +302,10 @@ function splitIntoBatches(jobs: readonly NewJob[], maxBytes = MAX_ADDED_BYTES): 
 }
 
 /**
- * Sends a flow that exceeds one command (rule J9).
+ * Sends a flow that is too large for one command (rule J9): `stage` uploads each part, and `collect` fetches its ids.
  *
- * All commands join the link at once, so the flow keeps its place among the producer's calls. After a failed part, the
- * shard refuses the later ones, and the first `collect` drops the earlier ones.
+ * All commands are queued on the link at once, so the flow keeps its position among the producer's calls. If a part
+ * fails, the shard refuses the later parts, and the first `collect` discards the earlier ones.
  */
 async function addInParts(
   execute: (command: JobCommand) => Promise<JobResult>,
@@ -350,7 +350,8 @@ function toMetaFields(values: Record<string, string | number>): CommandOf<"setMe
   return Object.entries(values).flatMap(([name, value]): CommandOf<"setMeta">["fields"] => {
     const number = toNumber(value);
     if (name !== "concurrency" && name !== "max" && name !== "duration") return [{ name, value: String(value) }];
-    // Without its stored duration, a rate limit would limit nothing.
+    // If `max` is valid and `duration` is not, keep the stored duration. Without one, the rate limit would have no
+    // effect.
     if (number === undefined)
       return name === "duration" && toNumber(max) !== undefined ? [] : [{ name, value: undefined }];
     // Redis ignores the sign of a duration. A fraction must not become 0, which would stop the queue.

@@ -1,4 +1,6 @@
-// An entry is as old as its oldest part. docs/internals/next.md explains the rule.
+// A cached page or function result can be built from other cached values, its *parts*. It is only as fresh as the
+// oldest of them, so it inherits that part's age. A *mark* is a reading of the cache namespace's clock, and a tag's
+// *stamp* records when the tag was last invalidated. docs/internals/next.md explains the rule.
 import { parseMark } from "../client/namespace/entries.ts";
 import { endedCalls, isInFunction, type Render, tagsOfCall } from "./internals.ts";
 
@@ -8,8 +10,8 @@ export interface Age {
   /** It is a function's result that was invalidated lazily, or it may contain such a result. */
   readonly isStale: boolean;
   /**
-   * The mark of its oldest part from before the last `revalidatePath`, if it has one. That part was checked only for
-   * the path that read it, so every other path compares its stamps with this mark.
+   * The mark of the value's oldest part that predates the last `revalidatePath`, if there is one. That part was
+   * validated only for the path that read it, so a read from any other path must check its stamps against this mark.
    */
   readonly origin?: string | undefined;
 }
@@ -25,12 +27,12 @@ export const NO_AGE: Age = { sinceMs: Infinity, isStale: false };
 
 const AGE_TAG = /^_age_:([\d.]+)(:stale)?(?:@(.+))?$/;
 
-/** Next.js passes a function's tags on to whatever uses its result. As a tag, the age takes the same way. */
+/** Encodes an age as a tag. Next.js passes a function's tags on to whatever uses its result, so the age follows. */
 export function ageTag({ sinceMs, isStale, origin }: Age): string {
   return `_age_:${sinceMs}${isStale ? ":stale" : ""}${origin ? `@${origin}` : ""}`;
 }
 
-/** @returns the real tags of a load, and the age of its oldest part */
+/** Separates real tags from age tags. @returns the real tags, and the oldest of `beganMs` and the encoded ages */
 export function splitTags(given: readonly string[], beganMs: number): Part {
   const tags = [];
   let age: Age = { sinceMs: beganMs, isStale: false };
@@ -55,7 +57,10 @@ export function olderMark(one: string | undefined, other: string | undefined): s
   return parseMark(one).since <= parseMark(other).since ? one : other;
 }
 
-/** An application has to give `unstable_cache` the tags of its data, so a part with only other tags is not in it. */
+/**
+ * Whether an `unstable_cache` result with these tags may contain the part. An application has to give `unstable_cache`
+ * the tags of the data it uses, so a part is ruled out if it has tags and none of them match.
+ */
 export function mayContain(tags: ReadonlySet<string>, part: Part): boolean {
   return part.tags.length === 0 || pieces(part.tags).some((tag) => tags.has(tag));
 }
@@ -65,13 +70,16 @@ export function pieces(tags: readonly string[]): string[] {
   return tags.flatMap((tag) => tag.split(","));
 }
 
-/** Bounds the age of the parts of one render that bring no tag with their age. */
+/** Tracks how old the cached values of one render may be, for those whose age Next.js does not pass on as a tag. */
 export class RenderAges {
-  /** The age of its oldest result of `fetch` or `unstable_cache`, which any of its functions may contain. */
+  /** The age of the render's oldest `fetch` or `unstable_cache` result, which any of its functions may contain. */
   ofData: Promise<Age> = Promise.resolve(NO_AGE);
-  /** When its own revalidations ended. Next.js then renders the page of a Server Action, without the action's variables. */
+  /**
+   * When this request's own revalidations ended. After a Server Action, Next.js renders the page without access to the
+   * action's variables, so that render holds no data from before this time.
+   */
   revalidatedAtMs: number = Infinity;
-  /** The results of its ended calls, in the order of `endedCalls`. */
+  /** The tags and ages of the render's finished `"use cache"` calls, in the order of `endedCalls`. */
   private readonly calls: Promise<Part>[] = [];
   private firstLoadMs: number | undefined;
 
@@ -82,7 +90,7 @@ export class RenderAges {
     this.firstLoadMs ??= atMs;
   }
 
-  /** All loads count from the first, because a load can use another that has not ended and has no age yet. */
+  /** Dates every load from the render's first load, because it may use an unfinished one that has no age yet. */
   startOfLoad(beganMs: number): number {
     return (this.firstLoadMs = Math.min(beganMs, this.firstLoadMs ?? this.render.requestStartTime));
   }
@@ -92,11 +100,13 @@ export class RenderAges {
   }
 
   /**
-   * Records a new result of `unstable_cache`, which is as old as the render and as the calls that it may contain.
+   * Records a new result of `unstable_cache`, which is as old as the render and as the `"use cache"` calls whose
+   * results it may contain.
    *
-   * @param startMs the time from which the render counts
-   * @param isForFunction whether a `"use cache"` function gets the result. Only then can it make the render's functions stale.
-   * @returns the age of those calls, with the oldest origin of everything that the render's functions have got
+   * @param startMs the time from which the render is dated
+   * @param isForFunction whether a `"use cache"` function gets the result. Only then can it make the render's functions
+   * stale.
+   * @returns the age of those calls, with the oldest origin of all data that the render's functions have read
    */
   async addUnstableCache(tags: readonly string[], startMs: number, isForFunction: boolean): Promise<Age> {
     const ofCalls = this.ageOfCalls(new Set(pieces(tags)));
@@ -106,7 +116,10 @@ export class RenderAges {
     return { ...(await ofCalls), origin };
   }
 
-  /** Any call of the render counts, because React gives its result to an `unstable_cache` without asking Next.js. */
+  /**
+   * The age of the finished `"use cache"` calls that an `unstable_cache` with these tags may contain. Every call of the
+   * render is a candidate, because React can hand over its result without going through Next.js.
+   */
   private async ageOfCalls(tags: ReadonlySet<string>): Promise<Age> {
     const calls = endedCalls(this.render);
     const isEnclosed = isInFunction();
@@ -114,9 +127,11 @@ export class RenderAges {
       this.calls.push(tagsOfCall(result).then((list) => splitTags(list, Infinity)));
     const ages = (await Promise.all(this.calls)).map((part, at): Age => {
       const isNested = calls[at]?.isNested ?? true;
-      // A function cannot see the results that its request has got. Counting its own stale one would withdraw its refresh.
+      // Inside a `"use cache"` function, results that the request got directly are out of reach, so their staleness is
+      // ignored. Otherwise the function's own stale result would cause its refreshed value to be discarded.
       if (mayContain(tags, part)) return isEnclosed && !isNested ? { ...part.age, isStale: false } : part.age;
-      // An application that revalidates only paths needs no tags.
+      // Without a matching tag, the origin may still apply: an application that revalidates only by path has no reason
+      // to tag its data.
       return tags.size === 0 || isNested ? { ...NO_AGE, origin: part.age.origin } : NO_AGE;
     });
     return ages.reduce(oldest, NO_AGE);

@@ -22,9 +22,12 @@ import { type Hit, type NewEntry, nowMs, PAGE_TAG, type ReadRequest, type Store 
 
 /** What is stored under an entry's key. */
 interface Head extends Parts {
-  /** The entry's origin, if it has one. Handlers before 0.6.0 know only this mark, so it must be the older of the two. */
+  /**
+   * The entry's origin if it has one, and otherwise its own mark. Handlers before 0.6.0 check only this field, so it
+   * must hold the older of the two.
+   */
   readonly mark: string;
-  /** The mark for all tags but those of the reader's path. Only an entry with an origin has it. */
+  /** The entry's own mark, against which all tags except path tags are checked. Set only if `mark` holds an origin. */
   readonly markOfTags?: string;
   readonly tags: readonly string[];
   /** It may have been made from a stale value. Handlers before 0.7.0 treat such an entry as a miss. */
@@ -33,19 +36,25 @@ interface Head extends Parts {
 
 /** A read that has taken longer, for example during a fail-over, checks its entry again. */
 const SLOW_READ_MS = 50;
-/** If requests for further paths keep joining a read, it ends as a miss. */
+/** How often a read checks its entry again because requests for other paths have joined. After that it is a miss. */
 const MAX_RECHECKS = 4;
 /** No request waits for a write, so it can have more time than a read. */
 const WRITE_MS = 10_000;
 
 const WITHDRAWN = pack(null);
-/** Each lazy invalidation writes this key, with the longest TTL of an entry. Without it, no entry is served stale. */
+/**
+ * A key that shows that the application uses lazy (stale-while-revalidate) invalidation. Each lazy invalidation writes
+ * it, with the longest TTL that an entry can have. While the key is missing, an entry that would be stale is a miss.
+ */
 const USES_LAZY = "uses-lazy";
 
 /** Keeps the entries of Next.js in a cache namespace. */
 export class ClusterStore implements Store {
   private readonly marks = new MarkHistory();
-  /** Marks that have failed the check of {@link ANY_PATH}, mostly after a `revalidatePath`. Their hits skip that request. */
+  /**
+   * Marks that are known to fail the {@link ANY_PATH} check, usually because a `revalidatePath` came after them. A hit
+   * with such a mark skips that check, which saves a request.
+   */
   private readonly oldMarks = new Set<string>();
   private readonly pending = new PendingChanges();
   private readonly protocol: NamespaceProtocol;
@@ -75,17 +84,19 @@ export class ClusterStore implements Store {
     if (found === undefined || found.isStale || isDue(found.value as never)) {
       // Next.js begins a load after this read, and that load needs a recent mark.
       const isAvailable = await this.mark(tags).catch(this.report);
-      // Another request's load has ended during this read, so a second load may be needless.
+      // Another request began to store this entry during the read. Look again, which may save a duplicate load.
       if (isAvailable && this.pending.has(key)) found = await this.find(key, tags).catch(this.report);
     } else if (!this.marks.knowsGenerationOf(parseMark(found.mark))) {
-      // No mark is backdated to before the first, so a server that has had only hits could not store its next load.
+      // Read a first mark even on a hit. Marks are never backdated to before the first one, so a server that has had
+      // only hits could not store its next load.
       await this.mark([]).catch(this.report);
     }
     if (found === undefined) return undefined;
-    // Next.js gives the result to the requests that have arrived meanwhile too, and an invalidation may have preceded them.
+    // Next.js also gives this result to requests that arrived during the read. An invalidation may have completed
+    // before they arrived, so after a slow read the entry is checked again.
     const isSlow = nowMs() - fromMs > SLOW_READ_MS;
     for (let round = 0; ; round++) {
-      // Only an entry with an origin can be too old for their paths.
+      // Add the paths of the requests that share this read. Only an entry with an origin can be too old for them.
       const all = found.origin && sharedPaths ? withPathPieces([...tags, ...(await inOwnTask(sharedPaths))]) : tags;
       if (all.length === tags.length && !(isSlow && round === 0)) return found;
       tags = all;
@@ -96,7 +107,7 @@ export class ClusterStore implements Store {
     }
   }
 
-  /** It does not wait for the cluster, because Next.js hands the entry to new requests until it has returned. */
+  /** Writes in the background, because Next.js keeps handing the entry to new requests until `set` has returned. */
   write(key: string, entry: NewEntry): void {
     void this.pending.write(key, () => this.store(key, entry).catch(this.report).then(Boolean));
   }
@@ -107,7 +118,7 @@ export class ClusterStore implements Store {
         .set(USES_LAZY, true, { ...this.open, ttlMs: libraryLimits.maxTaggedTtlMs })
         .catch(this.report);
     await this.invalidations.run(isLazy ? tags.map(lazyTag) : withAnyPath(tags));
-    // Backdating is too coarse for a request that follows at once.
+    // Read a new mark at once. Backdating a later one is too imprecise for a request that follows immediately.
     await this.mark([]).catch(this.report);
   }
 
@@ -132,14 +143,15 @@ export class ClusterStore implements Store {
     ]);
     if (text === undefined || checked === undefined || this.invalidations.affects(tags)) return undefined;
     const isLazyPending = this.invalidations.affects(lazy);
-    // A lost stamp looks like a lazy invalidation. While Next.js renders a stale page again, it serves that page without
-    // asking, even after the next invalidation. So an application that never revalidates lazily gets a miss instead.
+    // A lost stamp looks like a lazy invalidation, and would make the entry stale. While Next.js renders a stale page
+    // again, it serves the old one without calling the handler, even after the next invalidation. So an application
+    // that never revalidates lazily gets a miss instead.
     if (!isFresh && !isLazyPending && (await this.namespace.get(USES_LAZY, this.open)) === undefined) return undefined;
     const isStale = !isFresh || isLazyPending || head.isStale === true;
     return { value: unpack(text), isStale, mark, tags, ...checked };
   }
 
-  /** @returns undefined unless the entry counts for a request that has the `asked` tags */
+  /** @returns undefined unless the entry is still valid for a request that has the `asked` tags */
   private async check(
     { mark, origin, tags }: Pick<Hit, "mark" | "origin" | "tags">,
     asked: readonly string[],
@@ -154,7 +166,7 @@ export class ClusterStore implements Store {
       origin === undefined
         ? holds(mark, [...others, ...paths])
         : (await Promise.all([holds(mark, others), holds(origin, paths)])).every(Boolean);
-    // A tag that is unknown makes the check fail. Once it is stamped, the entry may count after all.
+    // A tag without a stamp fails the check. `mark` creates the missing stamps, and the entry may then pass.
     if (!(await holdsForPath()) && !((await this.mark(asked)) && (await holdsForPath()))) return undefined;
     if (this.oldMarks.size === libraryLimits.maxRememberedMarks) this.oldMarks.clear();
     this.oldMarks.add(origin ?? mark);
@@ -171,12 +183,14 @@ export class ClusterStore implements Store {
     const open = { ...this.open, timeoutMs: WRITE_MS };
     const ttlMs = Math.min(Math.ceil(expire * 1000), libraryLimits.maxTaggedTtlMs);
     if (ttlMs < 1) return;
-    // Without the stamps of its lazy tags, the entry would be stale at once. Nothing is packed during an outage.
+    // Create any missing stamps first: without those of its lazy tags, the entry would be stale at once. During an
+    // outage this fails, which also saves serializing the value.
     if (!(await this.mark(tags))) return;
     const mark = this.marks.before(entry.loadMs, entry.sinceMs);
     if (mark === undefined) return;
     const origin = entry.origin && olderMark(entry.origin, mark);
-    // A page lists its own path. It may have joined a call that has checked only another path.
+    // Check the origin against the page's own path, which is among its tags. The page may have joined a call whose
+    // result was validated only for another path.
     if (origin !== undefined && !(await this.paths.isCurrent(origin, tags.filter(isPathTag)))) return;
     const text = pack(value);
     if (text.length > libraryLimits.maxNextEntryBytes)
@@ -189,7 +203,7 @@ export class ClusterStore implements Store {
     });
   }
 
-  /** Stamps the tags, and records the present mark. @returns false if the cache is unavailable */
+  /** Creates the tags' missing stamps, and records the current mark. @returns false if the cache is unavailable */
   private async mark(tags: readonly string[]): Promise<boolean> {
     await this.paths.repairBuckets();
     const mark = await this.protocol.mark({ ...this.open, tags: readTags([...withAnyPath(tags), ...lazyTags(tags)]) });
@@ -198,13 +212,19 @@ export class ClusterStore implements Store {
   }
 }
 
-/** Replies arrive in batches. A request that another reply has resumed could join between the last look and the read's end. */
+/**
+ * Runs `look` in a new event loop task. Replies arrive in batches, so within the current task another reply could
+ * resume a request that joins this read after `look` has run, and that request's path would go unchecked.
+ */
 async function inOwnTask<Result>(look: () => Result): Promise<Result> {
   await new Promise<void>((resolve) => systemClock.defer(resolve));
   return look();
 }
 
-/** A page's tags are split at commas. Its parts must count for those pieces too, or the page could never be stored. */
+/**
+ * Next.js splits a page's tags at commas, so a path with a comma yields a shorter path tag. The page's parts must be
+ * valid for that tag too, or the page could never be stored.
+ */
 function withPathPieces(tags: readonly string[]): string[] {
   return [...new Set([...tags, ...tags.flatMap((tag) => tag.split(",")).filter(isPathTag)])];
 }
@@ -213,7 +233,7 @@ function withAnyPath(tags: readonly string[]): readonly string[] {
   return tags.some(isPathTag) ? [...tags, ANY_PATH] : tags;
 }
 
-/** A lazy invalidation has a tag of its own, which makes an entry stale and leaves it valid. */
+/** A lazy invalidation stamps this companion tag instead of the tag itself, so the entry becomes stale, not invalid. */
 function lazyTag(tag: string): string {
   return `_lazy_:${tag}`;
 }

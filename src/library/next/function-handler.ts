@@ -30,7 +30,8 @@ type Stored = Omit<FunctionEntry, "value"> & { readonly bytes: Uint8Array };
 export const functionCacheHandler: FunctionCacheHandler = {
   get,
   set,
-  // There is nothing to refresh, because each `get` checks its tags. But Next.js calls this before a render's first `get`.
+  // There is nothing to refresh, because each `get` checks its tags. But Next.js calls this before a render's first
+  // `get`, which is the moment to call `allowCachedData`.
   refreshTags: async () => allowCachedData(),
   // Infinity tells Next.js that `get` checks the soft tags too.
   getExpiration: async () => Infinity,
@@ -72,12 +73,16 @@ async function set(key: string, pending: Promise<FunctionEntry>): Promise<void> 
   if (ages !== undefined) addTag(entry.tags, ageTag(age));
   const ownKey = keyOf(key);
   if (buffer === undefined || ownKey === undefined) return;
-  // Stored as stale, the result could count as a part of its own refresh, and never become fresh.
+  // A result with a stale part is stored as null, which makes the next read miss. Stored as stale, it could count as a
+  // part of its own refresh, and never become fresh.
   const stored: Stored | null = age.isStale ? null : { ...entry, tags: [...tags], bytes: new Uint8Array(buffer) };
   sharedStore().write(ownKey, { value: stored, tags, expire: entry.expire, loadMs: entry.timestamp, ...age });
 }
 
-/** With Turbopack, Next.js's key does not name the build. It may hold binary data, which JSON turns into well-formed text. */
+/**
+ * Adds the build's ids, because with Turbopack, Next.js's key does not name the build. The key may hold binary data,
+ * which `JSON.stringify` turns into well-formed text.
+ */
 function keyOf(key: string): string | undefined {
   const ids = buildIds();
   return ids && JSON.stringify(["function", ...ids, key]);
@@ -87,7 +92,10 @@ function isDue({ timestamp, revalidate: seconds }: Stored): boolean {
   return nowMs() >= timestamp + seconds * 1000;
 }
 
-/** Makes the entry look older than its `revalidate`. A negative one would do too, but a page that inherits it answers 500. */
+/**
+ * Makes the entry look older than its `revalidate`, so that Next.js refreshes it. A negative `revalidate` would do that
+ * too, but a page that inherits it answers 500.
+ */
 function asStale(entry: Stored): Stored {
   return { ...entry, timestamp: Math.min(entry.timestamp, nowMs() - 2_000), revalidate: Math.min(entry.revalidate, 1) };
 }

@@ -3,7 +3,7 @@ import { messageOf } from "../../core/kernel/thrown.ts";
 import { warn, warnOnce } from "../client/warnings.ts";
 import { type Caller, type EndedCall, pathsWaitingFor, PendingCalls } from "./pending-calls.ts";
 
-/** The minor versions in test/consumers/packages. */
+/** The range of Next.js minor versions that are tested in test/consumers/packages. */
 export const TESTED_VERSIONS = { oldest: "16.4", newest: "16.5" } as const;
 
 /** The first version that is known to pass on all the tags of a function. docs/guides/next.md has the two cases. */
@@ -115,7 +115,7 @@ let consumersKey: symbol | undefined;
 let versionThatLosesTags: string | undefined;
 let isOff = false;
 
-/** Invalidations go on, because other servers may still cache. */
+/** Stops all caching on this server. Invalidations are still sent, because other servers may still cache. */
 function turnOff(cause: string): undefined {
   if (isOff) return;
   isOff = true;
@@ -181,7 +181,8 @@ function readBuild(read: (name: string) => string): Build {
     revalidateSecret: previewModeId,
     hasEmptyShells: shells.some(({ isEmpty }) => isEmpty),
     wasNotFound: (path) => notFound.has(path),
-    // The manifest does not rank its routes, so any match counts. A wrong match costs loads, and a missed one a 500.
+    // The manifest does not say which of several matching routes wins, so any match counts. A false match only costs
+    // extra loads, whereas a missed one causes a 500.
     hasEmptyShell: (path) =>
       routes[path]?.srcRoute !== path && shells.some(({ pattern, isEmpty }) => isEmpty && pattern.test(path)),
   };
@@ -205,7 +206,10 @@ function findRenders(): Storage<Render> | undefined {
   return (renders = typeof found?.getStore === "function" ? found : undefined);
 }
 
-/** A render that only joins the calls of others never reaches a handler, so each gets its list of calls when it begins. */
+/**
+ * Gives each render a `PendingCalls` as soon as it begins. A handler could not do that later, because a render that
+ * only joins the calls of other requests never reaches a handler.
+ */
 function watchRenders(): void {
   const storage = findRenders();
   if (typeof storage?.run !== "function") return turnOff("Next.js does not tell its requests apart");
@@ -216,7 +220,7 @@ function watchRenders(): void {
   };
 }
 
-/** The Pages Router has none. */
+/** The render that this code runs in. Undefined in the Pages Router, which has no work store. */
 export function currentRender(): Render | undefined {
   const render = findRenders()?.getStore();
   return typeof render?.requestStartTime === "number" ? render : undefined;
@@ -228,7 +232,7 @@ function currentConsumer(): Consumer | undefined {
   return consumers?.getStore ? consumers.getStore() : turnOff("Next.js does not tell who asks for data");
 }
 
-/** Whether the data that is being read goes into a cached function. The result of a private one stays in its request. */
+/** Whether the data being read goes into a cached function. A private one is excluded, as its result is not shared. */
 export function isNested(): boolean {
   const type = currentConsumer()?.type ?? "";
   return type.endsWith("cache") && type !== "private-cache";
@@ -263,7 +267,10 @@ export function pathsSharingCall(key: string): (() => string[]) | undefined {
   };
 }
 
-/** The same for a read of `fetch` or `unstable_cache`, which other requests share only through a function. */
+/**
+ * Like {@link pathsSharingCall}, for a read of `fetch` or `unstable_cache`. Other requests can share such a read only
+ * by joining the cached function that makes it.
+ */
 export function pathsSharingData(): (() => string[]) | undefined {
   const calls = currentRender()?.pendingCacheInvocations;
   return calls?.size && isNested() ? () => pathsWaitingFor(calls.keys()) : undefined;
@@ -281,7 +288,7 @@ export function renderOfFunction(): Render | undefined {
   return render;
 }
 
-/** The list includes the calls that the render has shared with another request, of which no handler learns. */
+/** The render's finished `"use cache"` calls, including those joined from another request, which no handler sees. */
 export function endedCalls(render: Render): readonly EndedCall[] {
   const calls = render.pendingCacheInvocations;
   return calls instanceof PendingCalls ? calls.ended : [];
@@ -300,7 +307,8 @@ export async function tagsOfCall(call: unknown): Promise<readonly string[]> {
 }
 
 /**
- * What tells this build's entries from those of others. Builds with a `deploymentId` all have the same BUILD_ID.
+ * The ids that keep this build's cache keys apart from those of other builds. BUILD_ID alone is not enough, because all
+ * builds with a `deploymentId` have the same one.
  *
  * @returns undefined if nothing may be cached
  */
@@ -322,7 +330,8 @@ export function isOnDemand({ _requestHeaders: headers }: HandlerContext): boolea
  * build, although the page may exist by now. Or it would render an empty shell, which fails outside of a build.
  */
 export function mustExpire(key: string, kind: string | undefined): boolean {
-  // The path follows a hash of its route. Next.js writes "/index" for "/", and doubles an "/index" at the start.
+  // Extract the path, which follows a hash of its route in the key. Next.js writes "/index" for "/", and doubles an
+  // "/index" at the start.
   const path = key.replace(/^\/route-cache\/.*?\/\$/, "").replace(/^\/index(?=\/|$)/, "") || "/";
   return Boolean(kind === "PAGES" ? build?.wasNotFound(path) : kind === "APP_PAGE" && build?.hasEmptyShell(path));
 }
@@ -337,15 +346,19 @@ function renderOfEmptyShell(): Render | undefined {
 }
 
 /**
- * Next.js takes {@link EXPIRED} for a `res.revalidate()`, and would load all the page's data again. Both can go for the
- * App Router once Next.js can render an empty shell outside of a build.
+ * Lets the current render read cached data again. Next.js treats {@link EXPIRED} like a `res.revalidate()`, and would
+ * reload all the page's data. For the App Router, this function and `EXPIRED` can go once Next.js can render an empty
+ * shell outside of a build.
  */
 export function allowCachedData(): void {
   const render = currentRender()?.isOnDemandRevalidate ? renderOfEmptyShell() : undefined;
   if (render !== undefined) render.isOnDemandRevalidate = false;
 }
 
-/** For data that Next.js has loaded without a read. Before a render's first function, no handler can prevent that. */
+/**
+ * Warns that {@link EXPIRED} has made Next.js reload data without reading the cache. No handler can prevent that before
+ * the render's first `"use cache"` call, which triggers {@link allowCachedData}.
+ */
 export function warnIfForced(): void {
   const render = currentConsumer()?.type === "prerender" ? renderOfEmptyShell() : undefined;
   if (render === undefined) return;
@@ -370,12 +383,15 @@ export function isUnstableCache(value: Value): boolean {
   return value?.kind === "FETCH" && !(value.data as { url?: string } | undefined)?.url;
 }
 
-/** Such a page holds cached results, which Next.js gives to the dynamic part of its request without asking a handler. */
+/**
+ * Whether the page is partially prerendered. Its *resume data* holds cached results, which Next.js gives to the dynamic
+ * part of a request without calling a handler.
+ */
 export function hasResumeData(value: Value): boolean {
   return Boolean(value?.postponed);
 }
 
-/** Next.js hands this very list to the later callers of the function, so they inherit the tag. */
+/** Adds the tag in place. Next.js hands this same array to later callers of the function, so they inherit the tag. */
 export function addTag(tags: string[], tag: string): void {
   if (!Reflect.set(tags, tags.length, tag)) turnOff("Next.js does not let a handler add a tag");
 }

@@ -11,13 +11,14 @@ const TIMEOUT_MS = 10_000;
 const OUTAGE_TIMEOUT_MS = 1_000;
 
 /**
- * The invalidations of one process that have not ended. Until they have, the process serves no entry with their tags.
- * A failed one is reported, and retried until it succeeds. Otherwise the old pages would return with the cluster.
+ * Tracks this process's unfinished invalidations. While one is unfinished, the process serves no entry with its tags. A
+ * failed one is reported, and retried until it succeeds. Otherwise the old pages would reappear when the cluster
+ * recovers.
  */
 export class Invalidations {
   private readonly running = new Set<ReadonlySet<string>>();
   private failed = new Set<string>();
-  /** More tags have failed than can be remembered. */
+  /** More tags have failed than can be remembered, so the retry clears the whole namespace. */
   private mustClear = false;
   private isClearing = false;
   private isRetrying = false;

@@ -10,21 +10,25 @@ interface Change {
   fromMs: number;
 }
 
-/** A node's timer may run faster than this process's, so only this fraction of an age counts. */
+/** A node's clock may run faster than this process's, so only this fraction of a reported age is trusted. */
 const TRUSTED_FRACTION = 0.99;
 /** Redis counts whole milliseconds, which can make an age this much too high. */
 const ROUNDING_MS = 1;
 
 /**
- * Finds the mark for a load from the time at which it began. Next.js passes nothing from `get` to `set`, but a
- * handler can learn or estimate that time. All times are from one process's clock.
+ * Finds the mark (a reading of the namespace's clock) that was current when a load began. Next.js passes nothing from
+ * `get` to `set`, but a handler can learn or estimate that time. All times are from one process's clock.
  *
- * A server learns of another's invalidation only at its next miss, when that request has already begun. So a mark is
- * *backdated* by the age of the namespace's clock. Otherwise the server could not store what that request loads.
+ * A server learns of another server's invalidation only at its next miss, when that request has already begun. So a
+ * mark is *backdated* to when the namespace's clock last advanced. Otherwise the server could not store what that
+ * request loads.
  */
 export class MarkHistory {
   private readonly changes: Change[] = [];
-  /** When this process learned of the generation. `clear()` does not advance the clock, so no mark is dated earlier. */
+  /**
+   * When this process first saw the namespace's current generation. No mark is backdated to before that, because
+   * `clear()` starts a generation without advancing the clock.
+   */
   private generationFromMs = 0;
 
   add(mark: PresentMark, atMs: number): void {
@@ -43,9 +47,10 @@ export class MarkHistory {
   }
 
   /**
-   * The mark must have been read before the load itself began, so that a wrong timer cannot make its queries look new.
+   * Finds the latest mark that covers a load. Backdating applies only to the parts of its result. The mark must really
+   * have been read before the load began, so that a wrong timer cannot make the load's own queries look newer.
    *
-   * @param oldestPartMs the time from which the oldest part of the result counts
+   * @param oldestPartMs the time from which the oldest part of the result is dated
    * @returns undefined if no mark is known from before both times
    */
   before(loadMs: number, oldestPartMs: number = loadMs): string | undefined {

@@ -1,5 +1,6 @@
-// Next.js does not tell which requests get a page's resume data, nor which page has called an `unstable_cache`. Both are
-// found by time and path. docs/internals/next.md explains how they date an entry.
+// Next.js does not tell a handler which requests get a page's resume data, or which page has called an
+// `unstable_cache`. This module infers both from time and path. docs/internals/next.md explains how they affect an
+// entry's age.
 import { libraryLimits } from "../limits.ts";
 import { type Age, mayContain, NO_AGE, oldest, type Part, pieces } from "./ages.ts";
 import { isPathTag } from "./internals.ts";
@@ -7,8 +8,9 @@ import { nowMs } from "./store.ts";
 
 interface Result extends Part {
   /**
-   * Next.js gives a page's resume data to other requests without asking a handler. An `unstable_cache` hides the
-   * functions that it has called from its page, and is recorded with the tags of its path.
+   * `page`: a page's resume data, which Next.js gives to other requests without calling a handler.
+   * `unstable_cache`: the `"use cache"` results inside an `unstable_cache`, whose tags and ages do not reach the page.
+   * It is recorded with the tags of its request's path.
    */
   readonly kind: "page" | "unstable_cache";
   readonly key: string;
@@ -19,12 +21,12 @@ interface TimedResult extends Result {
   untilMs: number;
 }
 
-/** A record this old concerns only requests that have run for as long. */
+/** How long a record is kept. An older one could matter only to a request that has run for this long. */
 const KEEP_MS = 300_000;
 /** No mark is this old, so an entry with this age is not stored. */
 const UNKNOWN_AGE: Age = { sinceMs: 0, isStale: false };
 
-/** The results that may be older than a request that gets them. */
+/** Remembers cached results that a request may get although they predate it, so its new entries inherit their age. */
 export class OldResults {
   private readonly results = new Set<TimedResult>();
   /** By their keys, the results that Next.js may still be serving. All hits of a stale page share one record. */
@@ -61,20 +63,30 @@ export class OldResults {
     this.served.delete(key);
   }
 
-  /** Hits are too many to record. They concern only the requests that arrive during their reads. */
+  /**
+   * Tracks a page read while it runs. Fresh hits are too many to keep records of, and they matter only to requests that
+   * arrive during the read and join it.
+   */
   duringPageRead<Found>(sinceMs: number, reading: Promise<Found>): Promise<Found> {
     const read = { sinceMs };
     this.pageReads.add(read);
     return reading.finally(() => this.pageReads.delete(read));
   }
 
-  /** The time from which a request counts that arrives now, and may join a running read of its page. */
+  /**
+   * The time from which a request that arrives now is dated: the start of the oldest running page read, because the
+   * request may join it.
+   */
   startOfRequest(): number {
     const [first] = this.pageReads;
     return first?.sinceMs ?? nowMs();
   }
 
-  /** @param pathTags those of the request. If they are unknown, the results of all paths count. */
+  /**
+   * The oldest age among the recorded results that a request may have got since `fromMs`.
+   *
+   * @param pathTags the request's path tags. If they are unknown, the results of all paths count.
+   */
   ageOnPath(
     kind: Result["kind"],
     fromMs: number,

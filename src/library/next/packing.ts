@@ -1,7 +1,7 @@
 /** Writes the entries of Next.js as JSON. They hold Buffers, Maps and infinite numbers, which JSON would lose. */
 import { base64Of } from "../../api/text/base64.ts";
 
-/** Every list in the JSON is one of these, so no value of the application can be mistaken for one. */
+/** Every array in the JSON is one of these tagged pairs, so no array of the application can be mistaken for one. */
 type Wrapped =
   | readonly ["bytes", string]
   | readonly ["number", string]

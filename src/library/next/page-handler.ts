@@ -54,7 +54,7 @@ interface Reads {
   readonly hit: Hit | undefined;
 }
 
-/** A new result of `unstable_cache`. It may be too old for the store, but not for the render that has loaded it. */
+/** A new result of `unstable_cache`. Even if it is too old to be stored, the render that loaded it may reuse it. */
 interface OwnResult {
   readonly render: Render | undefined;
   readonly stored: Stored;
@@ -62,27 +62,36 @@ interface OwnResult {
   readonly age: Promise<Age>;
 }
 
-/** Requests for other paths look like joined ones too, and a steady stream of them must not keep a request from ending. */
+/**
+ * How often `set` invalidates a page again because another `res.revalidate()` may have joined its render. Calls for
+ * other paths look the same, so without a bound a steady stream of them would keep the request from ending.
+ */
 const MAX_REMOVALS = 3;
 /** When the latest request of a `res.revalidate()` arrived at this server. */
 let demandedAtMs = Number.NEGATIVE_INFINITY;
 /** When this server last got a new result of `unstable_cache`. */
 let unstableCacheAtMs = Number.NEGATIVE_INFINITY;
-/** Fulfilled once `oldResults` knows all those results, which takes only microtasks. */
+/** Resolves once `oldResults` has recorded all `unstable_cache` results so far, which takes only microtasks. */
 let unstableCachesRecorded: Promise<unknown> = Promise.resolve();
-/** Next.js serves an outdated page until it writes the new one. After a prefetch it writes none, so the wait needs an end. */
+/**
+ * How long Next.js is assumed to keep serving an outdated page. It does so until it writes the new one, but after a
+ * prefetch it writes none, so a limit is needed.
+ */
 const MAX_RENDER_MS = 60_000;
 
 /**
- * The handler for pages, routes, `fetch` and `unstable_cache`. Next.js makes one for the data of each request, and others
- * for its page. Nothing tells which of them belong together.
+ * The handler for pages, routes, `fetch` and `unstable_cache`. Next.js creates one instance for each request's data,
+ * and others for its page, and does not say which instances belong to the same request.
  */
 export class PageCacheHandler {
   /** The request comes from `res.revalidate()` of the Pages Router. */
   private readonly isOnDemand: boolean;
   private readonly reads = new Map<string, Reads>();
   private readonly ownResults = new Map<string, OwnResult>();
-  /** The keys that a cached function has read. It shares their refresh with the rest of its request. */
+  /**
+   * The keys that were read inside a cached function. Their refresh is shared with the rest of the request, so it can
+   * reach that function even if it was started elsewhere.
+   */
   private readonly nestedKeys = new Set<string>();
   /** A load that Next.js starts without a read begins after this time. */
   private earliestMs = oldResults.startOfRequest();
@@ -114,11 +123,11 @@ export class PageCacheHandler {
     }
     const lastBeganMs = nowMs();
     let hit = ownKey === undefined ? undefined : await this.read(ownKey, context.kind, { tags, isDue });
-    // Next.js refreshes an `unstable_cache` only once in a render. For a stale hit, it would wait for its earlier write
-    // instead, and give the caller undefined.
+    // Next.js refreshes an `unstable_cache` only once per render. On a stale hit after that, it would await its earlier
+    // write instead, and give the caller undefined. So report a miss.
     if (hit && (hit.isStale || isDue(hit.value as Stored)) && this.ownResultOf(key)) hit = undefined;
     if (this.isOnDemand && context.kind !== "FETCH") {
-      // Replacing the page is not enough, because a render that began earlier could replace it again.
+      // Invalidate the page. Overwriting it is not enough, because an older render could overwrite it again.
       await this.removePage(key);
       if (ownKey !== undefined) await sharedStore().read(ownKey, { tags, isDue: () => true });
       this.earliestMs = nowMs();
@@ -126,7 +135,8 @@ export class PageCacheHandler {
     const lastEndedMs = nowMs();
     const { firstEndedMs = lastEndedMs } = this.reads.get(key) ?? {};
     const reads: Reads = { firstEndedMs, lastBeganMs, lastEndedMs, hit };
-    // A 404 is null, so `set` could not tell a new one from an outdated one that Next.js writes back.
+    // Report an outdated 404 as expired. Its value is null, so `set` could not tell a newly rendered 404 from the
+    // outdated one that Next.js writes back after a failed render.
     if (hit !== undefined && (hit.value as Stored).value === null && (hit.isStale || this.isOnDemand)) {
       this.reads.set(key, { ...reads, firstEndedMs: lastEndedMs, hit: undefined });
       return EXPIRED;
@@ -150,8 +160,9 @@ export class PageCacheHandler {
     }
     const store = sharedStore();
     if (!this.isOnDemand || !isPage(value)) return store.write(ownKey, entry);
-    // Next.js lets a second `res.revalidate()` of the path wait for this render, and asks no handler. The handler that it
-    // creates is the only sign of that, and does not tell the path.
+    // A second `res.revalidate()` of the same path joins this render without reading the cache, so the page may be too
+    // old for it. The only sign of such a call is that Next.js creates a handler, which does not reveal the path. So
+    // after any such call, the page is invalidated again.
     const mayBeJoined = (): boolean => demandedAtMs > this.removedAtMs;
     if (!mayBeJoined()) {
       store.write(ownKey, entry);
@@ -220,11 +231,13 @@ export class PageCacheHandler {
       ofParts = oldResults.ageOnPath("unstable_cache", firstEndedMs, tags, tags);
     }
     const whole = oldest(age, ofParts);
-    // Next.js serves a stale page without asking, even after the next invalidation. Stale data still helps in an outage.
+    // A page with a stale part is stored as null, so that the next read misses. Next.js would serve a stale page
+    // without calling the handler, even after the next invalidation. Stale data is kept, because it helps if its
+    // refresh fails.
     return { ...entry, ...whole, value: whole.isStale && isPage(value) ? null : stored };
   }
 
-  /** @returns the age of the result, which may contain anything that the request has got */
+  /** Records a new `unstable_cache` result. @returns its age, given that it may contain any value of its request */
   private async addUnstableCache(key: string, tags: readonly string[], loadMs: number): Promise<Age> {
     unstableCacheAtMs = nowMs();
     const render = currentRender();
@@ -235,7 +248,7 @@ export class PageCacheHandler {
     const ofPages = this.ageOfResumeData(tags);
     const isForFunction = this.nestedKeys.has(key) || isInFunction();
     const ofCalls = (await ages?.addUnstableCache(tags, startMs, isForFunction)) ?? NO_AGE;
-    // A page counts from before its render, so it needs no record of newer calls.
+    // A page is dated from before its render anyway, so record only calls that are older, stale or have an origin.
     if (ofCalls.sinceMs < startMs || ofCalls.isStale || ofCalls.origin !== undefined)
       oldResults.add({ kind: "unstable_cache", key: "", tags: currentPathTags(), age: ofCalls });
     return [ofPages, ofCalls].reduce(oldest, ofRequest);

@@ -1,7 +1,7 @@
 import { randomId } from "../client/clock.ts";
 import type { CacheNamespace, NamespaceReadOptions, NamespaceSetOptions } from "../client/namespace.ts";
 
-/** A text that may be too large for one value of the cache. The rest of it is in further entries, named by the id. */
+/** A text that may be too large for one cache value. `first` is its first part, and `id` names the keys of the rest. */
 export interface Parts {
   readonly id: number;
   readonly first: string;
@@ -11,11 +11,13 @@ export interface Parts {
 
 type Rest = Pick<Parts, "id" | "more">;
 
-/** A character takes at most three bytes of JSON here. The rest of a value is room for the tags. */
+/**
+ * Characters per part. Each takes at most three bytes as JSON here, which leaves room in a cache value for the tags.
+ */
 export const PART_LENGTH = 200_000;
-/** The parts that are written at once. One after another, they would each wait for the server's renders. */
+/** How many parts are written concurrently. In sequence, each write would wait behind the server's renders. */
 const AT_ONCE = 32;
-/** The parts of the previous text stay too, because a read of it may be under way. */
+/** How many texts per key keep their parts: the current one, and the previous one, which may still be being read. */
 const KEPT = 2;
 
 /** Stores the parts of large texts. Each text has parts of its own, so that a write never damages the entry that it replaces. */
@@ -57,7 +59,12 @@ export class PartStore {
     await Promise.all(unused.flatMap(keysOf).map((each) => namespace.delete(each)));
   }
 
-  /** The list has an entry of its own, because an entry that was invalidated cannot be read. @returns the texts that leave it */
+  /**
+   * Adds a text to the key's list of stored texts. The list is a separate cache entry, because the key's own entry
+   * cannot be read once it is invalidated.
+   *
+   * @returns the texts that drop off the list, whose parts can be deleted
+   */
   private async record(key: string, rest: Rest, { ttlMs, ...request }: NamespaceSetOptions): Promise<Rest[]> {
     const listKey = `parts:${key}`;
     const all = [rest, ...(((await this.namespace.get(listKey, request)) as Rest[] | undefined) ?? [])];

@@ -1,11 +1,12 @@
 /**
- * Tells a path that was never revalidated from one whose stamp was lost (rule C11). Under rule C10 alone, each new URL
- * would miss on all data from before the last `revalidatePath`.
+ * Tells a path that was never revalidated from one whose stamp was lost (rule C11). Under rule C10 alone, a missing
+ * stamp counts as an invalidation, so each new URL would miss on all data from before the last `revalidatePath`.
  *
- * - A *bucket* is a tag that stands for a 64th of all paths. Its stamp lists the hashes of the paths that were
- *   revalidated since its time. A lost bucket is stamped again like any tag, with the present time and no list.
- * - Every `revalidatePath` also invalidates {@link ANY_PATH}. Servers before 0.7.0 list no paths, so that stamp carries
- *   `listedSince`, the time after which all revalidations are listed. Such a server erases it when it writes the stamp.
+ * A *bucket* is a tag that stands for a 64th of all paths. Its stamp has a time, and lists the hashes of the paths that
+ * were revalidated since then. A lost bucket is stamped again like any tag, with the present time and no list.
+ *
+ * Every `revalidatePath` also invalidates {@link ANY_PATH}. Servers before 0.7.0 list no paths, so that stamp carries
+ * `listedSince`, the time after which all revalidations are listed. An older server erases it when it writes the stamp.
  */
 import { hash64 } from "../../core/ring/hash64.ts";
 import type { RequestOptions } from "../client/caller.ts";
@@ -28,7 +29,7 @@ import { nowMs } from "./store.ts";
 interface PathStamp extends Stamp {
   /** Only in a bucket. */
   readonly paths?: readonly number[];
-  /** Only in {@link ANY_PATH}. Without it, the stamp's own time counts. */
+  /** All revalidations after this time are listed in buckets. Only {@link ANY_PATH} has this. Defaults to `at`. */
   readonly listedSince?: string | undefined;
 }
 
@@ -48,7 +49,7 @@ export class PathStamps {
   private repair: Promise<void> | undefined;
   private repairDueMs = 0;
 
-  /** @param report gets the failures that only cost misses */
+  /** @param report gets the failures that are not thrown, because they only cause extra misses */
   constructor(
     private readonly protocol: NamespaceProtocol,
     private readonly report: (error: unknown) => void,
@@ -69,7 +70,8 @@ export class PathStamps {
       .filter(({ stamp }) => !isAtOrBefore(stamp?.at, since));
     if (doubtful.length === 0) return true;
     if (doubtful.some(({ tag, stamp }) => !isListable(tag) || isFromInvalidation(stamp))) return false;
-    // A near cache holds no missing keys, so every later hit for this URL would need a request.
+    // Create the missing stamps in the background. A near cache cannot hold the absence of a key, so every later hit
+    // for this URL would otherwise need a request.
     const missing = doubtful.filter(({ stamp }) => stamp === undefined).map(({ tag }) => tag);
     if (this.protocol.deps.nearHits && missing.length > 0) this.stamps.stamp(missing, budget).catch(this.report);
     // The buckets must be read after the stamps. Otherwise a path could be listed and lose its stamp in between.
@@ -91,8 +93,9 @@ export class PathStamps {
   }
 
   /**
-   * A bucket counts only for marks that are read after it was stamped, so a mark waits for this. All buckets are
-   * stamped at once, and one call serves all callers. After a crash, a repair for each miss would stall the nodes.
+   * Stamps any lost buckets. Call it before reading a mark, because a bucket vouches only for marks that are read after
+   * it was stamped. All buckets are stamped in one batch, which concurrent callers share: after a crash, a separate
+   * repair for each miss would overload the nodes.
    */
   async repairBuckets(): Promise<void> {
     if (nowMs() < this.repairDueMs) return;
@@ -112,12 +115,19 @@ export class PathStamps {
     return isAtOrBefore(any?.listedSince ?? any?.at, since) && hashes.every(isUnlisted);
   }
 
-  /** @returns false if {@link ANY_PATH} turns out to be lost, because a read may then have skipped the blocks of the paths */
+  /**
+   * One attempt to invalidate the tags and list their paths. While it runs, their stamps are *blocked*: they have the
+   * state `invalidating`, which fails every check.
+   *
+   * @returns false if the stamp of {@link ANY_PATH} was lost meanwhile. A read may then have skipped the paths' blocked
+   * stamps, so the caller must try again.
+   */
   private async tryToInvalidate(tags: readonly string[], hashes: readonly number[], budget: Budget): Promise<boolean> {
     const block = await this.blockAnyPath(budget);
     if (block === undefined) return false;
     let at = "";
-    // A bucket that is lost after the tick returns with a later time. Until a path is listed, its block stops the reads.
+    // List the paths after the clock has advanced, so that a bucket that is lost afterwards is stamped again with a
+    // later time. Until a path is listed, its blocked stamp makes reads miss.
     await this.stamps.invalidate(tags, budget, async (tick) => {
       at = tick;
       await this.list(hashes, budget);
@@ -126,13 +136,17 @@ export class PathStamps {
     return isFromInvalidation((await this.stamps.replace(ANY_PATH, stamp, block.version, budget)).stamp);
   }
 
-  /** The block keeps `listedSince`, because under load the tag is blocked most of the time. */
+  /**
+   * Marks {@link ANY_PATH} as `invalidating`. That stamp must carry `listedSince` over, because under load the tag is
+   * in this state most of the time.
+   */
   private async blockAnyPath(budget: Budget): Promise<StampCell<PathStamp> | undefined> {
     const { stamps } = this;
     let [found] = (await stamps.read<PathStamp>([ANY_PATH], budget)).cells;
     for (let conflicts = 0; conflicts < MAX_CONFLICTS; conflicts++) {
       const known = found?.stamp?.listedSince ?? found?.stamp?.at;
-      // The block may be that of a server before 0.7.0. A load that begins after a tick has seen that server's change.
+      // A stamp with no time may have been blocked by a server before 0.7.0, which lists no paths. Advance the clock
+      // and use that time: a load that begins after it has seen that server's change.
       const listedSince = known ?? (found?.stamp && (await stamps.tick(budget)));
       found = await stamps.replace<PathStamp>(ANY_PATH, { state: "invalidating", listedSince }, found?.version, budget);
       // Another writer's block serves as well, because it was written after this invalidation began.
@@ -155,7 +169,7 @@ export class PathStamps {
     await this.stamps.invalidate(others, budget);
   }
 
-  /** @returns false if the bucket is lost, unfinished, full or too contended */
+  /** Lists the hashes in a bucket. @returns false if the bucket is lost, being invalidated, full or too contended */
   private async addTo(
     bucket: string,
     first: StampCell<PathStamp> | undefined,

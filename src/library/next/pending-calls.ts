@@ -19,7 +19,10 @@ export interface EndedCall {
 /** For each running call, the renders that wait for it. */
 const waiting = new Map<string, Map<PendingCalls, Caller>>();
 
-/** Next.js's list of a render's running calls. Next.js adds a call before it joins another request, and deletes it at its end. */
+/**
+ * Replaces Next.js's map of a render's running `"use cache"` calls, in order to observe them. Next.js adds a call
+ * before it joins the same call of another request, and deletes it when it ends.
+ */
 export class PendingCalls extends Map<string, unknown> {
   /** A forced render and a nested call can repeat a call, which then appears several times. */
   readonly ended: EndedCall[] = [];
@@ -31,8 +34,9 @@ export class PendingCalls extends Map<string, unknown> {
   }
 
   /**
-   * Next.js asks before each call. A nested call must not reuse the render's earlier result, which may be stale, or too
-   * old for another path that waits. Next.js's own cache reuses none either.
+   * Next.js calls this before each call of a cached function. A call from inside another cached function must not reuse
+   * the render's earlier result, which may be stale, or too old for the path of another waiting request. Next.js's own
+   * cache does not reuse it either.
    */
   override get(call: string): unknown {
     const caller = this.currentCaller();
@@ -43,7 +47,8 @@ export class PendingCalls extends Map<string, unknown> {
       return running;
     }
     const isForOtherPath = (): boolean => pathsWaitingFor(this.keys()).some((tag) => !caller.pathTags.includes(tag));
-    // In an outage each repeat is a load, so there is one for a stale result, and one more if another path waits.
+    // Limit the repeats, because during an outage each one runs the function. One repeat replaces a stale result, and a
+    // second is allowed if a request for another path is waiting.
     const ends = this.ends.get(call);
     // Unlike undefined, null makes Next.js ask the handler instead of reusing the finished call.
     return ends === 1 || (ends === 2 && isForOtherPath()) ? null : undefined;

@@ -31,8 +31,8 @@ const globals = globalThis as {
 };
 
 /**
- * Runs the client outside of any request. Within one, Next.js takes a look at the clock for a sign of a dynamic page,
- * and would send the client's own `fetch` through the cache.
+ * Runs the client outside the async context of any request. Inside one, Next.js treats reading the clock as a sign of a
+ * dynamic page, and would send the client's own `fetch` through the cache.
  */
 const outside = globals.AsyncLocalStorage?.snapshot() ?? ((run) => run());
 
@@ -45,7 +45,9 @@ export function sharedStore(): Store {
   }
 }
 
-/** A wrong variable leaves the site up without its cache, as a wrong token does. */
+/**
+ * The store for an invalid environment variable. The site stays up without its cache, as it does with a wrong token.
+ */
 function brokenStore(error: unknown): Store {
   const warnOfFailure = failureWarning();
   return {
@@ -66,7 +68,7 @@ function openStore(): Store {
   const megabytes = inRange(name, readNumber(variable(name) ?? 0, name), 0, libraryLimits.maxNearCacheBytes / MIB);
   const cluster = connect(urls, {
     ...settings,
-    // A server's Edge routes share its variables.
+    // Edge routes see the same variables as the Node server, but cannot have a near cache.
     nearCache: megabytes > 0 && isServerRuntime ? { maxBytes: megabytes * MIB } : undefined,
     transport: deps.readVariables === undefined ? "http" : undefined,
   });

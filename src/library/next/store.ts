@@ -30,14 +30,14 @@ export interface Hit {
 }
 
 export interface NewEntry {
-  /** Null withdraws the entry: the write only makes the next read miss. */
+  /** Null withdraws the entry: it replaces the old value with a tombstone, so that the next read misses. */
   readonly value: unknown;
   readonly tags: readonly string[];
   /** Next.js's `expire`, in seconds. */
   readonly expire: number | undefined;
   /** The load began at this time or later, by {@link nowMs}. */
   readonly loadMs: number;
-  /** The time from which its oldest part counts. */
+  /** When the oldest cached value that went into this entry was last known to be current. See `Age`. */
   readonly sinceMs: number;
   readonly origin?: string | undefined;
   /** It may contain a function's result that was invalidated lazily, so it is stale from the start. */

@@ -67,7 +67,10 @@ function openStore(queue: Partial<QueuePair["from"]> | undefined, side: string):
   return new RedisStore(backend as RedisQueueBackend);
 }
 
-/** Two addresses may lead to one store. A move would then take each job for its own copy, and remove it. */
+/**
+ * Writes a random value through one store and looks for it in the other, because two addresses may lead to the same
+ * queue. A move would then mistake each job for its own copy, and remove it.
+ */
 async function isSameQueue(one: Store, other: Store): Promise<boolean> {
   const mark = randomUUID();
   await one.backend.setQueueMeta({ [PROBE]: mark });

@@ -24,7 +24,7 @@ import {
   type WholeJob,
 } from "./store.ts";
 
-/** A queue on mufakat. The steps of one turn share a log entry, and keep their order. */
+/** A queue on mufakat. Steps that are issued in the same event loop turn share a log entry, and keep their order. */
 export class ClusterStore implements Store {
   readonly kind = "mufakat";
   private readonly prefix: string;
@@ -104,9 +104,9 @@ export class ClusterStore implements Store {
     return undefined;
   }
 
-  /** @returns why the steps cannot be made or sent */
+  /** Builds the steps without sending them. @returns the error if a step is invalid or too large */
   private check(makeSteps: () => TransferStep[]): Error | undefined {
-    // The command adds its code and the queue's name.
+    // Leave room for the enclosing command's type code and the queue's name.
     const maxBytes = MAX_COMMAND_BYTES - Buffer.byteLength(this.queue) - 8;
     try {
       const fits = makeSteps().every((step) => encode(transferStep, step).length <= maxBytes);

@@ -5,7 +5,7 @@ import { WRITE_COUNT } from "./redis-scripts.ts";
 import type { Meta, Store, StoredJob } from "./store.ts";
 
 const MARK_LENGTH = 8;
-/** A value in a queue's metadata may be as long as an id. */
+/** How many hashes fit into one metadata field, whose value has the same size limit as a job id. */
 const MARKS_PER_FIELD = Math.floor(limits.maxJobIdBytes / (MARK_LENGTH + 1));
 
 const MARK_FIELDS: readonly string[] = Array.from(
@@ -16,13 +16,16 @@ const SOURCE_WRITES = "mufakat.sourceWrites";
 export const JOURNAL_FIELDS: readonly string[] = [...MARK_FIELDS, SOURCE_WRITES];
 
 /**
- * Lists in the target's metadata the originals that may have a copy there. Two jobs can be equal in every field, so a
- * run after an interruption could not otherwise tell a copy from another job.
+ * Records, in the target queue's metadata, which source jobs may already have been copied there. Two distinct jobs can
+ * be equal in every field, so without it a rerun after an interruption could not tell its own copy from another job.
  */
 export class CopyJournal {
   /** The hashes of the listed originals, the latest first. */
   private marks = new Set<string>();
-  /** How many writes a Redis source has confirmed. Infinity means that it has lost some, so any job may be back. */
+  /**
+   * How many of the move's writes a Redis source has confirmed. Infinity means that Redis has lost some. Any job that
+   * was removed from the source may then have reappeared, so every job counts as possibly copied.
+   */
   private sourceWrites = 0;
 
   constructor(
@@ -54,7 +57,7 @@ export class CopyJournal {
     });
   }
 
-  /** Call this when each job is in one store again. The next `record` saves the change. */
+  /** Call this once each job exists in only one store again. The next `record` saves the change. */
   forget(originals: readonly StoredJob[]): void {
     for (const original of originals) this.marks.delete(markOf(original));
   }

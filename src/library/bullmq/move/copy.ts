@@ -19,7 +19,7 @@ export function isFinished({ state }: StoredJob): boolean {
   return state === "completed" || state === "failed";
 }
 
-/** Reads the rest of each job, and finds what would keep it from moving. */
+/** Reads each job's logs and children, builds its copy, and finds any obstacle that keeps it from moving. */
 export async function inspect(
   routes: readonly Route[],
   route: Route,
@@ -71,7 +71,7 @@ export async function moveBatch(routes: readonly Route[], route: Route, jobs: re
   await dropOriginals(route, arrived);
   route.journal.forget(originals);
   route.moved += arrived.filter((job) => !isFinished(job)).length;
-  // A child may have been added since its flow was surveyed.
+  // The children of a moved job must follow it. One may have been added since `survey` examined the flow.
   for (const child of arrived.flatMap(pendingChildren).map((key) => locate(routes, key)))
     child?.route.owed.add(child.id);
   for (const { json } of arrived) route.owed.delete(json.id);
@@ -83,7 +83,7 @@ function pendingChildren({ children }: WholeJob): string[] {
   return children.filter(({ kind }) => kind === "unprocessed").map(({ key }) => key);
 }
 
-/** @throws if a job stays in both stores, so that the queues stay paused */
+/** @throws if an original could not be removed. The job is then in both stores, so the queues must stay paused. */
 async function dropOriginals({ from }: Route, originals: readonly WholeJob[]): Promise<void> {
   const drops = originals.map((job) => ({
     id: job.json.id,
@@ -118,7 +118,7 @@ export function tornFlow(obstacle: Obstacle): MufakatError {
   return new MufakatError(obstacle.reason === "refused" ? "limit" : "bad_request", message);
 }
 
-/** Checks the stored copy, and gives it the job's other parts. */
+/** Verifies the copy that was read back from the target, and then adds its logs, children and deduplication id. */
 async function complete(
   route: Route,
   { copy, wasCopied }: Candidate,
@@ -130,7 +130,7 @@ async function complete(
   if (!isSameRun(stored, copy)) {
     if (!looksAlike(stored, copy)) return idTaken(route, stored, copy);
     if (!wasCopied && CHECKED_FIELDS.some((field) => stored.json[field] !== copy.json[field])) {
-      // The next call would trust this copy, although the store may have damaged it.
+      // The store may have damaged the copy. Remove it, or the next `moveJobs` call would accept it as valid.
       await route.to.drop([drop]);
       throw changedDuringMove(route.to, id);
     }
@@ -167,7 +167,7 @@ async function readNewIds(store: Store, candidates: readonly Candidate[]): Promi
   return present;
 }
 
-/** A scheduler's jobs for the same instant are one job. */
+/** Two jobs with the same id from the same scheduler stand for the same scheduled run, so they count as one job. */
 function isSameRun({ json: other }: StoredJob, { json, hasChildren }: StoredJob): boolean {
   return Boolean(json.repeatJobKey) && json.repeatJobKey === other.repeatJobKey && !hasChildren;
 }

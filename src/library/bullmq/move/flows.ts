@@ -1,4 +1,6 @@
-// A flow moves whole or stays whole. Its unfinished jobs move when their lists reach them, and so keep their places.
+// A flow either moves completely or stays completely in the source. Once a flow is cleared to move, its jobs are
+// *owed*: they must follow. Its unfinished jobs move only when the pass over their list reaches them, which preserves
+// their order in the queue.
 import { inspect, isFinished, moveBatch, tornFlow } from "./copy.ts";
 import { type Address, locate, type Obstacle, relativesOf, type Route } from "./routes.ts";
 import { readJobs, type StoredJob } from "./store.ts";
@@ -13,7 +15,10 @@ export function isUndecided(route: Route, { json, hasChildren }: StoredJob): boo
   return (hasChildren || Boolean(json.parentKey)) && !route.owed.has(json.id) && !route.leftJobs.has(json.id);
 }
 
-/** Marks every job in the flows of these jobs as owed or as left, and moves the finished ones that are owed. */
+/**
+ * Decides for the flow of each job whether it can move, and adds all its members to `owed` or to `leftJobs`. Finished
+ * members that are owed move at once, because no pass over the lists would find them.
+ */
 export async function decideFlows(routes: readonly Route[], start: Route, jobs: readonly StoredJob[]): Promise<void> {
   const finished = new Map<number, Member[]>();
   for (const job of jobs) {
@@ -33,7 +38,7 @@ export async function decideFlows(routes: readonly Route[], start: Route, jobs: 
   }
 }
 
-/** Moves the remaining jobs of flows that have begun to move. The passes over the lists have missed them. */
+/** Moves the jobs that the passes over the lists have missed, but whose flows have already begun to move. */
 export async function moveOwed(routes: readonly Route[]): Promise<void> {
   while (routes.some(({ owed }) => owed.size > 0)) {
     for (const route of routes) {
@@ -48,7 +53,10 @@ async function moveIds(routes: readonly Route[], route: Route, ids: readonly str
   for await (const { jobs } of readJobs(route.from, ids)) await moveBatch(routes, route, jobs);
 }
 
-/** Follows the links from a job. A relative that is missing was removed, or has moved before an interruption. */
+/**
+ * Finds all members of a job's flow by following parent and child links, and the first obstacle among them. A missing
+ * relative is skipped: it was removed, or an interrupted run has already moved it.
+ */
 async function survey(
   routes: readonly Route[],
   first: Address,
@@ -71,7 +79,8 @@ async function survey(
     for (const key of next) seen.add(key);
     ring = [...next].flatMap((key) => locate(routes, key) ?? []);
   }
-  // Only this obstacle can arise between two runs while the queues are paused.
+  // An interrupted run may have moved part of this flow. `id_taken` is the only obstacle that can have appeared since
+  // then, because the queues have stayed paused.
   if (obstacle?.reason === "id_taken" && first.route.wasInterrupted && (await hasBegun(routes, seen)))
     throw tornFlow(obstacle);
   return { members, obstacle };

@@ -1,5 +1,6 @@
-// Notices that Redis has lost confirmed writes of a move. The source's metadata keeps the target's count of writes, so a
-// loss is also noticed if the move died together with Redis.
+// Detects that Redis has lost confirmed writes of a move, as it can in a restart or fail-over. Each write increments a
+// counter in the queue's metadata, so a lower counter means a loss. The target's counter is also saved in the source's
+// metadata, so that the loss is detected even if the moving process died together with Redis.
 import { MufakatError } from "../../client/errors.ts";
 import { WRITE_COUNT } from "./redis-scripts.ts";
 import type { Route } from "./routes.ts";
@@ -9,27 +10,37 @@ type Side = "from" | "to";
 
 const TARGET_WRITES = "mufakat.targetWrites";
 
-/** Call this before an original is removed. @throws if the target has lost writes, which BullMQ's own reads do not notice */
+/**
+ * Saves the target's write count in the source. Call this before an original is removed.
+ *
+ * @throws if the target has lost writes, which BullMQ's own reads do not notice
+ */
 export async function noteTargetWrites({ from, to }: Route): Promise<void> {
   if (to.writeCount === undefined) return;
   if ((await to.hasLostWrites?.()) === true) throw writesLost([to]);
   await from.changeMeta({ set: { [TARGET_WRITES]: String(to.writeCount) } });
 }
 
-/** Makes a store's calls fail if it lacks a write that its metadata counts, or that an interrupted move has noted. */
+/**
+ * Sets the write count that each Redis store must have, from its own metadata and from what an interrupted move has
+ * saved. The store's calls fail if its counter is lower.
+ */
 export function expectWrites({ from, to }: Route, source: Meta, target: Meta): void {
   if (from.writeCount !== undefined) from.writeCount = Number(source[WRITE_COUNT] ?? 0);
   if (to.writeCount !== undefined)
     to.writeCount = Math.max(Number(target[WRITE_COUNT] ?? 0), Number(source[TARGET_WRITES] ?? 0));
 }
 
-/** This write is not counted, because it must also work after a loss. */
+/** Removes the saved counts. It bypasses the store's write counter, because it must also work after a loss. */
 export async function forgetTargetWrites(routes: readonly Route[]): Promise<void> {
   for (const { from, to } of routes)
     if (to.writeCount !== undefined) await from.backend.removeQueueMetaFields([TARGET_WRITES]);
 }
 
-/** Runs a step of the move. A loss of writes replaces the step's error, which it may have caused in another queue. */
+/**
+ * Runs a step of the move, and then checks for lost writes. A loss is thrown in place of the step's own error, because
+ * it may have caused that error, even in another queue.
+ */
 export async function withWritesChecked<Result>(
   routes: readonly Route[],
   sides: readonly Side[],
@@ -48,7 +59,7 @@ async function checkWrites(routes: readonly Route[], sides: readonly Side[]): Pr
   for (const store of routes.flatMap((route) => sides.map((side) => route[side])))
     if ((await store.hasLostWrites?.()) === true) damaged.push(store);
   if (damaged.length === 0) return;
-  // No other error may hide the loss. If the counts stay, the next call reports it again.
+  // Ignore a failure here, which would hide the loss. If the saved counts remain, the next call reports the loss again.
   await forgetTargetWrites(routes).catch(() => {});
   throw writesLost(damaged);
 }

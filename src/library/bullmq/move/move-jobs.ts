@@ -15,7 +15,7 @@ import type { LeftJob, MoveOptions, MoveProgress, MoveReport, QueuePair } from "
 /** Twice BullMQ's default `lockDuration`, so that the locks of a killed worker end within it. */
 const ACTIVE_TIMEOUT_MS = 60_000;
 const POLL_MS = 100;
-/** These passes follow the backlog, and move what was added meanwhile. */
+/** After the initial backlog, up to this many further passes move the jobs that were added meanwhile. */
 const MAX_LATE_PASSES = 2;
 
 const SCHEDULERS_AND_JOBS = ["repeat", ...LISTS] as const;
@@ -92,8 +92,9 @@ async function awaitWorkers(route: Route, deadlineMs: number, notify: Notify): P
 }
 
 /**
- * Moves the backlog by its ids, because later jobs can enter a list at its front. If they kept an earlier job back, it
- * could stay in both stores after an interruption, or be separated from its scheduler.
+ * Moves the initial backlog by job id instead of by list position, because new jobs can enter a list at its front. If
+ * they pushed an older job out of the range, that job could stay in both stores after an interruption, or be separated
+ * from its scheduler.
  */
 async function moveBacklog(
   routes: readonly Route[],

@@ -1,5 +1,5 @@
-// Pauses the queues of a move, hands their settings over, and resumes them. Each queue's metadata says how it is to end,
-// because a second run could not tell the first run's pause from the application's.
+// Pauses the queues of a move, copies their settings, and resumes them. Each queue's metadata records whether it should
+// stay paused afterwards, because a rerun could not otherwise tell the first run's pause from the application's.
 import { createHash, randomUUID } from "node:crypto";
 import { MufakatError } from "../../client/errors.ts";
 import { JOURNAL_FIELDS } from "./copy-journal.ts";
@@ -7,7 +7,7 @@ import { expectWrites, forgetTargetWrites, withWritesChecked } from "./lost-writ
 import type { Route } from "./routes.ts";
 import type { Meta, Store } from "./store.ts";
 
-/** During a move: a hash of its arguments, and whether the queue stays paused afterwards. */
+/** Metadata fields that exist during a move: a hash of its arguments, and whether the queue stays paused afterwards. */
 const MOVE = "mufakat.move";
 const STAYS_PAUSED = "mufakat.staysPaused";
 /** These two fields outlast the move. They hold the same random value once the target has the source's settings. */
@@ -38,7 +38,10 @@ export async function pauseAll(routes: readonly Route[]): Promise<void> {
   for (const { from } of routes) await from.changeMeta({ isPaused: true });
 }
 
-/** The sources come first: if one gets jobs back meanwhile, their copies have not run, and the journal still lists them. */
+/**
+ * Resumes the sources before the targets. If a source loses writes in between, removed jobs reappear in it. Their
+ * copies have not run yet and are still in the journal, so a rerun can repair that.
+ */
 export async function resumeAll(routes: readonly Route[]): Promise<void> {
   await withWritesChecked(routes, ["from", "to"], async () => {
     for (const { from } of routes) await resume(from);
@@ -62,7 +65,10 @@ function hashRoutes(routes: readonly Route[]): string {
   return createHash("sha256").update(lines.toSorted().join("\n")).digest("hex");
 }
 
-/** Another move would not recognize the copies of an unfinished one, and could tear its flows apart. */
+/**
+ * @throws if the queue is part of an unfinished move with other arguments. This move would not recognize that one's
+ * copies, and could split its flows between the stores.
+ */
 async function readMeta({ backend }: Store, move: string): Promise<Meta> {
   const meta = await backend.getQueueMeta();
   if ((meta[MOVE] ?? move) === move) return meta;
@@ -79,7 +85,10 @@ function toFlag(isSet: boolean): string {
   return isSet ? "1" : "0";
 }
 
-/** The target's own settings win, except on a move back, where they date from before the first move. */
+/**
+ * The global limits and the pause state that the target gets. Its own settings take precedence, except when jobs move
+ * back to their original queue, whose settings date from before the first move and are outdated.
+ */
 async function settingsFor(to: Store, source: Meta, target: Meta): Promise<Meta> {
   const wereHandedOver = Boolean(source[MOVED_TO]) && source[MOVED_TO] === target[MOVED_FROM];
   if (wereHandedOver) return { [STAYS_PAUSED]: toFlag(isPaused(target)) };

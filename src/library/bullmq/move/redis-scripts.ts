@@ -24,7 +24,8 @@ if redis.call("HEXISTS", base .. "meta", "paused") == 0 then return ${NOT_PAUSED
 `;
 
 export const SCRIPTS = {
-  // The marker wakes a worker. BullMQ 5 adds its jobs to the list `paused` while the queue is paused.
+  // Adding to `marker` wakes a blocked worker. BullMQ 5 adds jobs to the list `paused` while the queue is paused, so
+  // resuming moves them to `wait`.
   changeMeta: `${START}
 local meta = base .. "meta"
 for name, value in pairs(input.set) do redis.call("HSET", meta, name, value) end
@@ -102,7 +103,8 @@ if hold and redis.call("SETNX", base .. "de:" .. hold.id, input.id) == 1 then
 end
 return ${COUNT_WRITE}`,
 
-  // The oldest job is at the end of its list. BullMQ's own removal searches from the start, through the whole backlog.
+  // `LREM` searches from the end of the list, where the oldest job is. BullMQ's own removal searches from the start,
+  // which would scan the whole backlog for each job.
   drop: `${START}
 local function unlist(key, id)
   for _, state in ipairs(sorted) do if redis.call("ZREM", base .. state, id) > 0 then return true end end

@@ -119,7 +119,8 @@ export class RedisStore implements Store {
     const client = await this.backend.client;
     const inputs = [this.backend.toKey(""), JSON.stringify(input), this.writeCount];
     const reply: unknown = await client.runCommand(`mufakat:${script}`, inputs);
-    // Every write raises the expected count. Otherwise the writes that were under way during a loss would make up for it.
+    // Every write raises the expected count by at least one. If it only followed the replies, writes in flight during a
+    // loss could bring Redis's counter back up and hide the loss.
     if (typeof reply === "number" && reply > 0) this.writeCount = Math.max(this.writeCount + 1, reply);
     return reply;
   }
@@ -158,7 +159,7 @@ function shorten(options: JobsOptions): string {
   return JSON.stringify(Object.fromEntries(entries));
 }
 
-/** The names and values of a hash in turn. */
+/** Lists a hash as `[name, value, name, value, ...]`, the form that `HSET` takes. */
 function flatten(fields: Readonly<Record<string, string | number | undefined>>): string[] {
   return Object.entries(fields).flatMap(([name, value]) => (value === undefined ? [] : [name, String(value)]));
 }

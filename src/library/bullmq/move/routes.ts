@@ -1,4 +1,4 @@
-// Which queue goes where, and what a job is called there.
+// Maps each source queue to its target, and each job's id to its id in the target.
 import type { JobJson } from "bullmq";
 import { toNonNegativeInteger } from "../../../api/job-options/numbers.ts";
 import { CopyJournal } from "./copy-journal.ts";
@@ -33,7 +33,7 @@ export class Route {
     return list === "repeat" ? this.leftSchedulers : this.leftJobs;
   }
 
-  /** An automatic id needs a prefix, because the target hands out the same numbers. */
+  /** An auto-generated numeric id gets a prefix, because the target generates the same numbers for its own jobs. */
   newId(id: string): string {
     return /^[1-9]\d*$/.test(id) ? this.idPrefix + id : id;
   }
@@ -44,7 +44,10 @@ export interface Address {
   readonly id: string;
 }
 
-/** Finds the source of `PREFIX:QUEUE:ID`. Both a prefix and an id may contain colons, so the longest name wins. */
+/**
+ * Finds the route whose source queue owns the key `PREFIX:QUEUE:ID`. Both a prefix and an id may contain colons, so the
+ * longest matching queue name wins.
+ */
 export function locate(routes: readonly Route[], key: string): Address | undefined {
   let found: Address | undefined;
   for (const route of routes) {

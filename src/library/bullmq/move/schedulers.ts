@@ -1,4 +1,5 @@
-// A scheduler moves as it is stored, so it keeps its count and its rhythm. Its next job then moves like any other.
+// A scheduler is copied exactly as stored, so it keeps its iteration count and its timing. Its next job then moves like
+// any other job.
 import { inspect, isFinished, refused } from "./copy.ts";
 import { noteTargetWrites } from "./lost-writes.ts";
 import type { Obstacle, Route } from "./routes.ts";
@@ -15,7 +16,7 @@ export async function moveScheduler(routes: readonly Route[], route: Route, id: 
   if (scheduler === undefined) return;
   const jobId = `repeat:${id}:${scheduler.nextMs}`;
   const [job] = await from.read([jobId]);
-  // A worker that had just taken the job has advanced the scheduler. The next pass moves it.
+  // A worker took the job just now and has advanced the scheduler. Leave the scheduler to the next pass.
   if ((await from.readScheduler(id))?.nextMs !== scheduler.nextMs) return;
 
   // Only a scheduler has `ic`, its count of iterations. BullMQ tells it from a legacy repeatable job in the same way.
@@ -31,7 +32,8 @@ export async function moveScheduler(routes: readonly Route[], route: Route, id: 
     return;
   }
 
-  // An application that has started on the target has set the scheduler there, with a next job of its own.
+  // If the application already runs on the target, it may have created this scheduler there, with its own next job. The
+  // source's future job is then dropped instead of moved.
   const isSuperseded = (await to.readScheduler(id))?.nextMs !== scheduler.nextMs;
   await noteTargetWrites(route);
   if (isSuperseded && job?.state === "delayed" && job.json.attemptsStarted === 0 && job.atMs > Date.now()) {
@@ -58,7 +60,10 @@ async function reservePlace(
   return isCopy ? undefined : findConflict(to, scheduler, other);
 }
 
-/** Finds why the target's scheduler of the same id cannot take over from one whose latest job is unfinished. */
+/**
+ * The target has a scheduler with the same id, and the source's still has an unfinished job. Returns an obstacle if the
+ * target's cannot take over, because it has ended or may already have run that job.
+ */
 async function findConflict(
   to: Store,
   { id, nextMs }: StoredScheduler,

@@ -1,5 +1,5 @@
-// What a move needs from a queue's store, beyond BullMQ's backend. That cannot read a retry's due time, nor write a
-// job's attempts or the results of its children.
+// What a move needs from a queue's store in addition to BullMQ's backend interface. That interface cannot read a
+// retry's due time, or write a job's attempts or the results of its children.
 import type { IQueueBackend, JobJson } from "bullmq";
 import { MufakatError } from "../../client/errors.ts";
 import type { ChildKind, JobState } from "../../../core/jobs/fields.ts";
@@ -20,19 +20,19 @@ export interface MetaChange {
 
 export interface StoredJob {
   readonly json: JobJson;
-  /** A job whose lock has ended is `waiting`. */
+  /** An active job whose lock has expired is reported as `waiting`. */
   readonly state: JobState;
   /** When a delayed job is due, or when the job finished or began to wait for children. */
   readonly atMs: number;
-  /** The timestamp as the store has it. It tells the job from a later one with the same id. */
+  /** The job's timestamp exactly as stored. It distinguishes the job from a later one with the same id. */
   readonly stamp: string;
   readonly hasLogs: boolean;
   readonly hasChildren: boolean;
-  /** Set if the job holds its deduplication id. A `ttlMs` of 0 lasts until it finishes. */
+  /** Set if the job currently owns its deduplication id. A `ttlMs` of 0 means until the job finishes. */
   readonly hold: { readonly ttlMs: number; readonly successor: Successor | undefined } | undefined;
 }
 
-/** The job that `keepLastIfActive` keeps back. */
+/** A duplicate that `keepLastIfActive` has put aside, to be added when the active job has finished. */
 export type Successor = Pick<JobJson, "id" | "name" | "data" | "opts">;
 
 export interface Child {
@@ -50,9 +50,9 @@ export interface WholeJob extends StoredJob {
 
 export interface Drop {
   readonly id: string;
-  /** It is empty for a listed id that has no job. */
+  /** The job's expected `stamp`. Empty for an id that is in a list although its job no longer exists. */
   readonly stamp: string;
-  /** The most unprocessed children that the job may have. Its copy would not wait for a further one. */
+  /** The job is kept if it has more unprocessed children than this, because its copy would not wait for a new child. */
   readonly maxPending: number;
 }
 
@@ -64,7 +64,10 @@ export interface StoredScheduler {
   readonly fields: Readonly<Record<string, string>>;
 }
 
-/** Every write can be repeated, and none emits a job's event or releases a parent. Only a paused queue takes a `put`. */
+/**
+ * One queue's storage, as a move sees it. Every write is idempotent, and none emits a job event or unblocks a parent
+ * job. The `put` methods work only on a paused queue.
+ */
 export interface Store {
   readonly kind: "redis" | "mufakat";
   readonly backend: IQueueBackend;
@@ -78,7 +81,7 @@ export interface Store {
   hasLostWrites?(): Promise<boolean>;
   /** Whether the queue has ever had a job. */
   wasUsed(): Promise<boolean>;
-  /** Reads the first of the jobs, and as many more as fit into an answer. */
+  /** Reads as many of the jobs as fit into one reply, in order, and always at least the first. */
   read(ids: readonly string[]): Promise<(StoredJob | undefined)[]>;
   /** @returns why the store could never keep the job */
   objection(job: WholeJob): string | undefined;
@@ -86,7 +89,7 @@ export interface Store {
   put(jobs: readonly StoredJob[]): Promise<(Error | undefined)[]>;
   /** Gives a stored job its logs, children and deduplication id. @returns the limit that refused them, if any */
   putParts(job: WholeJob): Promise<Error | undefined>;
-  /** Removes each job that is as described, and has no lock. */
+  /** Removes each job that still matches its {@link Drop} and is not locked. */
   drop(jobs: readonly Drop[]): Promise<void>;
   readScheduler(id: string): Promise<StoredScheduler | undefined>;
   /** Stores the scheduler without a job, if its id is free. @returns the limit that refused it, if any */

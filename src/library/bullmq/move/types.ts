@@ -13,9 +13,11 @@ export interface QueuePair {
 }
 
 export interface MoveOptions {
-  /** How long to wait for running jobs to finish. Those that still run then are left. The default is 60,000. */
+  /**
+   * How long to wait for running jobs to finish, in ms. Jobs that still run then stay in `from`. Defaults to 60,000.
+   */
   readonly activeTimeoutMs?: number | undefined;
-  /** The text before an automatic id. The default names the store of `from`: `redis-` or `mufakat-`. */
+  /** The prefix that auto-generated job ids get in `to`. Defaults to the store of `from`: `redis-` or `mufakat-`. */
   readonly idPrefix?: string | undefined;
   /** Called after each batch of jobs, and when the number of running jobs changes. An error interrupts the move. */
   readonly onProgress?: ((progress: MoveProgress) => unknown) | undefined;
@@ -30,7 +32,7 @@ export interface MoveProgress {
   readonly schedulers: number;
   /** The unfinished jobs and the schedulers that `from` still has. */
   readonly remaining: number;
-  /** The jobs that workers of `from` were running at the last look. */
+  /** The number of jobs that workers of `from` were running when last checked. */
   readonly running: number;
 }
 
@@ -44,7 +46,7 @@ export interface MoveReport extends MoveProgress {
 export interface LeftJob {
   readonly type: "job" | "scheduler";
   readonly id: string;
-  /** The jobs of a flow share the reason of the job that holds it back. */
+  /** Why it was not moved. If one job keeps a flow from moving, all jobs of that flow report that job's reason. */
   readonly reason: "running" | "id_taken" | "refused" | "queue_missing" | "legacy_repeat" | "added";
   /** The cause and the remedy. */
   readonly message: string;

@@ -14,7 +14,7 @@ export interface BullmqModule {
 /** The folder may have any name, because a package can be installed under an alias. */
 const MAIN_FILE = /[\\/]dist[\\/]cjs[\\/]index\.js$/;
 
-/** `require.cache`. Bundlers warn about `createRequire`, which is the other way to it. */
+/** The same object as `require.cache`. Reaching it through `createRequire` would make bundlers warn. */
 export const moduleCache = (Reflect.get(Module, "_cache") ?? {}) as Record<string, BullmqModule>;
 
 export function isBullmq(filename: string, exports: unknown): boolean {

@@ -29,7 +29,10 @@ export function makePreloadAbsolute(file: string): void {
   }
 }
 
-/** A process that pm2 leaves on Redis runs none of mufakat's code, so only the application's other processes can warn. */
+/**
+ * In cluster mode, pm2 ignores an application's NODE_OPTIONS. Such a process stays on Redis and never loads mufakat, so
+ * only the application's other processes can print this warning.
+ */
 export function warnOfNodeOptionsUnderPm2(): void {
   if (!("pm_id" in process.env) || !/bullmq[\\/]+register/.test(process.env["NODE_OPTIONS"] ?? "")) return;
   warnOnce(

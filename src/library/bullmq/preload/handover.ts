@@ -13,14 +13,15 @@ const PART_LENGTH = 30_000;
 
 export function handoverVariables(handover: Handover): Record<string, string> {
   const text = JSON.stringify(handover);
-  // The last part is empty. It cuts off further parts that this process has inherited.
+  // The last part is empty, and marks the end. Otherwise the reader would go on into further parts that this process
+  // has inherited.
   const parts = Array.from({ length: Math.ceil(text.length / PART_LENGTH) + 1 }, (_, at) =>
     text.slice(at * PART_LENGTH, (at + 1) * PART_LENGTH),
   );
   return Object.fromEntries(parts.map((part, at) => [`${NAME}_${at}`, part]));
 }
 
-/** A thread may share its parent's variables, so it cannot get its own. */
+/** A thread may share its parent's environment variables, so it gets the settings as environment data instead. */
 export function handToNextThread(handover: Handover): void {
   workerThreads().setEnvironmentData(NAME, JSON.stringify(handover));
 }

@@ -14,7 +14,8 @@ export function watchCopies(onCopy: (copy: BullmqModule) => void): void {
     const [id] = parameters;
     if (id === "bullmq" && substitute !== undefined) return substitute.exports;
     const exports: unknown = original.apply(this, parameters);
-    // An `import` of BullMQ does not pass through here, but the first `require` of its main module does.
+    // An `import` of BullMQ does not pass through here. But BullMQ's main module requires "./classes" while it loads,
+    // so that call reveals each new copy.
     if (id !== "./classes" || isReporting || this === undefined || !isBullmq(this.filename, exports)) return exports;
     isReporting = true;
     try {

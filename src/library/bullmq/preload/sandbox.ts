@@ -50,7 +50,7 @@ function findRegister(entry: string | undefined): string | undefined {
   return undefined;
 }
 
-/** BullMQ reads the getter as it starts each process, so the process gets the current variables. */
+/** BullMQ reads `env` each time it starts a process, so a getter gives the process the current variables. */
 function extendForkOptions(given: StartOptions | undefined, file: string, handover: Handover): object {
   return {
     ...given,
@@ -61,7 +61,10 @@ function extendForkOptions(given: StartOptions | undefined, file: string, handov
   };
 }
 
-/** BullMQ reads the getter just before it starts each thread, so the thread gets the cluster of its own worker. */
+/**
+ * BullMQ reads `execArgv` just before it starts each thread. The getter hands over the settings at that moment, so the
+ * thread gets the cluster of its own worker.
+ */
 function extendThreadOptions(given: StartOptions | undefined, file: string, handover: Handover): object {
   return {
     ...("Bun" in globalThis ? withPreload(given, file) : given),
@@ -72,7 +75,7 @@ function extendThreadOptions(given: StartOptions | undefined, file: string, hand
   };
 }
 
-/** These flags replace BullMQ's own, which also give each sandbox's debugger a free port. */
+/** These flags replace BullMQ's own, so like those they must give each sandbox's debugger a free port (`=0`). */
 function flagsWithPreload(given: StartOptions | undefined, file: string): string[] {
   const inherited = process.execArgv.map((flag) => flag.replace(/^(--inspect(?:-brk|-wait)?)(=.*)?$/, "$1=0"));
   return [...(given?.execArgv ?? inherited), "--require", file];

@@ -6,7 +6,10 @@ interface ThreadOptions {
   readonly preload?: string | readonly string[];
 }
 
-/** Bun fixes a built-in module's named exports at its first `import`, which must come after {@link preloadInBunThreads}. */
+/**
+ * Loads `node:worker_threads` without an `import`. Bun freezes a built-in module's named exports at its first `import`,
+ * which must therefore come after {@link preloadInBunThreads} has replaced `Worker`.
+ */
 export function workerThreads(): typeof threads {
   return Module.prototype.require.call(new Module(""), "node:worker_threads") as typeof threads;
 }

@@ -18,7 +18,7 @@ const MAGIC = [0x616b756d, 0x6b636162] as const; // "muka", "back"
 const END_MAGIC = [0x616b756d, 0x2e646e65] as const; // "muka", "end."
 /** Magic, format version, length of the fields. */
 export const BACKUP_PREFIX_BYTES = 16;
-/** Names and versions are far shorter. */
+/** The maximum size of the header's fields. The names and the version in a real header are far shorter. */
 export const MAX_BACKUP_FIELD_BYTES = 4096;
 const CRC_BYTES = 4;
 /** The trailer: magic, number of preceding bytes, CRC. */
@@ -26,7 +26,7 @@ export const BACKUP_END_BYTES = 20;
 
 /** A part's header: the number of its kind, its length and its CRC. The number 0 ends the parts. */
 export const PART_HEAD_BYTES = 12;
-/** A kind's number is its index plus one: append only. */
+/** The file stores a kind as its index in this list plus one, so add new kinds only at the end. */
 export const partKinds = ["genesis", "batch", "checkpoint", "audit"] as const;
 
 /** A bounded piece of a ledger or an audit log. It is never empty. */
@@ -36,8 +36,8 @@ export interface BackupPart {
 }
 
 /**
- * Ends the version in the header of a backup that leaves out a part of the cluster. Earlier releases refuse a new field,
- * and only print the version.
+ * The suffix of the header's `version` in a backup that omits some of the cluster's data. It is not a field of its own,
+ * because earlier releases refuse a header with a new field, whereas they only print the version.
  */
 export const PARTIAL = "+partial";
 
@@ -131,7 +131,7 @@ export function decodeBackupHead(head: Uint8Array): BackupHead | "newer" | undef
     const [clusterName, clusterId, version] = [reader.string(), reader.string(), reader.string()];
     reader.finish();
     const fields = { groups, wallMs, clusterName, clusterId, version };
-    // One node sends another only parts.
+    // Format 2 allows zero groups: a backup that one node fetches from another may hold only ledger or audit parts.
     if (readU32(head, 8) === BACKUP_FORMAT) return { format: BACKUP_FORMAT, ...fields };
     return groups === 0 ? undefined : fields;
   });

@@ -35,8 +35,8 @@ export interface BackupSink {
 type Part = "prefix" | "head" | "groupHead" | "content" | "partHead" | "part" | "end" | "done";
 
 /**
- * A streaming backup parser. It accepts chunks of any size, buffers at most one header or part, and reports damage as soon as
- * it is detectable. A backup is complete and valid only once {@link finish} has returned.
+ * A streaming backup parser. It accepts chunks of any size, buffers at most one header or part, and reports damage as
+ * soon as it is detectable. A backup is complete and valid only once {@link finish} has returned.
  */
 export class BackupReader {
   private part: Part = "prefix";

@@ -35,13 +35,14 @@ export interface CheckpointDatabases {
   open(name: string): CheckpointRows;
   /** Not durable: the database may reappear after a power cut. Open connections can still read it. */
   remove(name: string): void;
-  /** Notes for the next start that a read has found damage, or that there is none. It never throws. */
+  /** Records whether a read has found damage, so that the next start verifies the whole database. Never throws. */
   setSuspect?(name: string, isSuspect: boolean): void;
   isSuspect?(name: string): boolean;
   /**
    * Whether to replace the database, because it is much larger than the `usedBytes` that it holds.
    *
-   * @param isRead a state reads its pages from it, which would keep its space in use after its removal
+   * @param isRead whether a state machine still reads pages from the database. Deleting the file would then free no
+   * space, because it stays open.
    */
   isWasteful(name: string, usedBytes: number, isRead?: boolean): boolean;
 }

@@ -16,9 +16,15 @@ export interface CheckpointTarget {
   readonly kept: readonly number[];
 }
 
-/** With one commit at the end, all data would reach the disk at once and delay the log's fdatasync. */
+/**
+ * Commit after this many bytes. With one commit at the end, all data would reach the disk at once and delay the log's
+ * fdatasync.
+ */
 const COMMIT_EVERY_BYTES = 2 * 1024 * 1024;
-/** A deletion needs space in the database's journal until its commit. This many bytes are counted for each piece. */
+/**
+ * What deleting one piece counts towards `COMMIT_EVERY_BYTES`. A deletion takes space in the database's journal until
+ * it commits.
+ */
 const REMOVAL_BYTES = 8 * 1024;
 /** An outline row with this id means that orphaned pieces may exist. No log entry has index 0. */
 export const UNFINISHED = 0;

@@ -27,7 +27,10 @@ export class Checkpoints {
 
   /** The pages that {@link check} has left for {@link verifyRest}, by database. */
   private readonly unverified = new Map<string, readonly Piece[]>();
-  /** The databases whose pages a state uses. Damage in another must not stop the node. */
+  /**
+   * The databases from which a state machine's pages were restored. `verifyRest` checks only these, because damage in
+   * an unused database must not stop the node.
+   */
   private readonly restored = new Map<string, PagesOfCheckpoint>();
 
   /**
@@ -47,9 +50,9 @@ export class Checkpoints {
   }
 
   /**
-   * Verifies a database at startup, reading each row once. It leaves the oldest pages of a large one for later, unless
-   * the previous process has found damage. It reads every page that only the newest checkpoint has, because the other
-   * checkpoint could replace a damaged one.
+   * Verifies a database at startup, reading each row once. To keep startup short, the oldest pages beyond `startBytes`
+   * are left for {@link verifyRest}, unless the previous process found damage. Pages that only the newest checkpoint
+   * has are always verified here, because if one is damaged the node can still fall back to the older checkpoint.
    *
    * @throws {SnapshotFormatError} if a newer release wrote it
    */
@@ -86,13 +89,14 @@ export class Checkpoints {
       if (!(error instanceof DatabaseDamagedError)) throw error;
       isDamaged = true;
     } finally {
-      // Most databases are not read again soon.
+      // Close the connection, because most databases are not read again soon.
       this.release(database);
     }
     const whole = outlines.filter(({ pieces }) => pieces.every(({ id, crc }) => sound.get(id) === crc));
     isDamaged ||= whole.length < outlines.length;
     if (!isDamaged) this.databases.setSuspect?.(database, false);
-    // The state is restored from the newest checkpoint. A page that only the other has is verified if it is ever read.
+    // The state is restored from the newest checkpoint. A page that only the older checkpoint has is verified if it is
+    // ever read.
     const needed = new Set(whole.at(-1)?.pieces.map(({ id }) => id));
     this.unverified.set(
       database,
@@ -102,9 +106,10 @@ export class Checkpoints {
   }
 
   /**
-   * Verifies the pages that the start has left out, one in each step, in the order in which a queue needs them.
+   * Verifies the pages that {@link check} skipped at startup, one per step. The oldest come first, because a queue
+   * reads them first.
    *
-   * @throws {DatabaseDamagedError} after which the next start verifies that database whole
+   * @throws {DatabaseDamagedError} after which the next start verifies that entire database
    */
   *verifyRest(): Steps<void> {
     for (const [database, pieces] of this.unverified) {
@@ -118,7 +123,10 @@ export class Checkpoints {
     }
   }
 
-  /** A later checkpoint may have deleted the page. If the state still needs a missing page, its read notices that. */
+  /**
+   * A missing page is not an error here, because a later checkpoint may have deleted it. If the state machine still
+   * needs the page, its own read reports the damage.
+   */
   private verifyListed(database: string, piece: Piece): void {
     const rows = this.rows(database);
     this.noticingDamage(database, () => {

@@ -94,7 +94,10 @@ export class EntrySource {
   }
 }
 
-/** A state machine may keep a part of a payload, which would otherwise keep the whole frame of all groups alive. */
+/**
+ * Copies the payloads out of the frame. A state machine may keep a view of a payload, which would otherwise keep the
+ * whole frame, with the entries of all groups, in memory.
+ */
 function appendCopies(target: Entry[], entries: readonly Entry[]): void {
   const buffer = new Uint8Array(entries.reduce((sum, { payload }) => sum + payload.length, 0));
   let at = 0;

@@ -11,7 +11,10 @@ const NOTHING = new Uint8Array(0);
 
 /** Entries of one group in one frame. */
 export interface FrameEntries {
-  /** In order, without a gap. Those before the wanted index may be missing. The next read may overwrite their payloads. */
+  /**
+   * The entries in order, without a gap. Those before the wanted index may be missing. The next read may overwrite
+   * their payloads.
+   */
   readonly entries: readonly Entry[];
   /** The offset of the next unit. */
   readonly nextOffset: number;
@@ -22,7 +25,10 @@ export class FrameReader {
   private chunk: Uint8Array = NOTHING;
   private chunkSegment = 0;
   private chunkBase = 0;
-  /** A frame can have many megabytes, and groups that replay in turns read it again for each step. */
+  /**
+   * A reusable buffer for frames larger than a chunk. A frame can take many megabytes, and groups that take turns
+   * replaying the log would otherwise allocate it again in each step.
+   */
   private largeBuffer: WeakRef<Uint8Array> | undefined;
 
   constructor(
@@ -67,7 +73,7 @@ export class FrameReader {
 
   private fetch(segment: Segment, offset: number, bytes: number): void {
     const length = Math.min(bytes, segment.bytes - offset);
-    // A read that fails may have overwritten a part of the chunk.
+    // Invalidate the cached chunk first, because a read that fails may have overwritten part of it.
     this.chunk = NOTHING;
     this.chunk = this.volume.read(
       segment.name,

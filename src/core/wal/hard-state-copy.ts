@@ -31,8 +31,9 @@ export interface FoundHardStates extends HardStateSlot {
 type Done = (error?: Error) => void;
 
 /**
- * The second copy of every group's term, vote and floor, in a file separate from the log (rule D7). Without it, a node
- * whose damaged log lost its vote in term 9 would return to term 8, and could vote for another candidate in term 9.
+ * The second copy of every group's term, vote and repair `Floor`, in a file separate from the log (rule D7). Without
+ * it, a node whose damaged log lost its vote in term 9 would return to term 8, and could vote for another candidate in
+ * term 9.
  *
  * The copy is written after the log flush with the change and before anything that depends on the change. It is
  * therefore never newer than an intact log; a newer copy proves that the log has lost its tail.

@@ -10,9 +10,9 @@ const HELD_SEGMENTS = 4;
 const MAX_CARRIED_BYTES = 256 * 1024;
 
 /**
- * Repeats every group's hard state, compaction point and last index, so they do not depend on earlier segments
- * (rule D6). Configurations are not repeated: the snapshot has those up to the compaction point, and later ones are
- * entries.
+ * Writes the *head* of a unit. It repeats every group's hard state, compaction point and last index, so they do not
+ * depend on earlier segments (rule D6). Configurations are not repeated: the snapshot has those up to the compaction
+ * point, and later ones are entries.
  *
  * @returns the offset at which to patch in the number of the oldest needed segment
  */

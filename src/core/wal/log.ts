@@ -95,7 +95,7 @@ export class SegmentedLog implements WriteAheadLog, LogRoom {
   private segment: Segment;
   /** Invariant: aligned and ≤ segment.bytes. Everything before it is durable unless `flushing`. */
   private end: number;
-  /** The last durable flush: the next unit carries its mark. */
+  /** The last durable flush. The next unit begins with its mark, which proves that it was durable (see frame.ts). */
   private durable: FlushId;
   private unit = new ByteWriter(64 * 1024);
   private flushing = false;
@@ -128,7 +128,7 @@ export class SegmentedLog implements WriteAheadLog, LogRoom {
     return this;
   }
 
-  /** A flush in progress counts as written. */
+  /** See {@link LogRoom.entryBytes}. The space of a flush in progress counts as already used. */
   get entryBytes(): number {
     if (!this.pool.hasReserve || this.unwritten !== undefined) return 0;
     const rest = this.segment.bytes - this.end - (this.flushing ? this.unit.length : 0);
@@ -195,7 +195,8 @@ export class SegmentedLog implements WriteAheadLog, LogRoom {
   private roll(records: readonly LogRecord[], essential: boolean, onDurable: (error?: Error) => void): void {
     const carried = carriedForward(this.entries, records, this.segment.number + 1);
     let flush = this.encode(records, carried, true, onDurable);
-    // Skip the copy if it would make a flush wait that `entryBytes` promised space for.
+    // Do not copy entries forward if the unit would then outgrow the next blank segment. The flush would have to wait
+    // for disk space, although `entryBytes` had promised that its records fit.
     if (carried.length > 0 && this.unit.length > this.pool.spareBytes) {
       flush = this.encode(records, NONE, true, onDurable);
     }

@@ -16,7 +16,7 @@ import type { SnapshotStore } from "./snapshot-store.ts";
 import type { Volume } from "./volume.ts";
 
 const DEFAULT_SEGMENT_BYTES = 16 * 1024 * 1024;
-/** Enough for a few flushes of terms and votes. */
+/** The free log space that a node needs to start: enough for a few flushes of terms and votes. */
 const HARD_STATE_ROOM_BYTES = 1024;
 const ZEROS = new Uint8Array(64 * 1024);
 
@@ -143,7 +143,10 @@ class Opening {
     throw new LogCorruptError(this.pathOf(name), SEGMENT_HEAD_BYTES, what);
   }
 
-  /** Detects a lost tail: the second copy names the flush of the last hard state change. */
+  /**
+   * Detects a lost tail of the log. The hard state copy records which flush last changed a term or vote, so the log
+   * must reach that flush.
+   */
   private checkEnd({ first, flush, last, end }: Scan): void {
     const { copy, hadLog, repair } = this.options;
     const shown = copy?.found?.flush ?? 0;
@@ -153,7 +156,8 @@ class Opening {
     }
     if (first !== undefined || copy?.found !== undefined || hadLog !== true) return;
     const where = this.options.directory ?? "the log";
-    // Never start as new after losing the log and votes. If all other nodes have left, removed ones would refill it.
+    // A node that lost its log and votes must never start as a new one. If all other members have left the cluster,
+    // nodes that were removed earlier would refill its log.
     if (repair === undefined) throw new LogDamageError(`There is nothing in ${where}`);
     throw new AmnesiaError(`there is nothing in ${where}`);
   }

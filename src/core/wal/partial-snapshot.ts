@@ -47,7 +47,7 @@ export class PartialSnapshot {
     return partial;
   }
 
-  /** @param found its `crc` covers the first `heldBytes` */
+  /** @param found the partial file found at startup. Its `crc` covers the first `heldBytes` of the content. */
   static resume(
     files: SnapshotFiles,
     group: GroupId,

@@ -93,7 +93,7 @@ function planRepair(
       // Keep an existing floor: acknowledgements sent during a repair did not count towards commits.
       const { term, vote, floor = { index: last.index, term: last.term } } = hardState;
       hardStates.set(group, { term, vote, floor });
-      // The copy has every group that ever had a term.
+      // The copy lists every group that ever had a term. Without a trusted copy, this group may have lost a vote.
     } else if (trusted === undefined) return undefined;
   }
   return hardStates;

@@ -82,7 +82,7 @@ class Scanner {
   private first: Scan["first"];
   private last: Scan["last"];
   private end = SEGMENT_HEAD_BYTES;
-  /** Holds one segment after another. Otherwise a start would make as much garbage as the log has bytes. */
+  /** Reused for every segment. Otherwise a start would allocate as many bytes as the whole log has. */
   private buffer = new Uint8Array(0);
 
   constructor(private readonly deps: ScanDependencies) {}
@@ -199,8 +199,9 @@ class Scanner {
   }
 
   /**
-   * Whether a mark names the last flush that was read, or one in a deleted segment. A segment keeps such a mark if its
-   * first flush was torn and the next one did not fit. `openLog` checks that no deleted segment is needed.
+   * Whether a mark refers to the last flush that was read, or to a flush in a deleted segment. The second case arises
+   * when a segment's first flush was torn and the next flush was too large for the segment, so only the mark remains.
+   * `openLog` checks that no deleted segment is needed.
    */
   private isExpected({ sequence, crc }: FlushId): boolean {
     if (this.first === undefined && this.lowest > 1) return true;

@@ -13,7 +13,7 @@ import type { SnapshotFiles } from "./snapshot-files.ts";
 import { isSameSnapshot, snapshotName } from "./snapshot-header.ts";
 import { type FoundSnapshots, type ScannedFiles, scanSnapshots } from "./snapshot-scan.ts";
 
-/** The newest snapshot, and the previous one in case the newest becomes unreadable. */
+/** How many snapshots a group keeps: the newest, and the previous one in case the newest becomes unreadable. */
 const KEPT = 2;
 const NOTHING: FoundSnapshots = { whole: [], partial: undefined, damaged: [] };
 
@@ -171,7 +171,8 @@ export class SnapshotStore {
     try {
       return readKept(this, group, snapshot, kept.database, [offset, length]);
     } catch (error) {
-      // A new database needs every page, which reveals whether the state still uses the damaged one.
+      // Start a new database with the next checkpoint. That copies every live page, which reveals whether the state
+      // machine still uses the damaged one.
       if (error instanceof DatabaseDamagedError) this.closeTarget(group);
       throw error;
     }

@@ -6,7 +6,10 @@ import type { Configuration, GroupId, LogPoint, Snapshot } from "../raft/types.t
 import type { SnapshotFiles } from "./snapshot-files.ts";
 import { SNAPSHOT_HEAD_BYTES, encodeSnapshotHead, snapshotName } from "./snapshot-header.ts";
 
-/** With one sync at the end, many MiB would reach the disk at once and delay the log's fdatasync. */
+/**
+ * Sync after this many bytes. With one sync at the end, many MiB would reach the disk at once and delay the log's
+ * fdatasync.
+ */
 const SYNC_EVERY_BYTES = 1024 * 1024;
 
 /** @param snapshot undefined if and only if there is an error */

@@ -10,7 +10,8 @@ export interface Volume {
   /**
    * Up to `length` bytes at `offset`; fewer at the end of the file.
    *
-   * @param into has room for them, and spares an allocation. A volume may ignore it
+   * @param into an optional buffer of sufficient size, to avoid an allocation. A volume may ignore it, so use the
+   * returned bytes.
    */
   read(name: string, offset: number, length: number, into?: Uint8Array): Uint8Array;
   /**

@@ -13,7 +13,10 @@ export class Certificates {
     private readonly bounds: Pick<Bounds, "checkpointEvery" | "maxBatchesAhead"> = limits,
     /** The last batch of the previous validator set. */
     readonly start = 0,
-    /** A set's last checkpoint can be at any batch, and a lagging replica does not know yet which. */
+    /**
+     * Whether to accept a checkpoint at any batch. A validator set ends with a checkpoint at an arbitrary batch, and a
+     * lagging replica does not know yet which one.
+     */
     private readonly mayEnd: () => boolean = () => false,
   ) {}
 

@@ -25,7 +25,7 @@ import { headerDigest } from "./content.ts";
 import type { DecidedBatch, Message, SignedVote } from "./types.ts";
 import { readNewView, readViewChange, writeNewView, writeViewChange } from "./view-codec.ts";
 
-/** The index is the code on the wire and on disk: append only. */
+/** A type's index in this list is its code on the wire and on disk, so add new types only at the end. */
 const TYPES: readonly Message["type"][] = [
   "bundle",
   "prePrepare",

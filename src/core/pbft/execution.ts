@@ -6,13 +6,14 @@ import type { Executed, ExecutedCertificate } from "./types.ts";
 
 /**
  * Executes committed batches in order, broadcasts each outcome in an `executed` message, and counts those of other
- * replicas. f+1 matching messages certify a result for clients (rule P7). At every K-th batch and at the last one of a validator set, q of them form a stable
- * checkpoint, so they also serve as the CHECKPOINT messages of OSDI 1999 §4.3.
+ * replicas. f+1 matching messages certify a result for clients (rule P7). At every `checkpointEvery`-th batch and at
+ * the last one of a validator set, q of them form a stable checkpoint, so they also serve as the CHECKPOINT messages of
+ * OSDI 1999 §4.3.
  */
 export class Execution {
   /** The highest batch with f+1 matching outcomes. Its chain hash covers all earlier batches. */
   certified: number;
-  /** The certificate of that batch, unless it is from before a restart. */
+  /** The certificate of the batch `certified`. Undefined if that batch was certified before a restart. */
   newest: ExecutedCertificate | undefined;
 
   constructor(
@@ -89,7 +90,7 @@ export class Execution {
     return application.isEnded && batch === application.executed;
   }
 
-  /** Signs the outcomes of the batches that this replica executed without its key. */
+  /** Called when the replica gets its key. Signs the outcomes of the batches that it executed while it had none. */
   signAgain(): void {
     const { window, signer } = this.core;
     for (const { batch, outcome } of window.all()) {
@@ -116,7 +117,10 @@ export class Execution {
     return best;
   }
 
-  /** Takes a whole certificate. Only a silent replica needs one that is not stable: the others sign outcomes again. */
+  /**
+   * Handles a complete certificate from another replica. A stable checkpoint is always adopted. A certificate with only
+   * f+1 signatures matters only to a silent replica, because replicas that can sign exchange their outcomes again.
+   */
   receiveCertificate(certificate: ExecutedCertificate): void {
     const { certificates, signer, window } = this.core;
     if (certificates.isStable(certificate) || this.standsInForCheckpoint(certificate)) this.adopt(certificate);
@@ -128,8 +132,9 @@ export class Execution {
   }
 
   /**
-   * A ledger that was restored from an export has no checkpoint, and never gets one because it is closed. A replica that
-   * never votes needs one only to move its window, and for that the word of one honest validator is enough.
+   * Whether f+1 signatures may replace a stable checkpoint. A ledger that was restored from an export has no
+   * checkpoint, and never gets one because it is closed. A replica that never votes needs a checkpoint only to advance
+   * its window, and for that one honest validator's signature is enough.
    */
   private standsInForCheckpoint(certificate: ExecutedCertificate): boolean {
     const { certificates, signer, window, options } = this.core;

@@ -6,7 +6,10 @@ import type { Message } from "./types.ts";
 const scratch = new ByteWriter(64 * 1024);
 const one = new ByteWriter(64 * 1024);
 
-/** Starts the frames of every validator set but the first, before the set's number. No message is empty. */
+/**
+ * The first byte of a frame of any validator set but the first. The set's number follows it. A frame of the first set
+ * starts with the length of a message, which is never 0.
+ */
 const LATER_SET = 0;
 
 /** Encodes one flush's messages for one replica. */

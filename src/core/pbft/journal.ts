@@ -30,7 +30,10 @@ export function* liveRecords(core: Core, ownViewChange: ViewChange | undefined):
   }
 }
 
-/** The newest validator set in the log, and its records. Those of the set before it may not be deleted yet. */
+/**
+ * The newest validator set in the log, and its records. The log may still hold records of the previous set, which are
+ * left out.
+ */
 export function newestSet(records: readonly LedgerRecord[]): {
   readonly number: number;
   readonly start: number;
@@ -41,14 +44,17 @@ export function newestSet(records: readonly LedgerRecord[]): {
   return { number, start, records: records.slice(Math.max(0, first)) };
 }
 
-/** This replica's bundles, in order. Pool them after re-executing committed batches, which shows which are pending. */
+/**
+ * This replica's own bundles, in order. Add them to the pool only after re-executing the committed batches, because
+ * only then is it known which are still pending.
+ */
 export function ownBundles(records: readonly LedgerRecord[]): Bundle[] {
   return records.flatMap((record) => (record.type === "bundle" ? [record.bundle] : []));
 }
 
 /**
- * Restores a replica's state from its durable records, without sending anything. Records that follow a renewal can be
- * older than it, so no record may move the state backwards.
+ * Restores a replica's state from its durable records, without sending anything. A `renewal` (a rewrite of all live
+ * records) can be followed in the log by records that are older than it, so no record may move the state backwards.
  */
 export function restoreFrom(
   core: Core,

@@ -10,7 +10,7 @@ export interface Application {
   readonly isEnded: boolean;
   /** Must not throw for any committed batch. */
   execute(body: Batch): Omit<Outcome, "digest">;
-  /** The number of the node's last executed bundle, or 0. Any bundle but its successor is skipped. */
+  /** The number of the node's last executed bundle, or 0. Execution skips any bundle that is not the next in number. */
   lastBundle(node: ReplicaId): number;
 }
 
@@ -41,7 +41,7 @@ export interface Timing {
 export type Sign = (bytes: Uint8Array) => Uint8Array;
 
 export interface ReplicaOptions {
-  /** At least `replicas` for a node that follows the set from outside. */
+  /** This replica's id. A node that is not a validator, and only follows the set, has an id ≥ `replicas`. */
   readonly self: ReplicaId;
   /** Number of replicas (n). */
   readonly replicas: number;
@@ -51,7 +51,10 @@ export interface ReplicaOptions {
   readonly sign: Sign | undefined;
   /** The last batch of the previous validator set, if there is one. */
   readonly start?: number;
-  /** Whether all validators know that a set can end, and so have a checkpoint, at any batch. */
+  /**
+   * Whether all validators support changes of the validator set. A set can then end at any batch, so a checkpoint is
+   * valid at any batch.
+   */
   readonly mayEnd?: () => boolean;
   /** Whether a restore or recovery has ended the ledger, so that no validator signs again. */
   readonly isClosed?: (() => boolean) | undefined;

@@ -48,8 +48,8 @@ export class Outbox {
   }
 
   /**
-   * Prepends a renewal. If it were appended, it would discard the unflushed records that the state does not reflect
-   * yet.
+   * Puts a renewal (a rewrite of all live records) before the unflushed records. Recovery ignores everything before a
+   * renewal, so appending it would lose unflushed records that the state does not reflect yet.
    */
   keepFirst(records: readonly LedgerRecord[]): void {
     this.records = [...records, ...this.records];

@@ -14,7 +14,7 @@ import { readSignedVote, writeSignedVote } from "./codec.ts";
 import type { LedgerRecord } from "./records.ts";
 import { readNewView, readViewChange, writeNewView, writeViewChange } from "./view-codec.ts";
 
-/** The index is the code on disk: append only. */
+/** A type's index in this list is its code on disk, so add new types only at the end. */
 const TYPES: readonly LedgerRecord["type"][] = [
   "renewal",
   "bundle",

@@ -27,14 +27,22 @@ export type LedgerRecord =
   | { readonly type: "prepared"; readonly certificate: PreparedCertificate }
   | { readonly type: "decided"; readonly certificate: CommitCertificate }
   | { readonly type: "stable"; readonly certificate: ExecutedCertificate }
-  /** The newest outcome with f+1 signatures. It proves the entries after the checkpoint if no key signs again. */
+  /**
+   * The newest outcome with f+1 signatures. If no validator ever signs again, it is the only proof of the entries after
+   * the stable checkpoint.
+   */
   | { readonly type: "certified"; readonly certificate: ExecutedCertificate }
   | { readonly type: "evidence"; readonly evidence: Evidence }
   /** The replica has lost records or been convicted, and never signs again. */
   | { readonly type: "silenced" }
-  /** Follows each renewal of a validator set after the first. The set orders the batches after `start`. */
+  /**
+   * Names the validator set, which orders the batches after `start`. Follows each `renewal`, except in the first set.
+   */
   | { readonly type: "set"; readonly number: number; readonly start: number }
-  /** All live records follow again. Earlier ones can be deleted once the settled batches are stored. */
+  /**
+   * Starts a rewrite of all records that are still needed, which compacts the log. Earlier records can be deleted once
+   * the settled batches are stored.
+   */
   | { readonly type: "renewal" };
 
 /** A pre-prepare that this replica made or voted for. */

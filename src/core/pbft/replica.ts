@@ -23,14 +23,17 @@ import { ViewState } from "./view-state.ts";
 import { Signer } from "./signer.ts";
 import { Window } from "./window.ts";
 
-/** Early messages buffered per sender and batch: three votes and an outcome, for two windows. */
+/**
+ * How many messages that arrive too early are buffered per sender and batch: three votes and an outcome, for two
+ * windows.
+ */
 const EARLY_PER_BATCH = 8;
 
 /**
- * One PBFT replica of one validator set. It is either active in a view, where it orders batches ({@link Ordering}), or changing views, where
- * it does not vote ({@link ViewChanger}). In both states it executes committed batches ({@link Execution}) and recovers
- * lost messages ({@link Retransmission}). A replica that has lost records is permanently silent: it follows the others
- * but signs nothing.
+ * One PBFT replica of one validator set. It is either active in a view, where it orders batches ({@link Ordering}), or
+ * changing views, where it does not vote ({@link ViewChanger}). In both states it executes committed batches ({@link
+ * Execution}) and recovers lost messages ({@link Retransmission}). A replica that has lost records is permanently
+ * silent: it follows the others but signs nothing.
  *
  * The class is pure. The host verifies signatures (see {@link RequiredSignatures}), calls `step` and `tick`, performs
  * the {@link Effects} from `takeEffects`, and calls `persisted` when they are durable.
@@ -89,7 +92,8 @@ export class Replica {
       pool.executed(node, options.application.lastBundle(node), clock.monotonicMs);
     }
     restoreFrom(this.core, records, (viewChange) => this.viewChanger.restore(viewChange));
-    // Persist the silence. Otherwise the next process would find new records and assume that none are missing.
+    // Record that this replica must never sign. Otherwise the next process would find new records and assume that none
+    // are missing.
     if (options.observes) this.core.outbox.keep({ type: "silenced" });
     this.execution.advance();
     const certified = records.findLast((record) => record.type === "certified");
@@ -157,7 +161,10 @@ export class Replica {
     return options.application.isEnded && window.stable >= window.executed;
   }
 
-  /** Gives a replica the key that it lacked. To the others it looks as if its messages so far had been delayed. */
+  /**
+   * Gives the replica the signing key that it lacked, and sends the votes that it could not sign. To the other replicas
+   * it looks as if those messages had been delayed.
+   */
   useKey(sign: Sign): void {
     this.core.signer.key = sign;
     this.ordering.resume();
@@ -165,12 +172,12 @@ export class Replica {
     this.viewChanger.signAgain();
   }
 
-  /** Asks the others soon for what this replica may lack. */
+  /** Broadcasts this replica's status at the next interval, so that the others resend what it lacks. */
   hurry(): void {
     this.retransmission.hurry();
   }
 
-  /** Makes the next effects replace all earlier records. */
+  /** Makes the next effects rewrite all live records, so that the earlier ones can be deleted. */
   renew(): void {
     this.renewedAt = Number.NEGATIVE_INFINITY;
   }

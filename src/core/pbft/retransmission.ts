@@ -120,7 +120,7 @@ export class Retransmission {
   /** Requests batches from a replica that is ahead, choosing round-robin. */
   private catchUp(): void {
     const { window, validators, outbox } = this.core;
-    // A node outside the set also serves: the set's own members may all have left since.
+    // Nodes outside the validator set are asked too, because all of the set's own members may have left since.
     const count = Math.max(validators.count, ...[...this.heard.keys()].map((peer) => peer + 1));
     for (let tries = 0; tries < count; tries++) {
       const peer = this.nextPeer(count);
@@ -207,13 +207,15 @@ export class Retransmission {
     if (views.newView !== undefined && isBehind) outbox.send(to, views.newView);
     const { own } = this.parts.viewChanger;
     if (views.isChanging && own !== undefined) outbox.send(to, own);
-    // Loop over an offset. A loop from the reported number would never end at 2^53, where adding one has no effect.
+    // Loop over an offset, not from the number in the status. A Byzantine replica could report 2^53, where adding one
+    // has no effect and the loop would never end.
     for (let ahead = 1; ahead <= BATCHES_TOLD; ahead++) {
       const slot = window.find(status.certified + ahead);
       const executed = slot?.executed.get(this.core.options.self);
       if (executed !== undefined) outbox.send(to, executed);
     }
-    // A checkpoint needs more outcomes than a result does. No later one follows a full window or a set's last batch.
+    // Resend outcomes for checkpoints that the other replica has certified (f+1 outcomes) but not made stable (q). It
+    // cannot wait for a later checkpoint if its window is full or the batch is the validator set's last.
     for (const { batch, executed } of window.values()) {
       if (batch <= status.stable || batch > status.certified || !this.parts.execution.isCheckpoint(batch)) continue;
       const outcome = executed.get(this.core.options.self);
@@ -226,8 +228,9 @@ export class Retransmission {
   }
 
   /**
-   * A replica that was down or cut off at a conviction has missed the broadcast, and its status does not say so (rule
-   * P4). Evidence from an earlier validator set is left out, because a message cannot name the set that it was signed in.
+   * Resends all evidence. A replica that was down or partitioned when evidence was broadcast has missed it, and its
+   * status does not show that (rule P4). Evidence from an earlier validator set is left out, because a message cannot
+   * name the set that it was signed in.
    */
   private resendEvidence(to: ReplicaId): void {
     const { conflicts, outbox } = this.core;
@@ -247,7 +250,8 @@ export class Retransmission {
       const own = votes.get(options.self);
       if (own !== undefined) outbox.send(to, own);
     }
-    // Echo its last vote. If it has no record of that vote, it was rolled back and must stop signing (rule P5).
+    // Send the other replica its own last vote. If it has no record of that vote, its storage was rolled back and it
+    // must stop signing (rule P5).
     const theirs = commits.get(to) ?? unverified.get(to)?.at(-1) ?? prepares.get(to);
     if (theirs !== undefined) outbox.send(to, { type: "witness", votes: [theirs] });
   }

@@ -8,7 +8,7 @@ export interface Realm {
   readonly validatorSet: number;
 }
 
-/** The index is part of the signed bytes: append only. */
+/** A type's index in this list is part of the signed bytes, so add new types only at the end. */
 const TYPES = ["bundle", "prePrepare", "prepare", "commit", "executed", "viewChange", "newView"] as const;
 
 /** The form of everything that a replica signs. */

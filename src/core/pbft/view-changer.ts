@@ -50,7 +50,9 @@ export class ViewChanger {
     this.requestView(view);
   }
 
-  /** Signs the request for a view that this replica began to wait for without its key. */
+  /**
+   * Called when the replica gets its key. Sends the view-change message that it could not sign when it left its view.
+   */
   signAgain(): void {
     const { views } = this.core;
     if (views.isChanging && this.own?.view !== views.view) this.requestView(views.view);

@@ -52,7 +52,10 @@ export class Clients {
     return isFull ? "too_many_clients" : undefined;
   }
 
-  /** Whether {@link lookUp} would find an earlier execution. Changes nothing, so one replica alone may call it. */
+  /**
+   * Whether {@link lookUp} would find an earlier execution. Unlike `lookUp`, it never changes the replicated state, so
+   * a replica may call it outside the execution of a batch.
+   */
   has(node: ReplicaId, client: Client, timestamp: number, leaf: Uint8Array): boolean {
     const own = this.windows.get(windowKey(node, client));
     return (own?.find(timestamp) ?? this.elsewhere(node, client, timestamp, leaf)) !== undefined;
@@ -151,7 +154,7 @@ function areEqual(one: Uint8Array, other: Uint8Array): boolean {
   return one.length === other.length && one.every((byte, i) => byte === other[i]);
 }
 
-/** @param node the place of the node among all that were ever validators */
+/** @param node the node's index among all nodes that were ever validators */
 export function windowKey(node: ReplicaId, client: Client): string {
   return client.type === "signed" ? toHex(client.publicKey) : `${node}/${client.name}`;
 }

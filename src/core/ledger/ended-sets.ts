@@ -10,8 +10,8 @@ export interface SettledHistory extends History {
 }
 
 /**
- * Answers nodes that are still in a validator set that has ended here. They get its batches and its last checkpoint,
- * and check both with that set's keys. Nothing is signed.
+ * Answers lagging nodes that are still in a validator set that this node has already left. They get that set's batches
+ * and its last checkpoint, and verify both with that set's keys. This node signs nothing for them.
  */
 export class EndedSets {
   /** Bytes sent to each node since the last `refill`. */
@@ -37,7 +37,8 @@ export class EndedSets {
       this.answered.set(node, spent + bytes);
       return batches.length === 0 ? [] : [{ type: "decided", batches }];
     }
-    // The status that is sent below gets no answer, or two nodes could exchange it forever.
+    // Do not answer a status that has reached the set's end, such as the one sent below. Otherwise two nodes could
+    // answer each other forever.
     if (message.type !== "status" || Math.min(message.stable, message.executed) >= last) return [];
     this.answered.set(node, spent + STATUS_ANSWER_BYTES);
     const certificate = this.history.final(last);

@@ -80,7 +80,7 @@ export interface LedgerOptions {
   readonly bounds?: ClientBounds;
 }
 
-/** Format versions of {@link Ledger.save}, until the first change of validators and from then on. */
+/** Format versions of {@link Ledger.save}: 1 until the first change of validators, and 2 from then on. */
 const STATE_FORMAT = 1;
 const STATE_FORMAT_WITH_SETS = 2;
 
@@ -96,9 +96,12 @@ export class Ledger implements Application {
   readonly sets: ValidatorSet[] = [];
   /** The set that the last batch chose. It takes over at {@link Ledger.handOver}. */
   private next: ValidatorSet | undefined;
-  /** By replica id. Each set numbers its bundles from 1. */
+  /** The number of each validator's last executed bundle, by replica id. Each set numbers its bundles from 1. */
   private lastBundles: number[] = [];
-  /** By replica id, the node's place among all that were ever validators. Deduplication needs it to be permanent. */
+  /**
+   * By replica id, the node's index among all nodes that were ever validators. Deduplication uses this index because,
+   * unlike a replica id, it never changes.
+   */
   private places: readonly number[] = [];
   private lastSequence: number;
   private lastTimeMs = 0;
@@ -122,13 +125,13 @@ export class Ledger implements Application {
     return [...new Set(this.sets.flatMap(({ nodes }) => nodes))];
   }
 
-  /** Whether the request, if it came through the node, would be answered with an entry of this ledger. */
+  /** Whether the request would be a duplicate of an entry of this ledger if it arrived through `node`. */
   remembers(node: string, request: PbftRequest): boolean {
     const leaf = requestLeaf(this.options.sha256, request);
     return this.clients.has(this.everValidators.indexOf(node), request.client, request.timestamp, leaf);
   }
 
-  /** Copies what a successor must know about the clients. */
+  /** Copies the deduplication state that a ledger continuing this one needs to recognize retries. */
   identities(): PastIdentities {
     return new PastIdentities(this.everValidators, this.clients.windows);
   }

@@ -1,4 +1,4 @@
-/** What a ledger remembered of its clients when it ended, so that its successors recognize a retry (rule P8). */
+/** The deduplication state of a ledger at its end, so that the ledgers that continue it recognize a retry (rule P8). */
 import type { Client } from "../pbft/types.ts";
 import type { ClientWindow } from "./client-window.ts";
 import { windowKey } from "./clients.ts";
@@ -16,9 +16,12 @@ interface PastWindow {
  * with the request's.
  */
 export interface PastUse {
-  /** The entry in the window that the request would use. No other operation may have its identity. */
+  /**
+   * The entry with this timestamp in the client window that the request would use. A request with a different operation
+   * must not reuse that client and timestamp.
+   */
   readonly own: number | undefined;
-  /** The entries that the same name has sent through other nodes. */
+  /** The entries with the same client name and timestamp that arrived through other nodes. */
   readonly others: readonly number[];
   /** Whether the request's window has forgotten timestamps this old. */
   readonly isStale: boolean;
@@ -38,7 +41,7 @@ export class PastIdentities {
     }
   }
 
-  /** @param node the node that has received the request, which need not have been a validator then */
+  /** @param node the node that received the request. It need not have been a validator of the ended ledger. */
   find(node: string, client: Client, timestamp: number): PastUse {
     const place = this.nodes.indexOf(node);
     const own = this.windows.get(windowKey(place, client));

@@ -30,14 +30,14 @@ export class PendingRequests<Ticket> {
 
   constructor(private node: ReplicaId) {}
 
-  /** Queues the requests again that the previous validator set did not execute. It never will. */
+  /** Requeues the requests that the previous validator set did not execute, because that set never will. */
   restart(node: ReplicaId): void {
     this.node = node;
     this.waiting.unshift(...[...this.submitted.values()].flat());
     this.submitted.clear();
   }
 
-  /** Removes the requests that are in no bundle. */
+  /** Removes the requests that have not been submitted in a bundle yet, and returns their tickets. */
   withdraw(): Ticket[] {
     return this.waiting.splice(0).map(({ ticket }) => ticket);
   }

@@ -36,7 +36,10 @@ export interface EntryProof {
   readonly commit: CommitCertificate;
   /** Certifies this batch or a later one. */
   readonly executed: ExecutedCertificate;
-  /** Proves each change of validators before the batch of `executed`, oldest first. Absent in the first set, and in these proofs. */
+  /**
+   * One proof for each change of validators before the batch of `executed`, oldest first. Absent in the first validator
+   * set, and in the nested proofs themselves.
+   */
   readonly changes?: readonly EntryProof[] | undefined;
 }
 

@@ -15,14 +15,17 @@ import { PendingRequests } from "./pending-requests.ts";
 import { Term } from "./term.ts";
 import { type InitialValidators, keepsKey, keyOf, type ValidatorSet } from "./validator-sets.ts";
 
-/** An early frame counts as at least this many bytes, so that the limit on bytes also bounds the number of frames. */
+/**
+ * A frame buffered for the next validator set counts as at least this many bytes, so that the limit on bytes also
+ * bounds the number of frames.
+ */
 const MIN_FRAME_BYTES = 256;
 
 export interface SuccessionSettings {
   readonly genesis: InitialValidators & { readonly clusterId: Digest };
   /** This node's name. */
   readonly node: string;
-  /** Returns undefined while this node lacks the secret of the public key. */
+  /** Returns the signing function for a public key, or undefined while this node lacks the private key. */
   readonly signerOf: (key: Uint8Array) => Sign | undefined;
   readonly sha256: Sha256;
   readonly program: LedgerProgram;
@@ -36,18 +39,21 @@ export interface SuccessionDependencies {
   /** Executes the settled batches up to `last`, as far as they are stored. See {@link replay}. */
   readonly replay: (ledger: Ledger, last: number) => void;
   readonly clock: { monotonicMs(): number; wallMs(): number };
-  /** Whether all validators understand a change. */
+  /** Whether all validators run a release that supports changes of the validator set. */
   readonly mayEnd: () => boolean;
   /** See `ReplicaOptions`. */
   readonly isClosed?: () => boolean;
-  /** Whether this node's records would hold every vote of a key that became its own in this set (rule P5). */
+  /**
+   * Whether this node may sign with the new key that it has in this set. It may only if its records are sure to hold
+   * every vote that the key has signed (rule P5).
+   */
   readonly mayUseNewKey: (set: ValidatorSet) => boolean;
   readonly onExecuted: (execution: BatchExecution) => void;
   /** Receives a message of the present set, with unverified signatures. */
   readonly onMessage: (from: ReplicaId, message: Message) => void;
   /** Called when the next set has taken over. Messages of the previous one must not reach its replica. */
   readonly onTerm: () => void;
-  /** Sends a frame that depends on no record. */
+  /** Sends a frame immediately. The frame depends on no record, so it need not wait for a flush. */
   readonly send: (node: string, frame: Uint8Array) => void;
 }
 
@@ -65,7 +71,7 @@ export class Succession<Ticket> {
   private readonly ended: EndedSets;
   /** Frames of the next set, from nodes that entered it first. */
   private readonly early = new Map<string, { bytes: number; readonly frames: Uint8Array[] }>();
-  /** The effects that store the set's last batch have been taken. */
+  /** Whether the host has taken the effects that store the set's last batch. The next turn then starts the next set. */
   private isStored = false;
   private refilledAtMs = Number.NEGATIVE_INFINITY;
 
@@ -205,7 +211,7 @@ export class Succession<Ticket> {
   }
 }
 
-/** Executes stored batches up to `last`. A set that ends with that batch has not handed over yet. */
+/** Executes stored batches up to `last`. If that batch ends a validator set, the caller must still call `handOver`. */
 export function replay(ledger: Ledger, last: number, history: Pick<SettledHistory, "read">): void {
   while (ledger.executed < last) {
     const settled = history.read(ledger.executed + 1);

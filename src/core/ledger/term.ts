@@ -8,10 +8,13 @@ import type { Message, ReplicaId } from "../pbft/types.ts";
 import { Validators } from "../pbft/validators.ts";
 import type { ValidatorSet } from "./validator-sets.ts";
 
-/** A point of small order, for which no signature is accepted. */
+/** The stand-in key for an unknown signer. It is a curve point of small order, for which no signature is accepted. */
 const NO_KEY = new Uint8Array(32);
 
-/** One node's part in one validator set. A node outside the set follows it with a replica that has no key. */
+/**
+ * One node's state for the lifetime of one validator set. A node outside the set follows it with a replica that has no
+ * key.
+ */
 export class Term {
   readonly validators: Validators;
   /** This node's replica id. */
@@ -52,7 +55,10 @@ export class Term {
       .flatMap(({ message }) => adversary?.send(id, message) ?? [message]);
   }
 
-  /** A node outside the set may only ask for and pass on what the set has decided. */
+  /**
+   * Whether to handle a message. A node outside the set cannot vote: it may only request and relay what the set has
+   * decided.
+   */
   accepts(from: ReplicaId, { type }: Message): boolean {
     return (
       this.validators.has(from) || type === "status" || type === "catchUp" || type === "decided" || type === "stable"

@@ -4,7 +4,7 @@ import { fromHex, toHex } from "../kernel/portable.ts";
 import { utf8Length, writeUtf8 } from "../kernel/utf8.ts";
 import type { PbftRequest } from "../pbft/types.ts";
 
-/** Validators in the order of their replica ids, which count only within one set. */
+/** Validators in the order of their replica ids. An id is meaningful only within one set. */
 export interface Members {
   readonly nodes: readonly string[];
   readonly keys: readonly Uint8Array[];
@@ -21,7 +21,7 @@ export interface InitialValidators extends Members {
 export interface ValidatorSet extends Members {
   /** 1 for the genesis file's set. Every signature covers it. */
   readonly number: number;
-  /** The set orders the batches after this one, which holds the change and is the last of the previous set. */
+  /** The batch that holds the change, which is the previous set's last. This set orders the batches after it. */
   readonly start: number;
   /** The sequence number of the change, or 0 for the first set. */
   readonly change: number;
@@ -69,13 +69,16 @@ export function readChange(operation: Uint8Array): Change | undefined {
   return { replaces: Number(replaces), nodes, keys: keys.map((key) => fromHex(key)) };
 }
 
-/** The change that a request asks for, if the operator is its client. The caller verifies the signature. */
+/** The change that a request contains, if its client is the operator's key. The caller verifies the signature. */
 export function changeIn({ client, operation }: PbftRequest, operatorKey: Uint8Array | undefined): Change | undefined {
   if (client.type !== "signed" || operatorKey === undefined) return undefined;
   return client.publicKey.every((byte, i) => byte === operatorKey[i]) ? readChange(operation) : undefined;
 }
 
-/** Why the change cannot follow the sets so far. A key stays with its node, and never returns once it has left. */
+/**
+ * Why the change cannot follow the sets so far, or undefined if it can. A key can never move to another node, and can
+ * never be used again once it has left the set.
+ */
 export function refusalOfChange(sets: readonly ValidatorSet[], change: Change): ChangeRefusal | undefined {
   const present = sets.at(-1);
   if (present?.number !== change.replaces) return "other_set";

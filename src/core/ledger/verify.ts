@@ -43,7 +43,7 @@ export type Flaw =
   /** The changes do not lead from the genesis file to the set that ordered the batch. */
   | "other_validators";
 
-/** An entry, as far as it can change the validators. */
+/** The fields of an entry that are needed to tell whether it changes the validators. */
 export type ChangeEntry = Pick<EntryProof, "sequence" | "request" | "result" | "timeMs" | "commit">;
 
 /** Verifies proofs, certificates and evidence against the keys of one validator set, by default the genesis file's. */
@@ -68,7 +68,8 @@ export class Verifier {
   /** @returns undefined if the proof is valid */
   flawOf(proof: EntryProof): Flaw | undefined {
     const { changes = [], commit } = proof;
-    // A later set may certify the history, as it does for the cut of a ledger that was continued.
+    // The set that certifies the history may be later than the one that ordered the entry. For example, the final
+    // certificate of a ledger that another continues covers the entries of all its sets.
     const earlier = changes.findLastIndex((link) => link.commit.batch < commit.batch) + 1;
     const ordering = this.after(changes.slice(0, earlier));
     const certifying = ordering?.after(changes.slice(earlier));

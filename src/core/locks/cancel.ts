@@ -15,7 +15,10 @@ export function cancelWait(state: LockState, wait: Wait, { ingress, sequence }: 
   grantFreed(state);
 }
 
-/** Releases the holds that only this operation was answered with. A keyed grant is kept briefly: see retries.ts. */
+/**
+ * Undoes a cancelled acquire: releases the holds that were granted to this operation and reported to no other. A grant
+ * with an idempotency key is kept briefly for a retry: see retries.ts.
+ */
 export function revokeGrant(state: LockState, { id, granted }: LockIngress, sequence: number): void {
   const grant = granted.get(sequence);
   if (grant === undefined) {
@@ -24,7 +27,8 @@ export function revokeGrant(state: LockState, { id, granted }: LockIngress, sequ
     return cancelRetry(state, retried, id, sequence);
   }
   granted.delete(sequence);
-  // The grant still lists holds that ended or were unlinked while this ingress was retired.
+  // Skip stale holds. `granted` is not updated while an ingress is retired, so it can list holds that have since ended
+  // or been unlinked.
   const holds = (grant instanceof Set ? [...grant] : [grant]).filter((hold) => isLinkedTo(hold, id, sequence));
   const key = holds[0]?.soleOperation?.key;
   if (state.tracksRetries && key !== undefined && state.keys.find(key.key) === key) cancelFirst(state, key);
@@ -37,7 +41,10 @@ export function revokeGrant(state: LockState, { id, granted }: LockIngress, sequ
   grantFreed(state);
 }
 
-/** Cancels the ingress's waiting operations. A session keeps its positions, to resume them through another node. */
+/**
+ * Cancels the waiting operations of an ingress whose node has restarted. A session keeps its queue positions, so that
+ * its client can resume them through another node.
+ */
 export function retire(state: LockState, ingress: LockIngress): void {
   for (const [sequence, wait] of [...ingress.waiting]) {
     detachCancelled(state, wait, ingress.id, sequence);

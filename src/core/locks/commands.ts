@@ -15,7 +15,8 @@ import { closeSession, keepalive, openSession } from "./session-commands.ts";
 import type { LockState } from "./state.ts";
 
 // The commands of locks, semaphores, sessions and fences. Durations are integer ms of lease time. Their codes share one
-// range with the control machine's other commands. A fingerprint leaves out what an ingress adds, such as random ids.
+// range with the control machine's other commands. A fingerprint tells a retry from another request with the same
+// idempotency key, so it leaves out what the receiving node adds, such as random ids.
 
 const command = commandsOf<{ state: LockState; operation: LockOperation; result: results.LockError }>();
 
@@ -70,7 +71,7 @@ export const lockCommands = [
     result: results.keptAlive,
     execute: (state, { sessions }) => keepalive(state, sessions),
   }),
-  // Takes the session's id or, with capability.lockCorrections, its public name.
+  // Takes the session's id or, with `capability.lockCorrections`, its public name.
   command({
     type: "closeSession",
     code: 3,
@@ -81,7 +82,7 @@ export const lockCommands = [
     result: results.sessionClosed,
     execute: (state, { session }) => closeSession(state, session),
   }),
-  // An acquire that only renews a hold may use the reserve too: see `isRenewal`.
+  // An acquire that only renews a hold may also use the capacity reserved for releases: see `isRenewal`.
   command({
     type: "acquire",
     code: 4,

@@ -18,7 +18,10 @@ export class LockKey extends KeyRecord {
   isFirstGone = false;
   /** Retries that were answered with the grant and not cancelled. At most `maxToldRetries`. */
   readonly retries: OperationId[] = [];
-  /** Whether all attempts were cancelled. The deadline then releases the grant instead of expiring the key. */
+  /**
+   * Whether all attempts were cancelled, and the grant is kept only for a possible retry. The key's deadline then
+   * releases the grant instead of expiring the key.
+   */
   isKept = false;
 
   constructor(

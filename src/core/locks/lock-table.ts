@@ -40,7 +40,7 @@ export class LockTable {
     return lock;
   }
 
-  /** A free lock without waiters costs no memory. */
+  /** Removes a lock that has no holder and no waiter, so that it costs no memory. */
   dropIfIdle(lock: Lock): void {
     if (lock.holders.size > 0 || lock.queue.size > 0) return;
     this.transitions.note(changes.lockDropped, lock.hash);

@@ -86,8 +86,9 @@ function noteLink({ transitions }: LockState, { serial }: Hold | PermitHold, ope
 }
 
 /**
- * Stops any cancel from releasing the hold. Call it when the hold ends, or when a second request is answered with it:
- * either reply may have arrived, and a client whose renewal was cut off still holds its earlier grant.
+ * Stops any cancel from releasing the hold. Call it when the hold ends, or when a second request is answered with it.
+ * Cancelling one of the two requests must not release the hold: the other's reply may have arrived, and a client that
+ * disconnects during a renewal still relies on its earlier grant.
  */
 export function unlinkGrant(state: LockState, hold: Hold | PermitHold): void {
   const operation = hold.soleOperation;

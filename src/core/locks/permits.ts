@@ -90,7 +90,7 @@ export function grantPermits(state: LockState, semaphore: Semaphore): string[] {
     const only = detachAll(state, head, permitGrantOf(state, hold));
     if (only !== undefined) linkGrant(state, hold, only);
     if (names.length < state.limits.maxShownHolders) names.push(claimant.publicName);
-    // The claimant's other positions ask for a different number of permits than it now holds.
+    // Refuse the claimant's other waits for this semaphore. They ask for a different number of permits than it holds.
     for (const other of [...claimant.others.permitWaiters(semaphore)]) {
       leaveQueues(state, other);
       detachAll(state, other, permitsConflict(hold));

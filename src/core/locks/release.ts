@@ -32,7 +32,10 @@ function onlyHold({ holders }: Lock): Hold | undefined {
   return holders.size === 1 ? holders.first : undefined;
 }
 
-/** A reader from before the last restore still uses its old token, although another reader may have renewed it. */
+/**
+ * Whether an outdated token still identifies this shared hold. A reader from before the last restore keeps using its
+ * old token, even after another reader's request has given the lock a new one.
+ */
 function isSamePhase(state: LockState, { mode, token }: Lock, fencingToken: number): boolean {
   return mode === "shared" && state.predatesRestore(fencingToken) && !state.predatesRestore(token);
 }

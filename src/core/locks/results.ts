@@ -51,7 +51,7 @@ const grantFields = {
 export const granted = variant({ type: "granted", code: 5, fields: { lock: string, mode, ...grantFields } });
 export type LockGrant = VariantValue<typeof granted>;
 
-/** The grants are in the order of the request that first queued. */
+/** The grants are in request order. If several requests joined one wait, the first request's order applies. */
 export const grantedAll = variant({ type: "grantedAll", code: 6, fields: { grants: list(granted.body) } });
 
 const slotGrant = variant({
@@ -83,7 +83,10 @@ export const permitsReleased = releaseVariants(
   { semaphore: string, ...handOver },
 );
 
-/** A release reports the token of the released grant. Without capability.lockCorrections it does not, and has another code. */
+/**
+ * The two encodings of a release's result. With `capability.lockCorrections` it includes the token of the released
+ * grant. Without it, the result has no token and uses `legacyCode`.
+ */
 function releaseVariants<const Type extends string, Named extends Fields>(
   type: Type,
   { code, legacyCode }: { readonly code: number; readonly legacyCode: number },

@@ -13,7 +13,7 @@ import type { LockMode, Principal } from "./types.ts";
 import { endOf, refusingHolders, refusingPermitHolders } from "./views.ts";
 
 /*
- * With capability.lockCorrections, a request with an idempotency key gets at most one grant (rules Q1, L7).
+ * With `capability.lockCorrections`, a request with an idempotency key gets at most one grant (rules Q1, L7).
  *
  * The key tracks the attempts that were answered with the grant: the first operation and its retries. An attempt is
  * cancelled when its client disconnects. After the last one is cancelled, the grant is kept for `unheardGrantKeepMs`,
@@ -264,7 +264,8 @@ function currentHolders(state: LockState, command: Submitted, name: string, exce
 
 /**
  * Whether the command requests only what its principal already holds. Such a command renews a lease and may use the
- * reserve (rule R9). Otherwise a full disk would let sessions be renewed, while owners' locks expired in use.
+ * reserved capacity (rule R9). Otherwise, on a full disk, sessions could still be renewed but the locks of named owners
+ * would expire while in use.
  */
 export function isRenewal(state: LockState, command: Submitted): boolean {
   if (!isAcquire(command)) return false;
@@ -284,7 +285,7 @@ export function isRetryOfHold(state: LockState, key: string): boolean {
   return stillHolds(state.claimants.findPrincipal(principal), result);
 }
 
-/** An upgrade does not count as held. */
+/** Whether the claimant holds the lock in this mode or a stronger one. A shared hold does not cover `exclusive`. */
 function holdsInMode(claimant: Claimant, lock: string, mode: LockMode): boolean {
   const held = claimant.hold(lock)?.lock.mode;
   return held !== undefined && (held === "exclusive" || mode === "shared");

@@ -40,7 +40,8 @@ export function closeSession(state: LockState, id: string): ResultOf<"sessionClo
 }
 
 /**
- * Also accepts the public name, which is all that an operator knows of a hung session. Use only to release or close.
+ * Finds a session by its secret id or by its public name, which is all that an operator knows of a hung session. Anyone
+ * can learn the name, so use this only to release or close.
  */
 export function findSession(state: LockState, idOrName: string): Session | undefined {
   return state.sessions.find(idOrName) ?? (state.acceptsSessionNames ? state.sessions.findNamed(idOrName) : undefined);

@@ -7,7 +7,10 @@ import { changes, type Transitions } from "./transitions.ts";
 export class Session implements Timed, Hashed<Session>, Linked<Session> {
   readonly kind = "session";
   readonly hash: number;
-  /** The public name: `session-N`, and `@NAME` if the id ends so. Nodes create such ids with `capability.namedWorkers`. */
+  /**
+   * The public name: `session-N`, followed by `@NAME` if the id has that suffix. Nodes create such ids with
+   * `capability.namedWorkers`.
+   */
   readonly name: string;
   chained: Session | undefined = undefined;
   previous: Session | undefined = undefined;
@@ -51,7 +54,10 @@ export class Sessions {
     return this.byId.get(id, hash);
   }
 
-  /** Finds a session by its public name, with or without `@NAME`. A linear scan is acceptable because only operators do this. */
+  /**
+   * Finds a session by its public name, with or without `@NAME`. A linear scan is acceptable because only operators do
+   * this.
+   */
   findNamed(name: string): Session | undefined {
     if (!name.startsWith("session-")) return undefined;
     const prefix = `${name}@`;

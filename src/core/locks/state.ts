@@ -52,9 +52,11 @@ export abstract class LockState extends MachineState<LockTypes> {
   tokenCounter = 0;
   /** Smaller tokens were issued before the last restore or recovery. */
   firstToken = 0;
-  /** A lock's revision is this plus a log index, because indexes repeat in a restored or new cluster. */
+  /** A lock's revision is this offset plus a log index. Log indexes alone would repeat in a restored or new cluster. */
   firstRevision = 0;
-  /** The wall time of the last restore or recovery, or 0. Ledger keys from before then sign nothing (rule P5). */
+  /**
+   * The wall time of the last restore or recovery, or 0. Ledger keys that are older must never sign again (rule P5).
+   */
   restoredAtMs = 0;
   holds = 0;
   waiters = 0;

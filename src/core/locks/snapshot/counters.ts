@@ -24,7 +24,8 @@ export function readCounters({ bytes, format }: BlockReader, state: LockState): 
   state.generation = bytes.varint();
   demand(state.generation < limits.maxGenerations, "too many generations");
   state.tokenCounter = bytes.varint();
-  // The counter has no limit of its own: a long-lived cluster runs into the range of later generations.
+  // Check only the sum. The counter has no limit of its own, because in a long-lived cluster it may grow into the token
+  // range of later generations.
   demand(Number.isSafeInteger(state.lastToken), "the last token is not a safe integer");
   state.serialCounter = readCounter(bytes);
   state.firstToken = state.storesFirstToken ? readToken(bytes, state) : state.generation * GENERATION_STEP;

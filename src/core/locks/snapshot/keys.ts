@@ -12,18 +12,18 @@ import type { LockState } from "../state.ts";
 import type { Principal } from "../types.ts";
 import { readSerial } from "./counters.ts";
 
-/** States of a key: no result yet, or a result without retries or cancellations. */
+/** Codes for a key's state. `OPEN`: no result yet. `OVER`: a result without retries or cancellations. */
 const OPEN = 0;
 const OVER = 1;
-/** A result followed by the attempts that retries.ts tracks. With capability.lockCorrections. */
+/** A result, followed by the attempts that retries.ts tracks. Occurs only with `capability.lockCorrections`. */
 const OVER_WITH_CLIENTS = 2;
 const FIRST_GONE = 1;
 const KEPT = 2;
 const NO_PRINCIPAL = 0;
-/** The index plus one is the code in snapshots: append only. */
+/** Snapshots store a kind as its index in this list plus one, so add new kinds only at the end. */
 const KINDS: readonly Principal["kind"][] = ["session", "owner", "once"];
 
-/** The wait of a key without a result is restored from its waiting operations. */
+/** Writes the idempotency keys. A key's `wait` is not stored, because it is rebuilt from the waiting operations. */
 export function* writeKeys(out: BlockWriter, { keys }: LockState, stored: StoredForm<StoredResult>): Pieces {
   const { bytes } = out;
   bytes.varint(keys.size);

@@ -11,7 +11,11 @@ import type { PermitHold } from "../semaphores.ts";
 import type { LockState } from "../state.ts";
 import type { Draft, KnownIngresses } from "./draft.ts";
 
-/** Codes for a hold's link. From {@link FOUND} on: twice the ingress index, plus one for the holds of a multi-lock. */
+/**
+ * Codes for a hold's link to the operation that acquired it. `NONE`: there is no link. `NOT_FOUND`: no ingress's
+ * `granted` map points back to the hold. Otherwise the code is {@link FOUND} plus twice the ingress index, plus one for
+ * the holds of a multi-lock.
+ */
 const NONE = 0;
 const NOT_FOUND = 1;
 const FOUND = 2;
@@ -92,7 +96,10 @@ function addTogether({ granted }: LockIngress, sequence: number, hold: Hold | Pe
   granted.set(sequence, new Set([...others, hold].sort(bySerial)));
 }
 
-/** Also confirms each grant at its first hold, so that {@link writeForgotten} can detect stale ones. */
+/**
+ * The code for a hold's link. As a side effect it counts each live grant, at its first hold, so that {@link
+ * writeForgotten} can tell which ingresses have stale grants.
+ */
 function codeOf(known: KnownIngresses, { ingress, sequence }: LockOperation, hold: Hold | PermitHold): number {
   for (const index of known.indexesOf(ingress)) {
     const holds = known.at(index).granted.get(sequence);

@@ -71,7 +71,7 @@ export function* readSessions(input: BlockReader, state: LockState): Steps<Numbe
   return all;
 }
 
-/** The index is the code in snapshots: append only. */
+/** Snapshots store a kind as its index in this list, so add new kinds only at the end. */
 const KINDS: readonly Principal["kind"][] = ["session", "owner", "once"];
 
 /** Refers to a session by its number, because the id is long and already stored with the session. */

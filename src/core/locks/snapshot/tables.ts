@@ -22,7 +22,10 @@ import {
   writePermitQueues,
 } from "./waits.ts";
 
-/** A section refers only to earlier sections. @param result the format of the results that keys hold */
+/**
+ * Writes the sections in an order in which each refers only to earlier ones. @param result the format of the results
+ * that idempotency keys hold
+ */
 export function* writeLockTables(
   out: BlockWriter,
   state: LockState,

@@ -3,19 +3,22 @@ import { nodeLimits } from "../limits.ts";
 import { heapUsage, residentBytes } from "./process-memory.ts";
 
 const MIB = 2 ** 20;
-/** The growth of the process after which new objects are collected. */
+/** The growth of resident memory that triggers a collection of the young generation. */
 const YOUNG_BYTES = 16 * MIB;
-/** The growth of the heap after which all objects are collected. A large heap takes longer, so it may grow more. */
+/**
+ * The growth of the heap that triggers a full collection. A large heap takes longer to collect, so it may grow by
+ * `OLD_FRACTION` of its size if that is more.
+ */
 const MIN_OLD_BYTES = 48 * MIB;
 const OLD_FRACTION = 1 / 4;
-/** With a small budget, these shares of it replace the two sizes above. */
+/** The two sizes above are capped at these fractions of the memory budget. */
 const YOUNG_BUDGET_FRACTION = 1 / 64;
 const OLD_BUDGET_FRACTION = 1 / 24;
 
 /** The garbage collector of one thread. */
 export interface Collector {
   residentBytes(): number;
-  /** What the last collection left, with the buffers that it refers to. */
+  /** The size of the heap after the last collection, including the buffers that it refers to. */
   heapBytes(): number;
   collectYoung(): void;
   collectAll(): void;
@@ -69,13 +72,22 @@ export const blockingCollector: Collector = {
 /** The runtime collects everything once the old objects have grown by this multiple of the live ones. */
 const CLAIM_FACTOR = 3;
 const MAX_BUFFER_BYTES = 2 ** 31;
-/** Failed claims add up. It may take several, because none is larger than the memory limit. */
+/**
+ * How often a {@link Claim} is tried for one collection. The sizes of failed claims add up, and several may be needed
+ * because each is capped at the memory limit.
+ */
 const MAX_CLAIM_ATTEMPTS = 5;
 
-/** Empty buffers that count as part of the heap until a full collection. */
+/**
+ * A *claim* is a set of large, untouched buffers that make the heap look bigger, so that the runtime starts a full
+ * collection. They count as part of the heap until that collection.
+ */
 interface Claim {
   readonly bytes: number;
-  /** The heap with the claim. The runtime changes that figure only at the end of a collection. */
+  /**
+   * The heap size including the claim. The runtime updates the heap size only at the end of a collection, so a
+   * different value means that the collection has ended.
+   */
   readonly heapBytes: number;
   /** The claims so far that were made for this collection. */
   readonly attempts: number;
@@ -108,13 +120,14 @@ export class BackgroundCollector implements Collector {
    * does not block, in this method.
    */
   collectAll(): void {
-    // Otherwise `edenGC` would wait for the end of that collection.
+    // While a collection is running, the `edenGC` in `startCollection` would block until it ends.
     if (!this.isCollecting()) this.startCollection(1);
   }
 
   /**
-   * Call this regularly, because it also repeats a claim that has failed. That happens if the runtime collects everything
-   * while the claim is alive. It then takes the claim for live data, and would let the garbage grow to a multiple of it.
+   * Whether a background collection is running. Call this regularly, because it also retries a failed claim. A claim
+   * fails if a full collection runs while its buffers are still referenced. The runtime then counts them as live data,
+   * and would let the garbage grow to a multiple of their size.
    */
   isCollecting(): boolean {
     const { claim } = this;

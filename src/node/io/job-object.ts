@@ -15,7 +15,7 @@ const JOB_FUNCTIONS = {
   QueryInformationJobObject: { args: [handle, i32, ptr, u32, ptr], returns: i32 },
 } as const;
 const JOB_OBJECT_BASIC_PROCESS_ID_LIST = 3;
-/** Further processes are listed once these have ended. */
+/** The most process ids that one query returns. `kill` queries again until no process is left. */
 const MAX_LISTED = 16_384;
 const KILL_DEADLINE_MS = 5_000;
 const KILL_POLL_MS = 10;

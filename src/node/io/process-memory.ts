@@ -10,7 +10,7 @@ function orLastReading<Value>(read: () => Value, first: Value): () => Value {
     try {
       last = read();
     } catch {
-      // The error has no code that would tell its cause.
+      // Every error is ignored, because it has no code that would identify a lack of descriptors.
     }
     return last;
   };

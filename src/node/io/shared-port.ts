@@ -2,7 +2,8 @@
  * Moves a port's new connections from one listener of this process to another, on Linux.
  *
  * `SO_REUSEPORT` alone would not do. The kernel would spread the connections over both listeners, and reset those that
- * the first has not accepted when it closes. So a filter of one instruction names the listener that gets them all.
+ * the first has not accepted when it closes. So a BPF program of one instruction selects the listener that gets all new
+ * connections.
  */
 import { ptr } from "bun:ffi";
 import { closeSync, existsSync, openSync, readdirSync, readlinkSync, readSync } from "node:fs";
@@ -59,7 +60,8 @@ export function handOverPort(port: number, listen: () => () => void): () => void
 
 /** @param index counts the port's listeners in the order in which they began to listen */
 function steer(descriptor: number, index: number): void {
-  // One buffer holds a `sock_fprog` and the `sock_filter` that it points to. Only an `ArrayBuffer` never moves.
+  // One buffer holds a `sock_fprog` and the `sock_filter` that it points to. The explicit `ArrayBuffer` keeps the
+  // garbage collector from moving it, which would invalidate that pointer.
   const program = new BigUint64Array(new ArrayBuffer(24));
   program.set([1n, BigInt(ptr(program, 16)), BigInt(BPF_RETURN_CONSTANT) | (BigInt(index) << 32n)]);
   setOption(descriptor, SO_ATTACH_REUSEPORT_CBPF, program.subarray(0, 2));
@@ -70,7 +72,7 @@ function setOption(descriptor: number, option: number, value: Int32Array | BigUi
   throw new Error(`the system refuses socket option ${option}`);
 }
 
-/** The descriptors of this process's sockets, by inode. Bun does not tell that of a server. */
+/** The descriptors of this process's sockets, by inode. Bun does not expose a server's descriptor. */
 function ownSockets(): Map<string, number> {
   const sockets = new Map<string, number>();
   for (const name of readdirSync("/proc/self/fd")) {
@@ -91,7 +93,10 @@ function listeners(port: number): Row[] {
     .filter(({ address }) => Number.parseInt(address.slice(-4), 16) === port);
 }
 
-/** The listeners come first, so this skips the connections, of which a busy machine has very many. */
+/**
+ * Reads the listening sockets from a table in /proc. The kernel lists them first, so reading stops at the first
+ * connection. A busy machine has very many of those.
+ */
 function listeningRows(table: string): Row[] {
   const descriptor = openSync(table, "r");
   try {

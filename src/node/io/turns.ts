@@ -2,7 +2,7 @@ import { DurationHistogram } from "../engine/duration-histogram.ts";
 import type { TurnScheduler } from "../engine/ports.ts";
 
 const WAIT_BOUNDS_MS = [0.1, 0.25, 0.5, 1, 2.5, 5, 10, 20, 50, 100, 250, 1000];
-/** A job runs this share of its interval early if that saves a wake-up. */
+/** A job runs up to this fraction of its interval early if that saves a wake-up. */
 const JOB_SLACK = 0.1;
 
 interface Job {
@@ -29,7 +29,10 @@ export class EventLoopTurns implements TurnScheduler {
   private dueMs = 0;
   private tickAtMs = Number.POSITIVE_INFINITY;
 
-  /** @param turn returns when it must run again even without a request, by `performance.now()` */
+  /**
+   * @param turn runs one turn, and returns the time of `performance.now()` at which it must run again even without a
+   * request
+   */
   start(turn: () => number): void {
     this.turn = turn;
     this.requestTurn();

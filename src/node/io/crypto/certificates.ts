@@ -1,4 +1,4 @@
-/** Reads the facts of X.509 certificates that the peer transport and the commands share. */
+/** Helpers that read X.509 certificates, for both the peer transport and the CLI. */
 import type { X509Certificate } from "node:crypto";
 
 /** The organizational unit that marks a node's certificate. Its common name is then the node id. */

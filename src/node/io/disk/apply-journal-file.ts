@@ -7,7 +7,10 @@ import { copiesOnWrite, overwriteInPlace } from "./copy-on-write.ts";
 import { parseObject } from "./directory-identity.ts";
 import { readFileIfThere, writeFileDurably } from "./durable-file.ts";
 
-/** Records the entries being applied. It is overwritten in place in the page cache, which survives a process crash. */
+/**
+ * The *mark* is a file that records which entries are being applied. It is overwritten in place without a sync, because
+ * the page cache survives a process crash.
+ */
 export const MARK_FILE = "applying";
 /** Lists the entries that crashed this program version. An operator can delete it to let the same version retry. */
 export const SUSPECTS_FILE = "suspects.json";

@@ -31,7 +31,10 @@ export interface DataDirectoryOptions extends WantedIdentity {
 }
 
 export interface Abandonment {
-  /** Leaves the file `unused`, from which the next start as an initial member takes its incarnation. */
+  /**
+   * Keeps the file `unused`, so that the node reuses its incarnation if it starts as an initial member again. A peer
+   * may have recorded that incarnation already.
+   */
   readonly keepsIncarnation: boolean;
 }
 
@@ -60,7 +63,10 @@ export interface DataDirectory {
   rememberIncarnation(replica: ReplicaId, incarnation: number): void;
   /** Durable on return. */
   rememberAlone(alone: boolean): void;
-  /** An address of the replica that the log does not have: a newly advertised one, or the IP address of its name. */
+  /**
+   * A stored address of the replica that is not in the log: one that the replica has advertised since, or the IP
+   * address that its host name resolved to.
+   */
   knownAddress(replica: ReplicaId): HostPort | undefined;
   /** Durable on return. @param address undefined once the log has the address */
   rememberAddress(replica: ReplicaId, address: HostPort | undefined): void;
@@ -88,7 +94,10 @@ const FIRST_FILES = ["VERSION", "pid", "lock-journal", "lock"];
 /** Holds the incarnation of an unused directory. See {@link isUnused}. */
 export const UNUSED_MARK = "unused";
 const OURS = new Set([...FIRST_FILES, UNUSED_MARK, MARK_FILE, SUSPECTS_FILE, ...STATE]);
-/** What a node can write before it has met a peer, apart from its identity and the ledger's files. */
+/**
+ * The *early files*: those that a node can write before its first handshake with a peer. The identity and the ledger's
+ * files are handled separately.
+ */
 const EARLY_FILES = new Set([
   LOG,
   SNAPSHOTS,
@@ -187,10 +196,11 @@ function openLocked(path: string, options: DataDirectoryOptions): DataDirectory 
 
 function openIdentity(path: string, options: DataDirectoryOptions): DirectoryIdentity {
   checkVersion(path, !STATE.some((name) => existsSync(join(path, name))));
-  // A crash or an earlier release can leave the mark in a directory that is in use.
+  // A crash or an earlier release can leave the file `unused` in a directory that is in use.
   if (!isUnused(path)) removeDurably(path, [UNUSED_MARK]);
   else if (!hasIdentity(path)) {
-    // An abandoned directory has no early files. If any remain, they could hold a vote of an earlier release.
+    // A cleanly abandoned directory has no `EARLY_FILES`. If any remain, they could hold a vote that an earlier release
+    // has cast, so the node must not reuse the incarnation.
     const keepsIncarnation = options.replacesUnused !== true && !readdirSync(path).some(isEarlyFile);
     clearUnused(path, { keepsIncarnation });
   } else if (options.replacesUnused === true) {
@@ -219,7 +229,8 @@ export function isUnused(path: string): boolean {
   const mark = join(path, UNUSED_MARK);
   if (!existsSync(mark) || existsSync(join(path, PEERS_FILE))) return false;
   try {
-    // The mark does not apply to other data that was copied into the directory.
+    // The file `unused` counts only for the incarnation that it names. Another node's data may have been copied into
+    // the directory.
     const identity = readFileIfThere(join(path, IDENTITY_FILE));
     return identity === undefined || decodeIdentity(identity)?.incarnation === Number(readFileIfThere(mark));
   } catch (error) {
@@ -227,7 +238,7 @@ export function isUnused(path: string): boolean {
   }
 }
 
-/** Removes the identity first and the mark last, so that the next start completes an interrupted removal. */
+/** Removes the identity first and the file `unused` last, so that the next start completes an interrupted removal. */
 function clearUnused(path: string, { keepsIncarnation }: Abandonment): void {
   removeDurably(path, [IDENTITY_FILE]);
   removeDurably(path, readdirSync(path).filter(isEarlyFile));

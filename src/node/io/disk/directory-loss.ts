@@ -7,8 +7,8 @@ import { readFileIfThere } from "./durable-file.ts";
 type Watched = Pick<DataDirectory, "path" | "identity" | "logDirectory" | "votesDirectory" | "snapshotDirectory">;
 
 /**
- * Notices that a running node's data was deleted, moved or replaced. Writes to open files succeed even then, so the node
- * would go on confirming what no restart can read.
+ * Notices that a running node's data was deleted, moved or replaced. Writes to open files succeed even then, so the
+ * node would keep acknowledging writes that are gone after a restart.
  *
  * @returns the error with which the node must stop, if any
  */
@@ -18,7 +18,7 @@ export function lossOf(directory: Watched): Error | undefined {
   try {
     what = missingPart(directory);
   } catch {
-    // A lack of descriptors or a failing disk proves no loss, and the log reports what it meets itself.
+    // An error such as EMFILE or EIO does not prove that the data is gone. The log reports its own I/O errors.
   }
   if (what === undefined) return undefined;
   return new Error(

@@ -30,7 +30,10 @@ function leavingOf(path: string): string {
   return join(path, RECOVERING, "leaving");
 }
 
-/** Holds the old files once all have left. Whatever the data directory has then is new. */
+/**
+ * Holds the old files once all have left. While this folder exists, the node's files in the data directory are all new
+ * ones.
+ */
 function leftOf(path: string): string {
   return join(path, RECOVERING, "left");
 }
@@ -73,7 +76,7 @@ export function* settleSwap(path: string): Steps<void> {
   removeWork(path);
 }
 
-/** Only new files are deleted. A folder of old files that is not empty makes this throw. */
+/** Removes the work folder. It deletes only new files, and throws if the folder still holds old ones. */
 function removeWork(path: string): void {
   rmSync(stagingOf(path), { recursive: true, force: true });
   if (existsSync(leavingOf(path))) rmdirSync(leavingOf(path));
@@ -104,7 +107,10 @@ function freeName(path: string): string {
   }
 }
 
-/** Other folders, such as the operator's keys or the files of an earlier recovery, stay. So do hidden files. */
+/**
+ * Moves the node's files and folders. Hidden files and other folders, such as the operator's keys or the files of an
+ * earlier recovery, stay where they are.
+ */
 function* moveNodeFiles(from: string, to: string): Steps<void> {
   for (const entry of readdirSync(from, { withFileTypes: true })) {
     const { name } = entry;
@@ -143,7 +149,8 @@ function* moveFolder(from: string, to: string): Steps<void> {
 }
 
 function* copyAndDelete(from: string, to: string): Steps<void> {
-  // A torn copy must never have the file's name, or undoing the swap would put it over the whole file.
+  // Copy under a temporary name. If a partial copy had the final name, undoing the swap would overwrite the complete
+  // file with it.
   if (!from.endsWith(PARTIAL)) {
     copyFileSync(from, to + PARTIAL);
     syncFile(to + PARTIAL);

@@ -6,7 +6,7 @@ export interface DiskSpace {
   readonly totalBytes: number;
 }
 
-/** @returns undefined if the file system does not tell, as some in user space do not */
+/** @returns undefined if the file system does not report its size, like some user-space file systems */
 export function diskSpaceOf(directory: string): DiskSpace | undefined {
   try {
     return toDiskSpace(statfsSync(directory));
@@ -16,8 +16,8 @@ export function diskSpaceOf(directory: string): DiskSpace | undefined {
 }
 
 /**
- * The counts are in fragments. `bsize` is only the preferred size of a transfer, which is 256 times as large on Docker
- * Desktop's bind mounts. `frsize` is 0 where a file system leaves it out.
+ * `blocks` and `bavail` count units of `frsize`. `bsize` is only the preferred size of a transfer, which is 256 times
+ * as large on Docker Desktop's bind mounts. `frsize` is 0 where a file system leaves it out.
  */
 export function toDiskSpace(found: Pick<StatsFs, "blocks" | "bavail" | "bsize" | "frsize">): DiskSpace | undefined {
   const { blocks, bavail } = found;

@@ -13,7 +13,10 @@ import { errorCode } from "../../../core/kernel/thrown.ts";
  * and stop that one too.
  */
 export class FileDescriptors {
-  /** In use by another thread. If it were closed, its number could be reused, and the sync would reach another file. */
+  /**
+   * The descriptor that another thread is syncing. If it were closed, its number could be reused, and the sync would
+   * reach another file.
+   */
   busy: number | undefined;
   private readonly byName = new Map<string, number>();
   private spare: number | undefined = openSync(devNull, "r");

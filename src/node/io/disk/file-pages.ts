@@ -4,7 +4,7 @@ import type { PageStore } from "../../../core/queue/pages.ts";
 
 /** A page occupies whole blocks, which need not be contiguous. */
 const BLOCK_BYTES = 16 * 1024;
-/** Bounds one call of `shrink`, which runs on the loop: the blocks that it copies, and those that it cuts off. */
+/** The most blocks that one call of `shrink` copies, and the most that it truncates. It runs on the event loop. */
 const MAX_MOVED_BLOCKS = 256;
 const MAX_CUT_BLOCKS = 2048;
 const NO_PAGE = -1;
@@ -21,7 +21,10 @@ export class FilePages implements PageStore {
   private readonly stored = new Map<number, Stored>();
   /** Pages held in memory because writing them failed. */
   private readonly kept = new Map<number, Uint8Array>();
-  /** Unused blocks. It may list some that were cut off since, and is empty before the file grows again. */
+  /**
+   * The numbers of unused blocks. Some may lie beyond the end of the file after a `shrink`, and `allocate` skips those.
+   * The file grows only when this list is empty.
+   */
   private readonly free: number[] = [];
   /** The page of each block in the file. */
   private readonly owners: number[] = [];
@@ -42,7 +45,8 @@ export class FilePages implements PageStore {
   /** Moves the last blocks into unused ones, and cuts off the end. */
   shrink(): boolean {
     const { owners, fd } = this;
-    // A few unused blocks come and go all the time, and must not keep the other shards from their turn.
+    // A few unused blocks are normal. Reclaiming them all the time would keep the other shards' files from being
+    // shrunk.
     if (fd === undefined || owners.length - this.usedBlocks < MAX_MOVED_BLOCKS / 4) return false;
     const before = owners.length;
     const least = Math.max(this.usedBlocks, before - MAX_CUT_BLOCKS);

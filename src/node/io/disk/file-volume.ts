@@ -26,10 +26,16 @@ import type { SyncPlacement } from "./sync-placement.ts";
 import { syncOpenDirectory } from "../platform.ts";
 
 const ZEROS = new Uint8Array(256 * 1024);
-/** The log's syncs wait while the disk writes these zeros, so a whole segment at once would stall the loop. */
+/**
+ * A new segment is zeroed and synced in pieces of this size. The log's own syncs queue behind these writes, so syncing
+ * a whole segment at once would stall the event loop.
+ */
 const MAX_UNSYNCED_ZEROS = 2 * 1024 * 1024;
 
-/** Free space required on a copy-on-write file system, where filling the rest of a segment allocates it again. */
+/**
+ * The free space that a copy-on-write file system must have. There, overwriting a preallocated segment needs new
+ * blocks.
+ */
 const SPARE_BYTES = 32 * 1024 * 1024;
 /** The interval between checks of free space. */
 const SPACE_CHECK_MS = 250;
@@ -80,7 +86,10 @@ export class FileVolume implements Volume {
     this.copiesOnWrite = options.copiesOnWrite ?? copiesOnWrite(directory);
   }
 
-  /** A cached result, because this is read in every turn. */
+  /**
+   * The error if a copy-on-write file system is short of space. It is cached, because the engine reads it in every
+   * turn.
+   */
   get shortage(): Error | undefined {
     if (!this.copiesOnWrite) return undefined;
     const nowMs = performance.now();

@@ -1,6 +1,6 @@
 /**
- * Keeps a data directory that went back in time from starting again (rule M5). The peers hold the proof only in memory,
- * and would accept the node once they have all restarted.
+ * This file keeps a node from starting again after it has learned that its disk was rolled back (rule M5). The peers
+ * keep the evidence only in memory, so without the file they would accept the node once they have all restarted.
  */
 import { join } from "node:path";
 import { StartError } from "../../../core/kernel/start-error.ts";

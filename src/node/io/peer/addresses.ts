@@ -25,7 +25,10 @@ export function candidateAddresses({ advertised, address, logged, told }: PeerMe
 /** A resolved address, and the candidate address that it came from. */
 export interface PeerEndpoint extends HostPort {
   readonly candidate: HostPort;
-  /** Set by {@link withGuesses}. The failure of such a dial is not reported. */
+  /**
+   * Set by {@link withGuesses}. `guessed`: an address at which the peer was last seen. `doubted`: a resolved address
+   * that may be stale, and gets a short dial timeout. The failure of either kind of dial is not reported.
+   */
   readonly tentative?: "doubted" | "guessed";
 }
 
@@ -37,8 +40,8 @@ export function hasHostName({ host }: HostPort): boolean {
  * Adds the addresses where a peer was last seen, if its name does not resolve to them. A DNS cache can keep a restarted
  * pod's old address, or its absence, for 30 s.
  *
- * A guess may lead to a gateway or a stranger, so the resolved endpoints get a brief try first. They get their full time
- * after the guesses.
+ * A guess may lead to a gateway or a stranger, so the resolved endpoints are dialed first, with a short timeout. After
+ * the guesses they are dialed again, with the full timeout.
  */
 export function withGuesses(member: PeerMember, resolved: readonly PeerEndpoint[]): PeerEndpoint[] {
   const candidate = candidateAddresses(member).find(hasHostName);

@@ -9,7 +9,10 @@ import type { PeerFault } from "./refusals.ts";
 
 /** Consecutive failures after which an unreachable peer is logged as a warning. */
 const FAILURES_BEFORE_WARNING = 5;
-/** Dials that time out fail slowly, so any failure after this many keepalive intervals without a link warns too. */
+/**
+ * A failure is also logged as a warning after this many keepalive intervals without a link. Dials that time out would
+ * take too long to reach `FAILURES_BEFORE_WARNING`.
+ */
 const DOWN_INTERVALS_BEFORE_WARNING = 3;
 /** Keepalive intervals that a reachable peer gets to connect to this node. */
 const ONE_WAY_INTERVALS_BEFORE_WARNING = 5;
@@ -199,7 +202,8 @@ export class PeerConnection {
   }
 
   private onRefused(refusal: Refusal): void {
-    // Some refusals stop this node, and a guess may have reached a node of another installation.
+    // Ignore a refusal of a tentative dial. It may have reached a node of another cluster, and some refusals stop this
+    // node.
     if (this.dialed?.tentative !== undefined && !this.connected) return;
     // A name may resolve to several nodes, and another node may have taken over an old address.
     if (refusal.code === "wrong_target" && this.left.length > 0) return;

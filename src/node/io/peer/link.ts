@@ -8,9 +8,15 @@ import { CertifiedPeer, dialOptions, verifyPeer } from "./tls.ts";
 import { FrameWriter } from "./writer.ts";
 
 const NO_BYTES = new Uint8Array(0);
-/** An immediate reset would discard this node's certificate before the distrusted peer can log what is wrong with it. */
+/**
+ * How long a connection stays open after this node has rejected the peer's certificate. An immediate reset would
+ * discard this node's certificate in transit, and the peer could not log what is wrong with it.
+ */
 const LINGER_MS = 50;
-/** A peer sends no frame, and so no reason, to a node that has not proved its identity. */
+/**
+ * A peer that rejects this node's identity closes the connection without a refusal frame, so only its log has the
+ * reason.
+ */
 const CLOSED_EARLY = "the peer closed the connection during the handshake: check its log, and --peer-tls on both nodes";
 
 /** Callbacks for one connection attempt. */
@@ -68,7 +74,8 @@ export class OutgoingLink {
           open: (socket) => this.onOpen(socket, credentials !== undefined),
           handshake: (socket, _success, error) => {
             if (credentials === undefined || this.ended) return;
-            // A peer that is still starting closes every connection, which is no refusal by this node.
+            // A peer that is still starting closes every connection, so a reset must not count as a rejected
+            // certificate.
             if (codeOrMessage(error) === "ECONNRESET") this.end(CLOSED_EARLY);
             else this.onVerdict(socket, verifyPeer(socket, error, credentials));
           },

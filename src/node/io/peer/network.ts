@@ -31,7 +31,10 @@ import { RefusalLog } from "./refusals.ts";
 import { codeOrMessage } from "./socket.ts";
 import { PeerSources } from "./sources.ts";
 
-/** A process that peers have accepted for this many keepalive intervals does not stop when one calls it a clone. */
+/**
+ * After this many keepalive intervals with a connected peer, this process considers itself the original. It then keeps
+ * running if a peer refuses it as a clone (rule M5).
+ */
 const ORIGINAL_INTERVALS = 15;
 
 export interface TcpPeerNetworkOptions {
@@ -82,7 +85,7 @@ export class TcpPeerNetwork implements PeerNetwork {
   private hasNoRoom = false;
   /** The keepalive intervals in which a peer was connected. */
   private connectedIntervals = 0;
-  /** The answer to every greeting, once this node knows that it has lost data. */
+  /** The refusal that this node sends to every peer once it knows that it has lost data (rule M5). */
   private revertedNotice: Refusal | undefined;
 
   constructor(private readonly options: TcpPeerNetworkOptions) {
@@ -215,7 +218,7 @@ export class TcpPeerNetwork implements PeerNetwork {
     }
     const member: PeerMember = { nodeId, replica, address, logged: peerAddress, incarnation };
     const persisted = this.options.deps.knownAddress?.(replica);
-    // The IP address that a name once had may belong to a stranger by now, so it is only a guess.
+    // The stored IP address of a host name may belong to another machine by now, so it is dialed only as a guess.
     if (persisted !== undefined && hasHostName(address) && !hasHostName(persisted)) member.remembered = persisted;
     else member.told = persisted;
     const connection = new PeerConnection(this.context, member, this.connectionEvents);
@@ -280,12 +283,14 @@ export class TcpPeerNetwork implements PeerNetwork {
     if (overridesLog) this.add(greeting.replica, { ...nodeFactsOf(greeting), incarnation: 0 });
     const member = this.members.get(greeting.replica);
     assert(member !== undefined, "admitted peer is not a member");
-    // A process that answers at the member's address displaces one that has only dialed this node.
+    // Check for a clone only on incoming connections. A process that answers at the member's own address is trusted,
+    // and replaces one that has only dialed this node.
     const isLive = dialedNodeId === undefined && this.liveIncarnation(member.replica) === greeting.incarnation;
     const verdict = this.connections.get(member.replica)?.processes.judge(greeting.processId, isLive);
     if (verdict === "undecided") return undefined;
     if (verdict === "clone") return this.refuseClone(member, source);
-    // A clone may remember a clone of this node, so its record proves nothing.
+    // Check for lost data only after the check for clones. A clone's record may describe a clone of this node, and so
+    // proves nothing about this node's log.
     const { targetRecord } = greeting;
     if (targetRecord?.incarnation === this.options.self().incarnation)
       this.options.deps.checkProgress?.(targetRecord.positions);
@@ -335,8 +340,9 @@ export class TcpPeerNetwork implements PeerNetwork {
   }
 
   /**
-   * Persists, for the next start, each advertised address that differs from the logged or configured one, or else the IP
-   * address behind a name. In a rollout, DNS is stale both for this node and for the peers that restarted just before.
+   * Persists the peers' addresses for the next start. If a peer advertises an address other than the logged or
+   * configured one, that address is stored. Otherwise, for a host name, the connected IP address is stored. During a
+   * rolling restart, DNS is stale both for this node and for the peers that restarted just before it.
    */
   private persistAddresses(): void {
     const { deps } = this.options;
@@ -391,7 +397,8 @@ export class TcpPeerNetwork implements PeerNetwork {
       return;
     }
     this.options.logger.warn({ peer: nodeId, code }, `a peer refused this node: ${sentence}`);
-    // That peer is then a clone itself, or has met a clone of this node first.
+    // This process has been connected for long enough to be the original. The refusing peer is either a clone itself,
+    // or has met a clone of this node first.
     if (code === "cloned_node" && this.connectedIntervals >= ORIGINAL_INTERVALS) return;
     this.options.deps.onRefused(nodeId, code, sentence);
   }

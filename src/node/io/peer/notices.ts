@@ -40,12 +40,15 @@ export class PeerNotices {
     return message;
   }
 
-  /** A new process of the peer was admitted. If it is where the clone was refused, that was the original. */
+  /**
+   * A new process of the peer was admitted. If it has the address of the refused clone, that process was really the
+   * original, so the notice is dropped.
+   */
   admitted(replica: ReplicaId, source: string): void {
     if (this.clones.get(replica)?.source === source) this.clones.delete(replica);
   }
 
-  /** The peer has its right disk again. */
+  /** A reverted node refuses every handshake, so a peer that connects has its correct data again. */
   connected(replica: ReplicaId): void {
     this.reverts.delete(replica);
   }

@@ -12,7 +12,10 @@ import type { PeerSources } from "./sources.ts";
 /** Resolves a host name to addresses in order of preference. Rejects if there are none. */
 export type ResolveName = (host: string) => Promise<readonly string[]>;
 
-/** Each is about the node that is refused, except `reverted_node`, with which a node says that about itself. */
+/**
+ * Each code says what is wrong with the node that receives it. The exception is `reverted_node`, which describes the
+ * sender.
+ */
 export const REFUSAL_CODES = [
   "wrong_cluster",
   "newer_protocol",
@@ -55,7 +58,10 @@ export interface PeerCredentials {
 }
 
 export interface PeerTls {
-  /** Every step accepts TLS. `accept` still dials plain, and only `require` refuses plain. */
+  /**
+   * The stage of a rolling switch to TLS (`--peer-tls`). All stages accept incoming TLS. `accept` dials without TLS,
+   * `dial` dials with it, and `require` also refuses incoming connections without it.
+   */
   readonly step: "accept" | "dial" | "require";
   /** Returns the same object until the credentials change. */
   credentials(): PeerCredentials;
@@ -92,7 +98,7 @@ export interface Greeting extends PeerIdentity {
   readonly targetNodeId: string;
   /** Random for each start. Releases up to 0.6.0 neither send nor read it. */
   readonly processId?: number | undefined;
-  /** What the sender remembers of the target. It is sent only together with `processId`. */
+  /** The receiver's log positions as the sender last knew them (rule M5). It is sent only together with `processId`. */
   readonly targetRecord?: ProgressRecord | undefined;
   /** The sender reads frames of the type `crc32Payload`. It is sent only together with `processId`. */
   readonly readsCrc32?: boolean | undefined;
@@ -141,9 +147,12 @@ export interface PeerNetworkDependencies {
    * process must stop after `wiped_node`, `removed_node`, `duplicate_node` and `cloned_node`.
    */
   onRefused(nodeId: string, code: RefusalCode, sentence: string): void;
-  /** How far the peer's logs had come when it last reported. */
+  /** The log positions that the peer has last reported (rule M5). */
   progressOf?(replica: ReplicaId): readonly LogPosition[];
-  /** Gets what a peer remembers of this node. If that proves a loss, the host must call `leaveAsReverted` before it returns. */
+  /**
+   * Receives this node's log positions as a peer last knew them. If they prove that this node has lost entries, the
+   * implementation must call `leaveAsReverted` before it returns.
+   */
   checkProgress?(positions: readonly LogPosition[]): void;
   /** A round of dials through all addresses of the peer has failed. */
   onUnreachable?(replica: ReplicaId): void;

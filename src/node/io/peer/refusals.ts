@@ -50,7 +50,7 @@ export class RefusalLog {
     this.note(peer, { reason: code, text: `it was told "${sentence}"` });
   }
 
-  /** Forgets the sources that have stopped. */
+  /** Forgets the back-off of the sources that have not been refused for a long time. */
   tick(): void {
     for (const [key, { untilMs }] of this.pauses)
       if (this.nowMs() > untilMs + LONGEST_PAUSE_MS) this.pauses.delete(key);

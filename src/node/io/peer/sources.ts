@@ -23,7 +23,10 @@ export class PeerSources {
     if (this.familiar.size > nodeLimits.maxFamiliarAddresses) this.familiar.delete(oldest);
   }
 
-  /** Charges a TLS handshake, whose signatures run on the consensus loop's thread. @returns false beyond the budget */
+  /**
+   * Counts a TLS handshake against the budget for unfamiliar addresses. Handshakes are limited because their
+   * cryptography runs on the thread of the consensus loop. @returns false if the budget is used up
+   */
   mayStartTls(address: string): boolean {
     if (this.familiar.has(address)) return true;
     const count = this.started.get(address) ?? 0;
@@ -46,10 +49,11 @@ export class PeerSources {
    */
   surplus<Pending extends Handshake>(oldestFirst: readonly Pending[]): Pending | undefined {
     const strangers = oldestFirst.filter(({ source }) => !this.familiar.has(source));
-    // A lone stranger may be a peer with a new address.
+    // A single connection from an unfamiliar address is not singled out, because it may be a peer whose address has
+    // changed.
     const bySource = Map.groupBy(strangers.length > 1 ? strangers : oldestFirst, ({ source }) => source);
     const [busiest = []] = [...bySource.values()].sort((one, other) => other.length - one.length);
-    // The newest connection has had no time to speak.
+    // The newest connection does not count as silent, because it has had no time to send anything.
     return busiest.slice(0, -1).find(({ hasSigned }) => !hasSigned) ?? busiest[0];
   }
 }

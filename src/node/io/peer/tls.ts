@@ -12,7 +12,10 @@ const TLS_1_3 = 0x0304;
  */
 export const PEER_SERVER_NAME = "localhost";
 
-/** `ca` replaces the system's trust store. {@link verifyPeer} rejects in place of Bun, so that it can name the cause. */
+/**
+ * `ca` replaces the system's trust store. `rejectUnauthorized` is off because {@link verifyPeer} rejects bad
+ * certificates itself, so that it can name the cause.
+ */
 function tlsOptions({ pem }: PeerCredentials): TLSOptions & { readonly minVersion: number } {
   return { ...pem, minVersion: TLS_1_3, requestCert: true, rejectUnauthorized: false };
 }

@@ -20,7 +20,7 @@ const MIN_WASTE_BYTES = 64 * 1024 * 1024;
 const WASTE_FACTOR = 4;
 /** One transaction of `shrink` moves at most 2 MiB, which need space in the WAL. */
 const SHRINK_PAGES = 128;
-/** Ends the name of the empty file that marks a database as suspect. */
+/** The suffix of an empty marker file, which tells the next start that a read has found damage in the database. */
 const SUSPECT = ".suspect";
 
 function checkpointsIn(directory: string): string[] {
@@ -32,7 +32,10 @@ export class SqliteCheckpoints implements CheckpointDatabases {
   /** Databases opened without a WAL because the disk had no space for one. They must not be modified again. */
   private readonly frozen = new Set<string>();
 
-  /** @param mayShrink whether a new database gets SQLite's map of pages, without which it cannot shrink */
+  /**
+   * @param mayShrink whether a new database gets the pointer map of SQLite's `auto_vacuum`, without which it cannot
+   * shrink
+   */
   constructor(
     private readonly directory: string,
     private readonly mayShrink: () => boolean = () => false,
@@ -95,16 +98,18 @@ export class SqliteCheckpoints implements CheckpointDatabases {
     if (this.frozen.has(name)) return true;
     const fileBytes = fileSize(join(this.directory, name));
     if (fileBytes <= Math.max(MIN_WASTE_BYTES, WASTE_FACTOR * usedBytes)) return false;
-    // A copy that fills the disk would stop the log, and with it the drain that makes the copy smaller.
+    // Rewriting the database needs space for a copy. If that filled the disk, the log would stop, and consumers could
+    // not drain the backlog that makes the copy so large.
     const freeBytes = diskSpaceOf(this.directory)?.freeBytes ?? Infinity;
     const sizes = this.list().map((each) => fileSize(join(this.directory, each)));
     const allBytes = sizes.reduce((sum, bytes) => sum + bytes, 0);
-    // Every shard may decide this at once, so each gets the share of the free space that it has of the used space.
+    // All shards may decide to rewrite at the same time. So each may use only a fraction of the free space, in
+    // proportion to the size of its file.
     if (2 * usedBytes > (freeBytes * fileBytes) / allBytes) return false;
     return !isRead || !this.canShrink(name);
   }
 
-  /** A database that cannot be opened counts as one to replace. */
+  /** Returns false for a database that cannot be opened, so that it is replaced. */
   private canShrink(name: string): boolean {
     try {
       using database = openDatabaseFile(join(this.directory, name));
@@ -128,12 +133,14 @@ export class SqliteCheckpointReads implements CheckpointDatabases {
     return new SqliteReads(path, () => openUnchanged(path));
   }
 
-  /** Not needed: a reader acknowledges nothing. */
+  /** Does nothing, because a read-only user acknowledges no entries. */
   makeDurable(): void {}
 
   remove(): void {}
 
-  /** A command that reads a stopped node has no later time at which to verify. */
+  /**
+   * Always true, so that the pages are verified at once. Unlike a running node, a CLI command cannot verify them later.
+   */
   isSuspect(): boolean {
     return true;
   }

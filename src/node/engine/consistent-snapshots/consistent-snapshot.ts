@@ -22,17 +22,18 @@ interface Part extends SnapshotGroup {
   mark: SnapshotMark | undefined;
 }
 
-/** How often a consistent snapshot reminds the other nodes to keep its snapshots. */
+/** The interval between `keep` messages. A node releases a backup's snapshots after `backupKeepMs` without one. */
 const KEEP_EVERY_MS = nodeLimits.backupKeepMs / 10;
 
 /**
- * One attempt to find a common moment of all groups (rule M3). The moment is when the last leader's `paused` arrives.
- * Every entry up to a group's pause was appended before it, and every later entry commits after it.
+ * One attempt to snapshot all groups at a common moment (rule M3), run by the node that takes the backup. It pauses
+ * every group's leader, and resumes them once all have answered `paused`. The common moment is the arrival of the last
+ * answer: every entry up to a group's pause was appended before that moment, and every later entry commits after it.
  */
 export class ConsistentSnapshot {
   private phase: "new" | "pausing" | "confirming" | "made" | "ended" = "new";
   private readonly parts: Part[];
-  /** When the phase times out, or when a consistent snapshot that is made sends its next reminder. */
+  /** When the present phase times out. In the phase `made`, when the next `keep` messages are due. */
   private dueMs = 0;
 
   constructor(
@@ -109,7 +110,7 @@ export class ConsistentSnapshot {
   private isAwaited({ answer, isHere, mark }: Part): boolean {
     if (this.phase === "new") return false;
     if (this.phase === "pausing") return answer === "none";
-    // The paused leader's last entry need not be committed yet.
+    // Also wait until this replica has applied the marked entry, which may have been uncommitted during the pause.
     return answer !== "confirmed" || (isHere && mark?.position === undefined);
   }
 

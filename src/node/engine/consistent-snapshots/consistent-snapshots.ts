@@ -13,7 +13,7 @@ import { KeptSnapshots } from "./kept-snapshots.ts";
 type EngineAccess = Pick<GroupDependencies, "self" | "features" | "isConnected" | "send" | "wake"> &
   Pick<ConsistentSnapshotDependencies, "group">;
 
-/** A consistent snapshot, as the backup that has started it sees it. */
+/** The handle that a backup holds on the consistent snapshot that it has started. */
 export interface OpenConsistentSnapshot {
   readonly id: number;
   /** Releases the consistent snapshot's pauses and snapshots on all nodes. */
@@ -21,8 +21,10 @@ export interface OpenConsistentSnapshot {
 }
 
 /**
- * A node's part in *consistent snapshots*, which give a backup one snapshot of each group, all of the same moment (rule M3). The node
- * may lead one {@link ConsistentSnapshot} of its own, pause the groups that it leads, and keep snapshots.
+ * A node's part in *consistent snapshots*, which give a backup one snapshot of each group, all of the same moment
+ * (rule M3). A node has up to three roles: it coordinates its own backup ({@link ConsistentSnapshot}), pauses the
+ * groups that it leads for any node's backup ({@link GroupPauses}), and keeps the resulting snapshots
+ * ({@link KeptSnapshots}). docs/internals/backups.md describes the protocol.
  */
 export class ConsistentSnapshots {
   private readonly deps: ConsistentSnapshotDependencies;
@@ -58,12 +60,16 @@ export class ConsistentSnapshots {
     return this.pauses.isBusy || this.own?.isBusy === true;
   }
 
-  /** Starts a consistent snapshot, and ends this node's previous one. Calls `done` in a later turn, unless the consistent snapshot is ended first. */
+  /**
+   * Starts a consistent snapshot, and ends this node's previous one. Calls `done` in a later turn, unless `end` is
+   * called first.
+   */
   start(groups: readonly SnapshotGroup[], pauseMs: number, done: ConsistentSnapshotDone): OpenConsistentSnapshot {
     const control = this.engine.group(0);
     assert(control !== undefined, "a node hosts the control group");
     this.own?.end();
-    // The identity is unique to this process, so no message of another node's consistent snapshot or of an earlier process matches.
+    // Ids start from a random number that is unique to this process, so that messages about a backup of another node or
+    // of an earlier process match none of them.
     const id = (this.own?.id ?? Math.floor(control.ingress.identity / 2)) + 1;
     const attempt = new ConsistentSnapshot(id, groups, pauseMs, this.deps, this.kept, done);
     this.own = attempt;
@@ -75,7 +81,10 @@ export class ConsistentSnapshots {
     return { id, end };
   }
 
-  /** Provides the snapshot that this node keeps for a consistent snapshot. Calls `done` once; the snapshot is pinned during the call. */
+  /**
+   * Provides the snapshot that this node keeps for a consistent snapshot. Calls `done` once; the snapshot is pinned
+   * during the call.
+   */
   snapshot(snapshotId: number, group: GroupId, done: SnapshotMade): void {
     this.kept.snapshot(snapshotId, group, done);
     this.engine.wake();
@@ -102,7 +111,10 @@ export class ConsistentSnapshots {
     }
   }
 
-  /** Call before the groups propose, so that the requests which a pause has held precede the next time entry. */
+  /**
+   * Call before the groups propose. Renewals that a pause has held back then enter the log before the next time entry,
+   * which could expire their leases.
+   */
   turn(nowMs: number): void {
     if (this.isBusy || this.own !== undefined) this.advance(nowMs);
     this.kept.sweep(nowMs);

@@ -16,12 +16,18 @@ interface Pause {
   readonly term: number;
   /** Set if this node provides the snapshot. */
   readonly mark: SnapshotMark | undefined;
-  /** `confirming`: writes go on, and a heartbeat round is under way. `led`: that round has succeeded. */
+  /**
+   * `confirming`: writes have resumed, and a heartbeat round is checking that this node still leads. `led`: that round
+   * has succeeded.
+   */
   phase: "paused" | "confirming" | "led";
   untilMs: number;
 }
 
-/** A leader's side of consistent snapshots (rule M3): it pauses its group, and then confirms that the pause was unbroken. */
+/**
+ * A leader's side of consistent snapshots (rule M3). It pauses its group, and afterwards confirms that it led
+ * throughout the pause and appended nothing.
+ */
 export class GroupPauses {
   private readonly all = new Set<Pause>();
 
@@ -56,12 +62,13 @@ export class GroupPauses {
     const pause = this.find(message);
     if (pause?.phase !== "paused") return;
     const { host } = pause;
-    // A pause does not stop changes of membership.
+    // A membership change can be appended even during a pause, and then the marked entry is no longer the last.
     if (host.raft.log.lastIndex !== pause.index) return this.refuse(pause);
     host.resumeWrites();
     pause.phase = "confirming";
     pause.untilMs = nowMs + nodeLimits.backupConfirmMs;
-    // Otherwise a deposed leader could confirm, although its successor had already committed later entries.
+    // Check leadership with a heartbeat round. Otherwise a deposed leader could confirm the pause, although its
+    // successor had already committed later entries.
     host.readBarrier(nowMs, (index) => {
       if (index !== undefined) pause.phase = "led";
     });
@@ -75,7 +82,7 @@ export class GroupPauses {
   turn(nowMs: number): void {
     for (const pause of this.all) {
       const { owner, snapshotId, host, mark } = pause;
-      // Another leader can also answer a read barrier, but only in a later term.
+      // The read barrier also succeeds if another node leads, so check that this node still leads in the same term.
       const leads = host.raft.role === "leader" && host.raft.term === pause.term;
       const isAwaited = nowMs < pause.untilMs && this.deps.reaches(owner);
       if (!leads || !isAwaited || mark?.failure !== undefined) this.refuse(pause);

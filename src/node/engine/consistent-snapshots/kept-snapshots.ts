@@ -18,8 +18,8 @@ interface Kept {
 }
 
 /**
- * The snapshots that this node provides for consistent snapshots, its own or a peer's. It keeps one for each owner and group, until the
- * owner drops it or falls silent.
+ * The snapshots that this node provides for a backup, whether its own or a peer's. It keeps one for each group and
+ * *owner*, the node that takes the backup, until the owner drops it or stops sending `keep`.
  */
 export class KeptSnapshots {
   private readonly all = new Set<Kept>();

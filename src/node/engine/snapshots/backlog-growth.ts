@@ -1,14 +1,14 @@
 import type { Backlog } from "../consensus/state-machine.ts";
 import { workOf } from "./snapshot-points.ts";
 
-/** A publish changes the state twice for each message. A third change stands for its share of the entry. */
+/** The state changes that publishing one message costs: two for the message, and one for its part of the log entry. */
 const CHANGES_PER_MESSAGE = 3;
 /** A backlog that has not passed its peak for this long has stopped growing. */
 const STILL_MS = 10_000;
 
 /**
- * Counts the work that has made a backlog larger than it has been since the last build. No writer waits for the snapshot
- * of that work, because the size of the backlog already bounds its replay (rule D11).
+ * Counts the work that has grown a backlog of messages beyond its peak since the last snapshot. This work never causes
+ * a write pause, because the time to replay it is already bounded by the size of the backlog (rule D11).
  */
 export class BacklogGrowth {
   total = 0;
@@ -23,7 +23,10 @@ export class BacklogGrowth {
     this.grewAtMs = nowMs;
   }
 
-  /** Call only for a new snapshot. Otherwise a queue that is filled and drained in turns could grow the log without bound. */
+  /**
+   * Resets the peak to the present backlog. Call it only after a new snapshot. Otherwise every refill of a queue that
+   * is repeatedly filled and drained would count as growth, and the log could grow without bound.
+   */
   forgetPeak(backlog: Backlog | undefined): void {
     this.peakWork = workToFill(backlog);
   }

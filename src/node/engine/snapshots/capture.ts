@@ -4,13 +4,19 @@ import { type FrozenState, type PagePlace, pageSum, type SnapshotPiece } from ".
 import { nodeLimits } from "../../limits.ts";
 import type { StateMachine } from "../consensus/state-machine.ts";
 
-/** What a turn encodes of a frozen state, which takes about 2 ms (rule D10). A page is only referred to, and counts little. */
+/**
+ * The bytes of a frozen state that one turn encodes, which takes about 2 ms (rule D10). A page counts as only
+ * `PAGE_STEP_BYTES`, because the capture holds a reference to it and not its content.
+ */
 const STEP_BYTES = 256 * 1024;
 const PAGE_STEP_BYTES = 256;
-/** The checksum of a piece takes this share of the time that its encoding takes. */
+/** The time to checksum a piece, as a fraction of the time to encode it. */
 const CHECKSUM_FRACTION = 1 / 8;
 
-/** Freezes any machine. One without `freeze` is encoded at once, and its pages are loaded. */
+/**
+ * Returns a view of the present state that can be encoded over several turns. A machine without `freeze` has no such
+ * view, so all its pieces are `live`: they are encoded in one turn, and its pages are loaded into memory.
+ */
 export function freezeState(machine: StateMachine<unknown>): FrozenState {
   if (machine.freeze !== undefined) return machine.freeze();
   const loaded = new Map<number, Uint8Array>();
@@ -39,7 +45,10 @@ export function encodeSmallState(machine: StateMachine<unknown>, maxBytes: numbe
   return { live, frozen: [].values(), placeOf, release: () => {} };
 }
 
-/** A snapshot that the loop encodes from its own state. Its pages stay where they are until {@link release}. */
+/**
+ * A snapshot that the event loop encodes from the running state machine. It only refers to the state's pages, which are
+ * not deleted before {@link release}.
+ */
 export class Capture {
   readonly pieces: (Uint8Array | PagePlace)[] = [];
   /** The CRC-32C of the content so far. In the end it is the snapshot's digest. */
@@ -66,7 +75,7 @@ export class Capture {
     return true;
   }
 
-  /** Encodes and checksums a turn's share of the rest. */
+  /** Encodes and checksums the next `STEP_BYTES` of the remaining state. Call it once per turn until `isComplete`. */
   encodeFrozen(): void {
     for (let bytes = 0; bytes < STEP_BYTES && !this.isComplete;) {
       const unsummed = this.pieces[this.summed];

@@ -6,7 +6,10 @@ export interface QueuedChunk extends ChunkOrder {
   readonly group: GroupId;
 }
 
-/** The bound per follower, enough for one window plus an abandoned one. Excess chunks are dropped and resent later. */
+/**
+ * The most chunks queued per follower: enough for the send window of one transfer, plus that of an abandoned one.
+ * Excess chunks are dropped and resent later.
+ */
 const MAX_QUEUED = 64;
 
 /** Outgoing snapshot chunks. Only a few leave per turn, so that heartbeats and appends pass between them (rule D10). */

@@ -1,29 +1,33 @@
 /**
- * Snapshots keep the log short, and with it a restart. docs/internals/storage.md has the formats and the figures.
+ * Snapshots let Raft compact the log, which bounds its size and the time of a restart. This folder decides when a group
+ * takes one, builds it, and installs one from a leader. docs/internals/storage.md has the formats and the figures.
  *
  * Terms:
  *
  * - A *snapshot* is a group's whole state at one entry. Every replica writes the same bytes for it.
  * - A *page* is an immutable part of a state that lives on disk. A *record* is a part that lives in memory.
  * - A *checkpoint* is a snapshot that is stored in a database, where it shares pages with the previous one.
- * - A *point* is an entry of which every replica takes a snapshot. A *mark* is one that only a backup wants.
- * - A *position* is an applied entry with its state hash and counters.
- * - A *build* writes one snapshot, on the worker thread. Its input is either a *capture*, the state as the loop has
- *   encoded it, or a *replay* of the log on top of the previous snapshot, its *base*.
- * - *Work* estimates the time that entries take to apply. A *budget* is `maxReplayWork` of it, and the *lag* is the work
- *   that no snapshot covers yet.
+ * - A *point* is a log entry at which every replica takes a snapshot. A *mark* is an entry at which one replica takes a
+ *   snapshot for a backup. A *position* is an applied entry with its state hash and counters.
+ * - A *build* writes one snapshot, on the worker thread. Its input is either a *capture*, which is the state as the
+ *   event loop has encoded it, or a *replay* of the log on top of the previous snapshot, its *base*.
+ * - *Work* estimates the time that entries take to apply. One *budget* is `maxReplayWork` units of work. The *lag* is
+ *   the work that no snapshot covers yet, which a restart would have to repeat.
  *
  * The life of a snapshot:
  *
  * 1. A replica asks the leader for a point: after a budget of work (`replay-budget.ts`), after enough bytes
- *    (`snapshot-points.ts`), or to free disk space (`reclaiming.ts`). A growing backlog asks less often.
+ *    (`snapshot-points.ts`), or to free disk space (`reclaiming.ts`). It asks less often while a backlog of messages
+ *    grows (`backlog-growth.ts`).
  * 2. At the point, each replica captures its state if that has few records, and sends its checksum to the others
  *    (`state-captures.ts`). The capture is used only if a majority agrees (rule R8).
  * 3. `snapshot-scheduler.ts` orders the build, from the capture or else by replay. `snapshot-build.ts` runs it.
- * 4. Raft compacts the log. A follower that needs compacted entries gets the snapshot instead (`snapshot-installer.ts`).
+ * 4. Raft compacts the log. A follower that needs compacted entries gets the snapshot instead
+ *    (`snapshot-installer.ts`).
  *
- * If builds do not keep up (rule D11), they first hurry. Writers are paused when a majority lags. A single follower is
- * *suspended* instead: it gets no entries until its build is done (`lagging-replicas.ts`).
+ * If builds do not keep up (rule D11), they first become *urgent* and run back to back. Client writes are paused when a
+ * majority lags. A single lagging follower is *suspended* instead: it gets no entries until its build is done
+ * (`lagging-replicas.ts`).
  */
 import { capability, supports } from "../../../core/kernel/feature-level.ts";
 import { limits } from "../../../core/kernel/limits.ts";
@@ -78,7 +82,7 @@ export interface GroupSnapshotsDependencies extends SnapshotDependencies {
   /** Whether this node is no longer a member of the group. */
   readonly isOutside: () => boolean;
   readonly news: (news: SnapshotEvent) => void;
-  /** Asks the leader for a point, unless it knows one after this index. */
+  /** Asks the leader for a point. The leader ignores the request if it already has a point after this index. */
   readonly requestPoint: (after: number) => void;
   readonly lagging: Pick<LaggingReplicas, "report" | "demandPause">;
   /** Called when an installed snapshot has replaced the state. */
@@ -87,23 +91,32 @@ export interface GroupSnapshotsDependencies extends SnapshotDependencies {
   readonly failed: (error: Error) => void;
 }
 
-/** After its replay, a replica asks for no point for this long, so that no build delays the replicas that still replay. */
+/**
+ * After replaying its log at startup, a replica requests no snapshot for this long. Every replica would build it, which
+ * would slow down those that are still replaying.
+ */
 const AFTER_REPLAY_MS = 3_000;
 /** The estimated size of a record in a snapshot. */
 const RECORD_BYTES = 128;
-/** More segments than `maxTrailingBytes` can span. */
+/** The log segments that a large state may keep on a nearly full disk: more than `maxTrailingBytes` can span. */
 const TRAILING_SEGMENTS = 4;
-/** Loading and writing one record takes a build about as long as the replay of this much work. */
+/** A build's cost to load and write one record, in units of replay work. */
 const WORK_PER_RECORD = 4;
-/** The log reaches back two snapshots, so postponed points lengthen it by about a segment for this many records. */
+/**
+ * While snapshots are postponed, a group may keep one more log segment for each this many records of its state. The log
+ * reaches back two snapshots, so the postponement lengthens it by about that much.
+ */
 const RECORDS_PER_SEGMENT = 16_000;
-/** The pause is repeated until the snapshot is done. */
+/** The length of a write pause when the log outgrows a nearly full disk. It is repeated until the snapshot is done. */
 const SPACE_PAUSE_MS = 1_000;
 
 /** One group's snapshots on one node. */
 export class GroupSnapshots implements BudgetedGroup {
   readonly budget: number;
-  /** The newest point that this replica has applied, or 0. A snapshot that it has restored may be of another entry. */
+  /**
+   * The index of the newest point that this replica has applied, or 0. Restoring a snapshot does not set it, because
+   * that snapshot need not be of a point.
+   */
   pointIndex = 0;
   readonly reclaiming: Reclaiming;
   private readonly points: SnapshotPoints;
@@ -113,15 +126,18 @@ export class GroupSnapshots implements BudgetedGroup {
   private readonly live = new LiveWork();
   private readonly growth = new BacklogGrowth();
   private counted = { stateHash: Number.NaN, records: 0 };
-  /** The last entry to replay: the log's end at the start, lowered if a leader cuts the log. */
+  /** The last entry of the replay at startup. It is lowered if a leader truncates the log. */
   private startIndex: number;
   private asksFromMs = Number.NEGATIVE_INFINITY;
   private serves = true;
-  /** The segments that the group held at its last point. */
+  /** The number of log segments that the group kept on disk at its last point. */
   private pointedSegments = 0;
-  /** {@link buildBytes} when the last build found no room, until its point is replaced or built. */
+  /**
+   * The value of {@link buildBytes} when the last build failed on a full disk. Cleared once a build succeeds or its
+   * point is replaced.
+   */
   private oversizedBytes: number | undefined;
-  /** The bytes applied when the disk last had no limit on the log. */
+  /** The value of `appliedBytes` when `reclaiming.maxLogBytes` was last unlimited. */
   private unlimitedBytes = 0;
 
   constructor(private readonly deps: GroupSnapshotsDependencies) {
@@ -161,7 +177,8 @@ export class GroupSnapshots implements BudgetedGroup {
     if (appliedIndex < this.startIndex) this.asksFromMs = nowMs + AFTER_REPLAY_MS;
     this.growth.count(this.deps.machine.backlog, nowMs);
     if (this.reclaiming.maxLogBytes === Infinity) this.unlimitedBytes = this.deps.appliedBytes();
-    // Work that was done without a budget must not count, or a rise of the feature level would stop the writers.
+    // Leave out the replay at startup, and work done before the group had `capability.boundedRestarts`. Otherwise that
+    // work would count as lag, and pause the writers, as soon as the feature level rises.
     this.live.count(this.appliedSoFar.work, nowMs, appliedIndex > this.startIndex && this.isBudgeted);
     if (this.oversizedBytes !== undefined) this.replaceOversizedPoint(this.oversizedBytes, nowMs);
     if (serves) this.scheduler.tick(nowMs);
@@ -185,12 +202,13 @@ export class GroupSnapshots implements BudgetedGroup {
     return {
       stateBytes: this.records * RECORD_BYTES + bodyBytes,
       newPageBytes: sharesPages ? Math.min(usedBytes, Math.max(0, writtenBytes)) : usedBytes,
-      // With a file, the node reaches its reserve at half its peers' backlog. It must not make them refuse new data.
+      // A snapshot file duplicates the pages, so this node reaches its disk reserve at half the backlog of its peers.
+      // Report no backlog then, so that this node does not make the whole cluster refuse new data.
       backlogBytes: sharesPages ? newest.totalBytes + usedBytes : 0,
     };
   }
 
-  /** Lets go of what the next snapshot would have needed, because the state is being discarded. */
+  /** Drops the pending points and releases their captures, because the state is being discarded. */
   close(): void {
     this.scheduler.forget();
   }
@@ -217,7 +235,10 @@ export class GroupSnapshots implements BudgetedGroup {
     return this.beyondRecords(this.appliedSoFar.work - scheduler.covered.work - this.excusedWork);
   }
 
-  /** A nearly full disk has no room to keep a new backlog in the log as well. */
+  /**
+   * The work that does not count as lag, because it only enlarged the backlog. On a nearly full disk all work counts,
+   * because there is no room to keep a new backlog in the log as well as in the state.
+   */
   private get excusedWork(): number {
     return this.hasRoom ? this.growth.total - this.scheduler.covered.growthWork : 0;
   }
@@ -227,8 +248,9 @@ export class GroupSnapshots implements BudgetedGroup {
   }
 
   /**
-   * Each build writes all records again. So while most work goes into a growing backlog, the distance between two points
-   * grows with the records. Otherwise the cost of a fill would be quadratic.
+   * Whether to postpone the next snapshot because most work goes into a growing backlog. Each build writes all records
+   * again, so the distance between snapshots must grow with the number of records. Otherwise the cost of filling a
+   * queue would be quadratic.
    */
   private get postponesPoint(): boolean {
     if (!this.growth.isGrowing(this.deps.nowMs()) || !this.hasRoom) return false;
@@ -261,23 +283,24 @@ export class GroupSnapshots implements BudgetedGroup {
     if (mayReport) lagging.report({ pauseMs: pacer.pauseMs(reportedRate), wantsSuspension });
   }
 
-  /** Whether a drain writes its log faster than snapshots free it, as with large results. */
+  /** Whether draining a nearly full disk writes log faster than snapshots free it, as jobs with large results can. */
   private get outgrowsDisk(): boolean {
     const { scheduler, deps } = this;
-    // The log of the fill does not count, or every drain would begin with a pause.
+    // Count only the log written since the limit began. If the log that filled the disk counted too, every drain would
+    // begin with a pause.
     const loggedBytes = deps.appliedBytes() - Math.max(scheduler.covered.bytes, this.unlimitedBytes);
     if (this.hasRoom || loggedBytes <= this.reclaiming.maxLogBytes) return false;
     return deps.group !== CONTROL_GROUP && this.canGetPoint && !scheduler.isStuck(deps.nowMs());
   }
 
-  /** Earlier releases know neither `point` entries nor pauses. */
+  /** Whether the replay budget applies. It needs `point` entries and write pauses, which earlier releases lack. */
   private get isBudgeted(): boolean {
     return this.serves && supports(this.deps.machine.featureLevel, capability.boundedRestarts);
   }
 
   /**
-   * A group gets no snapshot while it has no leader, or until shortly after its replay. Its work must not count then,
-   * or it would slow the other groups' writers.
+   * Whether this replica can request a snapshot now. It cannot without a leader, or until shortly after its replay at
+   * startup. Its work must not count as lag then, or it would slow the other groups' writers.
    */
   private get canGetPoint(): boolean {
     const { raft, isOutside, nowMs } = this.deps;
@@ -296,12 +319,18 @@ export class GroupSnapshots implements BudgetedGroup {
     };
   }
 
-  /** A larger state makes a snapshot cost more, so every four records allow one more unit of work. */
+  /**
+   * Subtracts an allowance of one unit of work for every four records, because a larger state makes a snapshot cost
+   * more.
+   */
   private beyondRecords(work: number): number {
     return work <= 0 ? 0 : Math.max(0, work - this.records / 4);
   }
 
-  /** Counting visits every table of a shard, and the housekeeping asks many times a second, also for idle groups. */
+  /**
+   * The number of records, cached until the state hash changes. Counting visits every table of a shard, and
+   * housekeeping needs the number many times a second, even for idle groups.
+   */
   private get records(): number {
     const { machine } = this.deps;
     const stateHash = machine.stateHash();
@@ -317,7 +346,10 @@ export class GroupSnapshots implements BudgetedGroup {
     return this.isBudgeted && this.heldSegments >= this.maxHeldSegments;
   }
 
-  /** A nearly full disk keeps trailing entries only for a large state, whose snapshot might not fit on a follower. */
+  /**
+   * How many log segments the group may keep on disk before it needs a snapshot. On a nearly full disk, only a large
+   * state keeps some for slow followers, because its snapshot might not fit on their disks.
+   */
   private get maxHeldSegments(): number {
     const { pace, raft } = this.deps;
     if (this.reclaiming.wantedBytes === 0) return pace.maxHeldSegments ?? nodeLimits.maxHeldSegments;
@@ -325,8 +357,9 @@ export class GroupSnapshots implements BudgetedGroup {
   }
 
   /**
-   * A quiet group would otherwise keep the segments that the other groups have filled since. It needs two snapshots to
-   * compact, and asks for one with each new segment.
+   * Whether the group needs a snapshot to release old log segments. All groups share the log, so a few old entries of a
+   * quiet group can pin the segments that busy groups have filled. Compaction takes two snapshots, so the group
+   * requests one with each new segment.
    */
   private needsPointForLog(): boolean {
     if (!this.holdsLog || this.heldSegments === this.pointedSegments) return false;
@@ -336,7 +369,8 @@ export class GroupSnapshots implements BudgetedGroup {
   private needsPointForSpace(nowMs: number): boolean {
     const { reclaiming, deps } = this;
     if (reclaiming.wantedBytes === 0) return false;
-    // Every entry counts as one change, even a point.
+    // `machine.changes` also counts every entry, even a point. Subtract the entries, so that a snapshot's own point
+    // does not look like a change of the state.
     const changes = (deps.machine.changes ?? 0) - deps.raft.log.appliedIndex;
     return reclaiming.isDue(changes, this.holdsLog, nowMs);
   }
@@ -348,8 +382,9 @@ export class GroupSnapshots implements BudgetedGroup {
   }
 
   /**
-   * A retry of the same point would never see the drain or the purge that makes the state fit (rule D12). Only a much
-   * smaller state ends the backoff, because each build that fails takes the disk's last bytes for a moment.
+   * After a build failed on a full disk, drops its point and requests a newer one. A retry of the old point would never
+   * benefit from a drain or a purge that has made the state smaller since (rule D12). The backoff ends early only if
+   * the state has halved, because each failing build briefly takes the disk's last free bytes.
    */
   private replaceOversizedPoint(oversizedBytes: number, nowMs: number): void {
     const { scheduler } = this;
@@ -386,7 +421,8 @@ export class GroupSnapshots implements BudgetedGroup {
 
   private reached(index: number): void {
     this.pointIndex = index;
-    // A build would slow the replay after a start. The work stays counted, so this replica asks for a new point.
+    // Skip points during the replay at startup, which a build would slow down. The work stays counted, so this replica
+    // requests a new point afterwards.
     if (index <= this.startIndex && this.isBudgeted) return this.points.restart(index, this.points.previous);
     this.points.restart(index, this.appliedSoFar);
     this.pointedSegments = this.heldSegments;

@@ -5,7 +5,7 @@ import type { GroupId, ReplicaId } from "../../../core/raft/types.ts";
 import type { GroupDependencies } from "../consensus/group-dependencies.ts";
 import type { Router } from "../consensus/router.ts";
 
-/** What a replica tells its leader, again and again while its snapshots lag. */
+/** The report that a replica sends to its leader repeatedly while its snapshots lag. */
 export interface LagReport {
   /** The pause of the writers that would let its snapshots catch up, or 0. */
   readonly pauseMs: number;
@@ -16,8 +16,9 @@ export interface LagReport {
 const VALID_MS = 2_000;
 
 /**
- * Deals with the replicas of one group whose snapshots lag (rule D11). The leader pauses the writers only for a replica
- * that its majority needs. It suspends any other that asks for it, and that node's requests are then answered by the leader.
+ * Handles the replicas of one group whose snapshots lag (rule D11). The leader pauses client writes only if it needs
+ * the lagging replica for a majority. Any other replica can ask to be *suspended*: it then gets no entries, and the
+ * leader answers the requests of that node's clients.
  */
 export class LaggingReplicas {
   private readonly reports = new Map<ReplicaId, LagReport & { readonly atMs: number }>();
@@ -39,19 +40,24 @@ export class LaggingReplicas {
     if (report.pauseMs > 0) this.requestedAtMs = deps.nowMs();
     if (raft.leader === deps.self) this.heard(deps.self, report);
     else if (raft.leader !== 0) {
-      // The leader must relay outcomes well before a suspension, or those of waiting requests would be lost.
+      // Subscribe to the leader's outcomes well before a suspension begins. A suspended replica applies no entries, so
+      // it would otherwise miss the outcomes of requests that are already waiting.
       this.router.follow(raft.leader);
       deps.send(raft.leader, { type: "snapshotLag", group, ...report });
     }
   }
 
-  /** Pauses the writers for this replica's sake, whatever the others can do. */
+  /** Pauses the group's writes on all nodes, even if the other replicas could form a majority without this one. */
   demandPause(pauseMs: number): void {
     this.requestedAtMs = this.deps.nowMs();
     this.pauseAll(pauseMs);
   }
 
-  /** Holds this node's writes back. Only a node that has asked for a pause counts it. @returns false if it is too soon */
+  /**
+   * Pauses this node's writes. The pause counts in the statistics only on a node that has recently requested one.
+   *
+   * @returns false if the previous pause has not ended, or has only just ended
+   */
   pause(pauseMs: number): boolean {
     const nowMs = this.deps.nowMs();
     if (!this.router.pause(pauseMs, nowMs)) return false;
@@ -96,7 +102,10 @@ export class LaggingReplicas {
     if (pauseMs > 0) this.pauseAll(pauseMs);
   }
 
-  /** Whether the follower is to get no entries. That ends as soon as the majority or a transfer needs it. */
+  /**
+   * Whether the leader withholds entries from this follower. A suspension ends as soon as the follower is needed for a
+   * majority, or is the target of a leadership transfer.
+   */
   readonly isSuspended = (replica: ReplicaId): boolean =>
     this.reports.get(replica)?.wantsSuspension === true &&
     this.raft.transferee !== replica &&
@@ -115,7 +124,10 @@ export class LaggingReplicas {
     }
   }
 
-  /** The pause that the majority with the least lag asks for. Infinity if too few voters keep up with the log. */
+  /**
+   * The shortest pause, in ms, that satisfies a majority of the voters. Infinity if no majority keeps up with the log
+   * without wanting a suspension.
+   */
   private pauseOfBestMajority(): number {
     const { raft, deps } = this;
     const pauses = raft.configuration.voters.map((voter) => {

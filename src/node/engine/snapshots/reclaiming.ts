@@ -8,19 +8,31 @@ export interface CheckpointSize {
   readonly backlogBytes: number;
 }
 
-/** Two snapshots are kept, and the third deletes what only their predecessor had. */
+/**
+ * The number of snapshots after which deleted data has left the disk. Two are kept, so the third deletes the pages that
+ * only an older one used.
+ */
 const SNAPSHOTS_TO_FREE = 3;
-/** A group that has never been larger has nothing to free, and its builds would delay those of the others. */
+/**
+ * A group whose snapshots have never exceeded this size has little to free, so it takes no quick extra snapshots. They
+ * would delay the builds of other groups.
+ */
 const SMALL_BYTES = 1024 * 1024;
 const SHORT_REST_MS = 1_000;
 /** All replicas build each snapshot, so a disk that merely stays nearly full must not keep them busy. */
 const LONG_REST_MS = 60_000;
 
-/** Decides when a group takes further snapshots, to delete old entries and pages from a disk that is nearly full (rule D12). */
+/**
+ * Decides when a group takes further snapshots, to delete old entries and pages from a disk that is nearly full
+ * (rule D12).
+ */
 export class Reclaiming {
   /** How much space the node wants back, or 0. */
   wantedBytes = 0;
-  /** A shard's writers wait while more than this of the log written since the limit began has no snapshot. */
+  /**
+   * The most log, in bytes, that a shard may have without a snapshot before its writes are paused. Only log written
+   * since the limit was set counts. Infinity while the disk has room.
+   */
   maxLogBytes = Infinity;
   private isUrgent = false;
   private quickSnapshots = 0;
@@ -38,9 +50,9 @@ export class Reclaiming {
   }
 
   /**
-   * Call only while space is wanted, and every point has its snapshot.
+   * Whether to request another snapshot now. Call it only while `wantedBytes` is above 0 and no snapshot is pending.
    *
-   * @param changes differs from the last call's if the state has changed
+   * @param changes a counter that differs from the last call's if the state has changed
    * @param holdsLog whether the group's entries keep too many segments on disk
    */
   isDue(changes: number, holdsLog: boolean, nowMs: number): boolean {

@@ -1,34 +1,50 @@
 import { nodeLimits } from "../../limits.ts";
 
-/** A group as the budget sees it. `workOf` defines work. The group subtracts a quarter of a unit for each record of its state. */
+/**
+ * The figures of one group that {@link keepReplayBudget} needs. *Work* estimates replay time (see `workOf`). Each
+ * figure is reduced by a quarter of a unit per record of the state, because a larger state makes a snapshot cost more.
+ */
 export interface BudgetedGroup {
   /** The work since the newest point. */
   readonly workSincePoint: number;
-  /** The writers' work that no snapshot covers. It is 0 while slower writers would not help, as when builds fail. */
+  /**
+   * The work from current client writes that no snapshot covers. It is 0 while slowing the writers would not help, as
+   * when builds fail.
+   */
   readonly workSinceSnapshot: number;
-  /** The work that no snapshot covers, also that of a catch-up. It is 0 unless a snapshot is on its way. */
+  /**
+   * All work that no snapshot covers, including entries applied while catching up. It is 0 unless a snapshot is pending
+   * or being built.
+   */
   readonly workToBuild: number;
-  /** `maxReplayWork`. */
+  /** The work after which a snapshot is due: `maxReplayWork`. */
   readonly budget: number;
   requestPoint(): void;
   boundLag(node: Lag, nowMs: number): void;
 }
 
-/** `workSinceSnapshot` and `workToBuild` in budgets, of one group or of all. */
+/**
+ * The work that no snapshot covers, in multiples of the budget, for one group or summed over the node. `ofWriters`
+ * comes from `workSinceSnapshot`, and `toBuild` from `workToBuild`.
+ */
 export interface Lag {
   readonly ofWriters: number;
   readonly toBuild: number;
 }
 
-/** Writers are slowed from this many budgets on, at first to one budget a second. Each further budget quarters that. */
+/**
+ * At a lag of `SLOW_FROM` budgets, writers are limited to one budget of work per second. Each further budget of lag
+ * divides that rate by `SLOWDOWN`.
+ */
 const SLOW_FROM = 2;
 const SLOWDOWN = 4;
-/** A replica that its majority can spare may lag by this many budgets. */
+/** The lag, in budgets, that is tolerated on a replica which the majority does not need. */
 const SPARE_LAG = 8;
 
 /**
- * Bounds what a restart of this node would replay, over all its groups (rule D11). At one budget, the group with the most
- * work gets a point. If snapshots do not keep up, each group takes the steps of {@link decideOnLag}.
+ * Bounds the log that a restart of this node would replay, over all its groups (rule D11). Once the work since the
+ * groups' last points adds up to one budget, the group with the most work requests a snapshot. If snapshots do not keep
+ * up, each group takes the steps that {@link decideOnLag} returns.
  */
 export function keepReplayBudget(groups: readonly BudgetedGroup[], nowMs: number): void {
   let sincePoints = 0;
@@ -55,17 +71,22 @@ export function isLagging({ ofWriters, toBuild }: Lag): boolean {
 export interface LagFacts {
   readonly node: Lag;
   readonly group: Lag;
-  /** False if the leader would not understand a report, or the disk has no room for a longer log. */
+  /**
+   * Whether this replica may fall behind without slowing the writers. False if the leader's release would not
+   * understand a lag report, or the disk has no room for a longer log.
+   */
   readonly mayLagAlone: boolean;
-  /** Only a shard's follower can do without its own replica. */
+  /** True only for a follower of a shard, because the leader can serve that node's requests during a suspension. */
   readonly canBeSuspended: boolean;
 }
 
-/** The rates are in budgets a second. Infinity is no limit. */
+/**
+ * What a group does about its lag. The rates limit its writers, in budgets of work per second. Infinity is no limit.
+ */
 export interface LagSteps {
   /** The writers are slowed to this rate in any case. */
   readonly demandedRate: number;
-  /** They are slowed to this one if the majority needs this replica. */
+  /** The rate reported to the leader, which enforces it only if it needs this replica for a majority. */
   readonly reportedRate: number;
   readonly wantsSuspension: boolean;
 }
@@ -86,14 +107,17 @@ function rateBeyond(allowed: number, lag: number): number {
 
 /** A shorter pause is not worth a message. */
 const MIN_PAUSE_MS = 20;
-/** A group that has worked less than this share of a budget since the last look is no cause of the backlog. */
+/**
+ * A group that did less than this fraction of a budget between two calls of `look` is not the cause of the lag, so its
+ * writers are not paused.
+ */
 const LIGHT_FRACTION = 1 / 1_000;
 
 /** Turns a limit on a group's rate into pauses of its writers. */
 export class WritePacer {
   private lastWork = 0;
   private lastMs = 0;
-  /** The budgets of work between the last two looks, and the time between them. */
+  /** The work done between the last two calls of {@link look}, in budgets, and the time between those calls. */
   private done = 0;
   private elapsedMs = 0;
 
@@ -115,13 +139,16 @@ export class WritePacer {
   }
 }
 
-/** A replica is catching up if its entries span this many times the time in which it applied them, plus a margin. */
+/**
+ * A replica counts as catching up if it applies entries more than `CATCH_UP_SPEED` times as fast as they were written,
+ * judged by their lease times and allowing for `CATCH_UP_MARGIN_MS`.
+ */
 const CATCH_UP_SPEED = 2;
 const CATCH_UP_MARGIN_MS = 100;
 
 /**
- * Counts the work that keeps step with the writers. It leaves out what a replica applies while it catches up, because
- * pausing the present writers would not slow that down.
+ * Counts the work of entries that are applied about as fast as clients write them. It leaves out what a replica applies
+ * while it catches up, because pausing the present writers would not slow that down.
  */
 export class LiveWork {
   total = 0;
@@ -136,7 +163,12 @@ export class LiveWork {
     this.lastLeaseMs = leaseTimeMs;
   }
 
-  /** @param work the group's work since the start @param isLive false leaves out the work since the last count */
+  /**
+   * Adds the work since the last call to `total`, unless the replica was catching up.
+   *
+   * @param work the group's work since the start
+   * @param isLive false leaves out the work since the last call in any case
+   */
   count(work: number, nowMs: number, isLive: boolean): void {
     const spanMs = this.lastLeaseMs - (this.firstLeaseMs ?? this.lastLeaseMs);
     if (isLive && spanMs <= CATCH_UP_SPEED * (nowMs - this.lastMs) + CATCH_UP_MARGIN_MS)

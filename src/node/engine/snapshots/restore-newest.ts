@@ -11,7 +11,8 @@ export function takePart(restoration: StateRestoration, part: Uint8Array | numbe
 }
 
 /**
- * Restores a snapshot at startup, in one go because the node is not serving yet. The store has verified all but its pages.
+ * Restores a snapshot at startup, in one go because the node is not serving yet. The store has already verified the
+ * snapshot, except for its pages.
  *
  * @throws {SnapshotFormatError} if this release cannot read it
  */

@@ -26,7 +26,10 @@ export interface BuildDependencies extends SnapshotPlaces {
   readonly entries: EntryReader;
   /** Reads a captured page from the loop's file. Absent if all pages are in memory. */
   readonly readExtent?: (extent: PageExtent) => Uint8Array;
-  /** Lets the thread collect garbage within a step. Receives are tiny entries, so one step can load 100 MiB of bodies. */
+  /**
+   * Called after each entry, so that the thread can collect garbage within a step. A step's size does not bound its
+   * memory: receives are tiny entries, but one step of them can load 100 MiB of message bodies.
+   */
   readonly afterEntry: () => void;
 }
 
@@ -53,15 +56,17 @@ class BuildError extends Error {
 }
 
 /**
- * Builds one snapshot in small steps, on any thread: loads the previous snapshot, applies the entries after it,
- * compares the state hash with the loop's, and writes the result. A captured state is loaded instead, so that bytes which do
- * not decode never reach the disk, and is then written as it came.
+ * Builds one snapshot in small steps, on any thread. It loads the previous snapshot, applies the entries after it,
+ * compares the state hash with the event loop's, and writes the result.
+ *
+ * If the order has a captured state, the build writes those bytes unchanged. It first loads them into its state
+ * machine, so that bytes which do not decode never reach the disk.
  */
 export class SnapshotBuild {
   private readonly steps: Iterator<undefined>;
   private writer: Pick<Writer<never>, "abandon"> | undefined;
   private ended = false;
-  /** The base's pages, once a capture has needed one. */
+  /** The pages of the previous snapshot. They are opened when a capture first refers to one. */
   private basePages: KeptPages | undefined;
 
   constructor(
@@ -155,7 +160,7 @@ export class SnapshotBuild {
     return this.basePages.get(id);
   }
 
-  /** The comparison of the whole content's checksum verifies the page. */
+  /** The page is not verified here, because `fill` compares the checksum of the whole content with the capture's. */
   private loadFromLoop({ id, source }: PagePlace): Uint8Array {
     assert(source !== undefined, `page ${id} has no source`);
     if (source instanceof Uint8Array) return source;
@@ -177,7 +182,10 @@ export class SnapshotBuild {
     writer.finish((error, snapshot) => this.end(error && writeFailure(error), snapshot));
   }
 
-  /** The database also shrinks after a build that found no room, because that build has taken the last free bytes. */
+  /**
+   * Shrinks the database if the node wants space back, and reports the result. It shrinks even after a build that
+   * failed on a full disk, because that build has taken the last free bytes.
+   */
   private end(failure: SnapshotFailure | undefined, snapshot: Snapshot | undefined): void {
     const { target, wantedBytes = 0 } = this.order;
     try {

@@ -5,7 +5,7 @@ import type { LogExcerpt } from "../../../core/wal/excerpt.ts";
 
 /** A state that the loop has encoded, and whose checksum a majority has confirmed (rule R8). */
 export interface CapturedState {
-  /** A number stands for that page of the base. */
+  /** Encoded bytes, the location of a page, or the id of a page that the previous snapshot (`base`) already has. */
   readonly pieces: readonly (Uint8Array | PagePlace | number)[];
   readonly checksum: number;
 }
@@ -26,7 +26,10 @@ export interface SnapshotOrder {
   readonly point: LogPoint & { readonly configuration: Configuration };
   /** The loop's state hash at `point`. The build fails if its own differs (rule R8). */
   readonly stateHash: number;
-  /** How much disk space the node wants back (rule D12). The target gives up to this much of its unused space. */
+  /**
+   * The bytes of disk space that the node wants back (rule D12). After the build, the `target` database returns up to
+   * this much of its unused space to the file system.
+   */
   readonly wantedBytes?: number;
   /** The node's snapshots lag (rule D11), so the build must not give way to other work. */
   readonly isUrgent?: boolean;

@@ -20,11 +20,11 @@ export interface Applied {
   readonly bytes: number;
   /** Measures the time that a replay takes: see {@link workOf}. */
   readonly work: number;
-  /** The part of it that `LiveWork` has counted. */
+  /** The part of `work` that came from current client writes and not from catching up: see `LiveWork`. */
   readonly liveWork: number;
-  /** The part of it that `BacklogGrowth` has counted. */
+  /** The part of `work` that only enlarged a backlog of messages: see `BacklogGrowth`. */
   readonly growthWork: number;
-  /** `PageFile.writtenBytes`. */
+  /** The bytes written to the state's page file (`PageFile.writtenBytes`), if it has one. */
   readonly pageBytes?: number | undefined;
 }
 
@@ -36,13 +36,14 @@ export function workOf(changes: number, bytes: number): number {
 }
 
 /**
- * Selects the *points*, the entries of which every replica takes a snapshot. The choice depends on the log and the state,
- * and not on when this replica's builds end. Otherwise the replicas could not confirm each other's captures, and a change
- * of leader would make a follower discard the part of a snapshot that it has received.
+ * Selects the *points*, the entries at which every replica takes a snapshot. The choice depends on the log and the
+ * state, and not on when this replica's builds end. Otherwise the replicas could not confirm each other's captures, and
+ * a change of leader would make a follower discard the part of a snapshot that it has received.
  *
- * A point is a multiple of `snapshotEveryEntries`, or a `point` entry, which a leader proposes when a replica asks for it.
- * Without `capability.boundedRestarts` there are no such entries, and the entry that completes `snapshotEveryBytes` is a point instead.
- * A replica that starts from a backup's snapshot then counts bytes differently until the next multiple.
+ * A point is an entry whose index is a multiple of `snapshotEveryEntries`, or a `point` entry, which a leader proposes
+ * when a replica asks for it. Without `capability.boundedRestarts` there are no `point` entries, and the entry that
+ * completes `snapshotEveryBytes` is a point instead. In that case, a replica that starts from a backup's snapshot
+ * counts bytes differently from its peers until the next multiple.
  */
 export class SnapshotPoints {
   /** What had been applied at the previous point. */
@@ -59,7 +60,7 @@ export class SnapshotPoints {
   isPoint({ index, kind }: Pick<Entry, "index" | "kind">, appliedBytes: number): boolean {
     if (kind === "point") return true;
     const { snapshotEveryEntries } = this.pace;
-    // The first test spares most entries the counting of records.
+    // `stretch()` counts the records, which is slow, so the first test rules out most entries without it.
     if (index % snapshotEveryEntries === 0 && index % (this.stretch() * snapshotEveryEntries) === 0) return true;
     return !supports(this.machine.featureLevel, capability.boundedRestarts) && this.hasEnoughBytes(appliedBytes);
   }
@@ -70,14 +71,20 @@ export class SnapshotPoints {
     this.previous = applied;
   }
 
-  /** The bytes stretch at most twofold, because they bound the size of the log. */
+  /**
+   * Whether enough log has been applied since the previous point. A large state at most doubles the threshold, because
+   * the threshold bounds the size of the log.
+   */
   hasEnoughBytes(appliedBytes: number): boolean {
     const { snapshotEveryBytes } = this.pace;
     const bytes = appliedBytes - this.previous.bytes;
     return bytes >= snapshotEveryBytes && bytes >= Math.min(this.stretch(), 2) * snapshotEveryBytes;
   }
 
-  /** A large state costs more to load and write than its entries cost to replay, so its points are further apart. */
+  /**
+   * The factor by which points are further apart: 1, 2 or 4. A large state costs more to load and write than its
+   * entries cost to replay, so it gets fewer snapshots.
+   */
   private stretch(): number {
     const { largeStateRecords = nodeLimits.largeStateRecords } = this.pace;
     const { records = 0 } = this.machine;

@@ -15,11 +15,11 @@ import type { StateCaptures } from "./state-captures.ts";
 /** A point that has no snapshot yet. */
 interface Pending extends Position {
   capture: Capture | undefined;
-  /** When this replica starts to replay, unless a capture has been confirmed by then. */
+  /** When this replica starts to build the snapshot by replay, unless a majority has confirmed the capture by then. */
   replayAtMs: number;
-  /** The wait for the replay, which counts from the end of the encoding. */
+  /** The delay before the build by replay. It restarts with each turn that encodes a part of the capture. */
   readonly waitMs: number;
-  /** The encoding postpones the replay no further than this. */
+  /** The upper bound on `replayAtMs`, however long the capture takes to encode. */
   readonly latestMs: number;
 }
 
@@ -40,7 +40,9 @@ export interface SnapshotSchedulerDependencies {
   readonly wantedBytes: () => number;
   readonly nowMs: () => number;
   readonly taken: (snapshot: Snapshot, durationMs: number, isCaptured: boolean) => void;
-  /** @param isUnrecoverable neither of the two kept snapshots is usable, because it or the log after it is unreadable */
+  /**
+   * @param isUnrecoverable neither of the two kept snapshots is usable, because it or the log after it is unreadable
+   */
   readonly failed: (index: number, failure: SnapshotFailure, isUnrecoverable: boolean) => void;
 }
 
@@ -54,7 +56,10 @@ const LAST_RETRY_MS = 60_000;
 const MAX_REST_MS = 5_000;
 /** A build that takes longer counts as hanging, and writers no longer wait for it. */
 const HANGING_MS = 60_000;
-/** A replay waits this many times `maxSnapshotSlotMs` for an encoding, which is slow in a catch-up but still far quicker. */
+/**
+ * A build by replay waits at most this many times `maxSnapshotSlotMs` for a capture to be encoded. Encoding is slow
+ * while the replica catches up, but still far quicker than a replay.
+ */
 const ENCODING_SLOTS = 10;
 
 /**
@@ -63,7 +68,9 @@ const ENCODING_SLOTS = 10;
  * that falls behind skips to the newest point.
  */
 export class SnapshotScheduler {
-  /** Set while the node's snapshots lag. A build then starts without a rest, and hurries. */
+  /**
+   * Set while the node's snapshots lag. A build then skips the pause after the previous one, and runs at full speed.
+   */
   isUrgent = false;
   /** What had been applied at the newest snapshot. */
   covered: Applied = { bytes: 0, work: 0, liveWork: 0, growthWork: 0 };
@@ -74,7 +81,10 @@ export class SnapshotScheduler {
   private previousPointMs: number;
   /** When the running build began. */
   private makingSinceMs: number | undefined;
-  /** The last checkpoint that was made from a capture. A later capture's pages up to `lastPage` are in it already. */
+  /**
+   * The last checkpoint that was built from a capture. It already has the pages with ids up to `lastPage`, so a later
+   * capture need not supply them.
+   */
   private written: { readonly snapshot: Snapshot; readonly lastPage: number } | undefined;
   private notBeforeMs = Number.NEGATIVE_INFINITY;
   private retryMs = FIRST_RETRY_MS;
@@ -93,7 +103,7 @@ export class SnapshotScheduler {
     return this.makingSinceMs !== undefined;
   }
 
-  /** Whether every point so far has its snapshot, and the rest after the last build is over. */
+  /** Whether every point so far has its snapshot, and the pause after the last build is over. */
   isFree(nowMs: number): boolean {
     return !this.hasPoint && this.isRested(nowMs);
   }
@@ -107,7 +117,7 @@ export class SnapshotScheduler {
     return this.hasPoint && !this.hasFailed && !this.hasMarks;
   }
 
-  /** Whether the rest or the backoff after the last build is over. */
+  /** Whether the pause after a successful build, or the backoff after a failed one, is over. */
   isRested(nowMs: number): boolean {
     return nowMs >= this.notBeforeMs;
   }
@@ -142,7 +152,8 @@ export class SnapshotScheduler {
     const nowMs = this.deps.nowMs();
     const { maxSnapshotSlotMs = nodeLimits.maxSnapshotSlotMs } = pace;
     const slotMs = Math.min((nowMs - this.previousPointMs) / voters.length, maxSnapshotSlotMs);
-    // The peers get one slot to confirm a capture, plus `maxSnapshotSlotMs` if its encoding takes several turns.
+    // Replicas replay one after the other, a slot apart and in the order of their ids. Before that, the peers get one
+    // slot to confirm a capture, plus `maxSnapshotSlotMs` if its encoding takes several turns.
     const confirmMs = capture === undefined ? 0 : slotMs + (capture.isComplete ? 0 : maxSnapshotSlotMs);
     const waitMs = voters.filter((voter) => voter < self).length * slotMs + confirmMs;
     // Keep an earlier time. Otherwise each new point would postpone the replay, and the log would never be compacted.
@@ -153,7 +164,7 @@ export class SnapshotScheduler {
     this.previousPointMs = nowMs;
   }
 
-  /** Encodes a turn's share of the newest capture. @returns false if another turn should follow */
+  /** Encodes the next part of the newest capture. @returns false if another turn should follow */
   proceed(): boolean {
     const { pending } = this;
     if (pending?.capture?.isComplete !== false) return true;
@@ -170,14 +181,14 @@ export class SnapshotScheduler {
 
   private noticeConfirmation(): void {
     const { pending } = this;
-    // A retry replays, in case the capture was at fault.
+    // After a failed build, ignore the capture and build by replay, in case the capture caused the failure.
     if (pending?.capture === undefined || this.hasFailed || !this.deps.captures.isConfirmed(pending.capture)) return;
     this.confirmed?.capture?.release();
     this.confirmed = pending;
     this.pending = undefined;
   }
 
-  /** Drops the points up to `index`, and lets their pages go. */
+  /** Drops the points up to `index`, and releases the pages that their captures pin. */
   forget(index: number = Infinity): void {
     for (const slot of ["pending", "confirmed"] as const) {
       const point = this[slot];
@@ -236,7 +247,11 @@ export class SnapshotScheduler {
     } else if (nowMs >= pending.replayAtMs || (mayHurry && pending.capture === undefined)) this.make(pending, nowMs);
   }
 
-  /** Answers the marks of the newest snapshot, and builds the next one. @returns whether later snapshots must wait */
+  /**
+   * Completes the backups' marks that the newest snapshot already satisfies, and starts the build for the next mark.
+   *
+   * @returns whether other snapshots must wait, because a later snapshot would make that mark impossible to build
+   */
   private serveMarks(nowMs: number): boolean {
     const newest = this.deps.raft.log.snapshot;
     for (const mark of this.marks) if (mark.isWanted && mark.index === newest?.index) mark.end(undefined, newest);
@@ -274,7 +289,7 @@ export class SnapshotScheduler {
       isUrgent: this.isUrgent,
     };
     const covered = [this.pending, this.confirmed].find((each) => each !== undefined && each.index <= index);
-    // The build has the capture now.
+    // The build owns the capture from here on, so `forget` must not release it.
     if (capture !== undefined) this.confirmed = undefined;
     this.forget(index);
     this.makingSinceMs = startMs;
@@ -296,7 +311,10 @@ export class SnapshotScheduler {
     });
   }
 
-  /** Names the pages that the base has by their ids alone. Copying all places to the worker would take a long turn. */
+  /**
+   * Converts a capture for the worker. Pages that the base snapshot already has are passed by id only, because copying
+   * the location of every page to the worker would block the loop for too long.
+   */
   private toOrder({ pieces, checksum }: Capture, base: Snapshot | undefined): CapturedState {
     const { written } = this;
     const lastPage = written !== undefined && written.snapshot === base ? written.lastPage : 0;

@@ -10,7 +10,7 @@ import type { SnapshotPace } from "./snapshot-points.ts";
 const CAPTURE_FORMULA = 1_000;
 /** Release 0.4.0 captures no larger state, and none with pages, so its nodes would never confirm such a capture. */
 const SMALL_STATE_BYTES = 1024 * 1024;
-/** The reference to a page counts as this share of a record, because it is quicker to encode. */
+/** A reference to a page counts as this fraction of a record, because it is quicker to encode. */
 const PAGE_FRACTION = 1 / 8;
 
 export interface CaptureDependencies extends Pick<ExchangeDependencies, "group" | "self" | "send"> {
@@ -32,7 +32,11 @@ export class StateCaptures {
     this.exchange = new StateExchange({ ...deps, formula: CAPTURE_FORMULA, every: 1, onDecided: () => {} });
   }
 
-  /** Begins a capture, which the caller must release. @returns undefined if too much would take a single turn */
+  /**
+   * Begins a capture, which the caller must release.
+   *
+   * @returns undefined if encoding failed, or if the part that must be encoded within one turn is too large
+   */
   take(index: number): Capture | undefined {
     const state = unlessThrown(() => this.freeze());
     if (state === undefined) return undefined;
@@ -42,7 +46,11 @@ export class StateCaptures {
     return undefined;
   }
 
-  /** Encodes a turn's share, and sends the checksum to the peers after the last. @returns false if that failed */
+  /**
+   * Encodes the next part of the capture. After the last part, sends the checksum to the peers.
+   *
+   * @returns false if encoding failed
+   */
   proceed(capture: Capture): boolean {
     const isEncoded = unlessThrown(() => {
       capture.encodeFrozen();
@@ -57,7 +65,10 @@ export class StateCaptures {
     return isComplete && this.exchange.agreement.agreedIndex === index;
   }
 
-  /** The records are counted first, because the encoder sorts whole tables before it yields (rule D10). */
+  /**
+   * Returns undefined if the state is too large to capture. That is judged from the record count before encoding
+   * starts, because the encoder sorts whole tables before it yields, which could exceed the turn's budget (rule D10).
+   */
   private freeze(): FrozenState | undefined {
     const { machine, pace } = this.deps;
     const { records = Infinity, frozenRecords = 0, pageRecords = 0, bodyBytes = 0 } = machine;
@@ -75,7 +86,8 @@ function unlessThrown<Value>(encode: () => Value): Value | undefined {
   try {
     return encode();
   } catch {
-    // The applier would blame the next entry (rule R7). The replay reports the error if it recurs.
+    // This can run while an entry is applied, and the applier would blame an exception on the next entry (rule R7). The
+    // snapshot is built by replay instead, which reports the error if it recurs.
     return undefined;
   }
 }

@@ -35,14 +35,14 @@ export function writeEntry(writer: ByteWriter, entry: Entry): void {
   writer.blob(entry.payload);
 }
 
-/** Shorter runs of entries are cheaper to encode again. */
+/** The minimum number of entries whose encoding is cached in `lastRun`. Fewer are cheaper to encode again. */
 const MIN_RUN = 4;
 /** The last run that was encoded or decoded. Entries are immutable, so their bytes stay valid. */
 let lastRun: { readonly entries: readonly Entry[]; readonly bytes: Uint8Array } | undefined;
 
 /**
- * Writes consecutive entries. The wire and the log share their format, so a leader encodes a turn's entries once for all
- * followers and its log, and a follower copies them from the frame to its log.
+ * Writes consecutive entries. The wire and the log share their format, so a leader encodes a turn's entries once for
+ * all followers and its log, and a follower copies them from the frame to its log.
  */
 export function writeEntries(writer: ByteWriter, entries: readonly Entry[]): void {
   let next = 0;

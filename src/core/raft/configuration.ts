@@ -58,14 +58,16 @@ export function decodeConfiguration(payload: Uint8Array): Configuration {
 }
 
 /**
- * Only a shard has `asOf`, and only the control group has facts. So the replica count uses the field of `asOf`, which the
- * `backup` command of every release can read. A new field would make it report a damaged download.
+ * Encodes a configuration. The replica count is stored in the place of `asOf`, which is free because only a shard has
+ * `asOf` and only the control group has facts. The `backup` command of every release can read that field, whereas a new
+ * field would make an older one report a damaged download.
  */
 export function writeConfiguration(writer: ByteWriter, { voters, learners, facts, asOf = 0 }: Configuration): void {
   const { leaving = [], revived = [], replicaCount } = facts ?? {};
   assert(facts === undefined || asOf === 0, "a configuration has both facts and asOf");
   const mark = replicaCount === undefined ? asOf : encodeReplicaCount(replicaCount);
-  // Empty marks signal that revivals follow. They need feature level 6, because older programs reject empty marks.
+  // An empty block of marks (`asOf` and `leaving`) signals that revivals follow. Revivals need
+  // `capability.shardRecovery`, because older releases reject an empty block.
   if (revived.length > 0) writeMarks(writer, 0, []);
   if (revived.length > 0 || mark > 0 || leaving.length > 0) writeMarks(writer, mark, leaving);
   if (revived.length > 0) writeRevived(writer, revived);

@@ -10,7 +10,10 @@ import type { Configuration, ReplicaId } from "./types.ts";
 export class Followers {
   private readonly all = new Map<ReplicaId, Progress>();
   private voters: readonly Progress[] = [];
-  /** The voters that complete a majority with the leader. They have the lowest ids, and so would campaign first. */
+  /**
+   * The followers that form a minimal majority with the leader: the voters with the lowest ids, which would campaign
+   * first. All other followers are *spare*.
+   */
   private core: readonly Progress[] = [];
   private selfVotes = false;
   /** A reusable buffer with one value per voter. */
@@ -42,12 +45,12 @@ export class Followers {
     this.core = others.slice(0, needed).flatMap((replica) => this.all.get(replica) ?? []);
   }
 
-  /** Whether a majority can do without this follower while the others keep up. */
+  /** Whether this follower is spare: commits do not need it as long as the followers in `core` keep up. */
   isSpare(progress: Progress): boolean {
     return !this.core.includes(progress);
   }
 
-  /** Whether all followers but the spare ones have stored the entries up to `index`. */
+  /** Whether every follower in `core` has stored the entries up to `index`. */
   coreHas(index: number): boolean {
     for (const { matchIndex, repairing } of this.core) if (repairing || matchIndex < index) return false;
     return true;

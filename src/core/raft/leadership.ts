@@ -49,8 +49,9 @@ export type ProposedConfiguration = "accepted" | "busy" | "invalid" | "noRoom" |
 export type TransferStart = "started" | "busy" | "unknown";
 
 /**
- * Whether a replica may get its entries in a later turn, provided that the majority can spare it. It then stores those
- * of many turns with one sync. To the replica this is only a slower network.
+ * Whether the leader may delay a replica's entries until a later turn, provided that commits do not need that replica.
+ * The replica then stores the entries of many turns with one sync. The delay is safe, because to the replica it looks
+ * like a slower network.
  */
 export type MayWait = (replica: ReplicaId, group: GroupId) => boolean;
 
@@ -83,7 +84,9 @@ export class Leadership {
   private lastRoundMs: number;
   private sinceQuorumCheckMs = 0;
   private transfer: Transfer | undefined;
-  /** The commit index at the last {@link replicate}, and whether it took a spare follower to reach it. */
+  /**
+   * The commit index at the last {@link replicate}, and whether reaching it needed a spare follower (see `Followers`).
+   */
   private seenCommitIndex = 0;
   private needsSpares = true;
   /** The last {@link replicate} stopped at the per-turn limit, so another turn can send more right away. */
@@ -189,7 +192,10 @@ export class Leadership {
     return progress.matchIndex >= this.committedBefore;
   }
 
-  /** Like {@link isCaughtUp}, but also true once the replica has this term's no-op, and so all earlier entries, unless it is held. */
+  /**
+   * Like {@link isCaughtUp}, but also true once the replica has this term's no-op, and so all earlier entries. A `held`
+   * replica gets no further entries, so it must have reached the commit index instead.
+   */
   isInSync(replica: ReplicaId): boolean {
     const progress = this.followers.get(replica);
     if (progress?.state !== "replicate" || progress.repairing) return false;
@@ -206,7 +212,7 @@ export class Leadership {
 
   /**
    * @param countedMs time since the last tick, excluding local pauses
-   * @param beats the node sends the heartbeats of all its groups in this turn (rule R3)
+   * @param beats whether the node sends the heartbeats of all its groups in this turn (rule R3)
    * @returns false if no majority responded within an election timeout; the leader must step down (thesis §6.2)
    */
   tick(nowMs: number, countedMs: number, beats: boolean): boolean {
@@ -388,7 +394,10 @@ export class Leadership {
     if (progress.nextIndex > this.log.lastIndex) this.sendAppend(to, progress, [], nowMs);
   }
 
-  /** Sends a follower with a full disk only a term's first entry, or an empty probe to find its match index. */
+  /**
+   * Serves a `held` follower, such as one with a full disk. It gets only a term's first entry, or an empty probe to
+   * find its match index.
+   */
   private sendTermStart(to: ReplicaId, progress: Progress, nowMs: number): void {
     const { nextIndex } = progress;
     const opens = nextIndex <= this.log.lastIndex && this.log.term(nextIndex) !== this.log.term(nextIndex - 1);
@@ -472,7 +481,8 @@ export class Leadership {
   private sendHeartbeat(to: ReplicaId, progress: Progress, round: number): void {
     const commitIndex = Math.min(progress.matchIndex, this.log.commitIndex);
     progress.sentCommitIndex = Math.max(progress.sentCommitIndex, commitIndex);
-    // Heartbeats are most of an idle node's work, and a spread in the middle of an object is slow.
+    // The fields are listed one by one, because a spread in the middle of an object is slow and heartbeats are most of
+    // an idle node's work.
     const { group, self: from } = this.options;
     const leaseTimeMs = this.leaseTime.nowMs;
     this.outbox.send({ type: "heartbeat", group, from, to, term: this.term, round, commitIndex, leaseTimeMs });

@@ -8,9 +8,14 @@ const MAX_SLICE_ENTRIES = 4096;
 /** The cache size that triggers trimming, and the size that it is trimmed to. */
 const MAX_CACHE_ENTRIES = 65_536;
 const KEPT_CACHE_ENTRIES = 32_768;
-/** The spent entries that stay cached, for a new leader whose followers lag slightly. */
+/**
+ * How many entries stay cached after they are applied and replicated, for a new leader whose followers lag slightly.
+ */
 const KEPT_SPENT_ENTRIES = 256;
-/** A larger cache keeps none of them. Otherwise every group that has had large entries would hold megabytes at rest. */
+/**
+ * A cache above this size keeps no applied and replicated entries. Otherwise every idle group that once had large
+ * entries would hold megabytes.
+ */
 const MAX_SPENT_BYTES = 1024 * 1024;
 const BEGINNING: LogPoint = { index: 0, term: 0, leaseTimeMs: 0 };
 
@@ -250,7 +255,7 @@ export class RaftLog {
 
   /**
    * Evicts *spent* entries: those that are applied and that this replica need not send. Otherwise every entry would
-   * survive the young generation, and only a full garbage collection would free it.
+   * survive into the garbage collector's old generation, and only a full garbage collection would free it.
    *
    * @param replicatedIndex the highest index that no follower needs from this log
    */
@@ -258,7 +263,7 @@ export class RaftLog {
     const kept = this.cacheBytes > MAX_SPENT_BYTES ? 0 : KEPT_SPENT_ENTRIES;
     const index = Math.min(this.appliedIndex, this.durableIndex, replicatedIndex) - kept;
     const count = index - this.cacheFirst + 1;
-    // Evicting copies the remaining entries.
+    // Evicting copies the remaining entries, so wait until at least half of the cache can go.
     if (count * 2 >= this.cache.length) this.evictTo(index);
   }
 

@@ -30,7 +30,7 @@ export class Progress {
   probeSent = false;
   /** The follower gets no entries: its disk has no space for them, or it is suspended (rule D11). */
   held = false;
-  /** The last turn that served the follower left no entry unsent. */
+  /** Whether the follower had been sent the whole log after the last turn that did not skip it. */
   wasSentAll = false;
   /** The highest commit index sent to the follower. */
   sentCommitIndex = 0;

@@ -76,10 +76,13 @@ export class Raft {
   private lastTickMs: number;
   /** When this turn began. */
   private nowMs: number;
-  /** Time from when this replica heard a leader, granted a vote or started an election until the last tick. */
+  /**
+   * The election timer as of the last tick. It restarts when this replica hears a leader, grants a vote or starts an
+   * election.
+   */
   private electionElapsedMs = 0;
   private electionTimeoutMs: number;
-  /** Time from when this term's leader was heard until the last tick; infinite if there is none. */
+  /** The time since this term's leader was last heard, as of the last tick. Infinite if there is no leader. */
   private sinceLeaderMs = Number.POSITIVE_INFINITY;
 
   constructor(
@@ -289,7 +292,10 @@ export class Raft {
     return this.electionTimeoutMs * (this.reluctant ? RELUCTANT_TIMEOUT_FACTOR : 1) - this.electionElapsedMs;
   }
 
-  /** The time that the next tick will count, although it passed before this turn. */
+  /**
+   * The time from the last tick to the start of this turn, capped at one heartbeat interval. The next tick adds it to
+   * the timers, so a timer that restarts in this turn starts at minus this value.
+   */
   private get sinceTickMs(): number {
     return Math.min(Math.max(0, this.nowMs - this.lastTickMs), this.options.heartbeatIntervalMs);
   }
@@ -569,7 +575,8 @@ export class Raft {
   }
 
   private heartbeat(message: Heartbeat): void {
-    // A leader sends no commit index above what this replica has acknowledged to it (rule M5).
+    // A leader sends no commit index above what this replica has acknowledged to it. A higher one therefore proves that
+    // this log has lost entries (rule M5).
     if (message.commitIndex > this.log.lastIndex && !this.repairing)
       throw new RevertedError(this.options.group, message.commitIndex, this.log.lastIndex);
     this.log.commitTo(Math.min(message.commitIndex, this.log.lastIndex));

@@ -4,16 +4,20 @@ import { hash64 } from "./hash64.ts";
 
 export interface RingMember {
   readonly id: string;
-  /** The member's relative share: an integer in 1…`limits.maxRingWeight`. */
+  /** The member's relative capacity: an integer in 1…`limits.maxRingWeight`. */
   readonly weight: number;
 }
 
 /**
- * Virtual nodes per unit of weight. With v of them, a member's share has a relative standard deviation of 1/√v, here 3
- * %. Shares are therefore usually within 10 % of the mean; about one member in a thousand deviates further.
+ * Virtual nodes per unit of weight. With v of them, a member's fraction of the keys has a relative standard deviation
+ * of 1/√v, here 3%. The fractions are therefore usually within 10% of the mean; about one member in a thousand deviates
+ * further.
  */
 export const VIRTUAL_NODES = 1024;
-/** Homes of cache keys need not be spread as evenly as stored data. Nodes and clients must agree on it. */
+/**
+ * Virtual nodes in the ring that assigns cache keys to their home nodes. Fewer suffice, because cached values need not
+ * be spread as evenly as stored data. Nodes and clients must use the same number.
+ */
 export const CACHE_VIRTUAL_NODES = 256;
 
 const TWO_53 = 0x20_0000_0000_0000;

@@ -152,7 +152,8 @@ function preferredLeaders(shards: readonly Placed[], cap: number): string[] {
 }
 
 /**
- * The shards that each node would have to copy for a placement with this many replicas. A node that gains none is absent.
+ * The shards that each node would have to copy for a placement with this many replicas. A node that gains no shard is
+ * left out.
  *
  * @param holders the nodes that have each shard now, from shard 1 on
  */

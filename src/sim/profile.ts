@@ -17,12 +17,12 @@ export interface Profile {
    */
   readonly network: "connections" | "datagrams";
   readonly latencyMs: { readonly min: number; readonly max: number };
-  /** Share of frames that take ten times as long. */
+  /** The fraction of frames that take ten times as long. */
   readonly slowFrames: number;
   /** Per-frame probabilities, for datagrams only. */
   readonly loss: number;
   readonly duplication: number;
-  /** Share of datagrams that arrive up to seconds late. */
+  /** The fraction of datagrams that arrive up to seconds late. */
   readonly stragglers: number;
   readonly diskDelayed: boolean;
   readonly diskMs: { readonly min: number; readonly max: number };
@@ -37,7 +37,7 @@ export interface Profile {
   /** Clocks run at 1 ± this. */
   readonly clockSkew: number;
   readonly clients: number;
-  /** Share of client requests that are reads. */
+  /** The fraction of client requests that are reads. */
   readonly reads: number;
   readonly locks: number;
   readonly thinkMs: number;
@@ -45,7 +45,7 @@ export interface Profile {
   readonly everyMs: Readonly<Record<FaultKind, number>>;
   /** Maximum length of a partition. Beyond 5 s, requests fail for lack of a leader. */
   readonly partitionMs: number;
-  /** Share of crashes that are power cuts. */
+  /** The fraction of crashes that are power cuts. */
   readonly powerLossFraction: number;
   /** Tiny, so that lagging followers need snapshots. */
   readonly snapshotLimits: SnapshotLimits & SnapshotPace;
@@ -55,7 +55,7 @@ export interface Profile {
   readonly copiesOnWrite: boolean;
 }
 
-/** The value is public: `sim --json` and `sim --history` print it. */
+/** The fault kind for disk corruption. Its name must not change, because `sim --json` and `sim --history` print it. */
 export const DISK_CORRUPTION = "rot";
 
 /** The order determines the random draws. Changing it changes the run of every seed. */
@@ -158,6 +158,6 @@ function drawSnapshotLimits(random: Prng): Profile["snapshotLimits"] {
     maxCaptureRecords: random.pick([0, 20, 1_000]),
     maxSnapshotSlotMs: random.pick([20, 3_000]),
   };
-  // This takes no draw of its own, which would change the runs of the recorded seeds.
+  // Derive `maxReplayWork` from an earlier draw. A random draw of its own would change the runs of the recorded seeds.
   return drawn.snapshotEveryEntries === 8 ? { ...drawn, maxReplayWork: 40 } : drawn;
 }

@@ -39,7 +39,7 @@ import type { Checks, ShardChecks, World } from "./world.ts";
 import type { FaultSchedule } from "./faults/fault-schedule.ts";
 import { changeReplicas } from "./faults/replica-changes.ts";
 
-/** The share of a run's events that precede its upgrade. */
+/** The fraction of a run's events that precede its upgrade. */
 const BEFORE_UPGRADE = 0.4;
 /** In some runs the keys do not all fit into one node's cache. */
 const CACHE_BOUNDS = [
@@ -57,7 +57,7 @@ export interface SimParts {
   /** A shard with job queues. */
   readonly jobs?: boolean | undefined;
   readonly cache?: boolean | undefined;
-  /** Finally destroys a majority of the shard's replicas. */
+  /** At the end of the run, destroys a majority of the shard's replicas. */
   readonly losses?: boolean | undefined;
   /** The version of the release that the nodes run at first. By default they all run this version. */
   readonly upgradeFrom?: string | undefined;
@@ -169,7 +169,8 @@ export class Simulation implements World {
       this.add(replica, origin).start();
     });
     this.nemesis = new Nemesis(this, this.nodes, this.administrator, stream(3));
-    // The loss of a shard assumes three replicas, and no change commits after a poison entry.
+    // Do not change the replica count in runs that lose a shard, which assume three replicas, or in runs with a poison
+    // entry, after which no change commits.
     if (this.shardChecks !== undefined && !this.losesShard && this.hooks.poisonIndex === undefined) {
       this.replicaChanges = changeReplicas(this.scheduler, this.administrator, new Prng(stream(3).uint32()));
     }

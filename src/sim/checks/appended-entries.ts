@@ -23,7 +23,10 @@ export class AppendedEntries {
     return this.appendedMs.get(index * TERMS + term) ?? this.nowMs();
   }
 
-  /** Records the append time if it is not known yet. Also called on flush, since a leader may fall in the same turn. */
+  /**
+   * Records the append time if it is not known yet. Also called on flush, because a leader may be deposed in the turn
+   * in which it appended the entry.
+   */
   written({ index, term }: Entry): void {
     const key = index * TERMS + term;
     if (!this.appendedMs.has(key)) this.appendedMs.set(key, this.nowMs());
@@ -49,7 +52,7 @@ export class AppendedEntries {
         check(!sameTerm || !ends || entry.kind !== "command", "T2 a turn's commands precede its time entry", () => {
           return `entry ${entry.index} is proposed after a time entry of the same turn`;
         });
-        // The time entry with a payload only gives a new cluster its wall time.
+        // A time entry with a payload does not end the turn's commands: it only gives a new cluster its wall time.
         ends ||= entry.kind === "time" && entry.payload.length === 0;
       }
       next += entries.length;

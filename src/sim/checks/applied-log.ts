@@ -8,7 +8,10 @@ import { operationKey } from "./map-keys.ts";
 /** The parts of a state machine that are compared across replicas. */
 export interface ComparedMachine {
   readonly appliedIndex: number;
-  /** It selects the entries of which replicas take snapshots. */
+  /**
+   * The number of records in the state. Replicas must agree on it, because it decides at which entries they take
+   * snapshots.
+   */
   readonly records?: number;
   stateHash(): number;
   digest(): string;

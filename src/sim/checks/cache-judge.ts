@@ -20,7 +20,7 @@ interface History {
   open: number;
 }
 
-/** Appended to a version, sorts between it and the next version. No version is a prefix of another. */
+/** A version with this suffix sorts between that version and the next one. No version is a prefix of another. */
 const AFTER = "~";
 
 /**

@@ -68,7 +68,10 @@ export class ConfigurationChecks {
     }
   }
 
-  /** Whether the feature level exceeded `knownLevel` before the replica joined, so the replica had no say. */
+  /**
+   * Whether the feature level exceeded `knownLevel` before the replica joined, so that the replica could not have
+   * prevented the rise.
+   */
   joinedBehind(replica: ReplicaId, knownLevel: number): boolean {
     const raise = this.raises.find(({ level }) => level > knownLevel);
     if (raise === undefined) return false;

@@ -12,8 +12,8 @@ export interface JudgedLease {
   /** That acquire's idempotency key, as long as every request answered with the hold had it. */
   key?: string | undefined;
   /**
-   * The lock's name, if an orphaned waiter was granted together with this hold. A cancel releases the hold only if the
-   * operation had joined that same waiter; the judge looks this up in the lock table.
+   * The lock's name, if an orphaned waiter (see `JudgedSession.orphans`) was granted together with this hold. A cancel
+   * releases the hold only if the operation had joined that same waiter; the judge looks this up in the lock table.
    */
   orphanOf?: string;
   /** When the entry that began or renewed the lease was appended, in real ms. */
@@ -27,7 +27,10 @@ export interface JudgedSession {
   deadlineMs: number;
   ttlMs: number;
   sinceMs: number;
-  /** Waiters whose ingress process has ended. They stay queued and are granted without an outcome. */
+  /**
+   * The session's *orphaned* waiters: the process that received their request has ended. They stay queued and are
+   * granted without an outcome.
+   */
   orphans: Orphan[];
 }
 

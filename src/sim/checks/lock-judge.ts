@@ -275,7 +275,10 @@ export class LockJudge {
     }
   }
 
-  /** With `capability.lockCorrections`, a retry must return the first result updated to the present. */
+  /**
+   * With `capability.lockCorrections`, a retry must return the first result, brought up to date: it reports the
+   * remaining lease, or that the hold has ended.
+   */
   private retold(
     operation: number,
     command: ControlCommand,
@@ -562,7 +565,10 @@ export class LockJudge {
   }
 }
 
-/** Uses the id in the grant, since a retried anonymous request joins the first attempt's waiter. */
+/**
+ * The holder's name. Uses the id in the grant, not the one in the request, because a retried anonymous request joins
+ * the first attempt's waiter.
+ */
 function holderOf(kind: Principal["kind"], { principalId }: LockGrant | PermitGrant): string {
   return kind === "owner" ? principalId : `${kind}:${principalId}`;
 }

@@ -16,7 +16,10 @@ interface LeaderState {
 export class LonelyLeaders {
   /** By node. */
   private readonly leaders: (LeaderState | undefined)[] = [];
-  /** The quorum is checked once per election timeout, at a tick, so the second check finds the silence. */
+  /**
+   * The longest time that a leader may go without hearing a majority. It checks its quorum once per election timeout,
+   * at a tick, so it may notice the silence only at the second check.
+   */
   private readonly mostMs: number;
 
   constructor(

@@ -60,7 +60,10 @@ export class ObservedLog implements WriteAheadLog {
     this.log.settle();
   }
 
-  /** Entries that do not fit would wait for space and block later terms and votes. */
+  /**
+   * Checks that the entries fit the log's free space. Otherwise they would wait for space and block later terms and
+   * votes.
+   */
   private checkRoom(records: readonly LogRecord[]): void {
     const { entryBytes } = this.room;
     let bytes = 0;

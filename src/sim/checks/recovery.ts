@@ -21,7 +21,7 @@ const WITHIN_EVENTS = 400_000;
 const DRAINED_WITHIN_MS = 120_000;
 /** Faults injected before healing take effect within this time. */
 const STRUCK_WITHIN_MS = 100;
-/** How long the clients go on after a shard has risen during recovery. */
+/** How long the clients keep running after a shard's feature level has risen during recovery. */
 const LOAD_AFTER_UPGRADE_MS = 500;
 
 /** Attempts per probe request. */
@@ -109,13 +109,15 @@ export class Recovery {
     for (const group of simulation.groupChecks.keys()) {
       this.until("all new nodes are voters", () => this.isSettled(group));
     }
-    // While only the leader knows of the last promotion, two losses would also take the cluster's majority.
+    // Wait until all nodes know of the last promotion. Before that, losing two nodes would also cost the control group
+    // its majority.
     this.until(
       "all nodes have applied the promotions",
       () => simulation.checks.raft.members.committed.learners.length === 0 && this.isCaughtUp(0),
     );
     const committed = (): readonly ReplicaId[] => shardChecks?.raft.members.committed.voters ?? [];
-    // Entries that the survivor lacks would be lost legitimately, but the checks would report that.
+    // Wait until the replicas are equal. Entries that the survivor lacked would be lost legitimately, but the checks
+    // would report that as a violation.
     const isWhole = (): boolean => committed().length === SIM_REPLICAS && this.isCaughtUp(SIM_SHARD);
     this.until("the shard has three equal replicas", isWhole);
     const voters = committed();
@@ -140,7 +142,10 @@ export class Recovery {
     this.drain();
   }
 
-  /** If the faults have kept the shard from rising, it rises now, while the clients still run. */
+  /**
+   * Completes a rolling upgrade. If faults have kept the shard's feature level from rising, it rises here, while the
+   * clients still run.
+   */
   private finishUpgrade(): void {
     const { rollingUpgrade, queues, shardJudge, scheduler } = this.simulation;
     if (rollingUpgrade === undefined) return;
@@ -173,7 +178,7 @@ export class Recovery {
     this.until("all jobs finish", () => shardJudge.jobs.unfinished === 0, DRAINED_WITHIN_MS);
     queues.stop();
     this.until("all queue requests end", () => queues.pending === 0);
-    // A replica can be drained, and still hold a dead letter that a later entry has moved.
+    // Wait for lagging replicas. One can look drained and still hold a dead letter that a later entry has moved.
     const isCurrent = (shard: SimShard): boolean => shard.queues.appliedIndex === shardJudge.lastIndex;
     this.until("every replica has applied the last entry", () => shards().every(isCurrent));
     for (const { queues: machine } of shards()) shardJudge.count(machine);

@@ -36,11 +36,13 @@ interface LiveMessage {
   hasTimedOut: boolean;
   /** The deliveries that ended in a nack or a timeout. */
   failures: number;
-  /** The latest delivery began without `capability.countedTimeouts`, where the judge cannot count the failures. */
+  /** The latest delivery began without `capability.countedTimeouts`, so the judge cannot count the failures. */
   isUncounted: boolean;
-  /** Its next delivery to a worker must be the only one there (rule U5). */
+  /** The message is suspected of crashing its worker, so its next delivery must be that worker's only one (rule U5). */
   isSuspect: boolean;
-  /** If an SQS receiver has released it: the last message that was published by then (rule U10). */
+  /**
+   * If an SQS receiver has released the message: the number of the last message that was published by then (rule U10).
+   */
   releasedBehind?: number | undefined;
   /** Lease time. */
   readonly publishedMs: number;
@@ -67,7 +69,10 @@ export class ShardJudge {
   /** Idempotency keys that have been executed. */
   private readonly keys = new Set<string>();
   private readonly dedupe = new DedupeChecks();
-  /** The last message published without `capability.queueCorrections`. A purge keeps the dedupe ids of messages up to it. */
+  /**
+   * The last message published without `capability.queueCorrections`. A purge keeps the dedupe ids of messages up to
+   * it.
+   */
   private lastEarlier = 0;
   private lastNumber = 0;
   /** The index of the latest entry that any replica has applied. */
@@ -220,7 +225,8 @@ export class ShardJudge {
   private counts(command: QueueCommand, count: number, machine: QueueMachine): void {
     if (command.type === "setRecord") {
       const { queue, record } = command;
-      // The workload sets only first records.
+      // The workload only creates a queue's record and never updates one, so the command succeeds only if there is
+      // none.
       check(this.retentions.has(queue) === (count === 0), "a queue gets one first record", () => queue);
       this.retentions.set(queue, record.retentionMs);
     } else if (command.type === "dropMoved") {
@@ -275,7 +281,10 @@ export class ShardJudge {
     return publishedMs + (this.retentions.get(queue) ?? Number.POSITIVE_INFINITY) <= machine.leaseTimeMs;
   }
 
-  /** From feature level 6 on, the dedupe ids of dropped messages are forgotten. */
+  /**
+   * Removes messages that were dropped without an ack. With `capability.queueCorrections`, their dedupe ids are
+   * forgotten.
+   */
   private dropped(messages: readonly LiveMessage[]): void {
     const numbers = messages.map(({ number }) => number);
     for (const number of numbers) {
@@ -349,7 +358,7 @@ export class ShardJudge {
     this.isolates(message);
   }
 
-  /** Checks that no suspect shares the worker that has just got this message. */
+  /** Checks that a worker that holds a suspect message holds no other, now that it has got this one. */
   private isolates(delivered: LiveMessage): void {
     const worker = this.workerOf(delivered);
     if (!this.subscriptions.hasReported(worker)) return;
@@ -371,7 +380,8 @@ export class ShardJudge {
         this.sqs.followers++;
         continue;
       }
-      // The oldest message of a run returns while the later ones are still in flight.
+      // A *run* is several messages of one group that one receive took. Its oldest message may be delivered again while
+      // the later ones are still in flight.
       const isFollower = other.number > number && this.takesRuns(other.inFlight?.operation ?? 0);
       if (isFollower && attempt > 0 && supports(machine.featureLevel, capability.countedTimeouts)) continue;
       check(other.inFlight === undefined, "U1 one message per group is in flight", () => {
@@ -396,7 +406,10 @@ export class ShardJudge {
       message.releasedBehind = this.lastNumber;
   }
 
-  /** Checks that a released message passes no group that was waiting for its first delivery. */
+  /**
+   * Checks that a message that an SQS receiver released does not overtake a group that was waiting for its first
+   * delivery.
+   */
   private afterThoseWaiting(message: LiveMessage, priority: number, operation: number, machine: QueueMachine): void {
     const { queue, number, group, releasedBehind } = message;
     if (releasedBehind === undefined) return;
@@ -505,7 +518,10 @@ export class ShardJudge {
     return asked?.type === "subscribe" ? asked.subscription : undefined;
   }
 
-  /** Only a message that has timed out can be a suspect, and a suspect holds back no idle worker. */
+  /**
+   * Whether a suspect message may explain why this request waits. Only a message that has timed out can be a suspect,
+   * and a suspect never delays a worker that holds nothing.
+   */
   private mayBeHeldBack({ queue, subscription }: Subscribe): boolean {
     const own = [...this.live.values()].filter((message) => message.queue === queue);
     return own.some(({ hasTimedOut }) => hasTimedOut) && own.some((message) => this.workerOf(message) === subscription);

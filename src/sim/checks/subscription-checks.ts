@@ -16,7 +16,10 @@ export class SubscriptionChecks {
   private readonly waiting = new Map<number, Subscribe>();
   private readonly reported = new Set<number>();
 
-  /** Rule U5 covers only such workers. After an upgrade from 0.2.0, a running worker has yet to send its first report. */
+  /**
+   * Whether the worker has reported its capacity. Rule U5 covers only such workers. After an upgrade from 0.2.0, a
+   * running worker has yet to send its first report.
+   */
   hasReported(subscription: number | undefined): boolean {
     return subscription !== undefined && this.reported.has(subscription);
   }
@@ -57,7 +60,10 @@ export class SubscriptionChecks {
     if (messages > 0) this.checkCurrent(request);
   }
 
-  /** Checks the timeout of a delivery whose worker held others too. In 0.3.0 it makes no dead letter. */
+  /**
+   * Checks the timeout of a delivery whose worker held other deliveries too. At the feature level of release 0.3.0,
+   * such a timeout must not dead-letter the message.
+   */
   timesOutInCompany(queue: string, message: number, machine: QueueMachine): void {
     this.counts.timedOutInCompany++;
     if (

@@ -3,7 +3,8 @@ export class Violation extends Error {
   override name = "Violation";
 
   /**
-   * @param rule the check's name, prefixed by its id in docs/internals/rules.md if it has one; planted faults match on it
+   * @param rule the check's name, prefixed by its id in docs/internals/rules.md if it has one; tests that plant a fault
+   * match on it
    * @param what the details
    */
   constructor(

@@ -81,7 +81,7 @@ export class MemoryCheckpoints extends MemoryDevice implements CheckpointDatabas
     this.names.delete(name);
   }
 
-  /** Has no minimum size, so that short runs reach this path. */
+  /** Unlike the SQLite version, this has no minimum file size, so that short runs also replace databases. */
   isWasteful(name: string, usedBytes: number): boolean {
     let bytes = 0;
     for (const row of this.names.get(name)?.tables.piece.values() ?? []) bytes += row.length;

@@ -77,7 +77,7 @@ export class SimDisk {
     return this.log.strayReads.count + this.snapshots.strayReads.count;
   }
 
-  /** Picks the log most often, since it is synced most often. */
+  /** Makes the next sync of one store fail. Picks the log most often, since it is synced most often. */
   failNextSync(random: Prng, error: Error): void {
     const checkpoints = this.checkpoints.list().length > 0 ? [this.checkpoints] : [];
     random.pick([this.log, this.log, this.votes, this.snapshots, ...checkpoints]).failNextSync(error);

@@ -42,7 +42,8 @@ export class SimSnapshotMaker implements SnapshotMaker {
     const entries = new ExcerptReader(volume, order.excerpt);
     const deps = { machine, files, checkpoints, entries, afterEntry: (): void => {} };
     const build = new SnapshotBuild(order, deps, (failure, snapshot) => {
-      // A capture's build has decoded the state without its pages, so the check reads what it has written.
+      // A build from captured state has decoded that state without its pages. Restore the machine from the written
+      // snapshot, so that the check sees the whole state.
       if (snapshot !== undefined && order.captured !== undefined) {
         const content = contentOf({ files, checkpoints }, order.group, snapshot, order.target?.database);
         const restoration = machine.restore(content.pages);

@@ -2,9 +2,9 @@ import type { Prng } from "../../core/kernel/prng.ts";
 import type { SimNode } from "../nodes/sim-node.ts";
 import type { World } from "../world.ts";
 
-/** Maximum length of a duel. */
+/** Maximum length of a duel: a period of repeated attacks on whichever node leads. */
 const DUEL_MS = 3_000;
-/** Maximum interval between two strikes. */
+/** Maximum interval between two attempts to attack the leader. */
 const LOOK_MS = 8;
 
 /**

@@ -179,7 +179,8 @@ export class Nemesis {
   private replace(node: SimNode): void {
     const voters = this.fewestVoters(node);
     const isCalm = this.administrator.pending === 0 && this.nodes.every(({ isSound }) => isSound);
-    // Below this level no node can leave (rule R7), and a lost node would block the level from rising.
+    // Without `capability.membership` no node can leave (rule R7), and a lost node would keep the feature level from
+    // rising.
     const isAble = this.nodes.some(({ process }) => supports(process?.locks.featureLevel ?? 0, capability.membership));
     if (!isCalm || !isAble || voters.length <= 2 || !voters.includes(node.id)) return;
     // A node that lost its votes must be replaced too. Its next start detects that.

@@ -5,11 +5,16 @@ import type { Administrator } from "../workloads/administrator.ts";
 import { FaultSchedule } from "./fault-schedule.ts";
 
 const FRACTION_OF_RUNS = 0.3;
-/** A move begins after a second, so some changes interrupt the one before and others let it finish. */
+/**
+ * The mean interval between changes. Replicas start to move a second after a change, so some changes interrupt the
+ * previous one and others let it finish.
+ */
 const MEAN_MS = 2_000;
 const COUNTS: readonly ReplicaCount[] = [3, 5, "all"];
 
-/** In some runs, has the operator change the shard's replica count until the result is stopped. */
+/**
+ * In some runs, makes the operator change the shard's replica count repeatedly, until the returned schedule is stopped.
+ */
 export function changeReplicas(
   scheduler: Scheduler,
   administrator: Administrator,

@@ -18,7 +18,7 @@ export class StrayReads {
   read(name: string, file: Uint8Array, offset: number, length: number): Uint8Array {
     const right = file.slice(offset, offset + length);
     const elsewhere = this.awaited ? this.lastOffsets.get(name) : undefined;
-    // Skip offset 0: file heads look alike, and whole-file reads start there.
+    // Never redirect a read to offset 0: file headers look alike, and whole-file reads start there.
     if (offset > 0) this.lastOffsets.set(name, offset);
     if (elsewhere === undefined || elsewhere === offset) return right;
     this.awaited = false;

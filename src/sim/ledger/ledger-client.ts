@@ -9,7 +9,7 @@ import type { LedgerWorld } from "./ledger-world.ts";
 /** Mean timeout before a client retries on a random node. */
 const TIMEOUT_MS = 2_000;
 
-/** A node that does not sign passes a request on after this long. */
+/** After a node that does not sign has refused a request, the request goes to a random node after this delay. */
 const FORWARD_MS = 100;
 
 /** More requests than any client has in flight. */

@@ -172,7 +172,7 @@ export class LedgerNode {
       },
       onMessage: (from, message) => this.hear(from, message),
       onTerm: () => this.corrupt(this.process?.succession.term.set),
-      // A Byzantine machine helps no other to catch up.
+      // A Byzantine machine does not help other machines to catch up.
       send: (node, frame) => void (this.isHonest && this.process?.port.send(nodeIndex(node) + 1, frame)),
     };
   }

@@ -215,7 +215,10 @@ export class SimNode {
     else this.events.crashed(this);
   }
 
-  /** Hands the cache's lines over and leaves its roster, as at a shutdown. The process exits whether or not it is done. */
+  /**
+   * Shuts down gracefully: hands the cached values over and leaves the cache's roster. The process exits after
+   * `withinMs`, whether or not the handover is done.
+   */
   stop(withinMs: number): void {
     const cache = this.process?.cache;
     if (cache === undefined || this.paused) return;
@@ -388,7 +391,8 @@ export class SimNode {
     const control = { group: 0, configuration, machine: new ObservedMachine(id, program, locks, checks.applied) };
     const host = createGroup({ ...common, ...control, protocol: controlProtocol(name) }, engine, log, source);
     engine.addGroup(host);
-    // Since 0.2.0, a shard waits for the control group to rise.
+    // Since release 0.2.0, a shard raises its feature level only after the control group has. `capability.accessTokens`
+    // stands for that release here.
     if (supports(this.featureLevel, capability.accessTokens)) {
       engine.features.policy = {
         hold: undefined,
@@ -423,7 +427,7 @@ export class SimNode {
         return engine.onFrame(peer, frame);
       },
       onConnected: (peer, node) => {
-        // No fault of the simulator reverts a disk.
+        // No simulated fault rolls a disk back, so any proof of a rollback is a false alarm.
         const proof = engine.progress.check(this.world.progressRecord(peer, this.id));
         check(proof === undefined, "M5 only a reverted disk is taken for one", () => `n${this.id}: ${proof?.message}`);
         engine.onConnected(peer, node);

@@ -7,7 +7,7 @@ import type { SimProcess } from "../nodes/sim-process.ts";
 import type { World } from "../world.ts";
 import type { ReplicaCount } from "../../core/kernel/replica-count.ts";
 
-/** Timeout of one attempt: the node may be dead. */
+/** The timeout of one attempt, in case the node that received it has died. */
 const TIMEOUT_MS = 3_000;
 /**
  * Every node abandons an attempt within this time, so only a later refusal is final. If a retry's refusal counted while

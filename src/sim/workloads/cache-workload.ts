@@ -18,10 +18,13 @@ interface CacheAttempt {
 
 export const simKeys = ["tea", "rice", "salt", "fish"] as const;
 const CLIENTS = 8;
-/** A cache request waits for no disk, so more clients would leave few of a run's events to the shard. */
+/**
+ * The number of cache clients in runs that also have queues. Cache requests wait for no disk and are fast, so more
+ * clients would use up most of a run's events.
+ */
 const CLIENTS_BESIDE_QUEUES = 1;
 const ABANDONS = 0.04;
-/** The share of writes with a TTL. */
+/** The fraction of writes with a TTL. */
 const EXPIRING = 0.1;
 const REFUSED_PAUSE_MS = 30;
 const utf8 = new TextEncoder();
@@ -31,7 +34,10 @@ const text = new TextDecoder();
 export class CacheWorkload {
   readonly judge: CacheJudge;
   private readonly requests = new Set<CacheAttempt>();
-  /** Abandoned writes that the home still serves. They can invalidate newer values without writing one. */
+  /**
+   * Abandoned writes that the key's home node is still processing. They can invalidate newer values without writing
+   * one.
+   */
   private readonly abandoned = new Set<CacheAttempt>();
   private isStopped = false;
   private lastText = 0;
@@ -200,7 +206,8 @@ export class CacheWorkload {
     for (const { process } of this.nodes) {
       disturbances += (process?.cache?.node.counts.evictions ?? 0) + (process?.cache?.departures ?? 0);
     }
-    // If all members leave at once, they stay the homes, and have nowhere to send their values.
+    // If all members of the cache leave at once, they remain the homes of their keys and have no node to hand their
+    // values to, so values may be lost.
     const isEmptying = this.nodes.some(
       ({ id, isStopping, process }) => isStopping && process?.cache?.ring.nodes.includes(id),
     );

@@ -25,7 +25,7 @@ export class JobClient implements CommandSource {
   private readonly numbers: RequestNumbers;
   private readonly held: Lock[] = [];
   private past: Lock[] = [];
-  /** The commands of a flow in parts that are still to be sent. If one is lost, the flow is never committed. */
+  /** The unsent commands of a flow that is sent in several parts. If one is lost, the flow is never committed. */
   private parts: JobCommand[] = [];
   private names = 0;
 

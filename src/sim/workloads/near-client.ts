@@ -13,7 +13,7 @@ import type { World } from "../world.ts";
 type TrackedValue = Parameters<NearCopies["fetched"]>[1];
 import { asReceived } from "./poll-replies.ts";
 
-/** A node that lends to a client. */
+/** A node that tracks copies for this client. */
 interface Source {
   readonly node: SimNode;
   readonly tracker: Tracker;
@@ -64,7 +64,7 @@ export class NearClient {
     }
   }
 
-  /** Reads the copy, or borrows the value from the node. @returns whether it was a hit */
+  /** Reads the local copy, or fetches a tracked copy from the node. @returns whether it was a hit */
   read(key: string, node: SimNode): boolean {
     if (this.backlog !== undefined) return false;
     const now = this.now();

@@ -13,7 +13,9 @@ import { FaultSchedule } from "../faults/fault-schedule.ts";
  */
 const CLIENTS = [0, 1, 2, 3];
 const THINK_MS = 8;
-/** The share of hits after which the lending node fails. Random faults seldom meet a node with a tracked copy. */
+/**
+ * The fraction of hits after which the node that tracks the copy is made to fail. Random faults seldom hit such a node.
+ */
 const TRACKER_FAULTS = 0.03;
 /** Half of all faults are restarts, because a client that was slow once keeps no copies for the rest of a run. */
 const faults = ["is paused", "sleeps", "is cut off", "rests", "is killed", "is killed", "closes", "closes"] as const;
@@ -47,7 +49,10 @@ export class NearWorkload {
     }
   }
 
-  /** Liveness probe: a new client reads until it has a hit. It then freezes, so the next write must outwait its lease. */
+  /**
+   * Liveness probe: a new client reads until it has a hit. It then freezes, so the next write must wait for the
+   * client's lease to expire.
+   */
   probe(key: string, node: SimNode, done: () => void): void {
     const client = this.add();
     const read = (): void => {
@@ -78,7 +83,8 @@ export class NearWorkload {
       const index = random.int(simKeys.length);
       const node = random.chance(0.05) ? random.pick(nodes) : (nodes[(index + offset) % nodes.length] as SimNode);
       const isHit = client.read(simKeys[index] as string, node);
-      // Clients outlast the healing if an upgrade ends late. Nothing would end a partition that began then.
+      // Inject no fault once the network is healed. Clients still run then if an upgrade ends late, and nothing would
+      // end a partition that began at that point.
       if (isHit && world.network.isBad && random.chance(TRACKER_FAULTS)) this.injectTrackerFault(node, client);
       this.schedule.after(2 * THINK_MS * random.next(), read);
     };
@@ -103,7 +109,10 @@ export class NearWorkload {
     });
   }
 
-  /** Restarts the node at once, cuts it off from its peers, or shuts it down while the client cannot hear the recalls. */
+  /**
+   * Restarts the node at once, cuts it off from its peers, or shuts it down while the client cannot receive its
+   * invalidations.
+   */
   private injectTrackerFault(node: SimNode, client: NearClient): void {
     const { network, trace } = this.world;
     const fault = this.random.pick(["restart", "partition", "shutdown"]);

@@ -31,11 +31,14 @@ interface Attempt {
 }
 
 const CLIENTS = 6;
-/** In runs with workers, these clients share the queues with two of the others. */
+/**
+ * The number of worker clients. In runs with workers, they use the same queues as `CLIENTS_BESIDE_WORKERS` plain
+ * clients.
+ */
 const WORKERS = 3;
 const CLIENTS_BESIDE_WORKERS = 2;
 const REQUESTS_PER_WORKER = 3;
-/** The share of a worker's requests that reach their node after the client has given up, and the longest delays. */
+/** The fraction of a worker's requests that reach their node after the client has given up, and the longest delays. */
 const LATE_REQUESTS = 0.15;
 const LATE_MS = [1, 100, 1_000];
 const RETRIES = 0.7;

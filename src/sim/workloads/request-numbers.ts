@@ -2,8 +2,8 @@ import type { Prng } from "../../core/kernel/prng.ts";
 import type { NumberedCommand } from "../../core/queue/request-ids.ts";
 
 /**
- * The share of unanswered requests that the client repeats. It abandons the others, so its floor rises above them while
- * delayed copies may still reach the shard.
+ * The fraction of unanswered requests that the client repeats. It abandons the others, so its floor (its lowest
+ * unfinished sequence number) rises above them while delayed copies may still reach the shard.
  */
 const RETRY_FRACTION = 0.85;
 

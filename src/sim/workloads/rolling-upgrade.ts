@@ -2,14 +2,14 @@ import type { Prng } from "../../core/kernel/prng.ts";
 import type { SimNode } from "../nodes/sim-node.ts";
 import type { Upgrade, World } from "../world.ts";
 
-/** The longest pause between two restarts. It lets upgraded nodes lead old ones. */
+/** The longest pause between two restarts. It gives upgraded nodes time to lead nodes of the old release. */
 const PAUSE_MS = 1_500;
 /** A run with queues is shorter. It pauses less, so that its shard's feature level rises while faults still occur. */
 const PAUSE_WITH_QUEUES_MS = 200;
 
 /**
  * The operator who takes a cluster from an earlier release to this version (rule R7). A node of the earlier release is
- * today's code, limited to that release's feature level.
+ * the current code, limited to that release's feature level.
  */
 export class RollingUpgrade implements Upgrade {
   stage: Upgrade["stage"] = "planned";

@@ -10,13 +10,16 @@ import { RequestNumbers } from "./request-numbers.ts";
 
 /** A worker with this many deliveries grants no credit, so that a resume fits the smallest `maxUncommittedBytes`. */
 const CAPACITY = 8;
-/** The share of requests that repeat the worker's report, and of failures that allow no retry. */
+/**
+ * `REPORTS` is the fraction of requests that repeat the worker's report. `DEAD_LETTERS` is the fraction of settlements
+ * that dead-letter a message without a retry.
+ */
 const REPORTS = 0.2;
 const DEAD_LETTERS = 0.1;
 
 /**
- * Generates the commands of a client that numbers its changes (rule Q1) and runs one worker (rules U4, U5). It follows the
- * wire protocol, and so also sends sequences that the client library does not, such as a resume with credit.
+ * Generates the commands of a client that numbers its changes (rule Q1) and runs one worker (rules U4, U5). It follows
+ * the wire protocol, and so also sends sequences that the client library does not, such as a resume with credit.
  */
 export class WorkerClient implements CommandSource {
   private readonly plain: QueueClient;

@@ -26,7 +26,10 @@ export function holdOf<Hold extends Held>(state: Holding<Hold>, principal: strin
   return state.holds.find((hold) => hold.principal === principal);
 }
 
-/** Selects the holds of a request's principal. A release without a principal has the anonymous holds of its node. */
+/**
+ * Selects the holds of a request's principal. For a release without a principal, selects the anonymous holds taken
+ * through its node.
+ */
 export function ownOf(input: {
   readonly principal?: string | undefined;
   readonly shown?: string | undefined;
@@ -47,12 +50,14 @@ export function some<State>(state: State | undefined): readonly State[] {
 }
 
 interface Endings<Hold, State> {
-  /** The state with these holds only. */
+  /** The state with all holds but these removed. */
   readonly keepOnly: (state: State, holds: readonly Hold[]) => State;
   readonly without: (state: State, hold: Hold) => State;
   /** The state without the holds that `ends` selects, or undefined if one of them cannot have expired. */
   readonly afterLeases: (state: State, nowUs: number, ends: (hold: Hold) => boolean) => State | undefined;
-  /** The possible states after a session's end. `held` is undefined if the answer does not say whether it had a hold. */
+  /**
+   * The possible states after a session's end. `held` is undefined if the answer does not say whether it had a hold.
+   */
   readonly afterSession: (
     state: State,
     principal: string,

@@ -29,7 +29,7 @@ export function refuse(
     case "upgrade_conflict":
       return state.mode === "shared" && state.holds.length > 1 && state.holds.some(isOwn) ? [state] : [];
     case "stale_token":
-      // Only a release with a token can have a stale one.
+      // Only a release that names a token can be refused with `stale_token`.
       if (input.type !== "release" || input.token === undefined || input.token === highest) return [];
       // An anonymous release is compared with any existing hold.
       if (!state.holds.some((hold) => input.principal === undefined || isOwn(hold))) return [];

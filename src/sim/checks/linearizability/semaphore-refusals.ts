@@ -57,7 +57,10 @@ function tooFew(
   return input.behind || sumOf(left.holds) + input.permits > input.limit ? [left] : [];
 }
 
-/** Only a release with a token can have a stale one. @param token the hold's token, as the refusal shows it */
+/**
+ * The states after a `stale_token` refusal, which only a release with a token can get. @param token the hold's token,
+ * as the refusal shows it
+ */
 function otherToken(
   state: SemaphoreState,
   input: Refusable,
@@ -81,7 +84,7 @@ function withToken(state: SemaphoreState, hold: PermitHeld, token: number, nowUs
   });
 }
 
-/** The workloads' semaphores have only a few slots, so these stay few. */
+/** All subsets of this size. There are few, because the workloads' semaphores have only a few slots. */
 function subsetsOf(slots: readonly number[], size: number): number[][] {
   if (size === 0) return [[]];
   return slots.flatMap((slot, i) => subsetsOf(slots.slice(i + 1), size - 1).map((rest) => [slot, ...rest]));

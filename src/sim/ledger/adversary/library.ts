@@ -14,7 +14,7 @@ import {
 } from "./behaviours.ts";
 import { viewWrecker } from "./view-wrecker.ts";
 
-/** The slow primary's delay, as a share of the request timeout. */
+/** The slow primary's delay, as a fraction of the request timeout. */
 const SLOWNESS = 0.8;
 
 export const adversaryNames: readonly string[] = Object.keys(adversaries(0));

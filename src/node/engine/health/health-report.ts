@@ -3,7 +3,10 @@ import { readList } from "../../../core/pbft/batch-codec.ts";
 import type { ReplicaId } from "../../../core/raft/types.ts";
 import { type Standing, standings } from "./health-rule.ts";
 
-/** A node's verdict on itself. The receiver must support `capability.healthReports`, and `capability.healthDetails` for the details. */
+/**
+ * A node's report on its own health. The receiver must support `capability.healthReports`, and
+ * `capability.healthDetails` for the details.
+ */
 export interface HealthReport {
   readonly type: "health";
   readonly standing: Standing;
@@ -15,7 +18,7 @@ export interface HealthReport {
 interface HealthDetails {
   /** Changes when the sender restarts. */
   readonly startedAtMs: number;
-  /** The peers that fell silent recently, once for each time. */
+  /** The peers that fell silent recently. A peer is listed once for each time that it did. */
   readonly lapses: readonly ReplicaId[];
   /** The services that the sender cannot serve now. */
   readonly unserved: readonly string[];
@@ -24,7 +27,7 @@ interface HealthDetails {
 export const HEALTH = 45;
 export const HEALTH_WITH_DETAILS = 46;
 
-/** The codes of a report without details. */
+/** The wire codes of a report without details, as release 0.6.0 reads them. That release has no `flapping`. */
 const STANDINGS_0_6: readonly Standing[] = standings.filter((standing) => standing !== "flapping");
 
 export function writeHealthReport(writer: ByteWriter, { standing, hears, details }: HealthReport): void {
@@ -38,7 +41,7 @@ export function writeHealthReport(writer: ByteWriter, { standing, hears, details
   writeList(writer, details.unserved, (service) => writer.string(service));
 }
 
-/** Reads what follows the code. @throws {DecodeError} */
+/** Reads a report whose type byte has already been read. @throws {DecodeError} */
 export function readHealthReport(reader: ByteReader, hasDetails: boolean): HealthReport {
   const standing = (hasDetails ? standings : STANDINGS_0_6)[reader.u8()];
   if (standing === undefined) throw new DecodeError("unknown standing");

@@ -1,10 +1,11 @@
 /**
- * Whether a node is healthy (rule R10). One verdict, the node's *standing*, holds for all its groups.
+ * The rule that decides whether a node is healthy (rule R10). One verdict, the node's *standing*, holds for all its
+ * groups.
  *
- * A node judges itself by its disk, its links and its readiness. Its standing is its worst *problem* at this moment, and
- * it tells its peers. Once a problem has lasted, the node is *unhealthy*, and hands each group that it leads to a replica with
- * a better standing. Afterwards it is `recovering` for a while, and the ring gives a shard back only to a node that is
- * `healthy`. Elections and an operator's transfers ignore all of this.
+ * A node judges itself by its disk, its links and its readiness. Its standing is its worst *problem* at this moment.
+ * Once a problem has lasted for `COUNTS_AFTER_MS`, the node is *unhealthy*, and hands each group that it leads to a
+ * replica with a better standing. Afterwards it is `recovering` for a while, and load balancing returns a shard's
+ * leadership only to a node that is `healthy`. Elections and an operator's transfers ignore all of this.
  */
 import type { DiskReport } from "../disk-report.ts";
 import type { LinkFaults } from "./link-faults.ts";
@@ -22,11 +23,14 @@ export const standings = [
 export type Standing = (typeof standings)[number];
 export type Problem = Exclude<Standing, "healthy" | "recovering">;
 
-/** How long a problem must last before the node is unhealthy. A full disk counts at once, because its leader accepts no write. */
+/**
+ * How long a problem must last before the node is unhealthy. A full disk counts at once, because its leader accepts no
+ * write.
+ */
 export const COUNTS_AFTER_MS: Readonly<Record<Problem, number>> = {
   full_disk: 0,
   not_ready: 3_000,
-  // Together with the silence that reveals the cut, this is less than a request waits for its leader.
+  // Detecting the cut takes 2 s of silence. The sum stays below the 5 s for which a request waits for a leader.
   cut_link: 2_000,
   flapping: 3_000,
   slow_disk: 3_000,
@@ -57,8 +61,9 @@ export function problemsOf({ disk, othersSyncUs, cutOff, flapping, isReady }: He
 }
 
 /**
- * The sync time with which a node compares its own, in µs: that of the second slowest of the others, or 0 if none has
- * enough samples. Two others write what its busiest shard writes, and large writes take longer on any disk.
+ * The fdatasync time with which a node compares its own, in µs: the median of the second slowest peer, or 0 if no peer
+ * has enough samples. Large writes take longer on any disk, so the fair comparison is with the two other replicas of
+ * this node's busiest shard, which are likely to be the two slowest peers.
  */
 export function typicalSyncUs(others: readonly DiskReport[]): number {
   const known = others.map(({ medianSyncUs }) => medianSyncUs).filter((medianUs) => medianUs > 0);

@@ -1,3 +1,20 @@
+/**
+ * Decides whether this node is healthy enough to lead, and to which replica an unhealthy leader hands over. Rule R10 in
+ * docs/internals/rules.md has the reasons.
+ *
+ * In each round of housekeeping, `HealthWatch.update` gathers facts about the node's disk, links and readiness. The
+ * pure functions in `health-rule.ts` turn them into a list of *problems*. The worst problem is the node's *standing*,
+ * which it broadcasts with the peers that it hears (`health-report.ts`). Once a problem has lasted a few seconds, or at
+ * once for a full disk, the node is *unhealthy*. `successors.ts` then picks a new leader for each group that it leads.
+ *
+ * Terms for the links between nodes:
+ *
+ * - A link is *cut* if both nodes are up, but one does not hear the other.
+ * - A *lapse* is a period in which a peer was silent without having restarted (`lapses.ts`).
+ * - A link *flaps* if it has had several lapses within a minute.
+ *
+ * Both ends see a bad link, so `link-faults.ts` decides which of them has the problem.
+ */
 import { Connectivity } from "../../../core/kernel/connectivity.ts";
 import { capability } from "../../../core/kernel/feature-level.ts";
 import type { ReplicaId } from "../../../core/raft/types.ts";
@@ -15,7 +32,10 @@ import {
 import { Lapses } from "./lapses.ts";
 import { type LinkFaults, linkFaultsOf, NO_LINK_FAULTS } from "./link-faults.ts";
 
-/** Every node reports its disk once a second. TCP would take three times as long to reveal a link that drops packets. */
+/**
+ * A peer counts as unreachable after this long without a message, since every node reports its disk once a second. The
+ * TCP connection would take three times as long to fail on a link that drops packets.
+ */
 const SILENT_MS = 2_000;
 /** A node is `recovering` for this long after it was unhealthy. */
 const PROBATION_MS = 10_000;
@@ -28,23 +48,26 @@ export interface HealthWatchDependencies {
   heardAtMs(peer: ReplicaId): number;
 }
 
-/** Gathers the facts for {@link problemsOf}, follows this node's standing over time, and keeps its peers'. */
+/** Gathers the facts for {@link problemsOf}, tracks this node's standing over time, and keeps the peers' reports. */
 export class HealthWatch {
   /** The host sets this, because readiness also depends on the replay after a restart. */
   isReady: () => boolean = () => true;
   /** The services that this node cannot serve now. The host sets this, and the peers compare it with their own. */
   unserved: readonly string[] = [];
   report: HealthReport = { type: "health", standing: "not_ready", hears: [] };
-  /** This node's report, and those of the peers that it hears. */
+  /** Which nodes hear each other, according to this node and the reports of the peers that it hears. */
   connectivity = new Connectivity<ReplicaId>(new Map());
   readonly lapses = new Lapses(SILENT_MS);
-  /** The worst problem that has lasted. Undefined unless this node is unhealthy. */
+  /** The worst problem that has lasted for its `COUNTS_AFTER_MS`. Undefined unless this node is unhealthy. */
   problem: Problem | undefined;
   facts: HealthFacts;
   private readonly peers = new Map<ReplicaId, HealthReport>();
   private sinceMs = new Map<Problem, number>();
   private probationEndMs = Number.NEGATIVE_INFINITY;
-  /** A start is no relapse, so no probation follows the problems before the node was first fit. */
+  /**
+   * Problems are normal during startup, so those before the node was first healthy are not followed by a `recovering`
+   * period.
+   */
   private hasBeenHealthy = false;
 
   /** @param startedAtMs the wall time of this process's start */
@@ -55,7 +78,10 @@ export class HealthWatch {
     this.facts = { disk: deps.disk.report, othersSyncUs: 0, ...NO_LINK_FAULTS, isReady: false };
   }
 
-  /** Whether a link has come up since the last {@link update}. A stop that waits for it should not wait for housekeeping too. */
+  /**
+   * Whether a link has come up since the last {@link update}. The engine then updates at once instead of at the next
+   * housekeeping, because a node that wants to stop may be waiting for that link.
+   */
   hasNewLink = false;
 
   /** Call for each report of a peer's feature level, which is the first message on a connection. */
@@ -92,7 +118,8 @@ export class HealthWatch {
     });
     this.connectivity = new Connectivity(new Map([[self, hears], ...reports]));
     if (this.hasBeenHealthy) this.lapses.update(disk.peerIds, (peer) => nowMs - deps.heardAtMs(peer), nowMs);
-    // A node below that level gets no report, so it would give back what this node hands over for these reasons.
+    // A node without `capability.healthReports` judges its peers by their disks only. If this node handed over
+    // leadership for any other problem, that node would hand it straight back.
     const judgesOnlyDisks = deps.features.hasNodeBelow(capability.healthReports);
     this.facts = {
       disk: disk.syncs.isWindowFull ? disk.report : { ...disk.report, medianSyncUs: 0 },
@@ -124,7 +151,8 @@ export class HealthWatch {
 
   private linkFaults(): LinkFaults {
     const { self, disk, features } = this.deps;
-    // A node below that level does not report its lapses, so the blame could fall on the wrong end.
+    // A node without `capability.healthDetails` does not report its lapses, so the wrong end of a link could be blamed.
+    // Ignore all lapses while there is such a node.
     const lapsesAt = (node: ReplicaId): readonly ReplicaId[] => {
       if (features.hasNodeBelow(capability.healthDetails)) return [];
       return node === self ? this.lapses.recent : (this.peers.get(node)?.details?.lapses ?? []);

@@ -11,16 +11,16 @@ interface Watched {
 }
 
 /**
- * Counts the times that each peer fell silent. A restart is no lapse: a peer is watched from its first healthy report,
- * and a new process starts with none.
+ * Counts *lapses*, the times that each peer fell silent. A restart does not count as one: each new process of a peer
+ * starts with no lapses, and is watched only from its first healthy report.
  */
 export class Lapses {
   private readonly peers = new Map<ReplicaId, Watched>();
 
-  /** @param silentMs the silence that is a lapse. A host whose nodes exchange frames more often lowers it. */
+  /** @param silentMs how long a silence must last to count. The server sets it from its election timeout. */
   constructor(public silentMs: number) {}
 
-  /** The peers that fell silent recently, once for each time. */
+  /** The peers that fell silent recently. A peer is listed once for each time that it did. */
   get recent(): ReplicaId[] {
     return [...this.peers].flatMap(([peer, { lapsesMs }]) => lapsesMs.map(() => peer));
   }

@@ -1,17 +1,20 @@
 /**
- * Decides which end of a bad link is at fault (rule R10): the one with more bad links. A node with a broken network card
- * has trouble with all its peers, and each of them only with it. If both ends have as many, the link itself is at fault,
- * and neither should lead.
+ * Decides which end of a bad link is at fault (rule R10): the one with more bad links. A node with a broken network
+ * card has trouble with all its peers, and each of them only with it. If both ends have as many, the link itself is at
+ * fault, and neither should lead.
  */
 import type { Connectivity } from "../../../core/kernel/connectivity.ts";
 import type { ReplicaId } from "../../../core/raft/types.ts";
 
-/** The other ends of the bad links for which a node takes the blame, alone or in part. */
+/** The bad links for which this node is to blame, alone or together with the other end. Each is named by its peer. */
 export interface LinkFaults {
-  /** A member that is down is not among them. */
+  /** The running peers from which this node is cut off. A member that is down is not listed. */
   readonly cutOff: readonly ReplicaId[];
   readonly flapping: readonly ReplicaId[];
-  /** Whether one of its links flaps, and the other end is no more to blame. Such a node gets no shard back. */
+  /**
+   * Whether one of this node's links flaps, and the other end has no more bad links than this node. Such a node may
+   * keep the groups that it leads, but load balancing returns no shard to it.
+   */
   readonly isSuspect: boolean;
 }
 
@@ -19,7 +22,10 @@ export const NO_LINK_FAULTS: LinkFaults = { cutOff: [], flapping: [], isSuspect:
 
 /** A link flaps if it has had this many recent lapses. */
 const FLAPPING_LAPSES = 2;
-/** Packet loss at one node often hits one link a few times before the next, so it takes more to blame both ends. */
+/**
+ * If both ends have equally many bad links, this many lapses are needed to blame both. Packet loss at one node often
+ * hits one of its links a few times before it shows on a second one, which would identify that node.
+ */
 const SHARED_BLAME_LAPSES = 5;
 
 /** @param lapsesAt the peers that a node has seen fall silent recently, once for each time */

@@ -3,7 +3,10 @@ import type { ReplicaId } from "../../../core/raft/types.ts";
 import { type Standing, standings } from "./health-rule.ts";
 import type { HealthWatch } from "./health-watch.ts";
 
-/** A failed transfer holds writes back for an election timeout, so only a leader that takes none anyway retries soon. */
+/**
+ * The delays before an unhealthy leader tries another transfer. A failed transfer blocks writes for an election
+ * timeout, so only a leader with a full disk, which accepts no writes anyway, retries soon.
+ */
 const FULL_RETRY_MS = 1_000;
 const RETRY_MS = 10_000;
 

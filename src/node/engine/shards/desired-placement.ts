@@ -5,7 +5,7 @@ import { replicasAmong } from "../../../core/kernel/replica-count.ts";
 /** Where a shard should live, and why. */
 export interface ShardTarget {
   readonly leader: string;
-  /** The shard's nodes in ring order. Any that precede the leader already lead their share of other shards. */
+  /** The shard's nodes in ring order. A node before `leader` was passed over because it leads its quota of shards. */
   readonly order: readonly string[];
   /** Every node that the ring walk considered, and why it was taken or skipped. */
   readonly offers: readonly Offer[];
@@ -60,8 +60,8 @@ function nameOf({ facts }: Configuration, replica: ReplicaId): string {
 const SHARD_REPLICAS = 3;
 
 /**
- * The initial configuration of every shard, derived from the cluster's initial one so that all initial members agree. The
- * shards move to their ring placement later. A node that joins later passes no voters, and learns the configuration
+ * The initial configuration of every shard, derived from the cluster's initial one so that all initial members agree.
+ * The shards move to their ring placement later. A node that joins later passes no voters, and learns the configuration
  * from the shard's log.
  */
 export function firstShardConfiguration({ voters }: Configuration): Configuration {

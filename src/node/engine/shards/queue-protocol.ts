@@ -14,7 +14,10 @@ export function queueProtocol(nodeId: string): OperationProtocol<QueueCommand, Q
   };
 }
 
-/** The ingress options for a command. Commands that settle, return or purge messages use the reserved capacity (rule R9). */
+/**
+ * The ingress options for a command. Commands that settle, return or purge messages use the reserved capacity
+ * (rule R9).
+ */
 export function queueOperationOptions(command: QueueCommand, idempotencyKey: string | undefined): OperationOptions {
   if (
     command.type === "receive" ||
@@ -27,7 +30,10 @@ export function queueOperationOptions(command: QueueCommand, idempotencyKey: str
   return { idempotencyKey, reserved: freesSpace(command) || usesReserve(command) };
 }
 
-/** These free a full disk. They are reserved only here, because `usesReserve` also decides replicated limits. */
+/**
+ * Purges and trims of job events free disk space, so they may use the reserved capacity. They are not part of
+ * `usesReserve`, because the state machine also uses that function for replicated limits, which must not change.
+ */
 function freesSpace(command: QueueCommand): boolean {
   const inner = command.type === "numbered" ? command.command : command;
   return inner.type === "jobs" ? inner.commands.every(({ type }) => type === "trimEvents") : inner.type === "purge";

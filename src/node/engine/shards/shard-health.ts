@@ -25,12 +25,16 @@ interface Heard<Report> {
 
 /**
  * Tracks the health of every group. Leaders broadcast which voters are in sync. While a group is leaderless, every node
- * broadcasts how much of its log it holds, even if nothing: a silent node must be assumed to hold all of it.
+ * broadcasts its *remnant*: how much of the group's log it holds. A node reports even an empty log, because a node that
+ * does not report must be assumed to hold the whole log.
  */
 export class ShardHealth {
   private readonly synced = new Map<GroupId, Heard<SyncReport>>();
   private readonly remnants = new Map<GroupId, Map<ReplicaId, Heard<Remnant>>>();
-  /** When each group's leader last sent a report of any kind, so that older releases count too. */
+  /**
+   * When each group's leader last sent a report of any kind. Shard reports count too, because older releases send no
+   * `inSync` reports.
+   */
   private readonly ledAtMs = new Map<GroupId, number>();
   private readonly toldAtMs = new Map<GroupId, number>();
   /** The leaderless timeout starts here for groups that have had no leader since startup. */

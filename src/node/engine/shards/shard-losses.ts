@@ -69,7 +69,8 @@ export class ShardLosses {
   private evidence(cluster: Configuration, group: number, nowMs: number): Evidence {
     const heard = [...this.health.remnantsOf(group, nowMs)];
     const remnants = new Map(heard.filter(([replica]) => isMember(cluster, replica)));
-    // A replica that lost or discarded its log knows only the initial configuration.
+    // Ignore the configuration of a replica with a `floor`. It lost or discarded its log, so it knows only the initial
+    // configuration.
     const whole = [...remnants.values()].filter(({ floor }) => floor === undefined);
     const told = this.reports.toldOf(group)?.configuration;
     const configurations = [...(told === undefined ? [] : [told]), ...whole.map((each) => each.configuration)];
@@ -78,7 +79,8 @@ export class ShardLosses {
 
   /** Whether an election could succeed. A silent member is assumed to hold the whole log and to grant any vote. */
   private mayBeLed(cluster: Configuration, { remnants, configurations }: Evidence): boolean {
-    // After a restart, `cluster` can be older than the shard's log. A voter that it has not yet admitted has not left.
+    // After a restart, `cluster` can be older than the shard's log. A voter whose id `cluster` has not assigned yet is
+    // a newer member, and must not be mistaken for one that has left.
     const nextReplica = cluster.facts?.nextReplica ?? Infinity;
     if (configurations.some(({ voters }) => voters.some((voter) => voter >= nextReplica))) return true;
     const isSilent = (replica: ReplicaId): boolean => isMember(cluster, replica) && !remnants.has(replica);
@@ -112,7 +114,8 @@ function favours({ lastIndex, lastTerm, floor }: Remnant, candidate: Remnant): b
 }
 
 /**
- * Positive if `one` is the better copy. A replica still below its floor ranks last: it lacks entries that it once held.
+ * Positive if `one` is the better copy. A replica with a `floor` ranks last, because it has lost entries that it once
+ * held.
  */
 function compare(one: Remnant, other: Remnant): number {
   if ((one.floor === undefined) !== (other.floor === undefined)) return one.floor === undefined ? 1 : -1;

@@ -38,7 +38,9 @@ export interface RelayedOutcome {
   readonly result: Uint8Array | undefined;
 }
 
-/** The messages needed because a shard lives on only some nodes. The receiver must support `capability.shardPlacement`. */
+/**
+ * The messages needed because a shard lives on only some nodes. The receiver must support `capability.shardPlacement`.
+ */
 export type ShardMessage =
   | ({ readonly type: "shardReport" } & ShardReport)
   /** For this message and the next, the receiver must support `capability.shardRecovery`. */

@@ -34,7 +34,7 @@ const ADD_AFTER_MS = 1_000;
 /** The preferred leader must be healthy and caught up for this long before leadership moves to it. */
 const LEAD_AFTER_MS = 5_000;
 
-/** A leaving voter counts as gone after it has been unreachable for this long. */
+/** A leaving voter that has been unreachable for this long is removed without waiting for its replacement. */
 const GONE_AFTER_MS = 2_000;
 
 /** State for one term as a shard's leader. */
@@ -146,7 +146,9 @@ export class ShardMoves {
     return replica === this.deps.self && !state.gaveWay ? "giveWay" : step.configuration;
   }
 
-  /** The next replica to add, once it has been connected for `ADD_AFTER_MS`. None while another learner catches up. */
+  /**
+   * The next replica to add, once it has been connected for `ADD_AFTER_MS`. Undefined while a learner is catching up.
+   */
   private missing(
     { voters, learners }: Configuration,
     { missingSinceMs }: LeaderState,
@@ -220,7 +222,7 @@ export class ShardMoves {
     shard.transferLeadership(preferred, nowMs, () => {});
   }
 
-  /** Whether the replica may get the shard for the sake of balance (rule R10). */
+  /** Whether the replica is a healthy, caught-up voter, to which leadership may move for load balancing (rule R10). */
   private mayLead(raft: Raft, replica: ReplicaId): boolean {
     const { deps } = this;
     if (roleIn(raft.configuration, replica) !== "voter" || !deps.isConnected(replica)) return false;

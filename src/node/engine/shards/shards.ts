@@ -1,3 +1,22 @@
+/**
+ * Decides which nodes hold each *shard*, one of the Raft groups that store the queues, and moves the shards there.
+ * docs/internals/shards.md has the design. Unlike the control group, a shard has replicas on only some nodes.
+ *
+ * - `desired-placement.ts` computes each shard's replicas and preferred leader from a hash ring of the cluster's
+ *   voters. Every node gets the same result.
+ * - `shard-moves.ts` runs on a shard's leader, and changes its configuration towards that placement, one replica at a
+ *   time. It acts on a *cluster view*, which is the control group's configuration at an applied index.
+ * - `shard-reports.ts` keeps the leader and the committed configuration that each shard's leader broadcasts. A node
+ *   that is *outside* the shard, which means that it is not a voter, routes its requests by these reports.
+ * - `shard-health.ts` tracks which voters are in sync. While a shard has no leader, every node reports its *remnant*:
+ *   how much of that shard's log it still has.
+ * - `shard-losses.ts` decides from the remnants whether a shard is *lost*, because too many of its voters have left the
+ *   cluster for it to elect a leader. If an operator accepts the loss, the best remnant *revives* the shard as the only
+ *   voter of a new *generation*, which is the high part of the Raft term.
+ *
+ * A node leaves the cluster in three steps: the control group marks it as *leaving*, every shard commits a
+ * configuration without it, and then the control group removes it.
+ */
 import { capability, supports } from "../../../core/kernel/feature-level.ts";
 import { generationOf } from "../../../core/raft/group-generation.ts";
 import { roleIn } from "../../../core/raft/configuration.ts";
@@ -39,13 +58,7 @@ export interface Replication {
 }
 
 /**
- * Coordinates the queue shards with the control group on one node (rule R6). {@link DesiredPlacement} says where each
- * shard should live, and {@link ShardMoves} moves the shards that this node leads. {@link ShardReports} and {@link
- * ShardHealth} track where the others are and how they are doing, and {@link ShardLosses} detects those that have
- * permanently lost their majority.
- *
- * A node leaves the cluster in three steps: the control group marks it as leaving, every shard commits a configuration
- * without it, and then the control group removes it.
+ * Coordinates the queue shards with the control group on one node (rule R6). The engine's housekeeping calls `tick`.
  */
 export class Shards implements ShardPolicy {
   readonly reports = new ShardReports();
@@ -94,7 +107,9 @@ export class Shards implements ShardPolicy {
     this.reported.clear();
   }
 
-  /** The count in the control group's newest configuration. */
+  /**
+   * The number of replicas per shard, from the control group's newest configuration or else from the initial setting.
+   */
   get replicaCount(): ReplicaCount {
     return this.control?.raft.configuration.facts?.replicaCount ?? this.options.replicas;
   }
@@ -153,7 +168,8 @@ export class Shards implements ShardPolicy {
     if (known === undefined) return undefined;
     const leader = this.health.isLeaderless(shard.group, this.deps.nowMs()) ? 0 : known.leader;
     const newest = this.reports.newestOf(shard);
-    // A joined node's empty configuration has the same index as that of a shard that has never moved.
+    // A node that joined later starts with an empty configuration. That has the same index as the configuration of a
+    // shard that has never moved, so `newestOf` prefers it. Use the reported one instead.
     const told = newest.voters.length === 0 ? this.reports.toldOf(shard.group)?.configuration : undefined;
     return { term: known.term, leader, configuration: told ?? newest };
   }
@@ -226,7 +242,10 @@ export class Shards implements ShardPolicy {
     }
   }
 
-  /** Whether `Membership` promotes the group's learners. In a shard {@link ShardMoves} does, from its view of the cluster. */
+  /**
+   * Whether `Membership` promotes the group's learners. In a shard, {@link ShardMoves} promotes them instead, because
+   * that decision depends on the cluster view.
+   */
   promotesLearners(group: GroupId): boolean {
     return group === CONTROL_GROUP;
   }
@@ -274,7 +293,8 @@ export class Shards implements ShardPolicy {
       const last = this.reported.get(group);
       if (last?.members === members && nowMs - last.atMs < REPORT_EVERY_MS) continue;
       this.reported.set(group, { members, atMs: nowMs });
-      // After a restart, `members` may be a snapshot, which has an older term of its own.
+      // Copy only these fields. After a restart, `members` may be a snapshot, whose older `term` must not get into the
+      // report.
       const { index, configuration } = members;
       const report = { type: "shardReport", group, term: raft.term, index, configuration } as const;
       for (const peer of control.followMembers().replicas.keys()) {

@@ -41,7 +41,7 @@ export type StopDecision =
   | {
       readonly type: "wait";
       readonly awaited: readonly ReplicaId[];
-      /** The cut links between voters that would stay. */
+      /** The cut links between the voters that would remain after this node stops. */
       readonly awaitedLinks: readonly (readonly [ReplicaId, ReplicaId])[];
       readonly atRisk: readonly StopQuorum["name"][];
     };
@@ -63,7 +63,10 @@ export function decideStop(view: StopView): StopDecision {
   };
 }
 
-/** Of two waiting nodes, only the one with the higher replica id may count on the other. Otherwise both would stop. */
+/**
+ * The voters that this node can rely on to keep running after it stops. If two nodes are both waiting to stop, only the
+ * one with the higher replica id may rely on the other. Otherwise each would rely on the other, and both would stop.
+ */
 function stayingIn({ ready }: StopQuorum, { self, peers }: StopView): ReplicaId[] {
   return ready.filter((replica) => {
     const peer = peers.get(replica);
@@ -89,7 +92,10 @@ function isGone(peer: StopPeer | undefined): boolean {
   return !peer.isConnected && peer.silentMs >= nodeLimits.stopStallMs;
 }
 
-/** A group that has too few voters waits for any other member to become one. */
+/**
+ * The nodes that this node is waiting for. If the group has too few other voters for a quorum, any member of the
+ * cluster could become the missing one.
+ */
 function awaitedBy(quorum: StopQuorum, view: StopView): ReplicaId[] {
   const staying = stayingIn(quorum, view);
   const candidates = quorum.others.length < quorum.needed ? [...view.peers.keys()] : quorum.others;

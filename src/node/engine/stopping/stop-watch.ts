@@ -10,7 +10,7 @@ import type { StopMessage, StopPhase } from "./stop-messages.ts";
 
 /** A peer counts only if its last answer, and its commit indexes, are at most this old. */
 const FRESH_MS = 2_000;
-/** The smallest cluster that survives a stop. */
+/** The smallest cluster that keeps a majority when one node stops. */
 const TOLERANT_SIZE = 3;
 /** `cluster replace` removes a member and then adds one. For this long, a removal may be that first step. */
 const REPLACE_GAP_MS = 10_000;
@@ -23,7 +23,8 @@ interface Progress {
 /**
  * Exchanges stop phases with the peers, and gathers the facts for `decideStop`.
  *
- * A waiting node counts only on peers that have answered it. Such a peer knows of this stop before it decides its own.
+ * A node that waits to stop relies only on peers that have answered its announcement. Such a peer knows of this stop,
+ * and takes it into account if it is told to stop too.
  */
 export class StopWatch implements LoopComponent<"stop" | "knowsStop"> {
   readonly messageTypes = ["stop", "knowsStop"] as const;
@@ -65,7 +66,10 @@ export class StopWatch implements LoopComponent<"stop" | "knowsStop"> {
     this.heard();
   }
 
-  /** Call once a second, also before a stop, because the signal may arrive in the middle of a replacement. */
+  /**
+   * Call once a second, even while no stop is requested. The stop signal may arrive in the middle of a node's
+   * replacement, and the decision then needs the cluster's earlier size.
+   */
   refresh(): void {
     this.noteClusterSize();
     for (const peer of this.engine.peers()) if (this.engine.isConnected(peer)) this.introduce(peer);
@@ -99,7 +103,10 @@ export class StopWatch implements LoopComponent<"stop" | "knowsStop"> {
     if (voters.length + learners.length >= TOLERANT_SIZE) this.tolerantAtMs = this.engine.nowMs();
   }
 
-  /** Otherwise the last two nodes of a cluster with `--hold-level` would not learn that both are stopping. */
+  /**
+   * Tells the peer that this node understands `stop` messages, if its announced feature level does not show that.
+   * Otherwise the last two nodes of a cluster with `--hold-level` would not learn that both are stopping.
+   */
   private introduce(peer: ReplicaId): void {
     if (!supports(this.engine.features.announced, capability.stopCoordination))
       this.engine.send(peer, { type: "knowsStop" });
@@ -143,7 +150,8 @@ export class StopWatch implements LoopComponent<"stop" | "knowsStop"> {
     const { ledger } = this;
     if (ledger?.signs !== true) return [];
     const needed = ledger.term.validators.quorum;
-    // A validator may need a restart to get its key. If that restart waits for this node, both would wait indefinitely.
+    // A validator that does not sign may need a restart to get its key. Leave it out if it is waiting for this node
+    // before it stops, or both would wait indefinitely.
     const waitsForUs = (peer: ReplicaId): boolean => this.phases.get(peer) === "waiting" && peer < this.engine.self;
     const signers = ledger.peers.possibleSigners.filter(({ peer, signs }) => signs || !waitsForUs(peer));
     const others = signers.map(({ peer }) => peer);
@@ -159,21 +167,28 @@ export class StopWatch implements LoopComponent<"stop" | "knowsStop"> {
     return nowMs - workedAtMs;
   }
 
-  /** An earlier release does not answer, but it reports its disk and its feature level every second. */
+  /**
+   * Whether the peer has shown recently that it is alive. An earlier release does not answer `stop` messages, but it
+   * reports its disk and its feature level every second, so any message from it counts.
+   */
   private responds(peer: ReplicaId): boolean {
     const { engine } = this;
     if (this.understands(peer)) return this.isFresh(this.answers.get(peer)?.atMs);
     return engine.features.knows(peer, FIRST_FEATURE_LEVEL) && this.isFresh(engine.heardAtMs(peer));
   }
 
-  /** The leader's report alone is not enough: it includes a peer that still lacks most of the present term's entries. */
+  /**
+   * Whether the peer has caught up in the group. Its own commit index is checked first, because the leader's in-sync
+   * report can list a peer that still lacks most of the present term's entries.
+   */
   private isCaughtUp(peer: ReplicaId, { group, raft }: AnyGroup): boolean {
     const { self, shards, features } = this.engine;
     const answer = this.answers.get(peer);
     const recentIndex = this.history[0]?.commitIndexes[group] ?? 0;
     if (answer !== undefined && (answer.commitIndexes[group] ?? 0) < recentIndex) return false;
     if (raft.leader === self) return raft.isInSync(peer);
-    // A leader below this level sends no reports, and a node below it receives none.
+    // Without `capability.shardRecovery`, a leader sends no in-sync reports and a node receives none. The peer then
+    // counts as caught up if the group has a leader.
     const isReported =
       supports(features.announced, capability.shardRecovery) && features.knows(raft.leader, capability.shardRecovery);
     return shards.replicationOf(group).inSync?.includes(peer) ?? (raft.leader !== 0 && !isReported);

@@ -39,7 +39,10 @@ export type Precondition = { readonly version: string } | "none" | undefined;
 
 export interface RemoveOptions {
   readonly condition?: Precondition;
-  /** A change that waits is refused once its sender is late (rule Q5). */
+  /**
+   * Tells whether the client may have timed out and written again. A change that is still waiting is then refused,
+   * because it could overwrite the newer value (rule Q5).
+   */
   readonly sender?: Sender | undefined;
 }
 

@@ -1,3 +1,15 @@
+/**
+ * Runs this node's part of the coherent cache. The protocol itself is the pure `CacheNode`, which
+ * docs/internals/cache-protocol.md describes. `engine-cache.ts` and `origin-cache.ts` offer it to the server.
+ *
+ * - A *line* is this node's copy of a value. A key's *home* is the node that records which nodes have a line for it.
+ * - The *roster* lists the cache's members. It is stored in the control group's log, and each change starts an *epoch*,
+ *   in which some keys get a new home. Members then *move* their lines: they report them to the new homes.
+ * - A member serves its lines only under a *lease* from the control group's leader (`roster-keeper.ts`). A member whose
+ *   lease runs out is *excluded* from the roster.
+ * - A *near cache* is a cache inside a client. This node *tracks* the copies that it gives to near caches, and
+ *   *recalls* them before the value changes.
+ */
 import type { CacheEffect, CacheOptions } from "../../../core/cache/cache-context.ts";
 import { CacheNode } from "../../../core/cache/cache-node.ts";
 import { homesOf } from "../../../core/cache/homes.ts";
@@ -40,7 +52,7 @@ export interface Backing {
   save(key: string, version: string, change: Change, done: (end: SaveResult) => void): void;
 }
 
-/** Says whether a near cache has ever used this node. It outlasts the process (rule C8). */
+/** A durable flag that says whether this node has ever handed a tracked copy to a client's near cache (rule C8). */
 export interface TrackingMark {
   readonly isSet: boolean;
   /** Sets the mark durably. After a failure it stays unset. */
@@ -55,7 +67,7 @@ export interface CacheHostDependencies {
   /** The latest roster that this node has applied. */
   readonly roster: () => Roster;
   readonly backing?: Backing | undefined;
-  /** Without it, the node assumes that it has lent. */
+  /** If absent, the node assumes that an earlier process may have handed out tracked copies. */
   readonly trackingMark?: TrackingMark | undefined;
   /** Called when this node learns that it was excluded, with the number of values that it discards. */
   readonly onExcluded?: (values: number) => void;
@@ -72,7 +84,10 @@ export interface CacheRing {
 
 export type CacheResult =
   | Outcome
-  /** The request timed out, or its sender `isLate`. If `isDefinite`, it had no effect and never will. */
+  /**
+   * The request timed out, or it `isLate`: its client may have given up and written again. If `isDefinite`, it had no
+   * effect and never will.
+   */
   | { readonly type: "unreachable"; readonly isDefinite: boolean; readonly isLate?: true };
 
 interface CacheRequest {
@@ -87,21 +102,30 @@ interface CacheRequest {
 const RENEW = 0.23;
 /** A peer counts as unheard after this fraction of a lease without a message. */
 const SILENT = 0.6;
-/** How long a reading of the monotonic clock serves hits. An expired value can be noticed this late. */
+/**
+ * For this long after a reading of the monotonic clock, hits check only the wall clock. A value's expiry can therefore
+ * be noticed this much too late.
+ */
 const WATCHED_MS = 25;
 /** The number of unanswered lease requests for which a grant is still accepted. */
 const MAX_ASKED = 8;
 /** Request timeouts. They are long enough for a crashed node to be excluded first. */
 const READ_WAIT_MS = 3_000;
 const CHANGE_WAIT_MS = 5_000;
-/** Senders are asked about changes that have waited this long. Asking about all would slow down a busy node. */
+/**
+ * Only changes that have waited this long are checked for a client that has given up (`Sender.isLate`). Checking every
+ * change would slow down a busy node.
+ */
 const WAITING_MS = 50;
-/** The senders that are asked in a millisecond, on average. */
+/** Limits the checks of `Sender.isLate` to this many per millisecond, on average. */
 const SENDERS_PER_MS = 200;
 /** Lines handled per step when entering an epoch or leaving the cache. A turn repeats steps for `STEPS_MS`. */
 const STEP = 64;
 const STEPS_MS = 5;
-/** How long a node may move its lines. Writes can append lines faster than the scan reads them, so it might never end. */
+/**
+ * How long a node may take to report its lines to their new homes after an epoch change, before it has itself excluded.
+ * Writes can add lines faster than the scan reads them, so the scan might otherwise never end.
+ */
 const MOVE_MS = 60_000;
 const BOUNDS_MS = [0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 50, 100, 500, 2_500];
 
@@ -128,7 +152,7 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
   private readonly pastHomes: PastHomes;
   /** The last epoch before the current one that all members have learned of. */
   private commonEpoch = 0;
-  /** When this node began to move its lines, if it still does. */
+  /** When this node began to report its lines to their new homes. Undefined once it has finished. */
   private movingSinceMs: number | undefined;
   private readonly keeper: RosterKeeper;
   private readonly requests = new Map<number, CacheRequest>();
@@ -144,14 +168,14 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
   /** When each unanswered lease request was sent, on both clocks. */
   private readonly asked = new Map<number, readonly [monotonicMs: number, wallMs: number]>();
   private lastRequest = 0;
-  /** The size that the node's memory allows. The turns evict lines until the cache is within it. */
+  /** The bytes that the cache may use, given the node's memory. Each turn evicts lines until the cache fits. */
   limitBytes: number;
   /** The wall time at which both clocks were last read. */
   private checkedAtWallMs = 0;
   private sendAtMs = 0;
   private intent: LeaseRequest["intent"] = "staying";
   private askSendersAtMs = 0;
-  /** Whether the last look at the clocks found the lease alive. */
+  /** Whether the lease was alive when the clocks were last read. */
   private hadLease = false;
   private wasExcluded = false;
 
@@ -220,7 +244,7 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
     return epoch === this.node.epoch || this.pastHomes.isHomeSince(key, epoch);
   }
 
-  /** For a key whose home is this node: whether its previous home knows that too. */
+  /** For a key whose home is this node: whether the key's previous home has learned that it is no longer the home. */
   hasTakenOver(key: string): boolean {
     return this.isEpochCommon || this.pastHomes.isHomeSince(key, this.commonEpoch);
   }
@@ -289,7 +313,7 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
   }
 
   /**
-   * Lends a value that a read has just returned to a client's near cache.
+   * Registers a client's near cache as holding a tracked copy of the value that a read has just returned.
    *
    * @param leftMs the rest of the value's TTL, if it has one
    * @returns the TTL of the client's copy, which may be infinite, or undefined if the client must not keep it
@@ -302,7 +326,10 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
     return isTracked ? ttlMs : undefined;
   }
 
-  /** Takes a near cache's poll. Calls `done` once, possibly synchronously, and within a fifth of a lease. */
+  /**
+   * Handles a near cache's long poll, whose reply renews the client's lease and lists recalled keys. Calls `done` once,
+   * possibly synchronously, and within a fifth of a lease.
+   */
   poll(poll: Poll, done: (reply: PollReply) => void): void {
     const id = ++this.lastId;
     this.polls.set(id, done);
@@ -397,7 +424,10 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
     this.links.flush(nowMs, (to, parcel) => this.engine.send(to, { type: "cache", parcel }));
   }
 
-  /** Whether all members have learned of this epoch. Those that do not greet with it show that only by moving their lines. */
+  /**
+   * Whether all members have learned of this epoch. Most say so in their greetings. A member with an old release does
+   * not, so it is known to have learned of the epoch only once it has reported its lines.
+   */
   private get isEpochCommon(): boolean {
     return this.node.isSettled || this.links.allKnow(this.node.epoch);
   }
@@ -406,7 +436,9 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
     return this.deps.trackingMark?.isSet ?? true;
   }
 
-  /** Repeats `step` while it returns true. If the time budget runs out first, requests another turn and returns false. */
+  /**
+   * Repeats `step` while it returns true. If the time budget runs out first, requests another turn and returns false.
+   */
   private repeat(step: () => boolean): boolean {
     const { clock } = this.deps;
     const untilMs = clock.monotonicMs() + STEPS_MS;
@@ -441,7 +473,10 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
     return nowMs;
   }
 
-  /** Runs before each event, since any event could apply a change that has waited (rule Q5). */
+  /**
+   * Fails the waiting changes whose clients may have given up and written again (rule Q5). It runs before each event,
+   * because any event could apply such a change and overwrite the newer value.
+   */
   private dropLateChanges(nowMs: number, minAgeMs: number): void {
     this.askSendersAtMs = nowMs + 1;
     let isDropping = false;
@@ -449,7 +484,8 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
       if (nowMs - startMs < minAgeMs) break;
       this.askSendersAtMs += 1 / SENDERS_PER_MS;
       if (sender?.isLate !== true) continue;
-      // Without a lease the node serves nothing, so cancelling one late change cannot apply the next.
+      // Tell the core that it has no lease, so that it serves nothing. Otherwise cancelling one late change could apply
+      // the next one, which may be late too.
       this.node.begin(nowMs, false);
       if (!this.node.cancel(id, key)) continue;
       isDropping = true;
@@ -570,9 +606,11 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
       this.pastHomes.enter(roster.epoch, homesOf(roster));
     }
     this.links.follow(this.self, roster, nowMs);
-    // Rate limits wait for this greeting, so it goes before the lines that move.
+    // A key's new home decides no rate limit until all members have announced the epoch. Announce it now, so that the
+    // greeting does not queue behind the lines that move.
     this.greet();
-    // A new member asks for its first lease at once, and a node that has lost its predecessor asks to join.
+    // Send the next request at once. A new member needs its first lease, and a non-member may be able to join now, if
+    // this roster has removed the membership of its previous process.
     if (!isMember || self.since === roster.epoch) this.sendAtMs = 0;
   }
 
@@ -603,11 +641,15 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
     else engine.send(leader, { type: "leaseRequest", request });
   }
 
-  /** No client serves the values of a node that has never lent, so its last membership can end at once. */
+  /**
+   * After a restart, returns a request that ends the membership of this node's previous process at once, instead of
+   * when its lease expires. That is safe only if the node has never handed out tracked copies, because clients could
+   * still be serving those.
+   */
   private predecessorsGoodbye(): LeaseRequest | undefined {
     if (this.self !== undefined || this.hasTracked) return undefined;
     const last = this.roster.members.find(({ node }) => node === this.engine.self);
-    // The leader ignores a request that is older than the predecessor's own last one.
+    // Use the highest id, because the leader ignores a request whose id is not above the previous process's last one.
     return (
       last && { id: Number.MAX_SAFE_INTEGER, identity: last.identity, member: 0, epoch: 0, intent: "gone", hears: [] }
     );

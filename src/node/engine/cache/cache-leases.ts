@@ -8,7 +8,10 @@ export interface LeaseRequest {
   readonly identity: number;
   /** The sender's member id as it knows it, or 0 to ask to join. */
   readonly member: number;
-  /** The latest epoch of the sender. A sender that has moved its lines for too long says 0, so that the leader excludes it. */
+  /**
+   * The sender's latest epoch. A sender that has taken too long to report its lines to their new homes sends 0, which
+   * makes the leader exclude it.
+   */
   readonly epoch: number;
   /** `leaving` while the sender hands off its lines, `gone` once it has none left. */
   readonly intent: (typeof intents)[number];

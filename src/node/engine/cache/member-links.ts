@@ -5,8 +5,9 @@ import type { Member, Roster } from "../../../core/control/roster.ts";
 import type { ReplicaId } from "../../../core/raft/types.ts";
 
 /**
- * An empty parcel, sent periodically to every peer, member or not, so that peers can tell which nodes they hear. It
- * acknowledges nothing, so `received` carries the epoch that the sender knows. Releases up to 0.4.0 send 0 there, and ignore it.
+ * A *greeting* is an empty parcel that is sent periodically to every peer, member or not, so that peers can tell which
+ * nodes they hear. It has nothing to acknowledge, so the field `received` carries the sender's epoch instead. Releases
+ * up to 0.4.0 send 0 in that field, and ignore it.
  */
 export function greeting(epoch: number): Parcel {
   return { from: 0, to: 0, received: epoch, isMissing: false, first: 1, packets: [] };

@@ -1,12 +1,16 @@
 import type { ChooseHome } from "../../../core/cache/homes.ts";
 import type { ReplicaId } from "../../../core/raft/types.ts";
 
-/** Restarts repeat the same few sets of homes, so only many changes of the members reach this bound. */
+/**
+ * The most sets of homes that are remembered. Restarts only repeat the same few sets, so it takes many changes of the
+ * cluster's membership to reach this bound.
+ */
 const MAX_SETS = 64;
 
 /**
- * Tells whether this node has been a key's home without a break (rule C9). It keeps each distinct set of homes once, so
- * an epoch costs no work per key.
+ * Tells whether this node has been a key's home continuously since some epoch, which decides whether its rate-limit
+ * count for the key is still valid (rule C9). It stores each distinct set of home nodes once, so an epoch change costs
+ * no work per key.
  */
 export class PastHomes {
   /** Each set with the last epoch that had it, oldest first. */

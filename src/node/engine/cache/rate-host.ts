@@ -19,8 +19,8 @@ interface Forwarded {
 const SWEPT_PER_TICK = 1_000;
 
 /**
- * Decides each take of a rate limit at the cache's home of its key (rule C9). A node that is not the home forwards the
- * request once, and never repeats it.
+ * Decides each rate-limit request on the node that is its key's home in the cache (rule C9). Any other node forwards
+ * the request once and never retries it, because a retry could be counted twice.
  */
 export class RateHost implements LoopComponent<RateMessage["type"]> {
   readonly messageTypes = ["rateRequest", "rateReply"] as const;
@@ -74,8 +74,8 @@ export class RateHost implements LoopComponent<RateMessage["type"]> {
   }
 
   /**
-   * Two nodes must never decide for one key at once: each would allow the whole limit, and miss the other's resets. That
-   * could happen without a lease, and while the previous home has not learned of the move.
+   * Returns undefined if this node has no lease, or if the key's previous home has not learned of the move. In both
+   * cases two nodes could decide for one key at once: each would allow the whole limit, and miss the other's resets.
    */
   private decide(request: RateRequest): RateDecision | undefined {
     const { cache } = this;

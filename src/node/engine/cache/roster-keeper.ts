@@ -45,7 +45,10 @@ const CHECK_EVERY = 0.09;
 const REPORT = 0.7;
 /** Two members that cannot reach each other block writes. One is excluded after this long. */
 const BROKEN = 0.4;
-/** The time a member has to learn of a new epoch. It has far longer to move its lines, because an exclusion would lose them all. */
+/**
+ * The time that a member has to learn of a new epoch before it is excluded. It has far longer (`MOVE_MS`) to report its
+ * lines to their new homes, because an exclusion would lose all its lines.
+ */
 const BEHIND = 3;
 
 /**
@@ -104,7 +107,8 @@ export class RosterKeeper {
     this.group.readBarrier(nowMs, (index) => {
       const isStillLeader = index !== undefined && this.leaderState() === state;
       if (!isStillLeader || !this.mayGrant(state, from, request)) return;
-      // The next tick will count some time that passed before this grant.
+      // Add a tick's length: `runningMs` is as of the last tick, so the next tick also adds time that passed before
+      // this grant, which would end the lease early.
       state.grantedMs.set(request.member, this.runningMs + MAX_TICK_MS);
       this.answer(from, { id: request.id, member: request.member });
     });
@@ -147,7 +151,8 @@ export class RosterKeeper {
       const { member, identity, intent } = report.request;
       if (member !== 0 || intent !== "staying" || !this.isFresh(report)) continue;
       if (roleIn(this.group.raft.configuration, node) === "none") continue;
-      // Clients may serve the predecessor's values until its lease is over (rule C8), so its exclusion comes first.
+      // The node's previous process is still a member. Clients may serve its tracked copies until its lease is over
+      // (rule C8), so it must be excluded before the new process joins.
       if (members.some((known) => known.node === node)) continue;
       // Admit only a node that every member hears. Otherwise it would block writes, be excluded, and join again.
       const others = members.filter((other) => other.node !== node && !state.excluded.has(other.id));
@@ -169,7 +174,8 @@ export class RosterKeeper {
       if (this.isLasting(state, `${one.id} behind ${epoch}`, isBehind, BEHIND * this.leaseMs))
         state.excluded.add(one.id);
       for (const other of members.slice(i + 1)) {
-        // No peer hears a stalled node. Counting that time would exclude it after it has renewed its lease.
+        // Judge a link only while both nodes send reports. No peer hears a stalled node, and if the stall counted as a
+        // broken link, the node could be excluded just after it has recovered and renewed its lease.
         const areReporting = [one, other].every(({ node }) => this.isFresh(state.reports.get(node)));
         const isBroken = areReporting && !this.hearEachOther(state, one.node, other.node);
         if (!this.isLasting(state, `${one.id} ${other.id}`, isBroken, BROKEN * this.leaseMs)) continue;

@@ -1,7 +1,10 @@
 import type { ReplicaId } from "../../../core/raft/types.ts";
 import type { Engine } from "../engine.ts";
 
-/** Whether each peer signs, if it has announced itself as a validator. Only a "no" outlasts a disconnect. */
+/**
+ * For each peer that has announced itself as a validator, whether it signs. A disconnect removes a `true` entry, and
+ * keeps a `false` one.
+ */
 export type AnnouncedValidators = ReadonlyMap<ReplicaId, boolean>;
 
 /** Keeps the returned map current. A node without a ledger needs it too, to forward submits and to take backups. */

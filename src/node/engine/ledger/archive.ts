@@ -12,7 +12,7 @@ import type { KeptBatch, LedgerStore } from "./ledger-store.ts";
 /** The number of batches whose Merkle trees are cached for further proofs. */
 const MAX_PROVERS = 64;
 
-/** A batch that is executed but not yet settled. */
+/** A batch that is executed but not yet *settled*: replicas may still have to vote on it, so it is not in the store. */
 interface FreshBatch {
   readonly execution: BatchExecution;
   readonly subtrees: readonly Uint8Array[];
@@ -114,7 +114,8 @@ export class Archive {
    * Builds a proof that can be verified with the validators' public keys alone.
    *
    * @param by a certificate of the entry's batch or a later one; defaults to the nearest
-   * @param isAnySet use `by` also if a later set signed it. Released verifiers could not check such a proof
+   * @param isAnySet use `by` even if a later validator set signed it. The verifiers of earlier releases cannot check
+   *   such a proof.
    * @returns undefined if the entry does not exist or its result is not certified yet
    */
   prove(sequence: number, by?: ExecutedCertificate, isAnySet = false): EntryProof | undefined {

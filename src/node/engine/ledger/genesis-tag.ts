@@ -1,6 +1,7 @@
 /**
- * Validators switch to a successor genesis one at a time, so for a while honest peers sign under different ones. A
- * successor's frames therefore begin with a tag that names it. The frames of a first genesis have none.
+ * A closed ledger can continue under a *successor genesis*. Validators switch to it one at a time, so for a while
+ * honest peers sign under different geneses, and their signatures would look forged to each other. Frames of a
+ * successor therefore begin with a tag that identifies it. The frames of a ledger's first genesis have no tag.
  */
 import { fromHex } from "../../../core/kernel/portable.ts";
 import type { LedgerSettings } from "./ledger-settings.ts";

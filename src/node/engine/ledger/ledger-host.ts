@@ -31,12 +31,13 @@ export const LEDGER_GROUP: GroupId = 1_000;
 
 const TICK_MS = 10;
 /**
- * The bound on this node's bundles in flight. Each costs every peer a signature check, so requests that arrive
- * meanwhile are batched into the next.
+ * The most *bundles*, signed groups of client requests, that this node has in flight. Each costs every peer a signature
+ * check, so requests that arrive meanwhile are batched into the next.
  */
 const MAX_PENDING_BUNDLES = 1;
 /**
- * Records that do not fit for this long are written anyway unless the disk is full. The log sizes a segment for them.
+ * If records have not fitted into the log's segment for this long and the disk is not full, they are written anyway.
+ * The log then creates a segment that is large enough.
  */
 const ROOM_WAIT_MS = 100;
 /** The state is saved after this many entries or batches, which is about a second of replay at startup. */
@@ -55,9 +56,15 @@ export interface LedgerHostDependencies extends ValidatorPeerDependencies {
   readonly clock: Clock;
   /** Called with the error when the store runs out of space, and with undefined when it recovers. */
   readonly roomChanged?: (refusal: Error | undefined) => void;
-  /** Whether a replica without records may sign. The host does nothing while this returns undefined (rule P5). */
+  /**
+   * Whether a replica with an empty log may sign. It may not if its key could have voted before, because it could
+   * contradict that vote. The host does nothing while this returns undefined (rule P5).
+   */
   readonly maySign: () => boolean | undefined;
-  /** Whether this node's records would hold every vote of a key that became its own in this set (rule P5). */
+  /**
+   * Whether this node may sign with a key that the given validator set newly assigns to it. It may only if its log
+   * would contain every vote that the key has cast (rule P5).
+   */
   readonly mayUseNewKey?: (set: ValidatorSet) => boolean;
   /** Whether a restore or recovery has ended the ledger. */
   readonly isClosed?: () => boolean;
@@ -65,7 +72,7 @@ export interface LedgerHostDependencies extends ValidatorPeerDependencies {
   readonly changed?: (set: ValidatorSet) => void;
   /** Called before signed messages leave. */
   readonly signing?: () => void;
-  /** Called once, when the replica is first found silenced. */
+  /** Called once, when the host first notices that the replica has been silenced and so may not sign. */
   readonly silenced?: () => void;
 }
 
@@ -101,7 +108,7 @@ export class LedgerHost implements LoopComponent<"ledger"> {
   /** When the present validator set took over, on the monotonic clock, if that was in this process. */
   private changedAtMs = Number.NEGATIVE_INFINITY;
   private wasSilenced = false;
-  /** The newest certificate, until it is in the log. */
+  /** The newest execution certificate, while it has not been written to the log yet. */
   private unrecorded: { readonly certificate: ExecutedCertificate; readonly sinceMs: number } | undefined;
   /** Intercepts this replica's messages to simulate a Byzantine fault. Undefined for an honest replica. */
   private adversary: Adversary | undefined;
@@ -144,7 +151,8 @@ export class LedgerHost implements LoopComponent<"ledger"> {
         send: (node, frame) => this.peers.send(node, frame),
       },
       records,
-      // A set signs nothing before the last batch of the previous one is stored.
+      // The last validator set in which this key may have signed. The store shows it even without the log, because a
+      // set signs nothing until the previous set's last batch is stored.
       this.hasForgotten ? setsIn(settings, store).at(-1) : undefined,
     );
     const { ledger, term } = this.succession;
@@ -172,7 +180,8 @@ export class LedgerHost implements LoopComponent<"ledger"> {
     const judge = {
       spares: (from: Validator, message: Message) => term.replica.skipsVerification(from, message),
       judged: (from: Validator, message: Message, hold: boolean) => {
-        // Another thread may answer after the set has ended. Its replica must not touch the ledger again.
+        // A signature check on another thread may finish after the validator set has changed. Drop its result, because
+        // the old set's replica must not touch the ledger again.
         if (term === this.term) this.judged(from, message, hold);
       },
     };
@@ -206,7 +215,10 @@ export class LedgerHost implements LoopComponent<"ledger"> {
     return this.deps.clock.monotonicMs() - this.changedAtMs;
   }
 
-  /** Whether every node understands a change of validators. An older one would append it and go on. */
+  /**
+   * Whether every node understands a change of validators. An older release would append the change like an ordinary
+   * entry, and continue with the old set.
+   */
   get mayChange(): boolean {
     return supports(this.deps.engine.features.policy?.controlLevel() ?? 0, capability.validatorChanges);
   }
@@ -294,15 +306,17 @@ export class LedgerHost implements LoopComponent<"ledger"> {
 
   private admit(): boolean {
     const maySign = this.deps.maySign();
-    // Whether a key is unused is known only of the one that the node started with.
+    // `maySign` vouches only for the key that the node started with. A replica that lacks its key now stays silent,
+    // because a key that arrives later may have been used before.
     if (maySign === false || (maySign === true && !this.replica.hasKey)) this.replica.silence();
     this.isAdmitted = maySign !== undefined;
     return this.isAdmitted;
   }
 
   /**
-   * Notes in the store that this key has signed, then sends the durable messages. @returns false while the store is
-   * full
+   * Notes in the store that this key has signed, and then sends the messages whose records are durable.
+   *
+   * @returns false while the store's disk is full
    */
   private sendWritten(nowMs: number): boolean {
     const { unsent } = this;
@@ -368,8 +382,9 @@ export class LedgerHost implements LoopComponent<"ledger"> {
   }
 
   /**
-   * A closed ledger cannot certify its last batches again, so the log keeps the newest certificate. It is written once
-   * per tick and with each renewal, and never makes an answer wait for a flush.
+   * Returns a log record with the newest certificate, if one is due. The log must keep that certificate, because a
+   * closed ledger cannot certify its last batches again after a restart. It is written at most once per tick, and with
+   * each `renewal` record, which supersedes all earlier records. It never makes an answer wait for an extra flush.
    */
   private certificateToRecord(effects: Effects, nowMs: number): LedgerRecord | undefined {
     const isRenewal = effects.records[0]?.type === "renewal";
@@ -388,7 +403,7 @@ export class LedgerHost implements LoopComponent<"ledger"> {
   /** Records wait for disk space like Raft entries, and the replica's messages wait with them (rule D9). */
   private hasRoom(records: readonly LogRecord[], waitedMs: number): boolean {
     const { disk } = this.deps.engine;
-    // A full disk's reserve is for keepalives and releases.
+    // Write nothing on a full disk, whose remaining space is reserved for keepalives and releases.
     return disk.state === "ok" && (disk.take("command", bytesOf(records)) || waitedMs >= ROOM_WAIT_MS);
   }
 

@@ -10,7 +10,7 @@ export interface PresentSettings extends LedgerSettings {
   readonly realm: Realm;
   /** Node ids, indexed by replica id. */
   readonly validators: readonly string[];
-  /** This node's index in `validators`. It is beyond them if the node is not in the set. */
+  /** This node's index in `validators`. If the node is not in the set, the index is past the end of that array. */
   readonly self: ReplicaId;
 }
 

@@ -12,7 +12,10 @@ const scratch = new ByteWriter(16 * 1024);
 /** Stores the PBFT replica's records in the node's write-ahead log, as entries of a separate group (rules D3, D6). */
 export class RecordLog {
   private lastIndex: number;
-  /** A durable renewal has superseded the records up to this index. The next flush drops them. */
+  /**
+   * The records up to this index are obsolete, because a durable `renewal` restates all that is still needed of them.
+   * The next flush drops them.
+   */
   private voidUpTo = 0;
   private renewedAt = 0;
 

@@ -27,7 +27,7 @@ interface Lane {
 
 /** The consumer of verified messages. */
 export interface Judge {
-  /** Whether nothing depends on the message, so that it need not be verified now. */
+  /** Whether the message can be skipped without verifying it now, because nothing depends on it. */
   spares(from: ReplicaId, message: Message): boolean;
   /** @param hold whether all signatures are valid */
   judged(from: ReplicaId, message: Message, hold: boolean): void;

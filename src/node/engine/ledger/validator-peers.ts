@@ -68,14 +68,17 @@ export class ValidatorPeers {
     const { features } = this.deps.engine;
     const peer = this.connected(this.nameOf(validator));
     if (peer === undefined || this.host.term.replica.evidence.has(validator)) return false;
-    // Below this level, a validator cannot announce itself.
+    // Without `capability.signingReports` a validator cannot announce itself, so assume that it signs.
     return (
       validators.get(peer) ??
       (!supports(features.announced, capability.signingReports) || !features.knows(peer, capability.signingReports))
     );
   }
 
-  /** How many of a proposed set could sign: those that sign now with the same key, and those that await a new one. */
+  /**
+   * How many validators of a proposed set could sign: those that keep their key and sign now, and those that get a new
+   * key and run the ledger.
+   */
   signingIn(next: Members): number {
     const { term, settings } = this.host;
     return next.nodes.filter((node) => {
@@ -102,13 +105,14 @@ export class ValidatorPeers {
     const { validators, nodes } = this.deps;
     return this.others.filter((validator) => {
       const peer = this.peerOf(this.nameOf(validator)) ?? 0;
-      // The initial members have the first replica ids, and also begin without an incarnation.
+      // A replacement that has not joined yet has incarnation 0. Initial members also begin with 0, so they are told
+      // apart by their replica ids, which are the lowest.
       const isAwaited = peer > this.host.settings.genesis.nodes.length && nodes().get(peer)?.incarnation === 0;
       return !(validators.get(peer) ?? !isAwaited);
     });
   }
 
-  /** The other validators that are silent, convicted or not members of the cluster. */
+  /** The other validators that do not sign, have been proven faulty, or are not members of the cluster. */
   get lost(): Validator[] {
     const { silent } = this;
     const { replica } = this.host.term;

@@ -7,14 +7,15 @@ import type { PeerNetwork } from "./ports.ts";
 const GOSSIP_EVERY_MS = 2_000;
 
 /**
- * Gossips the addresses of connected peers. After all nodes have moved, B and C may know only A's new address. If B
- * then leads with A's vote, it cannot find C, and C would never learn the new addresses from the log.
+ * Tells each peer the addresses of the other connected peers. Suppose that nodes A, B and C have all changed address,
+ * and B and C know only A's new one. If B is then elected with A's vote, it cannot reach C, so C would never learn the
+ * new addresses from the log.
  */
 export class AddressGossip {
   private dueMs = Number.NEGATIVE_INFINITY;
 
   constructor(
-    /** The facts that each connected peer has announced. */
+    /** What each connected peer announced in its handshake, including its address. */
     private readonly announcements: ReadonlyMap<ReplicaId, NodeFacts>,
     private readonly deps: Pick<GroupDependencies, "features" | "send">,
     private readonly network: Pick<PeerNetwork, "told">,

@@ -1,9 +1,9 @@
 /**
  * Detects a data directory that went back in time, such as a disk that was reverted to a snapshot (rule M5).
  *
- * Each second, a node tells its peers the last entry that it has applied in each group. Such an entry is committed and on
- * its disk, so no later state of that disk ends before it. The peers keep the latest report in memory, and hand it back
- * in every handshake. The node compares it with its logs before any frame passes.
+ * Each second, a node tells its peers the last entry that it has applied in each group. Such an entry is committed and
+ * on the node's disk, so its log can never legitimately end before that entry again. The peers keep the latest report
+ * in memory, and return it in every handshake. The node compares it with its logs before it exchanges any frame.
  */
 import { type ByteReader, type ByteWriter, demand } from "../../core/kernel/bytes.ts";
 import { RevertedError } from "../../core/raft/reverted-error.ts";
@@ -33,7 +33,9 @@ export class AppliedPositions {
     this.peers.set(peer, positions);
   }
 
-  /** Call only when the peer has left the cluster, because its report must outlast its restart. */
+  /**
+   * Call only when the peer has left the cluster, and not on a disconnect: the peer needs its report after a restart.
+   */
   forget(peer: ReplicaId): void {
     this.peers.delete(peer);
   }
@@ -42,7 +44,12 @@ export class AppliedPositions {
     return this.peers.get(peer) ?? [];
   }
 
-  /** @param record what a peer remembers of this node @returns the proof that this node has lost entries, if it is one */
+  /**
+   * Compares this node's logs with what it has reported earlier.
+   *
+   * @param record this node's last report, as a peer remembers it
+   * @returns an error if a log no longer reaches its reported entry, which proves that this node has lost entries
+   */
   check(record: readonly LogPosition[]): RevertedError | undefined {
     for (const { group, index, term } of record) {
       const raft = this.groups.get(group)?.raft;

@@ -3,20 +3,30 @@ import type { PeerMessage } from "./peer-messages.ts";
 
 /** A peer that forwarded a request this recently is probably waiting for its commit. */
 const WAITING_MS = 1_000;
-/** After so many flushes that followed each other this closely, the next append will probably leave soon. */
+/**
+ * The leader counts as busy after `MIN_STREAK` flushes in a row, each within `BUSY_MS` of the previous one. Its next
+ * append will then probably leave soon.
+ */
 const MIN_STREAK = 8;
 const BUSY_MS = 10;
 
 /**
- * Lets a busy leader's commit notices travel with its next append. A frame of their own costs a system call here and a
- * turn on the follower, and only a follower with waiting clients gains from it.
+ * Delays a busy leader's *commit notices*, the heartbeats that only announce a new commit index, so that they share a
+ * frame with its next append. A separate frame costs a system call here and a turn on the follower, and helps only a
+ * follower whose clients are waiting.
  *
- * Holding a frame is a network delay to Raft, so it cannot affect safety. The next tick sends whatever is still held.
+ * To Raft, a held frame looks like a network delay, so it cannot affect safety. The next tick sends whatever is still
+ * held.
  */
 export class CommitNotices {
-  /** By peer, then by group. Otherwise a node's periodic reads of the shards would make it count as waiting for locks. */
+  /**
+   * When each peer last forwarded a request, indexed by group. With a single time per peer, its periodic reads of the
+   * shards would make it look as if it were waiting for the control group's commits too.
+   */
   private readonly forwardedAtMs = new Map<ReplicaId, number[]>();
-  /** The peers whose frames contain more than commit notices that may wait. */
+  /**
+   * The peers whose pending frame must not be delayed, because it holds another kind of message or the peer is waiting.
+   */
   private readonly urgent = new Set<ReplicaId>();
   private flushedAtMs = Number.NEGATIVE_INFINITY;
   /** The number of flushes in a row that followed the previous one closely. */
@@ -56,7 +66,10 @@ export class CommitNotices {
     return false;
   }
 
-  /** Whether the peer's entries may wait too, if a majority can spare it. The last flush ensures that a tick follows. */
+  /**
+   * Whether appends to this peer may be delayed too. Raft asks only about followers that the majority does not need. A
+   * recent flush keeps the engine ticking, so a tick will soon send the delayed entries.
+   */
   readonly mayWait = (peer: ReplicaId, group: GroupId): boolean =>
     this.mayHold && this.nowMs - this.flushedAtMs < BUSY_MS && !this.isWaiting(peer, group);
 

@@ -9,8 +9,12 @@ export type DiskState = (typeof diskStates)[number];
 export const diskStates = ["ok", "full", "exhausted"] as const;
 
 /**
- * `reached`: only the reserve for draining is free. `refusing`: all nodes refuse new data because of
- * that, except locks (rule D12). `spent`: so little of the reserve is left that they refuse new locks too.
+ * The state of the free space that a node reserves so that its queues can still be drained (rule D12).
+ *
+ * - `kept`: more than the reserve is free.
+ * - `reached`: only the reserve is free.
+ * - `refusing`: only the reserve is free, and all nodes therefore refuse new data, except locks.
+ * - `spent`: so little of the reserve is left that they refuse new locks too.
  */
 export type ReserveState = (typeof reserveStates)[number];
 
@@ -22,6 +26,6 @@ export interface DiskReport {
   readonly state: DiskState;
   /** The median duration of recent fdatasyncs in µs, or 0 if there are too few samples. */
   readonly medianSyncUs: number;
-  /** Absent for `kept`. Only a cluster at `capability.diskReserve` has another state, and only one at `capability.lockQuota` has `spent`. */
+  /** Absent for `kept`. The other states need `capability.diskReserve`, and `spent` needs `capability.lockQuota`. */
   readonly reserve?: ReserveState | undefined;
 }

@@ -18,7 +18,7 @@ const STALE_MS = 5_000;
  * members of the control group count. `GroupDisks` acts on them for each group.
  */
 export class DiskWatch implements EntryRoom {
-  /** The host measures the free space, and sets this (rule D12). */
+  /** The state of the disk reserve (rule D12). The server measures the free space and sets this field. */
   reserve: { readonly state: ReserveState; readonly missingBytes: number } = { state: "kept", missingBytes: 0 };
   /** The free space beyond the reserve, if the host has measured it. */
   spareBytes: number | undefined;
@@ -61,7 +61,7 @@ export class DiskWatch implements EntryRoom {
     return this.reserve.state === "kept" ? report : { ...report, reserve: this.reserve.state };
   }
 
-  /** Whether {@link refusingReplicas} has any. Every publish asks. */
+  /** Whether {@link refusingReplicas} is not empty. Every publish checks this, so it builds no array. */
   get isAnyRefusing(): boolean {
     return isRefusing(this.reserve.state) || this.refusingPeers.length > 0;
   }

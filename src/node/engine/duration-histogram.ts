@@ -1,4 +1,4 @@
-/** Durations in ms, counted into buckets: one comparison loop, no allocation. */
+/** A histogram of durations in ms. Recording one allocates nothing, so it is cheap enough for every turn. */
 export class DurationHistogram {
   readonly buckets: number[];
   count = 0;

@@ -1,4 +1,4 @@
-/** What the engine and its host, which is the server or the simulator, give to each other. */
+/** The interfaces between the engine and its host, which is the server or the simulator. */
 import type { GroupId, NodeFacts, ReplicaId } from "../../core/raft/types.ts";
 import type { WriteAheadLog } from "../../core/wal/records.ts";
 import type { GroupStop } from "./consensus/group-stop.ts";

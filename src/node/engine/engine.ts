@@ -1,3 +1,38 @@
+/**
+ * The engine is a node's event loop. It drives the pure cores (Raft, the state machines, the cache protocol and PBFT)
+ * and carries out their effects through the interfaces in `ports.ts`. Its *host*, which is the server or the simulator,
+ * supplies the clock, the network and the disk (`engine-host.ts`). See docs/internals/architecture.md for the design,
+ * and docs/internals/rules.md for the rules that comments cite by id.
+ *
+ * Terms:
+ *
+ * - A *group* is a Raft group. The *control group* has a replica on every node and holds the locks and the membership.
+ *   The other groups are *shards*, which hold the queues. A `GroupHost` runs one group on this node.
+ * - A *component* runs in the same loop but is not a Raft group, such as the cache or the ledger (`loop-component.ts`).
+ * - A *turn* is one iteration of the loop, and handles everything that has arrived since the last one. A *full* turn
+ *   visits every group and component. A *routine* turn, as for a heartbeat, skips the idle ones (`turn-kind.ts`).
+ * - A *tick* is a turn that also advances the timers (`tick-schedule.ts`). Some ticks also *tidy*: they do the
+ *   housekeeping that is not urgent, such as checking timeouts, starting snapshots and moving shards.
+ * - A *frame* is the batch of messages for one peer, from all groups and components (`peer-frames.ts`).
+ * - A *flush* is one write and fdatasync of the log that all groups and components share (`flushes.ts`).
+ *
+ * Network events and client requests mostly just queue their input and request a turn. The turn then (1) delivers the
+ * peers' messages, advances the timers and proposes the clients' commands, (2) sends the messages that depend on no
+ * unwritten state, (3) starts a flush, (4) sends the messages whose flush is durable, and (5) applies the committed
+ * entries, which answers the clients. `Engine.runSteps` has these steps.
+ *
+ * The folders:
+ *
+ * - `consensus/` takes a command to its group's leader and the result back, and changes membership and leadership.
+ * - `snapshots/` builds and installs snapshots, which bound the size of the log and the time of a restart.
+ * - `shards/` moves shards between nodes, and revives a shard that has lost its majority.
+ * - `health/` decides whether this node should lead, and `stopping/` whether it can stop without losing a quorum.
+ * - `consistent-snapshots/` gives a backup one snapshot of each group, all of the same moment.
+ * - `cache/` and `ledger/` are the components that run the cache protocol and PBFT.
+ *
+ * Most other files here track one fact about this node and its peers, such as disk space, memory or applied entries.
+ * `node-reports.ts` broadcasts those facts, and `peer-messages.ts` defines and encodes the messages between nodes.
+ */
 import { assert } from "../../core/kernel/assert.ts";
 import { FEATURE_LEVEL } from "../../core/kernel/feature-level.ts";
 import { NO_EFFECTS, onlySends } from "../../core/raft/outbox.ts";
@@ -60,7 +95,7 @@ export class Engine implements PeerEvents, GroupDependencies {
   readonly shards: Shards;
   readonly consistentSnapshots: ConsistentSnapshots;
   private readonly groups = new Map<GroupId, AnyGroup>();
-  /** The values of `groups`. */
+  /** The values of `groups` as an array, which turns iterate and filter. */
   private hosts: readonly AnyGroup[] = [];
   /** The groups that have received a message in this turn. */
   private addressed: AnyGroup[] = [];
@@ -72,11 +107,11 @@ export class Engine implements PeerEvents, GroupDependencies {
   private readonly flushes: Flushes;
   private readonly reports: NodeReports;
   private readonly gossip: AddressGossip;
-  /** The facts that each connected peer has announced. */
+  /** What each connected peer announced in its handshake: its node id, incarnation and addresses. */
   private readonly announcements = new Map<ReplicaId, NodeFacts>();
   private readonly lastHeardAtMs = new Map<ReplicaId, number>();
   private members: Members | undefined;
-  /** {@link Members.onlyVoter}, combined over all groups. */
+  /** {@link Members.onlyVoter} of the control group, or this node if it is the only voter of any group. */
   private onlyVoter: ReplicaId | undefined;
   private isTickDue = false;
   private isFullTurnDue = false;
@@ -173,7 +208,7 @@ export class Engine implements PeerEvents, GroupDependencies {
     return isFull ? turnKinds.busyTick : turnKinds.idleTick;
   }
 
-  /** Whether work waits for a tick. */
+  /** Whether some work depends on a timer, so that ticks must be frequent. */
   private get isBusy(): boolean {
     if (this.flushes.isBusy || this.notices.isHolding || this.hasWaitingRequests) return true;
     return this.components.isBusy || this.consistentSnapshots.isBusy;
@@ -277,7 +312,7 @@ export class Engine implements PeerEvents, GroupDependencies {
     this.gossip.tick(nowMs);
   }
 
-  /** The groups that may have effects in this turn. */
+  /** Returns the groups that may have effects: in a routine turn those that got a message, and otherwise all. */
   private takeVisited(kind: TurnKind): readonly AnyGroup[] {
     const visited = kind === turnKinds.routine ? this.addressed : this.hosts;
     this.addressed = [];
@@ -294,7 +329,8 @@ export class Engine implements PeerEvents, GroupDependencies {
 
   /** Puts the messages that may leave now into frames, and the other effects into the next flush. */
   private collectEffects(groups: readonly AnyGroup[], nowMs: number): void {
-    // Slow disks make large batches anyway, and a commit then gains more from the fastest follower.
+    // Delay appends to followers that the majority does not need, but only while the disk is fast enough to sync on the
+    // loop. A slow disk already makes large batches, and a commit then gains more from whichever follower is fastest.
     const mayWait = this.flushes.isBlocking ? this.notices.mayWait : undefined;
     for (const group of groups) {
       const effects = group.raft.takeEffects(nowMs, mayWait);
@@ -303,7 +339,7 @@ export class Engine implements PeerEvents, GroupDependencies {
       for (const message of effects.immediate) this.send(message.to, { type: "raft", message });
       for (const read of effects.readsReady) group.readReady(read.id, read.index);
       for (const id of effects.readsFailed) group.readFailed(id);
-      // Such a group needs no mark: an earlier flush covers everything that it has written.
+      // The group has nothing to write, so it need not join this flush. An earlier flush covers all its records.
       if (onlySends(effects)) continue;
       if (group.isRefilled(effects.entries.length)) this.events.repaired(group.group, group.raft.log.lastIndex);
       for (const chunk of effects.chunksToSend) this.chunks.add({ ...chunk, group: group.group });
@@ -323,7 +359,8 @@ export class Engine implements PeerEvents, GroupDependencies {
   private apply(groups: readonly AnyGroup[], kind: TurnKind): void {
     const { turns, statistics } = this;
     const { appliedEntries } = statistics;
-    // Busy groups share the budget. Otherwise nine groups that take 8 ms each would delay heartbeats by 72 ms.
+    // Busy groups share the turn's time for applying. Otherwise nine groups that take 8 ms each would delay heartbeats
+    // by 72 ms.
     let applying = 0;
     for (const group of groups) if (group.isApplying) applying++;
     const fraction = 1 / Math.max(1, applying);
@@ -348,7 +385,10 @@ export class Engine implements PeerEvents, GroupDependencies {
     if (!this.chunks.isEmpty) this.wake();
   }
 
-  /** The control group determines the peers (rule R6), but any group can make this node a sole voter. */
+  /**
+   * Updates the network and the disk watch after a change of membership. The peers are the members of the control group
+   * (rule R6), but this node counts as a sole voter if it is the only voter of any group.
+   */
   private followMembers(): void {
     let control: Members | undefined;
     let isAlone = false;

@@ -37,14 +37,14 @@ function dropHardState(records: LogRecord[], group: GroupId): void {
  * turn releases it.
  */
 export class Flushes {
-  /** Whether the last flush held the loop until it was durable. */
+  /** Whether the last flush ran synchronously within its turn, as it does on a fast disk. */
   isBlocking = false;
   private waiting: Flush = emptyFlush();
   private flushing: Flush | undefined;
   private durable: Flush[] = [];
   private isPostponed = false;
   private flushesAtTick = 0;
-  /** The number of flushes when the log was last settled. */
+  /** The flush count at the last `log.settle()`, which records in an idle log that its last flush was durable. */
   private settledFlushes = 0;
 
   constructor(
@@ -64,12 +64,12 @@ export class Flushes {
     return this.waiting.records.length > 0 || this.waiting.marks.length > 0;
   }
 
-  /** Whether a {@link tick} still has to settle the log. */
+  /** Whether there was a flush since the last `log.settle()`, so that another {@link tick} is needed. */
   get isBusy(): boolean {
     return this.deps.statistics.flushes !== this.settledFlushes;
   }
 
-  /** Settles the log if no flush has run since the previous tick. */
+  /** If no flush has run since the previous tick, lets the log record that its last flush was durable. */
   tick(): void {
     const { flushes } = this.deps.statistics;
     if (flushes === this.flushesAtTick && this.flushing === undefined) {
@@ -132,8 +132,9 @@ export class Flushes {
   }
 
   /**
-   * Whether the flush should wait for one turn, because it would delay the replies to committed entries and no peer
-   * waits for it. The followers write the new entries meanwhile. To Raft this is only a slower disk.
+   * Whether to postpone the flush by one turn. A flush that blocks the loop would delay the replies to entries that are
+   * already committed, so those go first, provided that no message waits for the flush. The followers write the new
+   * entries meanwhile. To Raft this looks like a slower disk.
    */
   private shouldReplyFirst(): boolean {
     const { records, deferred, written } = this.waiting;

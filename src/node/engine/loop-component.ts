@@ -16,7 +16,8 @@ type MessageType = ComponentMessage["type"];
  * node has one log and one fdatasync for everything (rules D3, D4).
  *
  * A component is *active* in a full turn, after it has received a message, after `wakeComponents`, and in a tick for
- * which it {@link isDue}. A turn calls the methods from {@link needsControlGroup} on in the order of their declaration.
+ * which it {@link isDue}. Within a turn, the methods from {@link needsControlGroup} to {@link applied} are called in
+ * the order in which they are declared here.
  */
 export interface LoopComponent<Type extends MessageType = MessageType> {
   /** The peer messages that this component receives. No two components share a type. */

@@ -1,6 +1,6 @@
 import type { ReplicaId } from "../../core/raft/types.ts";
 
-/** A node repeats its report for as long as it is short, so a report that is not repeated has ended. */
+/** A node repeats its report while it is short of memory. After `STALE_MS` without one, the shortage counts as over. */
 const REPORT_MS = 500;
 const STALE_MS = 2_000;
 
@@ -10,7 +10,10 @@ export class MemoryReports {
   isShort = false;
   /** Describes what holds this node's memory. The host sets it while the node is short. */
   holders = "";
-  /** Tells the host the size of each frame from a peer, because a follower's memory grows with frames, not requests. */
+  /**
+   * Called with the size of each frame from a peer. The host needs it to notice memory growth on a follower, whose data
+   * arrives in frames and not in client requests.
+   */
   received: (bytes: number) => void = () => {};
   private readonly heardHolders = new Map<ReplicaId, string>();
   private readonly heardAtMs = new Map<ReplicaId, number>();
@@ -26,7 +29,7 @@ export class MemoryReports {
     return [...(this.isShort ? [this.self] : []), ...this.heardAtMs.keys()];
   }
 
-  /** What holds the memory of a node that is short. It is empty if that node's release does not say. */
+  /** A description of what uses the memory of a node that is short. Empty if that node's release does not report it. */
   holdersOf(replica: ReplicaId): string {
     return replica === this.self ? this.holders : (this.heardHolders.get(replica) ?? "");
   }

@@ -13,7 +13,10 @@ interface ReportDependencies extends Pick<GroupDependencies, "disk" | "health" |
   peers(): Iterable<ReplicaId>;
 }
 
-/** Tells the peers about this node's disk, health, progress, memory and feature level, and notices when any node's disk changes state. */
+/**
+ * Tells the peers about this node's disk, health, progress, memory and feature level, and notices when any node's disk
+ * changes state.
+ */
 export class NodeReports {
   /** Newly connected peers that still need this node's disk report and feature level. */
   private readonly newPeers = new Set<ReplicaId>();
@@ -61,7 +64,10 @@ export class NodeReports {
     }
   }
 
-  /** Sends the reports and the feature level periodically and when they change. New peers get the disk and the level. */
+  /**
+   * Sends the disk, health and progress reports and the feature level, periodically and after a change. A newly
+   * connected peer gets the disk report and the feature level at once.
+   */
   sendDue(nowMs: number): void {
     const { deps } = this;
     const { disk, features } = deps;

@@ -49,7 +49,7 @@ export class PeerFrames {
     if (writer !== undefined && writer.length > 0) this.sendFrame(peer, writer);
   }
 
-  /** Sends every frame, except those that hold only commit notices which may wait. */
+  /** Sends every frame, except those that {@link CommitNotices} holds back to travel with the next append. */
   sendUrgent(): void {
     if (!this.hasUnsent) return;
     this.hasUnsent = false;

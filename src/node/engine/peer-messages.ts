@@ -85,24 +85,39 @@ export type PeerMessage =
   | ShardMessage
   | ConsistentSnapshotMessage
   | StopMessage
-  /** The sender can parse a `stop`, although it holds a lower level. Any release may receive this: see `KNOWS_STOP`. */
+  /**
+   * The sender understands `stop` messages, although `--hold-level` makes it announce a lower feature level. It is safe
+   * to send this to any release: see `KNOWS_STOP`.
+   */
   | { readonly type: "knowsStop" }
-  /** Asks or tells what a node could add to a backup besides the groups. The receiver must support `capability.consistentBackups`. */
+  /**
+   * A request or a reply about the data besides the Raft groups, such as the ledger, that a node could add to a backup.
+   * The receiver must support `capability.consistentBackups`.
+   */
   | { readonly type: "holdings"; readonly payload: Uint8Array }
   /** PBFT traffic (`src/core/pbft/frames.ts`). The receiver must support `capability.ledger`. */
   | { readonly type: "ledger"; readonly payload: Uint8Array }
-  /** Asks for or carries batches of a ledger that was continued. The receiver must support `capability.ledgerSuccession`. */
+  /**
+   * Requests or carries batches of an earlier ledger, which a successor genesis has continued. The receiver must
+   * support `capability.ledgerSuccession`.
+   */
   | { readonly type: "pastLedger"; readonly payload: Uint8Array }
   /** The sender is a ledger validator. The receiver must support `capability.signingReports`. */
   | { readonly type: "validator"; readonly signs: boolean }
   /** The state of the sender's disk, which all its groups share. */
   | ({ readonly type: "disk" } & DiskReport)
   | HealthReport
-  /** The last entry that the sender has applied in each group (rule M5). The receiver must support `capability.progressReports`. */
+  /**
+   * The last entry that the sender has applied in each group (rule M5). The receiver must support
+   * `capability.progressReports`.
+   */
   | { readonly type: "progress"; readonly positions: readonly LogPosition[] }
   /** Asks for the receiver's wall time, or answers with it. The receiver must support `capability.clockProbes`. */
   | { readonly type: "clock"; readonly id: number; readonly wallMs?: number | undefined }
-  /** The sender is short of memory. The receiver must support `capability.memoryReports`, and `capability.memoryHolders` for `holders`. */
+  /**
+   * The sender is short of memory. The receiver must support `capability.memoryReports`, and `capability.memoryHolders`
+   * for `holders`.
+   */
   | { readonly type: "memoryShort"; readonly holders?: string }
   | ReplayMessage
   /** The sender's state hash at `index` (rule R8). Only hashes with the same `formula` are comparable. */
@@ -114,9 +129,14 @@ export type PeerMessage =
       readonly hash: number;
     };
 
-/** The messages that bound a restart (rule D11). The receiver must support `capability.boundedRestarts`. */
+/**
+ * The messages that limit how much log a restart must replay (rule D11). The receiver must support
+ * `capability.boundedRestarts`.
+ */
 type ReplayMessage =
-  /** Asks the leader for a `point` entry, unless the log has one after this index. */
+  /**
+   * Asks the leader for a `point` entry, at which all replicas take a snapshot, unless the log has one after `after`.
+   */
   | { readonly type: "pointRequest"; readonly group: GroupId; readonly after: number }
   /** Asks a node to hold its clients' writes to the group back. */
   | { readonly type: "writePause"; readonly group: GroupId; readonly pauseMs: number }
@@ -127,7 +147,10 @@ type ReplayMessage =
       readonly pauseMs: number;
       readonly wantsSuspension: boolean;
     }
-  /** With `capability.laggingSnapshots`: between a leader and a follower that is suspended, or has not caught up since. */
+  /**
+   * With `capability.laggingSnapshots`: a follower is suspended, which means that it gets no entries until its snapshot
+   * is built, or it has not caught up since. The leader and that follower both send this repeatedly.
+   */
   | { readonly type: "suspension"; readonly group: GroupId };
 
 export type CacheHostMessage = Extract<PeerMessage, { type: "cache" | "leaseRequest" | "leaseGrant" }>;
@@ -237,8 +260,9 @@ const REMOVE_LOST = 2;
 const ACCEPT_LOSS = 3;
 const SET_REPLICAS = 4;
 /**
- * A `knowsStop` travels as a refused transfer in a group that cannot exist, which earlier releases parse and ignore. It
- * cannot be gated by level, because a peer that holds a level looks like an earlier release.
+ * A `knowsStop` is encoded as a refused transfer in a group that cannot exist, which earlier releases parse and ignore.
+ * The sender cannot choose its receivers by feature level, because a peer with `--hold-level` looks like an earlier
+ * release.
  */
 const KNOWS_STOP = { type: "transferRefused", group: 0x53544f50, id: 0, reason: transferRefusals[0] } as const;
 

@@ -18,7 +18,7 @@ export class EngineStatistics {
   proposals = 0;
   forwarded = 0;
   readRounds = 0;
-  /** The pauses of writers that this node has asked for, because its snapshots were behind. */
+  /** The total length of the write pauses that this node has requested because its snapshots were behind. */
   writePauseMs = 0;
   /** Local snapshot builds that succeeded and failed. */
   snapshotsTaken = 0;

@@ -17,7 +17,7 @@ export class SyncTimes {
     this.fresh++;
   }
 
-  /** Until then, the median rests on the syncs of the node's start, which compete with the start's other work. */
+  /** Until the window is full, the median is unreliable: it comes from syncs that competed with the work of startup. */
   get isWindowFull(): boolean {
     return this.samplesUs.length === nodeLimits.maxSyncSamples;
   }

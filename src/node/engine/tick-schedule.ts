@@ -1,23 +1,26 @@
-/** The interval between ticks while work waits for one. */
+/** The interval between ticks while some work depends on a timer. */
 export const BUSY_TICK_MS = 16;
 /** The interval between an idle node's ticks, unless a third of the heartbeat interval is longer. */
 export const IDLE_TICK_MS = 50;
 /** Timers have this resolution. */
 const TIMER_MS = 1;
-/** Any turn sends the heartbeats once this share of their interval has passed. */
+/** Once this fraction of the heartbeat interval has passed, any turn sends the heartbeats, which saves a wake-up. */
 const BEAT_NEAR = 0.9;
-/** The control group's leader beats at this share of the interval, so its frames arrive before its peers' timers fire. */
+/**
+ * The control group's leader sends its heartbeats after this fraction of the interval. They then arrive just before the
+ * peers' own timers fire, so each peer wakes only once to reply and to send its own heartbeats.
+ */
 const PACE = 0.96;
-/** Housekeeping runs at the first interval on a node that has worked, and at the second on an idle one. */
+/** The intervals of housekeeping: `TIDY_MS` after a full turn, and `IDLE_TIDY_MS` on an idle node. */
 const TIDY_MS = 100;
 const IDLE_TIDY_MS = 500;
 /** Housekeeping moves replicas step by step, so it stays frequent for this long after a change to the cluster. */
 const CHANGING_MS = 2_000;
 
 /**
- * Decides when the engine ticks. Waking a sleeping process costs more than an idle turn, so an idle node ticks only to
- * send heartbeats, and all nodes send them at the same moment: the turn that answers the control group's leader also
- * sends this node's own (rule R3).
+ * Decides when the engine ticks. Waking a sleeping process costs more than an idle turn, so an idle node ticks rarely,
+ * and all nodes send their heartbeats at the same moment: the turn that replies to the control group's leader also
+ * sends the heartbeats of the groups that this node leads (rule R3).
  */
 export class TickSchedule {
   tickedMs: number = Number.NEGATIVE_INFINITY;

@@ -9,7 +9,7 @@ export interface TurnKind {
 export const turnKinds: Readonly<Record<"routine" | "idleTick" | "full" | "busyTick" | "tidyTick", TurnKind>> = {
   /** Only heartbeats, reports or components asked for the turn. It visits the groups that a message reaches. */
   routine: { isFull: false, isTick: false },
-  /** A tick is due, and no work waits for it. */
+  /** A tick is due, and the node is otherwise idle. */
   idleTick: { isFull: false, isTick: true },
   /** A request, a finished flush or any other message asked for the turn. */
   full: { isFull: true, isTick: false },

@@ -15,7 +15,7 @@ export interface CacheOptions {
   readonly leaseMs?: number;
 }
 
-/** Work that a cache node asks of its host. The host performs effects in order. */
+/** I/O that the host must perform for a cache node. The host performs effects in order. */
 export type CacheEffect =
   /** Must be delivered exactly once and in order. `epoch` is the sender's. */
   | { readonly type: "send"; readonly to: NodeId; readonly epoch: number; readonly message: CacheMessage }

@@ -39,6 +39,11 @@ interface Settler {
  * A node starts as a non-member (epoch 0). `enter` moves it to each new epoch, `settle` registers its lines with their
  * new homes, and `leave` drops all its state. It serves clients only as a member with a live lease.
  *
+ * Terms: a *line* is this node's copy of one key. A key's *home* is the node whose directory lists the holders of that
+ * key. An *epoch* is one version of the member list, the *roster*. A *tracked copy* is a value in a client's near
+ * cache, which the node must *recall* (invalidate) before the value changes. An idle line or directory entry is
+ * *packed* into bytes to save memory. See docs/internals/cache-protocol.md for the state machines.
+ *
  * The class is pure: the host feeds it requests, messages, epochs and time, and performs its {@link CacheEffect}s.
  *
  * @example
@@ -65,7 +70,7 @@ export class CacheNode {
     return this.controller.lines;
   }
 
-  /** The methods that change lines run through this class instead. */
+  /** Omits the methods that change lines. Call those through this class, so that it processes their follow-up work. */
   get tracking(): Omit<TrackingTable, "track" | "poll" | "tick" | "recall" | "recallOldest" | "clear"> {
     return this.controller.tracking;
   }

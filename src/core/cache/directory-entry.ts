@@ -67,7 +67,7 @@ export const entryPacking: Packing<DirectoryEntry> = {
   },
 };
 
-/** Unit of the tag field that counts the epochs since the entry was packed. */
+/** The tag holds the number of epochs since the entry was packed, multiplied by this value. */
 const EPOCH = 2;
 
 /** A view of a packed entry, valid until the map next changes. */
@@ -139,7 +139,10 @@ export function clearedEvent(
   return decided === "holds" ? "cleared" : decided === "load" ? "clearedBacked" : "clearedWrong";
 }
 
-/** Holders check the condition themselves. This decides it when no node held a value. */
+/**
+ * Evaluates a write's condition at the home. If a node held the value, that holder has checked the condition already.
+ * Otherwise the result depends on the backend (`load`), or on the key having no value.
+ */
 function decide(condition: Condition, existed: boolean, isBacked: boolean): "holds" | "load" | "fails" {
   if (condition === undefined || existed) return "holds";
   if (isBacked) return "load";

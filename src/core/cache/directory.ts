@@ -276,8 +276,9 @@ export class Directory {
   }
 
   /**
-   * The home's own request overtakes a write-back. Otherwise the value would be lost: the home cannot cache it while
-   * its own line waits for it, yet would let the sender drop it.
+   * Takes the next queued request. The home's own request goes before a write-back at the front of the queue. Otherwise
+   * the value would be lost: the home cannot cache the write-back while its own line waits for the value, but it would
+   * still let the sender drop its copy.
    */
   private takeNext({ queue }: DirectoryEntry): Waiting {
     const { self } = this.context;
@@ -325,13 +326,13 @@ export class Directory {
     if (transaction === undefined || !isIdle) return;
     entry.transaction = undefined;
     this.busy.delete(entry);
-    // If the requester has left, any ownership granted to it is lost. In other cases its slot stays set, because the
-    // node may have rejoined in the same slot and read the value.
+    // If the requester has left the roster, the ownership just granted to it is lost. After any other action its bit in
+    // `holders` is left alone, because the node may have rejoined in the same slot and read the value.
     if (!this.isMember(transaction.from) && transition.does.some((does) => does === "grant" || does === "fillAlone")) {
       entry.holders = 0;
       this.markLost(entry);
     }
-    // A holder that refused the write may have left since, too.
+    // A holder that refused the write may also have left the roster since, leaving the entry without holders.
     this.resetIfUnheld(entry);
   }
 

@@ -76,19 +76,23 @@ export class LineController {
     // Without a backend the home keeps its copy, because other nodes rely on it after dropping theirs.
     if (!isBacked && this.context.isHome(key)) return true;
     if (this.tracking.recall(line)) this.evict(line);
-    // The next read must reach the backend. Without one, the line can stay.
+    // The recall is still open. With a backend, expire the line so that the next read reloads the value. Without one,
+    // the line can stay.
     else if (isBacked) this.lines.expire(line);
     return true;
   }
 
-  /** Lends the value to a client if it still has that version. @returns whether the client may keep it */
+  /**
+   * Records that a client gets a tracked copy, if the line still has that version. @returns whether the client may keep
+   * it
+   */
   track(key: string, version: string, clientId: number, ttlMs: number): boolean {
     const line = this.lines.get(key);
     if (line?.copy?.version !== version || !this.lines.isAtRest(line) || this.hasExpired(line)) return false;
     return this.context.isServing && !this.context.isLeaving && this.tracking.track(line, clientId, ttlMs);
   }
 
-  /** Resumes what waited for a line's recall. */
+  /** Called when a line's recall has ended. Resumes the requests and the message that waited for it. */
   returned(line: Line): void {
     this.lines.setTracked(line, undefined);
     this.follow(line);
@@ -111,7 +115,8 @@ export class LineController {
   }
 
   /**
-   * Moves the limit towards `maxBytes`. It falls only as lines are evicted, so that no write has to evict many.
+   * Moves the cache's size limit towards `maxBytes`, evicting up to `maxLines` lines. The limit falls only as far as
+   * lines have been evicted, so that no single write has to evict many.
    *
    * @returns whether more lines can be evicted at once
    */
@@ -146,7 +151,8 @@ export class LineController {
     const isRefused = message.type === "release" && line.copy !== undefined && failsCondition(line, message.condition);
     const isAsked = message.type === "share" || message.type === "release";
     if (isAsked && (!isCurrent || (message.type === "release" && !isRefused && !this.tracking.recall(line)))) {
-      // Otherwise the move of the key would drop the message later, although it is from the new home.
+      // Advance the line to the current epoch first. If the key has moved, a later `follow` would discard the postponed
+      // message as one from the old home, although it is from the new one.
       this.follow(line);
       line.postponed = message;
       return;
@@ -214,7 +220,8 @@ export class LineController {
     if (line.epoch === epoch) return;
     const isMoved = !homes.isUnmoved(line.key, line.epoch);
     line.epoch = epoch;
-    // Offer again, because a home without room does not reply. Otherwise a leaving node would wait indefinitely.
+    // Send the write-back again. A home without room for the value replies only if the sender is leaving, so a node
+    // that began to leave after its first attempt would wait indefinitely.
     if (!isMoved && line.state === "SI" && this.context.isLeaving) this.act("offer", line, undefined);
     if (!isMoved || line.state === "I") return;
     line.isKept = false;
@@ -515,7 +522,10 @@ function isAwaited({ readers, changes }: Line): boolean {
   return readers.length > 0 || changes.length > 0;
 }
 
-/** The change for which ownership was granted will not happen, so this node does not know the current value. */
+/**
+ * Whether this node owns the line but does not know its value. A grant carries no value, so this happens if the write
+ * that requested the grant was cancelled.
+ */
 function isUnknown({ state, copy, changes, ownership }: Line): boolean {
   return state === "E" && copy === undefined && (changes[0] === undefined || changes[0].id !== ownership?.checked);
 }
@@ -533,7 +543,10 @@ function failsCondition({ copy }: Line, condition: Condition): boolean {
   return condition === "none" ? copy !== undefined : copy?.version !== condition.version;
 }
 
-/** A deletion asks whether a value existed. A cancelled change gets a condition that never holds. */
+/**
+ * The condition to send to the home. An unconditional deletion uses `known`, to learn whether a value existed. A
+ * cancelled change gets a condition that never holds.
+ */
 function conditionOf(change: Change | undefined): Condition {
   if (change === undefined) return { version: "" };
   return change.condition ?? (change.value === undefined ? "known" : undefined);

@@ -45,7 +45,9 @@ export interface Line extends Linked<Line> {
   /** The latest epoch in which the line is registered with the key's home. */
   epoch: number;
   ownership: Ownership | undefined;
-  /** Id of the newest request that the last message to the home covers: a read, or a single change. */
+  /**
+   * The id of the client request for which the home was last contacted: the newest waiting read, or a single change.
+   */
   asked: number;
   /** Ids of the reads that wait for the value. */
   readers: number[];
@@ -53,7 +55,9 @@ export interface Line extends Linked<Line> {
   changes: Change[];
   /** A message from the home, deferred during a store write or a recall. The home has at most one outstanding. */
   postponed: FromHome | undefined;
-  /** Defined while clients may have copies. The value must neither change nor be dropped until then (rule C8). */
+  /**
+   * Defined while clients may have copies. While it is defined, the value must neither change nor be dropped (rule C8).
+   */
   tracked: TrackedCopies | undefined;
 }
 

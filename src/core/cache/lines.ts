@@ -70,7 +70,7 @@ export class Lines implements Packing<Line> {
   /** Number of lines in each state. */
   readonly states: Record<LineState, number> = { M: 0, E: 0, S: 0, I: 0, IS: 0, IM: 0, SM: 0, EM: 0, SI: 0 };
 
-  /** The limit in force. It is below that of `bounds` while the node needs the memory for something else. */
+  /** The current size limit. It is below `bounds.maxBytes` while the node needs the memory for something else. */
   maxBytes: number;
 
   constructor(readonly bounds: CacheBounds) {
@@ -200,7 +200,10 @@ export class Lines implements Packing<Line> {
     after.add(line);
   }
 
-  /** At most half of the cache is lent, so that eviction always finds lines that need no recall. */
+  /**
+   * Whether the line may get a tracked copy. At most half of the cache may be tracked, so that eviction always finds
+   * lines that need no recall.
+   */
   mayTrack({ bytes }: Line): boolean {
     const { trackedLines, bounds } = this;
     return (
@@ -213,11 +216,11 @@ export class Lines implements Packing<Line> {
     return this.trackedLines.unpacked.first;
   }
 
-  /** Makes the line the newest of those with a tracked copy, or the hottest of those without. */
+  /** Sets or clears the line's tracked copies, and moves the line to the newest end of the matching eviction list. */
   setTracked(line: Line, tracked: TrackedCopies | undefined): void {
     this.listOf(line).remove(line);
     line.tracked = tracked;
-    // Unpin the line.
+    // `get` unpins the line, so that it can be packed again.
     if (tracked === undefined) this.byKey.get(line.key);
     this.listOf(line).add(line);
   }

@@ -27,7 +27,10 @@ const ANSWER_MS = 20;
 /** Maximum packets per parcel. */
 const MAX_PACKETS = 256;
 const MAX_IN_FLIGHT = 4_096;
-/** A parcel, and the packets in flight, end with the value that reaches this size. A parcel must fit into a frame. */
+/**
+ * Limits on the bytes of values in one parcel and in all unacknowledged packets. The value that reaches a limit is
+ * still included. A parcel must fit into a frame.
+ */
 const MAX_PARCEL_BYTES = 512 * 1024;
 const MAX_IN_FLIGHT_BYTES = 4 * 1024 * 1024;
 

@@ -6,7 +6,7 @@ export type RecordAddress = number;
 
 /** Record alignment. */
 const UNIT_BYTES = 16;
-/** The low bits of a place are the offset in units; the high bits are the segment number. */
+/** The low bits of a record's address (its *place*) are the offset in units; the high bits are the segment number. */
 const UNIT_BITS = 14;
 const MAX_SEGMENT_BYTES = UNIT_BYTES << UNIT_BITS;
 const MAX_SEGMENTS = 2 ** (32 - UNIT_BITS);

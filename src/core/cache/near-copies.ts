@@ -16,11 +16,11 @@ export class Tracker {
   readonly lease: Lease;
   round = 0;
   acked = 0;
-  /** The hits since the last poll. The host counts them, because it may look one read up twice. */
+  /** The hits since the last poll. The caller counts them, because one read may call `find` twice. */
   hits = 0;
   /** The keys whose new values the next poll asks for. */
   refresh: string[] = [];
-  /** The client asks this node for no tracked copy before this time, on the monotonic clock. */
+  /** The client does not request tracked copies from this node before this time, on the monotonic clock. */
   barredUntilMs = Number.NEGATIVE_INFINITY;
 
   constructor(leaseMs = LEASE_MS) {
@@ -28,29 +28,32 @@ export class Tracker {
   }
 }
 
-/** A value as a node has lent it. */
+/** The value of a tracked copy, as the node has sent it. */
 export interface TrackedValue {
   readonly text: string;
   readonly version: string;
   readonly expiresInMs: number | undefined;
 }
 
-/** What the host has parsed from a copy, and gives to all its readers. */
+/** The parsed form of a copy. All readers of the copy get the same object. */
 export interface SharedValue {
-  /** The length of its JSON. It tells a namespace's value from the whole entry, which a plain read gets. */
+  /**
+   * The length of the JSON text that was parsed. It distinguishes a namespace's value from the whole entry around it,
+   * which a plain read parses.
+   */
   readonly length: number;
   readonly value: unknown;
   readonly bytes: number;
 }
 
-/** A key's copy, or the record of how its last copies fared. */
+/** A key's tracked copy. After a recall the record stays without a value, to remember whether the copy was useful. */
 export interface NearCopy extends Linked<NearCopy> {
   readonly key: string;
   /** Undefined if there is no copy. */
   value: TrackedValue | undefined;
   shared: SharedValue | undefined;
   readonly tracker: Tracker;
-  /** When the tracked copy was asked for. The TTL counts from here. */
+  /** When the tracked copy was requested. The TTL counts from here. */
   readonly requestedAt: Moment;
   bytes: number;
   /** The copy has had a hit. */
@@ -61,7 +64,7 @@ export interface NearCopy extends Linked<NearCopy> {
   isUsed: boolean;
   /** How many copies in a row were recalled without a hit. */
   wasted: number;
-  /** How many more reads go without a tracked copy because of that. */
+  /** How many more reads of this key do not request a tracked copy, as a back-off after `wasted` copies. */
   skips: number;
 }
 
@@ -79,15 +82,17 @@ const COPY_BYTES = 480;
 /** After n wasted copies in a row, 2ⁿ − 2 reads of the key go without a tracked copy, up to this n. */
 const MAX_WASTED = 8;
 /**
- * An unread refresh adds two to a score, because it costs two polls, and one that is read takes one off. From this score
- * on, only one recall in `REFRESH_PROBE` asks for a refresh, until those pay again.
+ * `refreshWaste` rises by two for each refresh that is never read, because that costs two polls, and falls by one for
+ * each that is read. At or above this score, only one recall in `REFRESH_PROBE` requests a refresh, until the refreshes
+ * are read again and the score falls.
  */
 const MAX_REFRESH_WASTE = 16;
 const REFRESH_PROBE = 32;
 
 /**
- * The client's side of the near cache (rule C8): the copies that nodes have lent, and the leases under which it serves
- * them. The class is pure. Its host sends the polls and the requests for tracked copies, and feeds it the replies and the time.
+ * The client's side of the near cache (rule C8): the copies that nodes track for this client, and the leases under
+ * which it serves them. The class is pure. Its host sends the polls and the requests for tracked copies, and feeds it
+ * the replies and the time.
  */
 export class NearCopies {
   readonly counts = { invalidations: 0, evictions: 0 };
@@ -116,7 +121,9 @@ export class NearCopies {
     return (copy.isUsed = copy.hasServed = true);
   }
 
-  /** Begins a request for a tracked copy after a miss. @returns false if an ordinary read must do */
+  /**
+   * Begins a request for a tracked copy after a miss. @returns false if the caller must use an ordinary read instead
+   */
   fetchTracked(key: string, tracker: Tracker, requestedAt: Moment): boolean {
     const { clientId } = tracker;
     if (clientId === 0 || requestedAt.monotonicMs < tracker.barredUntilMs || this.trackedFetches.has(key)) return false;
@@ -129,7 +136,7 @@ export class NearCopies {
     return true;
   }
 
-  /** Ends the key's {@link fetchTracked}. @param value undefined unless the node has lent it */
+  /** Ends the key's {@link fetchTracked}. @param value undefined unless the node tracks the copy */
   fetched(key: string, value: TrackedValue | undefined): void {
     const trackedFetch = this.trackedFetches.get(key);
     assert(trackedFetch !== undefined, "a tracked fetch must end exactly once");
@@ -198,7 +205,7 @@ export class NearCopies {
       for (const copy of this.byKey.values()) if (copy.tracker === tracker) this.remove(copy);
     }
     for (const key of reply.recalled) {
-      // A value that was never read is not refreshed, so the writes of a key that nobody reads soon cost nothing.
+      // Only a copy that had a hit is refreshed, so that writes to a key that is no longer read soon cost nothing.
       if (this.drop(key) && reply.refreshed !== undefined && this.mayRefresh()) tracker.refresh.push(key);
     }
     for (const { key, json: text, version, expiresInMs } of reply.refreshed ?? []) {
@@ -210,7 +217,7 @@ export class NearCopies {
   }
 
   /**
-   * Drops a recalled copy. Keys whose copies get no hits are borrowed less often.
+   * Drops a recalled copy. If a key's copies get no hits, the client requests them less often.
    *
    * @returns whether it had a hit
    */
@@ -234,7 +241,10 @@ export class NearCopies {
     return copy.hasServed;
   }
 
-  /** Refreshes do not pay if a key's next reader is mostly another process, as with sessions behind a load balancer. */
+  /**
+   * Whether to request a refresh. Refreshes are wasted if a key's next reader is mostly another process, as with
+   * sessions behind a load balancer.
+   */
   private mayRefresh(): boolean {
     return this.refreshWaste < MAX_REFRESH_WASTE || ++this.skippedRefreshes % REFRESH_PROBE === 0;
   }
@@ -263,7 +273,7 @@ export class NearCopies {
     this.used.remove(copy);
     this.bytes -= copy.bytes;
     if (copy.value !== undefined) this.uncountCopy();
-    // No recall reaches the copy from now on, but the host may still hold it.
+    // Clear the value, because the caller may still hold this object, and later recalls cannot reach it.
     copy.value = copy.shared = undefined;
   }
 

@@ -10,7 +10,7 @@ const states = ["S", "E", "M"] as const satisfies readonly LineState[];
 const STATE = 2;
 const EXPIRES = 8;
 const KEPT = 16;
-/** Unit of the tag field that counts the epochs since the line was packed. */
+/** The tag holds the number of epochs since the line was packed, multiplied by this value. */
 const EPOCH = 32;
 const OWNED = 1;
 const JSON_TYPE = 2;

@@ -17,7 +17,7 @@ const MIN_BUCKETS = 8;
  * invisible to the garbage collector. It uses linear hashing (see {@link HashTable}), chained through the records of a
  * {@link LogMemory}.
  *
- * Places and views of values are valid until the next change.
+ * Record addresses (*places*) and views of values are valid until the next change.
  */
 export class PackedMap {
   size = 0;

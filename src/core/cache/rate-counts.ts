@@ -3,7 +3,10 @@ import { ChurnMap } from "../kernel/churn.ts";
 import { Heap, type HeapElement } from "../kernel/heap.ts";
 import { type Linked, LinkedList } from "../kernel/linked-list.ts";
 
-/** Names one count. A limit with other figures has other counts, so two limits never disturb each other. */
+/**
+ * Identifies one counter. The limit and the window are part of the identity, so that two rate limits with different
+ * settings never share a counter.
+ */
 export interface RateKey {
   readonly name: string;
   readonly key: string;
@@ -21,7 +24,7 @@ export interface RateDecision {
   readonly resetMs: number;
 }
 
-/** The node that keeps the counts, in a cluster whose keys can move. */
+/** Tells whether a key has moved. The counters of a key are kept on its home, which can change with the epoch. */
 export interface RateHome {
   readonly epoch: number;
   isHomeSince(key: string, epoch: number): boolean;
@@ -43,7 +46,9 @@ class Count implements Linked<Count>, HeapElement {
   epoch = 0;
   /** When `used` reaches 0. */
   emptyAtMs = 0;
-  /** Its place in the heap: an earlier value of `emptyAtMs`, so that a take need not move it. */
+  /**
+   * The sort key in the expiry heap. It is an earlier value of `emptyAtMs`, so that a `take` need not reorder the heap.
+   */
   checkAtMs = 0;
 
   constructor(readonly id: string) {}
@@ -54,14 +59,15 @@ class Count implements Linked<Count>, HeapElement {
 }
 
 /**
- * The counts of the rate limits whose home is this node (rule C9). Each is a bucket that holds `limit` and leaks it within
- * `windowMs`, which decides like the generic cell rate algorithm. All times are on this node's monotonic clock.
+ * The counts of the rate limits whose home is this node (rule C9). Each is a leaky bucket with the capacity `limit`,
+ * which drains within `windowMs`. This is equivalent to the generic cell rate algorithm (GCRA). All times are on this
+ * node's monotonic clock.
  */
 export class RateCounts {
   /** The counts that were dropped for room before they had leaked away. */
   evictions = 0;
   private readonly byId = new ChurnMap<string, Count>();
-  /** Least recently asked first. */
+  /** Least recently used first. */
   private readonly byUse = new LinkedList<Count>();
   private readonly byEnd = new Heap<Count>((a, b) => a.checkAtMs < b.checkAtMs);
   private bytes = 0;
@@ -75,7 +81,8 @@ export class RateCounts {
   /**
    * A refused cost is not counted. A cost of 0 only tells whether a cost of 1 would be allowed.
    *
-   * @param home voids the count of a key that has had another home meanwhile, because that one may have reset it
+   * @param home if the key has had another home since its last use, its count is discarded, because that home may have
+   * reset it
    */
   take(rate: RateKey, cost: number, nowMs: number, home?: RateHome): RateDecision {
     const { limit, windowMs } = rate;
@@ -138,7 +145,8 @@ export class RateCounts {
   }
 
   private makeRoom(bytes: number, nowMs: number): void {
-    // Otherwise a stream of new keys with a short window would push out the counts of a long one.
+    // Drop a few drained counts first. Otherwise a stream of new keys with a short window would evict the live counts
+    // of a long window.
     this.sweep(nowMs, 4);
     while (this.bytes + bytes > this.maxBytes && this.byUse.first !== undefined) {
       if (this.byUse.first.emptyAtMs > nowMs) this.evictions += 1;

@@ -1,6 +1,6 @@
 /** What a near cache sends to a node, one poll at a time. It renews the lease and acknowledges recalls (rule C8). */
 export interface Poll {
-  /** The id from the last reply, or 0 to ask for one. */
+  /** The id from the last reply, or 0 to request one. */
   readonly clientId: number;
   /** Rises with each poll, so that the node can ignore a delayed one. */
   readonly round: number;
@@ -16,7 +16,7 @@ export interface Poll {
   readonly refresh?: readonly string[] | undefined;
 }
 
-/** The new value of a recalled key. It is lent, like one that the client has asked for. */
+/** The new value of a recalled key. The node tracks it like a copy that the client has requested. */
 export interface Refreshed<Json> {
   readonly key: string;
   readonly json: Json;
@@ -25,7 +25,7 @@ export interface Refreshed<Json> {
   readonly expiresInMs: number | undefined;
 }
 
-/** A node has its values as bytes, and a client has them as text. */
+/** The reply to a {@link Poll}. `Json` is the type of a value: bytes on the node, and text on the client. */
 export interface PollReply<Json = Uint8Array> {
   /** If it differs from the poll's, the node does not know the client's copies, and the client must drop them all. */
   readonly clientId: number;
@@ -35,8 +35,10 @@ export interface PollReply<Json = Uint8Array> {
   readonly recalls: number;
   /** Counts from when the poll was sent. With 0, the present lease stays as it is. */
   readonly leaseMs: number;
-  /** If positive, the client must rest, and gets neither a tracked copy nor a lease for this long. */
+  /** If positive, the client must stop using its near cache. It gets no tracked copy and no lease for this long. */
   readonly barredMs: number;
-  /** They are newer than every recall in this reply. Nodes before 0.7.0 omit the field, and refuse `refresh`. */
+  /**
+   * These values are newer than every recall in this reply. Nodes before 0.7.0 omit the field, and refuse `refresh`.
+   */
   readonly refreshed?: readonly Refreshed<Json>[] | undefined;
 }

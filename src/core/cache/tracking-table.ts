@@ -10,7 +10,7 @@ import type { Poll, PollReply, Refreshed } from "./tracking-messages.ts";
 /** The clients that have a copy of a line. */
 export interface TrackedCopies {
   trackedClients: number[];
-  /** The recalls that are still open. While there is one, the line is not lent again. */
+  /** The number of open recalls. While there is one, no client gets a new tracked copy of the line. */
   awaited: number;
   /** The time by which every copy has reached the end of its own TTL, on the clock of {@link TrackingTable}. */
   lapsesAtMs: number;
@@ -48,7 +48,7 @@ interface TrackedClient {
   recalls: Recall[];
   /** The recalled keys whose new values go into a later reply. */
   readonly refreshes: Set<string>;
-  /** When it last asked for a refresh. */
+  /** When the client last requested a refresh. */
   refreshRequestedAtMs: number;
 }
 
@@ -56,33 +56,48 @@ interface TrackedClient {
 const POLL = 0.2;
 /** A client is slow if a recall waits for it this long. */
 const SLOW = 0.25;
-/** A longer step of the node's clock is a pause or a jump. It counts as this much, which the drift margin covers. */
+/**
+ * A longer gap between two readings of the node's clock is a pause or a jump. The table's clock then advances only by
+ * this much, which the drift margin covers.
+ */
 const MAX_STEP = 0.1;
 /** An early recall begins this long before the value expires, so that it ends in time even after a late tick. */
 const LAST_STRETCH = 1.25;
-/** Covers the time between reading a value's TTL and lending it. */
+/** Covers the time between reading a value's TTL and recording its tracked copy. */
 const TTL_SLACK = 0.01;
-/** A client that asks for refreshes more often than this gets them with its next recalls, which saves a poll for each. */
+/**
+ * If a client requests refreshes at shorter intervals than this, the new values wait for the reply with its next
+ * recalls. That saves a poll for each refresh.
+ */
 const FREQUENT_REFRESH = 0.02;
-/** The most tracked copies that a tick takes back from forgotten clients, and the most that it recalls early (rule D10). */
+/**
+ * The most tracked copies that a tick releases for forgotten clients, and the most that it recalls early (rule D10).
+ */
 const MAX_SWEPT = 2_000;
 
 /**
- * The node's side of the near cache (rule C8). It lends lines to clients, recalls them before they change, and grants the
- * leases under which clients serve their copies.
+ * The node's side of the near cache (rule C8). It tracks which clients have a copy of each line, *recalls*
+ * (invalidates) those copies before the line changes, and grants the leases under which clients serve their copies.
  *
- * A recall ends when its client acknowledges it or has no lease. In the second case the key stays on the client's
- * list, and every reply that grants a lease carries the whole list.
+ * Each client keeps one long poll open. The reply carries the recalled keys and a lease, and the next poll acknowledges
+ * the recalls. A client *rests* when it gives up its lease but keeps its copies. A client that is slow to acknowledge
+ * is *barred*: for a while it gets no copies and no lease.
  *
- * An expiry waits for no client. A copy that is lent in the value's last stretch gets a shorter TTL, so that it ends
- * first even by a slow clock. An older copy is recalled when that stretch begins.
+ * A write waits until its recalls have ended. A recall ends when its client acknowledges it or has no lease. In the
+ * second case the key stays on the client's list, and every reply that grants a lease carries the whole list.
  *
- * A client that acknowledges a recall may ask for a *refresh*. The reply after the write then lends it the new value, so
- * that its next read is a hit. A client that misses meanwhile borrows as usual.
+ * An expiry never waits for a client. A copy that is handed out shortly before the value expires (`LAST_STRETCH`) gets
+ * a shorter TTL, so that it expires first even by a slow clock. Older copies are recalled when that period begins.
+ *
+ * A client that acknowledges a recall may request a *refresh*. The reply after the write then carries the new value as
+ * a tracked copy, so that the client's next read is a hit. If the client reads earlier, it fetches the value as usual.
  */
 export class TrackingTable {
   readonly counts = { hits: 0, tracked: 0, recalls: 0, slowClients: 0 };
-  /** Lines whose last recall has ended. They keep their tracked copies, and so their places, until the node takes them. */
+  /**
+   * Lines whose last recall has ended. They stay marked as tracked, and so cannot be packed or evicted, until
+   * `CacheNode` takes them from this list.
+   */
   returned: Line[] = [];
   /** Copies that clients may hold. */
   copies = 0;
@@ -93,7 +108,7 @@ export class TrackingTable {
   private readonly active = new Set<TrackedClient>();
   /** The ids of the clients whose poll must be answered in this turn. */
   private readonly due = new Set<number>();
-  /** The clients whose refreshes are worth a reply of their own. */
+  /** The clients that get a reply as soon as a refreshed value is ready. See `FREQUENT_REFRESH`. */
   private readonly refreshing = new Set<TrackedClient>();
   private earlyRecalls = new Heap(isEarlier);
   private isOpen = false;
@@ -127,7 +142,7 @@ export class TrackingTable {
     this.seenAtMs = monotonicMs;
   }
 
-  /** A closed node lends nothing, and asks its clients to rest. */
+  /** While closed, the node hands out no tracked copies, and tells its clients to give up their leases. */
   setOpen(isOpen: boolean): void {
     if (isOpen !== this.isOpen) for (const { id } of this.active) this.due.add(id);
     this.isOpen = isOpen;
@@ -211,7 +226,7 @@ export class TrackingTable {
     const trackedClient = known ?? (mayJoin ? this.admit(newId()) : undefined);
     this.counts.hits += poll.hits;
     if (trackedClient === undefined) return this.refuse(id);
-    // A delayed `resting` would otherwise end a lease that a later poll has won.
+    // A delayed `resting` would otherwise end a lease that a later poll has obtained.
     if (poll.round <= trackedClient.round) return this.answerEmpty(id, trackedClient);
     if (trackedClient.poll !== 0) this.answerEmpty(trackedClient.poll, trackedClient);
     trackedClient.round = poll.round;
@@ -292,7 +307,10 @@ export class TrackingTable {
     return this.copies < limits.maxLoans && (line.tracked !== undefined || this.lines.mayTrack(line));
   }
 
-  /** Only a key that was lent to the client counts, so that a poll cannot serve as a read. */
+  /**
+   * Notes the refreshes that a poll requests. Only keys whose recall the poll acknowledges count, so that a client
+   * cannot use a poll to read other keys.
+   */
   private noteRefreshes(trackedClient: TrackedClient, acked: readonly Recall[], keys: readonly string[]): void {
     const { refreshes } = trackedClient;
     const wanted = new Set(keys);
@@ -307,11 +325,15 @@ export class TrackingTable {
     if (line?.copy === undefined || !this.lines.isAtRest(line)) return false;
     const { value, expiresAtMs } = line.copy;
     const isLasting = expiresAtMs - this.context.nowMs > LAST_STRETCH * this.leaseMs;
-    // The type must match exactly. An origin's value has a parameter if its line outlives its TTL, to be served stale.
+    // The content type must match exactly. It has an extra parameter on an origin's value that stays cached beyond its
+    // TTL to be served stale, and such a value must not be refreshed.
     return isLasting && value.body.length <= limits.maxRefreshBytes && value.contentType === "application/json";
   }
 
-  /** Lends the new values that the client has asked for, as far as their writes have ended. */
+  /**
+   * Returns the new values that the client has requested, and tracks them. Keys with a pending write wait for a later
+   * reply.
+   */
   private refresh(trackedClient: TrackedClient): Refreshed<Uint8Array>[] {
     const { id, refreshes, polledAtMs } = trackedClient;
     const refreshed: Refreshed<Uint8Array>[] = [];
@@ -458,7 +480,8 @@ export class TrackingTable {
       const forgotten = tracked.trackedClients.length - known.length;
       this.uncountCopies(forgotten);
       tracked.trackedClients = known;
-      // A line without clients is being recalled, and keeps its tracked copy until it has been returned.
+      // A line that already had no clients is being recalled. It stays tracked until `CacheNode` takes it from
+      // `returned`.
       if (forgotten > 0 && known.length === 0 && this.recall(line)) left--;
       line = next;
     }

@@ -40,7 +40,10 @@ export class ByteWriter {
     return this.bytes.subarray(0, this.length);
   }
 
-  /** The whole buffer, of which the first {@link length} bytes are written. Short values are copied without a view. */
+  /**
+   * The whole buffer, of which the first {@link length} bytes are written. It lets callers copy short values without
+   * allocating a view.
+   */
   get buffer(): Uint8Array {
     return this.bytes;
   }
@@ -98,7 +101,7 @@ export class ByteWriter {
     this.length += value.length;
   }
 
-  /** Writes what another writer has. For a few bytes, a loop is faster than a view and a native copy. */
+  /** Appends the bytes of another writer. For a few bytes, a loop is faster than a view and a native copy. */
   append(other: ByteWriter): void {
     const { bytes: source, length } = other;
     if (length > 128) return this.raw(other.written());

@@ -1,6 +1,6 @@
 /**
- * Which nodes reach each other (rule R11). Every node reports the peers that it hears, and this is the only reading of
- * those reports: readiness, leadership, `--stop-wait` and `mufakat status` all ask it.
+ * Which nodes reach each other (rule R11). Every node reports the peers that it hears, and only this class interprets
+ * those reports. Readiness, leadership, `--stop-wait` and `mufakat status` all use it, so they agree.
  *
  * A node is *up* if it has reported, or if another hears it. Two nodes are *linked* if both are up and neither's report
  * lacks the other. A link is *cut* if both ends are up and not linked.
@@ -33,8 +33,9 @@ export class Connectivity<Node> {
   }
 
   /**
-   * The size of the largest set of the nodes in which all are linked. Only such a set is sure to elect a leader: the one
-   * node that reaches two others may have the shortest log, and then none of the three gets a majority.
+   * The size of the largest subset of the nodes in which every pair is linked. Only such a subset is sure to elect a
+   * leader. If A reaches B and C, but those two do not reach each other, only A can get all three votes, and it may
+   * have the shortest log.
    */
   largestClique(among: readonly Node[]): number {
     const [first, ...rest] = among.filter((node) => this.nodes.includes(node));

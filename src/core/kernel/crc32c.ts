@@ -8,9 +8,9 @@ const POLYNOMIAL = 0x82f63b78;
 
 /** Table k advances a byte over k more bytes (Kounavis & Berry, "slicing by 8", 2005). */
 const TABLES = makeTables();
-/** Shorter input, such as a frame of heartbeats, does not repay a `DataView`. */
+/** For shorter input, such as a frame of heartbeats, creating a `DataView` costs more than it saves. */
 const MIN_SLICED_BYTES = 128;
-/** Folding always leaves 840 bytes to slice, so it pays only for longer input. */
+/** {@link folded} always leaves 840 bytes for {@link sliced}, so it is faster only for long input. */
 const MIN_FOLDED_BYTES = 8 * 1024;
 const MAX_FOLDED_BYTES = 32 * 1024;
 /** The remainder of a fold has 209 words. One more makes it a multiple of 8 bytes. */

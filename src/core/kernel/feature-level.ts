@@ -25,9 +25,15 @@ export const capability = {
   ledger: 5,
 
   // Release 0.2.0
-  /** Retries get current results, and a token or a session's name can release. Below it, locks match `cc42d79` exactly. */
+  /**
+   * A retried lock request gets its current result, and a lock can be released by its token or its session's name.
+   * Below this level, locks behave exactly as in release 0.1.0 (commit `cc42d79`).
+   */
   lockCorrections: 6,
-  /** The rate log, reasons of nacks, and corrected purges and schedules. Below it, shards match `cc42d79` exactly. */
+  /**
+   * Queues enforce rate limits with a sliding-window log, keep the reasons of nacks, and have corrected purges and
+   * schedules. Below this level, shards behave exactly as in release 0.1.0 (commit `cc42d79`).
+   */
   queueCorrections: 6,
   /** One message can be read, dropped or redriven. */
   singleMessages: 6,
@@ -69,13 +75,19 @@ export const capability = {
   memoryReports: 10,
   /** Shards keep job queues. */
   jobs: 11,
-  /** A queue can have a record and can be deleted, and shards have the late ack. */
+  /**
+   * What the SQS API needs: a queue can store SQS attributes (its *record*) and can be deleted, and a message can be
+   * acked after its delivery has ended (the *late ack* of rule U1).
+   */
   sqs: 12,
-  /** No leader lets a restarted node replace its predecessor early, so nodes may hand out tracked copies (rule C8). */
+  /**
+   * Nodes may hand out tracked copies. That is safe because every leader makes a restarted node wait until its previous
+   * process has been excluded from the cache (rule C8).
+   */
   nearCache: 13,
 
   // Release 0.4.0
-  /** A backup is one moment of the cluster (rule M3), and peers say what they could add to it. */
+  /** A backup is a consistent snapshot of all groups (rule M3), and peers report what they could add to it. */
   consistentBackups: 14,
   /** Validators claim their keys in the control group. */
   keyClaims: 14,
@@ -87,7 +99,10 @@ export const capability = {
   messageMoves: 14,
   /** Bodies above 1 MiB, sends that keep a group's order, policies, and the second SQS envelope. */
   fullSqs: 14,
-  /** Every timeout counts towards `max_deliveries`, and a run's oldest message can be delivered again. */
+  /**
+   * Every timeout counts towards `max_deliveries`. Also, if one receive has taken several messages of a group, the
+   * oldest can be delivered again while the later ones are in flight.
+   */
   countedTimeouts: 14,
   /** Queues can push to webhooks. */
   push: 14,
@@ -95,9 +110,9 @@ export const capability = {
   jobMaintenance: 14,
   /** The cache's members count rate limits. */
   rateLimits: 14,
-  /** Nodes tell each other that they stop. */
+  /** Nodes tell each other when they are about to stop. */
   stopCoordination: 14,
-  /** A report of short memory says what holds it. */
+  /** A node's report that it is short of memory says what holds the memory. */
   memoryHolders: 14,
   /** `peers.json` keeps the IP addresses behind the peers' names. */
   rememberedAddresses: 14,
@@ -127,7 +142,10 @@ export const capability = {
   replicaCount: 16,
   /** Nodes report whether they are healthy enough to lead (rule R10). */
   healthReports: 16,
-  /** A node reports that its disk reserve is spent, so locks may go on during a shortage (rule D12). */
+  /**
+   * Nodes report when their disk reserve is used up. Until one does, a quota of new locks is allowed during a shortage
+   * (rule D12).
+   */
   lockQuota: 16,
 
   // Release 0.7.0
@@ -139,11 +157,14 @@ export const capability = {
   jobApi: 17,
   /** Shards keep the wall time, the times of dead letters and the totals that the dashboard's history shows. */
   history: 17,
-  /** A shard counts the misses of pushed messages (rule U8). */
+  /** A shard counts each pushed message's unanswered requests, its *misses* (rule U8). */
   pushMisses: 17,
   /** A page of dead letters can end at a cursor. */
   deadLetterCursors: 17,
-  /** A health report has the node's lapses and what it does not serve. */
+  /**
+   * A health report lists the recent outages of the node's links (the *lapses* of rule R10), and the services that the
+   * node cannot serve.
+   */
   healthDetails: 17,
   /** Nodes report the entries that they have applied (rule M5). */
   progressReports: 17,

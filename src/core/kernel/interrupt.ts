@@ -23,8 +23,11 @@ export class Interrupt {
 /** An `AbortSignal` or an {@link Interrupt}. */
 export type CancelSignal = Readonly<Omit<Interrupt, "abort">>;
 
-/** The client of a write that could undo a later one. Whatever makes that write wait asks here before it goes on. */
+/**
+ * The client of a write that could overwrite a newer one. Any code that delays such a write must check `isLate` before
+ * it continues.
+ */
 export interface Sender {
-  /** The client may have given up and confirmed a later write, so this one must not begin (rule Q5). */
+  /** The client may have timed out and written again, so this write must not begin (rule Q5). */
   readonly isLate: boolean;
 }

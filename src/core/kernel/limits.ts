@@ -17,7 +17,7 @@ export const limits = {
   maxSqsBatchEntries: 10,
   /** A stored message from feature level 14 on, in bytes. The escapes of an SQS envelope can double a body. */
   maxStoredBodyBytes: 2112 * 1024,
-  /** The messages that move from one queue to another in one step, and the steps that one shard has open. */
+  /** The messages in one move between queues, and the moves that one shard may have open (rule U6). */
   maxMoveMessages: 100,
   maxOpenMoves: 256,
   /** The message move tasks that a queue lists, and the source queues to which one task returns messages. */
@@ -57,7 +57,7 @@ export const limits = {
   /** Positions in all wait queues. A request for several locks takes one per lock. */
   maxWaiters: 400_000,
   maxSessions: 200_000,
-  /** Locks, and semaphores, that one renewal of a session asks about. */
+  /** The locks, and likewise the semaphores, whose holds one renewal of a session may check. */
   maxCheckedHolds: 1_000,
   /** Sessions renewed by one log entry. With the longest ids the entry still fits in `maxProposalBytes`. */
   maxKeepaliveSessions: 3_000,
@@ -67,7 +67,10 @@ export const limits = {
   idempotencyKeyKeepMs: 600_000,
   /** How long a grant with an idempotency key is kept for a retry after its client disconnects, in ms of lease time. */
   unheardGrantKeepMs: 5_000,
-  /** Retries of one granted request whose clients may still be connected. Beyond this the grant counts as delivered. */
+  /**
+   * The retries of one granted lock request that are tracked, because their clients may still be connected. With more
+   * retries the grant counts as delivered, so that a cancel no longer revokes it.
+   */
   maxToldRetries: 16,
   /** Sequence numbers between the lowest outstanding operation of a node and its newest. */
   maxOperationWindow: 65_536,
@@ -119,7 +122,7 @@ export const limits = {
   maxDedupeIds: 1_000_000,
   /** Messages in flight per queue. */
   maxInFlight: 100_000,
-  /** The turns of other messages after which a released SQS message goes before new ones (rule U10). */
+  /** The deliveries of other messages after which a released SQS message goes ahead of new ones (rule U10). */
   maxReleasedWait: 1_000,
   maxSchedulesPerQueue: 100,
   /** Queues with a push, per shard. */
@@ -139,7 +142,10 @@ export const limits = {
   /** The longest pause between two probes of an endpoint that is down, and after a `Retry-After`, in ms. */
   maxPushBackOffMs: 15_000,
   maxPushPauseMs: 600_000,
-  /** The most misses of a message that a push can be told to forgive: about a week of retries. */
+  /**
+   * The largest `free_misses` of a push: the unanswered requests for one message that do not count as failures. This
+   * allows about a week of retries.
+   */
   maxFreeMisses: 1_000,
   /** The SQS attributes and tags of one queue, in bytes of JSON. */
   maxQueueRecordBytes: 16 * 1024,
@@ -189,9 +195,9 @@ export const limits = {
   /** A step of a search ends with the item or the page that reaches either limit (rule D10). */
   maxSearchStepItems: 1_000,
   maxSearchStepBytes: 2 * 1024 * 1024,
-  /** The searches of messages for which a shard remembers the next numbers. Further ones are slower. */
+  /** The message searches for which a shard caches the upcoming message numbers. Further searches are slower. */
   maxSearchWindows: 16,
-  /** The queues that a report of the largest ones names. */
+  /** The number of queues in a shard's report of its largest queues. */
   maxLargestQueues: 5,
   /** Per shard: job queues, jobs in any state, and their bytes. */
   maxJobQueues: 10_000,
@@ -227,7 +233,9 @@ export const limits = {
   maxSubscriptionsPerQueue: 1_000,
   /** Per shard: the subscriptions of its topics, and likewise those of its queues. */
   maxShardSubscriptions: 20_000,
-  /** The earlier filters of a subscription whose events its queue has yet to get. */
+  /**
+   * The earlier filters that a subscription keeps because its queue has not yet received all events from their time.
+   */
   maxFilterChanges: 16,
   /** A read, or a delivery to a queue, stops adding events once they reach this size. */
   maxEventPageBytes: 256 * 1024,
@@ -240,18 +248,23 @@ export const limits = {
   /** Operations on cached values in one request, and bytes of values in its reply. */
   maxCacheOperations: 1_000,
   maxCacheReplyBytes: 16 * 1024 * 1024,
-  /** The clients with a near cache that a node knows, and how long it keeps the tracked copies of one that rests, in ms. */
+  /** The near-cache clients that a node tracks, and how long it keeps tracking one that has stopped polling, in ms. */
   maxBorrowers: 10_000,
   maxBorrowerRestMs: 600_000,
-  /** The values that a node has lent to near caches, and all their copies. */
+  /** The cached values of a node that have tracked copies in near caches, and the total number of those copies. */
   maxLentLines: 100_000,
   maxLoans: 1_000_000,
-  /** The recalled keys in one reply to a near cache, and those that a node remembers for one that rests. */
+  /**
+   * The recalled keys in one reply to a near cache, and those that a node remembers for a client that has given up its
+   * lease.
+   */
   maxRecalls: 2_000,
-  /** The largest value that a near cache gets unasked after a write, and all such values in one reply, in bytes. */
+  /**
+   * The largest value that a near cache gets as a refresh after a write, and all such values in one reply, in bytes.
+   */
   maxRefreshBytes: 16 * 1024,
   maxReplyRefreshBytes: 256 * 1024,
-  /** How long a client that has delayed a write keeps no copies, in ms. */
+  /** How long a client gets no tracked copies after it has delayed a write by acknowledging a recall late, in ms. */
   slowClientMs: 60_000,
 
   /** Ledger validators in one set. */
@@ -260,7 +273,10 @@ export const limits = {
   maxValidatorSets: 256,
   /** Ledger keys whose first use the cluster remembers. The oldest are forgotten. */
   maxClaimedKeys: 64,
-  /** Bytes kept from one node that has already entered the next validator set. */
+  /**
+   * The bytes of ledger frames that are buffered from one peer that has switched to the next validator set before this
+   * node.
+   */
   maxEarlyFrameBytes: 1024 * 1024,
   /** One operation of the ledger, in bytes. */
   maxLedgerOperationBytes: 64 * 1024,
@@ -318,7 +334,7 @@ export const limits = {
   maxRateLimitCost: 1_000_000_000_000,
   maxRateLimitWindowMs: 366 * 86_400_000,
 
-  /** Any later frame from a client, in bytes. */
+  /** A WebSocket frame from a client after its hello, in bytes. */
   maxRequestFrameBytes: 2 * 1024 * 1024,
   /** A connection is closed after this long without a frame or a pong, in ms. */
   connectionIdleMs: 32_000,
@@ -335,7 +351,7 @@ export const limits = {
   maxSnapshotChunkBytes: 256 * 1024,
   /** Bytes of a snapshot sent to one follower and not yet durable there. */
   maxSnapshotWindowBytes: 1024 * 1024,
-  /** The pages of a shard's checkpoints that a start verifies, in bytes. It verifies the others while it serves. */
+  /** The bytes of a shard's checkpoint pages that a node verifies at startup. It verifies the rest while it serves. */
   maxStartVerifiedBytes: 16 * 1024 * 1024,
   /** Entries and bytes covered by a snapshot that stay in the log for slightly lagging followers. */
   maxTrailingEntries: 10_000,
@@ -355,7 +371,10 @@ export const limits = {
   maxTimelineEvents: 500,
   overviewRows: 50,
   sampleMs: 500,
-  /** The charts' history: its length, the time between samples, the longest span that is no gap, and its queues. */
+  /**
+   * The history behind the dashboard's charts: its length, the time between samples, the longest time between two
+   * samples that is not drawn as a gap, and the number of queues that it covers.
+   */
   historyMs: 900_000,
   historyStepMs: 5_000,
   maxHistorySpanMs: 7_500,
@@ -376,12 +395,16 @@ export const limits = {
   /** The highest rate limit of a token, in requests per second. */
   maxTokenRate: 1_000_000,
   /**
-   * One token's requests under way on a node, and its further renewals and releases (rule R9). The first must stay below
-   * `maxLedgerRequests` and `maxObservers`, and the sum below the unreserved part of `maxOutstandingOperations`.
+   * One token's requests under way on a node, and the extra capacity for its renewals and releases (rule R9). The first
+   * must stay below `maxLedgerRequests` and `maxObservers`, and the sum below the unreserved part of
+   * `maxOutstandingOperations`.
    */
   maxTokenRequests: 7_500,
   reservedTokenRequests: 2_500,
-  /** One token's connections to a node, and the bytes of requests that they hold back together. */
+  /**
+   * One token's connections to a node, and the total bytes of their requests that the node holds back because the
+   * clients do not read their replies.
+   */
   maxTokenConnections: 10_000,
   maxTokenHeldBackBytes: 64 * 1024 * 1024,
   /** The id of a node, and a host in an address, in bytes. */

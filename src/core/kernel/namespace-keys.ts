@@ -1,10 +1,12 @@
 /**
- * What a cache key is for the hit ratio. A namespace stores each `entry` under one key, and checks it against further
- * keys. Those are `internal`, and their reads do not count.
+ * Classifies a cache key for the hit ratio. A client's cache namespace stores each `entry` under one key, and validates
+ * it by reading further keys. Those are `internal`, and their reads count as neither hits nor misses.
  */
 export type KeyKind = "plain" | "entry" | "internal";
 
-/** The clock, the generation and the tags, and the entries that `mufakat/next` keeps beside those of Next.js. */
+/**
+ * Matches a namespace's clock, generation and tags, and the entries that `mufakat/next` keeps beside those of Next.js.
+ */
 const INTERNAL = /:~(?:generation$|tag(?:-sha256)?:|clock$|key:(?:part:\d+:\d+$|parts:\[|uses-lazy$))/y;
 const ENTRY = /:~key(?:-sha256)?:/y;
 

@@ -12,7 +12,10 @@ const FULL_BYTES = limits.maxSnapshotChunkBytes / 4;
 
 /** The incremental output of a snapshot writer. */
 export type Pieces<Piece = Uint8Array> = Generator<Piece, void>;
-/** Writes a part of a state once, as it was when this function was made. Entries may be applied meanwhile. */
+/**
+ * A function that writes part of a state as it was when the function was created, even if entries have been applied
+ * since. Call it only once.
+ */
 export type Frozen<Piece = Uint8Array> = (out: BlockWriter) => Pieces<Piece>;
 
 /** Collects elements into blocks. Before each element: `if (out.isFull) yield out.take();` */

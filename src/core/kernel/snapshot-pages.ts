@@ -31,7 +31,7 @@ export interface PageExtent {
   readonly blocks: readonly number[];
 }
 
-/** A page as plain data, by which another thread finds and verifies it. */
+/** A page's location and checksum as plain data, so that another thread can read and verify the page. */
 export interface PagePlace extends PageSum {
   readonly id: number;
   /** Absent if only a stored snapshot has the page. */
@@ -138,7 +138,7 @@ function* cut(bytes: Uint8Array): Pieces {
   }
 }
 
-/** The disk space of a state's own pages. A store in memory has none of the members. */
+/** The disk usage of the file that holds a state's pages. An in-memory store omits all these members. */
 export interface PageFile {
   readonly usedBytes?: number | undefined;
   /** The size of all pages so far, including the deleted ones. */

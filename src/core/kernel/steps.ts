@@ -12,7 +12,7 @@ export function runAtOnce<Result>(steps: Steps<Result>): Result {
   }
 }
 
-/** The steps of work that is done already. */
+/** Wraps a result that is already known as `Steps` that never pause. */
 // oxlint-disable-next-line require-yield -- there is nothing to pause for
 export function* finished<Result>(result: Result): Steps<Result, never> {
   return result;

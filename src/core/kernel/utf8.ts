@@ -16,7 +16,8 @@ export function utf8Length(text: string): number {
       continue;
     }
     length += 2;
-    // A pair is two units and four bytes: two more than its units, already counted for the first.
+    // A surrogate pair has two code units and takes four bytes. The two extra bytes were added above, so skip its
+    // second unit.
     if (isPair(text, i)) i++;
   }
   return length;
@@ -93,7 +94,7 @@ export function readUtf8(source: Uint8Array, start: number, end: number): string
   const size = end - start;
   if (size > MAX_UNITS) return decodeUtf8(source, start, end);
   let hash = size;
-  // Texts of one kind mostly differ in their last characters.
+  // Hash only the last eight bytes, because similar names mostly differ at the end.
   for (let at = Math.max(start, end - 8); at < end; at++) hash = (Math.imul(hash, 31) + (source[at] as number)) | 0;
   const place = hash & (RECENT_TEXTS - 1);
   const offset = place * MAX_UNITS;

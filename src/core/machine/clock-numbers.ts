@@ -5,14 +5,17 @@
  */
 import { limits } from "../kernel/limits.ts";
 
-/** The numbers of one day, which form a generation. */
+/** The count of numbers per day. One day's range is called a *generation*. */
 export const GENERATION_STEP = 2 ** 40;
 /** 2026-01-01, UTC. */
 export const EPOCH_MS = 1_767_225_600_000;
 export const DAY_MS = 86_400_000;
 /** The clock never selects a later generation, so that a wrong clock cannot exhaust them. */
 export const LAST_CLOCK_GENERATION = limits.maxGenerations - 1_024;
-/** Each day's first numbers are left to clusters restored by release 0.1, which starts at 512 per second since 2026. */
+/**
+ * The first numbers of each day are skipped, because a cluster restored by release 0.1 may use them. That release
+ * starts at 512 times the seconds since 2026.
+ */
 const FIRST_OF_DAY = 2 ** 36;
 
 /** @returns 0 if the clock is unset, which shows as a time before 2026 */

@@ -85,7 +85,10 @@ function hashAll(hash: Hash, command: object): Hash {
   return hash.value(command);
 }
 
-/** The codes that a subsystem gives to the commands that `ReplicatedMachine` executes, and its format of a node id. */
+/**
+ * How a subsystem encodes the two commands that `ReplicatedMachine` executes itself: their type codes, and the format
+ * of the node id.
+ */
 interface CommonFormat {
   readonly registerIngress: number;
   readonly cancel: number;

@@ -156,10 +156,16 @@ export function list<Item>(item: Field<Item>, min = 0, max = Number.MAX_SAFE_INT
   };
 }
 
-/** Most formats are rare, and code of their own would only cost memory. */
+/**
+ * The uses of a struct after which it gets generated code (see `unrolled`). Most structs are rarely used, and
+ * generating code for them would only cost memory.
+ */
 const USES_BEFORE_UNROLLING = 500;
 
-/** An object with these fields. A frequent one gets faster methods later, which a copy of `read` or `write` would miss. */
+/**
+ * An object with these fields. After `USES_BEFORE_UNROLLING` uses, its `read` and `write` are replaced with faster
+ * ones. Call them through the object, because a saved reference keeps the slow version.
+ */
 export function struct<Named extends Fields>(fields: Named): Field<Values<Named>> {
   const members = Object.entries(fields).map(([key, field]) => ({ key, field }));
   const stored: StoredForm<Values<Named>> = {
@@ -197,7 +203,7 @@ export function struct<Named extends Fields>(fields: Named): Field<Values<Named>
   return format;
 }
 
-/** One object from three runs of fields, for a format that has a shared run in its middle. */
+/** Combines three groups of fields into one object, for formats that have a common group in the middle. */
 export function joined<A extends object, B extends object, C extends object>(
   first: Field<A>,
   second: Field<B>,

@@ -34,7 +34,9 @@ export interface MachineRules<T extends MachineTypes, State extends MachineState
   readonly snapshot: SnapshotCodec<T, State>;
 
   readonly traits: CommandTraits<T["command"]>;
-  /** Whether its fields or the state make a command reserved although its traits do not. */
+  /**
+   * Whether this command is a renewal in this state. It may then use the reserve, even if its type is not `reserved`.
+   */
   isRenewal?(state: State, command: T["command"]): boolean;
   /** @throws {DecodeError} */
   decode(this: void, payload: Uint8Array, featureLevel: number): Envelope<T["command"] | CommonCommand>;
@@ -150,7 +152,7 @@ export abstract class ReplicatedMachine<T extends MachineTypes, State extends Ma
     return this.state.transitions.hash;
   }
 
-  /** See `StateMachine.changes`. A restore starts it again. */
+  /** See `StateMachine.changes`. Restoring a snapshot resets the count. */
   get changes(): number {
     return this.state.transitions.count;
   }
@@ -264,7 +266,10 @@ export abstract class ReplicatedMachine<T extends MachineTypes, State extends Ma
     return undefined;
   }
 
-  /** The part of `limit` that the command may use (rule R9). It is inspected only if `used` is in the reserve. */
+  /**
+   * The part of `limit` that the command may use (rule R9). The command is checked only once `used` has reached the
+   * reserve.
+   */
   private quotaOf(limit: number, used: number, command: T["command"] | CommonCommand): number {
     const ordinary = unreserved(limit);
     if (used < ordinary) return ordinary;

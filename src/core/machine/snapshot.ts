@@ -29,7 +29,7 @@ export interface SnapshotCodec<T extends MachineTypes, State> {
   readResult(input: BlockReader): Steps<ResultOf<T>>;
   /** @param ingresses in snapshot order, so that tables can refer to them by index */
   writeTables(out: BlockWriter, state: State, ingresses: readonly IngressOf<T>[]): Pieces<Uint8Array | T["page"]>;
-  /** Fixes the tables that follow those of `writeTables`, if they can be written while the state changes. */
+  /** Captures the tables that follow those of `writeTables`, if they can be written while later entries are applied. */
   freezeTables?(state: State): Frozen<Uint8Array | T["page"]> | undefined;
   readTables(input: BlockReader, state: State, ingresses: readonly IngressOf<T>[]): Steps;
 }

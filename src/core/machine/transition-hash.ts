@@ -1,11 +1,11 @@
 /**
  * A running hash of every state change, in order (rule R8). Replicas that made the same changes have the same hash.
  *
- * It has two 32-bit lanes. Each note maps each lane one to one, so once two replicas differ, equal notes never make
- * them equal again. It does not allocate, and it is not cryptographic.
+ * It has two 32-bit lanes. Each call of `note` is a bijection on each lane, so once two replicas differ, identical
+ * later changes never make their hashes equal again. It does not allocate, and it is not cryptographic.
  */
 export class TransitionHash<Change extends number> {
-  /** The number of notes that this object has taken. It is no part of the state. */
+  /** How often `note` was called on this object. It is not part of the replicated state. */
   count = 0;
   private low = 0x2545f491;
   private high = 0x9e3779b9 | 0;

@@ -62,7 +62,7 @@ export type CommandTraits<Command extends { readonly type: string }> = Readonly<
 >;
 
 /**
- * Whether the command may use the last tenth of each limit (rule R9). That share is reserved for commands that release
+ * Whether the command may use the last tenth of each limit (rule R9). That tenth is reserved for commands that release
  * or renew something, because refusing those under load would create more load.
  */
 export function isReserved<Command extends { readonly type: string }>(

@@ -129,12 +129,12 @@ export class ControlMachine extends ReplicatedMachine<ControlTypes, ControlState
     return this.state.lastBackupAtMs;
   }
 
-  /** The first user of each ledger key. */
+  /** The data directory that first ran with each ledger key (rule P5). */
   get keyClaims(): readonly KeyClaim[] {
     return this.state.keyClaims;
   }
 
-  /** Every later token is larger. */
+  /** The highest fencing token so far. Every later one is larger. */
   get lastToken(): number {
     return this.state.lastToken;
   }

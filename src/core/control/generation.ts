@@ -10,7 +10,10 @@ import type { ControlState } from "./state.ts";
 const EPOCHS_OF_GENERATION = 2 ** 24;
 /** The rate at which a cluster may use epochs without reaching those of a cluster that starts later. */
 const EPOCHS_PER_SECOND = 128;
-/** Released nodes accept session names of up to 15 digits, so session numbers start at a fraction of the tokens. */
+/**
+ * Earlier releases accept session names of at most 15 digits, so session numbers start at the first fencing token
+ * divided by this value.
+ */
 const TOKENS_PER_SESSION = 16;
 
 /** Knowledge about the old cluster from outside the restored state. */
@@ -22,12 +25,12 @@ export interface EarlierTokens {
 }
 
 /**
- * Makes every later token larger than any token issued by a cluster that descends from this state, including tokens
- * issued after the snapshot (rules L2, M2). For example, a backup is taken at token 40, and 41 to 50 are granted
+ * Makes every later fencing token larger than any token issued by a cluster that descends from this state, including
+ * tokens issued after the snapshot (rules L2, M2). For example, a backup is taken at token 40, and 41 to 50 are granted
  * afterwards. A resource that saw 50 would refuse a restored cluster's 41 or, worse, treat a stale holder's 50 as
  * newer.
  *
- * Tokens start at the clock's number: see {@link numberAt}.
+ * Tokens start at a number that is derived from the wall clock: see {@link numberAt}.
  *
  * If the clock is behind a known token, the clock is wrong, and tokens start in the generation after that token.
  * Otherwise a restore under a clock that was set back would reuse the tokens of an earlier restore.
@@ -52,7 +55,8 @@ export function raiseGeneration(
   );
   state.firstToken = state.lastToken;
   state.restoredAtMs = Math.max(1, state.restoredAtMs, Math.floor(wallMs), earlier.takenAtMs ?? 0);
-  // Earlier releases refuse a snapshot of this level. They would let the ledger's keys sign again.
+  // Raise the level so that earlier releases refuse this snapshot. They do not know about the restore, and would let
+  // the ledger's old keys sign again.
   state.featureLevel = Math.max(state.featureLevel, capability.clockIds);
   // Raise the cache epoch too, so that no cache version is issued twice (rule C6).
   if (state.roster.epoch > 0) {

@@ -30,7 +30,8 @@ export const claimKeyCommand = commandsOf<ControlContext>()({
   execute(state, { key, incarnation }) {
     const first = state.keyClaims.find((earlier) => earlier.key === key);
     if (first !== undefined) return { type: "keyClaimed", incarnation: first.incarnation };
-    // Only the keys of a genesis are claimed, so the oldest claims belong to ledgers that have ended.
+    // Only the keys in a genesis file are claimed, so the oldest claims belong to ledgers that have ended, and can be
+    // dropped.
     state.keyClaims = [...state.keyClaims, { key, incarnation }].slice(-limits.maxClaimedKeys);
     state.transitions.note(changes.ledgerKey, hashText(key), incarnation);
     return { type: "keyClaimed", incarnation };

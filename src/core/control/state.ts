@@ -26,7 +26,7 @@ export class ControlState extends LockState {
   roster = emptyRoster;
   /** The wall time at which the newest verified backup was taken, or 0. */
   lastBackupAtMs = 0;
-  /** The first user of each ledger key, oldest first. */
+  /** The data directory that first ran with each ledger key, oldest claim first (rule P5). */
   keyClaims: readonly KeyClaim[] = [];
 
   protected noteOutcome(ingress: number, sequence: number, result: ControlResult | undefined): void {

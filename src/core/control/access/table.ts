@@ -58,7 +58,8 @@ export function accessAfter(
       return { ...table, revision, tokens: [...tokens, change.token] };
     case "adopt":
       if (hasSeen(table, change.token.id) || isVoided(table, change.token)) return table;
-      // A full table does not refuse this token, since it may be the only way to revoke the others.
+      // `maxAccessTokens` does not apply to a token from an access file, because that token may be the only way to
+      // revoke the others.
       if (adopted.length >= limits.maxAdoptedTokens) return "maxAdoptedTokens";
       return { ...table, revision, tokens: [...tokens, change.token], adopted: [...adopted, change.token.id] };
     case "revoke":

@@ -11,7 +11,7 @@ import { beginFill, cancelFill, completeFill, extendFill } from "../src/api/cach
 import { readTrackedEntry, keepEntry, nearCacheStatistics, pollRecalls } from "../src/api/cache/tracking.ts";
 import { cacheStatistics } from "../src/api/cache/statistics.ts";
 import type { OperationInput } from "../src/api/operation.ts";
-import type { CacheApi } from "../src/node/server/cache/cache-api.ts";
+import type { CacheApi } from "../src/node/server/features/cache/cache-api.ts";
 import { conditionHeaders, isNotModified, readHeaders, writeHeaders } from "./http/cache/conditions.ts";
 import { entryReply, notModified } from "./http/cache/entry-reply.ts";
 import type { Front } from "./http/exchange.ts";

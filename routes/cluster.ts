@@ -3,10 +3,10 @@ import { clusterStatus, health, nodeStatus, readiness, recordBackup, transferLea
 import { downloadBackup, readMetrics } from "../src/api/documents.ts";
 import { readsOnlyFirstBackups } from "./http/old-clients.ts";
 import { addNode, recoverShard, removeNode, setReplicas } from "../src/api/members.ts";
-import type { ApplicationDependencies } from "../src/node/server/application.ts";
-import { MOMENT_HEADER, UNAUDITED_HEADER } from "../src/node/server/backup/backup-caveats.ts";
-import { contentTypes, type TextFormat } from "../src/node/server/telemetry/exposition.ts";
-import type { Metrics } from "../src/node/server/telemetry/metrics.ts";
+import type { ApplicationDependencies } from "../src/node/server/assembly/application.ts";
+import { MOMENT_HEADER, UNAUDITED_HEADER } from "../src/node/server/features/backup/backup-caveats.ts";
+import { contentTypes, type TextFormat } from "../src/node/server/plumbing/telemetry/exposition.ts";
+import type { Metrics } from "../src/node/server/features/metrics/metrics.ts";
 import type { Front } from "./http/exchange.ts";
 import { NO_STORE } from "./http/replies.ts";
 import { documentRoute, type Route, route } from "./http/route.ts";

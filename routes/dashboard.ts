@@ -9,7 +9,7 @@ import {
   queueHistory,
   queueOverview,
 } from "../src/api/monitor.ts";
-import type { ApplicationDependencies } from "../src/node/server/application.ts";
+import type { ApplicationDependencies } from "../src/node/server/assembly/application.ts";
 import type { Front } from "./http/exchange.ts";
 import { documentRoute, type Route, route } from "./http/route.ts";
 import { type Router, routerOf } from "./http/router.ts";

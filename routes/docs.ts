@@ -1,6 +1,6 @@
 import { readDocs } from "../src/api/documents.ts";
 import { ApiError } from "../src/api/errors.ts";
-import type { ApplicationDependencies } from "../src/node/server/application.ts";
+import type { ApplicationDependencies } from "../src/node/server/assembly/application.ts";
 import type { Front } from "./http/exchange.ts";
 import { openApi } from "./http/openapi.ts";
 import { documentRoute, type Route } from "./http/route.ts";

@@ -1,6 +1,6 @@
 /** The JSON protocol of Amazon SQS. Its requests are a POST to any path, and a header names the action. */
 import { actions, otherAction, readCredentials } from "../src/api/sqs/actions.ts";
-import type { SqsCredentials } from "../src/node/server/sqs/credentials.ts";
+import type { SqsCredentials } from "../src/node/server/features/sqs/credentials.ts";
 import { type Front, HttpEndpoint } from "./http/exchange.ts";
 import { rawPath } from "./http/input.ts";
 import { closeIfSurplus } from "./http/replies.ts";

@@ -6,7 +6,7 @@ import { runCli } from "./cli/application.ts";
 import type { CliContext } from "./cli/context.ts";
 import { ignoresSignal, ProcessSignals } from "./cli/support/process-signals.ts";
 import { outputWritten, StandardStream } from "./cli/support/streams/standard-stream.ts";
-import { startNode } from "./node/server/node.ts";
+import { startNode } from "./node/server/assembly/node.ts";
 
 /** After a stop signal, how long to wait for a stalled reader of the output. */
 const LAST_OUTPUT_MS = 2_000;

@@ -1,6 +1,6 @@
 import { bench, run } from "mitata";
 import { assert } from "../../src/core/kernel/assert.ts";
-import { parseSignature, SignatureCheck, signatureFault } from "../../src/node/server/sqs/signature.ts";
+import { parseSignature, SignatureCheck, signatureFault } from "../../src/node/server/features/sqs/signature.ts";
 import { signed, sqsHeaders } from "../../test/support/sqs/signer.ts";
 
 /** Measures the check of a request with a body of 1 kB, and the headers that the AWS SDK for JavaScript signs. */

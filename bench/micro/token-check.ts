@@ -4,11 +4,11 @@ import { readEntry } from "../../src/api/cache/entries.ts";
 import { acquireLock } from "../../src/api/locks.ts";
 import { systemClock } from "../../src/node/io/clocks.ts";
 import { limits } from "../../src/core/kernel/limits.ts";
-import { AccessGate } from "../../src/node/server/access/gate.ts";
-import { ownInput } from "../../src/node/server/access/namespaces.ts";
-import { bearerHeaders } from "../../src/node/server/access/secret.ts";
-import { TokenStore } from "../../src/node/server/access/token-store.ts";
-import type { Requester } from "../../src/node/server/dispatch/handler.ts";
+import { AccessGate } from "../../src/node/server/plumbing/access/gate.ts";
+import { ownInput } from "../../src/node/server/plumbing/access/namespaces.ts";
+import { bearerHeaders } from "../../src/node/server/plumbing/access/secret.ts";
+import { TokenStore } from "../../src/node/server/plumbing/access/token-store.ts";
+import type { Requester } from "../../src/node/server/plumbing/handlers/handler.ts";
 import { GuardedApp } from "../../test/support/http/guarded-app.ts";
 
 /** Measures the check of an expiring token with four grants, in a full table. */

@@ -30,12 +30,12 @@ export function buildExecutable({ entry, outfile, target }: ExecutableOptions): 
   const defines = {
     "process.env.NODE_ENV": JSON.stringify("production"),
     MUFAKAT_EXECUTABLE: "true",
-    MUFAKAT_WORKER: JSON.stringify("./src/node/server/snapshots/snapshot-worker.ts"),
+    MUFAKAT_WORKER: JSON.stringify("./src/node/server/plumbing/snapshots/snapshot-worker.ts"),
     MUFAKAT_COMMIT: JSON.stringify(currentCommit()),
   };
   const define = Object.entries(defines).flatMap(([name, value]) => ["--define", `${name}=${value}`]);
   // A fixed root gives the worker the same path in every executable.
-  const entries = ["--root", ".", entry, "src/node/server/snapshots/snapshot-worker.ts"];
+  const entries = ["--root", ".", entry, "src/node/server/plumbing/snapshots/snapshot-worker.ts"];
   const inputs = [
     ...flags,
     ...hermetic,

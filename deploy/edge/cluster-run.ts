@@ -4,7 +4,7 @@ import { simulateByzantine } from "../../src/api/ledger/operations.ts";
 import { type Operation, waitMsOf } from "../../src/api/operation.ts";
 import type { OperationName } from "../../src/library/client/operations.ts";
 import { limits } from "../../src/core/kernel/limits.ts";
-import type { Run } from "../../src/node/server/dispatch/handler.ts";
+import type { Run } from "../../src/node/server/plumbing/handlers/handler.ts";
 import { forward, type Upstream } from "./forward.ts";
 
 const TRACE_HEADERS = ["traceparent", "tracestate"];

@@ -3,9 +3,9 @@
  * promise, and reuse the reply that was already serialized for HTTP.
  */
 import { ApiError } from "../../src/api/errors.ts";
-import type { CacheApi } from "../../src/node/server/cache/cache-api.ts";
-import { entryOutput, shownValue } from "../../src/node/server/cache/operations.ts";
-import type { Run, RunContext } from "../../src/node/server/dispatch/handler.ts";
+import type { CacheApi } from "../../src/node/server/features/cache/cache-api.ts";
+import { entryOutput, shownValue } from "../../src/node/server/features/cache/operations.ts";
+import type { Run, RunContext } from "../../src/node/server/plumbing/handlers/handler.ts";
 import { type CacheHit, ReadyReply, readyReply, rememberReply } from "../http/cache/entry-reply.ts";
 import { type CallEndpoint, printPayload } from "./call.ts";
 

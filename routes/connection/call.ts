@@ -5,11 +5,11 @@ import { printJsonParts, printJsonText } from "../../src/api/json-text.ts";
 import { isObject } from "../../src/api/text/json.ts";
 import { type CancelSignal, Interrupt, type Sender } from "../../src/core/kernel/interrupt.ts";
 import type { Refusal } from "../../src/node/admission.ts";
-import type { Stalls } from "../../src/node/server/dispatch/stalls.ts";
-import type { Requester, Run } from "../../src/node/server/dispatch/handler.ts";
-import type { Dispatcher } from "../../src/node/server/dispatch/dispatcher.ts";
-import type { Endpoint, Exchange } from "../../src/node/server/dispatch/exchange.ts";
-import { type RawInput, validated } from "../../src/node/server/dispatch/validate.ts";
+import type { Stalls } from "../../src/node/server/plumbing/dispatch/stalls.ts";
+import type { Requester, Run } from "../../src/node/server/plumbing/handlers/handler.ts";
+import type { Dispatcher } from "../../src/node/server/plumbing/dispatch/dispatcher.ts";
+import type { Endpoint, Exchange } from "../../src/node/server/plumbing/dispatch/exchange.ts";
+import { type RawInput, validated } from "../../src/node/server/plumbing/dispatch/validate.ts";
 import type { OldFrameDetector } from "./old-frame-detector.ts";
 import type { RequestFrame } from "./frames.ts";
 

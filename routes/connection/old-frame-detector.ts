@@ -1,7 +1,7 @@
 import { nodeLimits } from "../../src/node/limits.ts";
-import { type Stalls, WAITED_MS } from "../../src/node/server/dispatch/stalls.ts";
-import { type Resolvers, withResolvers } from "../../src/node/server/promises.ts";
-import type { ClientSocket } from "../../src/node/server/request-controls.ts";
+import { type Stalls, WAITED_MS } from "../../src/node/server/plumbing/dispatch/stalls.ts";
+import { type Resolvers, withResolvers } from "../../src/node/server/plumbing/base/promises.ts";
+import type { ClientSocket } from "../../src/node/server/plumbing/http/request-controls.ts";
 
 /** A probe ends after this many pings, because on a slow link no pong ever returns quickly. */
 const MAX_PROBE_PINGS = 3;

@@ -1,7 +1,7 @@
 import { type Attachment, FrameBuilder } from "../../src/api/binary-frame.ts";
 import { WAITING } from "../../src/api/connection.ts";
 import { nodeLimits } from "../../src/node/limits.ts";
-import type { ClientSocket, WireFrame } from "../../src/node/server/request-controls.ts";
+import type { ClientSocket, WireFrame } from "../../src/node/server/plumbing/http/request-controls.ts";
 import type { Call, Printed } from "./call.ts";
 
 interface OutboxEvents {

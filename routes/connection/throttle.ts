@@ -1,6 +1,6 @@
 import { nodeLimits } from "../../src/node/limits.ts";
-import { type Intake, MAX_INSPECTED_BYTES } from "../../src/node/server/memory/intake.ts";
-import type { ClientSocket, WireFrame } from "../../src/node/server/request-controls.ts";
+import { type Intake, MAX_INSPECTED_BYTES } from "../../src/node/server/plumbing/memory/intake.ts";
+import type { ClientSocket, WireFrame } from "../../src/node/server/plumbing/http/request-controls.ts";
 
 /** The total length of the waiting frames that start in one turn. It is about one read of the socket. */
 const TURN_LENGTH = 512 * 1024;

@@ -9,12 +9,12 @@ import { limits } from "../../src/core/kernel/limits.ts";
 import { utf8Length } from "../../src/core/kernel/utf8.ts";
 import type { Refusal } from "../../src/node/admission.ts";
 import { nodeLimits } from "../../src/node/limits.ts";
-import type { Stalls } from "../../src/node/server/dispatch/stalls.ts";
-import type { Requester, Run } from "../../src/node/server/dispatch/handler.ts";
-import type { Dispatcher } from "../../src/node/server/dispatch/dispatcher.ts";
-import type { Endpoint, Exchange } from "../../src/node/server/dispatch/exchange.ts";
-import type { RawInput } from "../../src/node/server/dispatch/validate.ts";
-import { isEndedByStop, untilStop } from "../../src/node/server/dispatch/waits.ts";
+import type { Stalls } from "../../src/node/server/plumbing/dispatch/stalls.ts";
+import type { Requester, Run } from "../../src/node/server/plumbing/handlers/handler.ts";
+import type { Dispatcher } from "../../src/node/server/plumbing/dispatch/dispatcher.ts";
+import type { Endpoint, Exchange } from "../../src/node/server/plumbing/dispatch/exchange.ts";
+import type { RawInput } from "../../src/node/server/plumbing/dispatch/validate.ts";
+import { isEndedByStop, untilStop } from "../../src/node/server/plumbing/dispatch/waits.ts";
 import { bearerToken, type Guard, hasTls } from "./guard.ts";
 import {
   badHeader,

@@ -5,7 +5,7 @@ import type { Payload } from "../../src/api/operation.ts";
 import type { JsonPlaces } from "../../src/api/text/json-split.ts";
 import { isObject, readJson, scanJson } from "../../src/api/text/json.ts";
 import { nodeLimits } from "../../src/node/limits.ts";
-import type { RawInput } from "../../src/node/server/dispatch/validate.ts";
+import type { RawInput } from "../../src/node/server/plumbing/dispatch/validate.ts";
 import { limits } from "../../src/core/kernel/limits.ts";
 import { TextError, withoutMark } from "../../src/api/text/decode.ts";
 

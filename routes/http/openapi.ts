@@ -3,7 +3,7 @@ import { downloadBackup, readMetrics } from "../../src/api/documents.ts";
 import { type ErrorCode, errorCodes } from "../../src/api/errors.ts";
 import { examples } from "../../src/api/examples.ts";
 import type { Operation } from "../../src/api/operation.ts";
-import { version } from "../../src/node/server/version.ts";
+import { version } from "../../src/node/server/plumbing/base/version.ts";
 import { shownPattern } from "./input.ts";
 import type { Route } from "./route.ts";
 import { type Schema, SharedSchemas } from "./shared-schemas.ts";

@@ -1,5 +1,5 @@
 import { type ApiError, closesSocket, suggestsRetry } from "../../src/api/errors.ts";
-import type { Dispatcher } from "../../src/node/server/dispatch/dispatcher.ts";
+import type { Dispatcher } from "../../src/node/server/plumbing/dispatch/dispatcher.ts";
 import { bearerToken, challengeOf } from "./guard.ts";
 import type { Controls } from "./route.ts";
 

@@ -1,7 +1,7 @@
 import type { Operation, OperationInput } from "../../src/api/operation.ts";
-import type { RequestControls } from "../../src/node/server/request-controls.ts";
-import type { Requester, Run, RunContext } from "../../src/node/server/dispatch/handler.ts";
-import type { RawInput } from "../../src/node/server/dispatch/validate.ts";
+import type { RequestControls } from "../../src/node/server/plumbing/http/request-controls.ts";
+import type { Requester, Run, RunContext } from "../../src/node/server/plumbing/handlers/handler.ts";
+import type { RawInput } from "../../src/node/server/plumbing/dispatch/validate.ts";
 
 /** How an operation maps to HTTP. */
 export interface Route extends RouteOptions {

@@ -1,8 +1,8 @@
 import { ApiError } from "../../src/api/errors.ts";
 import type { Operation } from "../../src/api/operation.ts";
 import { nodeLimits } from "../../src/node/limits.ts";
-import { type Intake, MAX_INSPECTED_BYTES } from "../../src/node/server/memory/intake.ts";
-import { withResolvers } from "../../src/node/server/promises.ts";
+import { type Intake, MAX_INSPECTED_BYTES } from "../../src/node/server/plumbing/memory/intake.ts";
+import { withResolvers } from "../../src/node/server/plumbing/base/promises.ts";
 import { bodyBytes } from "./input.ts";
 
 /**

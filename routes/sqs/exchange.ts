@@ -1,9 +1,9 @@
 import type { ApiError } from "../../src/api/errors.ts";
 import { sqsErrorResponse, sqsResponse } from "../../src/api/sqs/replies.ts";
 import { limits } from "../../src/core/kernel/limits.ts";
-import type { TokenProof } from "../../src/node/server/dispatch/handler.ts";
-import type { RawInput } from "../../src/node/server/dispatch/validate.ts";
-import type { SqsCredentials } from "../../src/node/server/sqs/credentials.ts";
+import type { TokenProof } from "../../src/node/server/plumbing/handlers/handler.ts";
+import type { RawInput } from "../../src/node/server/plumbing/dispatch/validate.ts";
+import type { SqsCredentials } from "../../src/node/server/features/sqs/credentials.ts";
 import { type HttpEndpoint, HttpExchange } from "../http/exchange.ts";
 import { bodyFields } from "../http/input.ts";
 import type { Controls } from "../http/route.ts";

@@ -15,7 +15,7 @@ import {
 } from "@stricli/core";
 import { StartError } from "../core/kernel/start-error.ts";
 import { messageOf } from "../core/kernel/thrown.ts";
-import { version } from "../node/server/version.ts";
+import { version } from "../node/server/plumbing/base/version.ts";
 import { auditRoutes } from "./commands/audit.ts";
 import { backupCommand } from "./commands/backup.ts";
 import { backupsRoutes } from "./commands/backups.ts";

@@ -1,5 +1,5 @@
 import type { CommandContext, StricliProcess } from "@stricli/core";
-import type { StartNode } from "../node/server/running-node.ts";
+import type { StartNode } from "../node/server/assembly/running-node.ts";
 import type { Environment } from "../node/settings/settings.ts";
 
 /** A command's access to the process. `main.ts` supplies the real implementation, and tests supply fakes. */

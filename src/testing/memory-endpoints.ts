@@ -1,7 +1,7 @@
 import { messageOf } from "../core/kernel/thrown.ts";
 import { onAbort } from "../library/client/abort.ts";
-import { withResolvers } from "../node/server/promises.ts";
-import type { Endpoints, PushReply, PushRequest } from "../node/server/push/endpoints.ts";
+import { withResolvers } from "../node/server/plumbing/base/promises.ts";
+import type { Endpoints, PushReply, PushRequest } from "../node/server/features/push/endpoints.ts";
 import type { MemoryClock } from "./memory-clock.ts";
 import type { RunningHandlers } from "./running-handlers.ts";
 

@@ -12,7 +12,7 @@ import { limits } from "../core/kernel/limits.ts";
 import { appendProgram } from "../core/ledger/appending.ts";
 import type { ExecutedCertificate } from "../core/pbft/types.ts";
 import type { NodeFacts } from "../core/raft/types.ts";
-import { LedgerService } from "../node/server/ledger/ledger-service.ts";
+import { LedgerService } from "../node/server/features/ledger/ledger-service.ts";
 
 /** `crypto.hash` is faster, but needs Node 20.12. */
 const sha256: Sha256 = (bytes) => createHash("sha256").update(bytes).digest();

@@ -8,16 +8,16 @@ import { finished, runAtOnce } from "../core/kernel/steps.ts";
 import { QueueMachine } from "../core/queue/queue-machine.ts";
 import type { NodeFacts } from "../core/raft/types.ts";
 import { assembleNode, type AssemblyDependencies } from "../node/server/assembly/assemble-node.ts";
-import type { NodeStatus } from "../node/server/cluster/control-group.ts";
-import type { HostedGroups } from "../node/server/cluster/hosted-groups.ts";
-import { clusterId, firstConfiguration } from "../node/server/cluster/membership.ts";
+import type { NodeStatus } from "../node/server/plumbing/groups/control-group.ts";
+import type { HostedGroups } from "../node/server/plumbing/groups/hosted-groups.ts";
+import { clusterId, firstConfiguration } from "../node/server/plumbing/groups/membership.ts";
 import type { MemoryClock } from "./memory-clock.ts";
 import { openMemoryLedger } from "./memory-ledger.ts";
 import { emptySnapshots, journal, MemoryLog, snapshotLimits } from "./memory-storage.ts";
-import type { CacheApi } from "../node/server/cache/cache-api.ts";
-import type { Run } from "../node/server/dispatch/handler.ts";
-import { createRun } from "../node/server/dispatch/run.ts";
-import type { Endpoints } from "../node/server/push/endpoints.ts";
+import type { CacheApi } from "../node/server/features/cache/cache-api.ts";
+import type { Run } from "../node/server/plumbing/handlers/handler.ts";
+import { createRun } from "../node/server/plumbing/dispatch/run.ts";
+import type { Endpoints } from "../node/server/features/push/endpoints.ts";
 
 /** Appears in status reports and errors. Nothing listens there. */
 export const ADDRESS = { host: "memory.invalid", port: 8001 };

@@ -1,8 +1,8 @@
 import { Connections } from "../../routes/connection/connections.ts";
 import { registry } from "../../routes/registry.ts";
 import type { Socket, SocketClass } from "../library/client/socket-transport.ts";
-import type { ClientSocket, SocketHandler, WireFrame } from "../node/server/request-controls.ts";
-import { Dispatcher } from "../node/server/dispatch/dispatcher.ts";
+import type { ClientSocket, SocketHandler, WireFrame } from "../node/server/plumbing/http/request-controls.ts";
+import { Dispatcher } from "../node/server/plumbing/dispatch/dispatcher.ts";
 import type { MemoryClock } from "./memory-clock.ts";
 import type { MemoryNode } from "./memory-node.ts";
 

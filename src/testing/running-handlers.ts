@@ -3,7 +3,7 @@ import type { Queue } from "../library/client/queue.ts";
 import type { Job } from "../library/client/queue/delivery.ts";
 import type { Topic } from "../library/client/topic.ts";
 import { refuseGenerator } from "../library/client/values.ts";
-import { withResolvers } from "../node/server/promises.ts";
+import { withResolvers } from "../node/server/plumbing/base/promises.ts";
 
 interface Running {
   readonly queue: string;

@@ -15,7 +15,7 @@ import type { AccessChange, AccessToken } from "../../src/core/control/access/ta
 import type { ControlCommand } from "../../src/core/control/types.ts";
 import type { MachineEntry } from "../../src/core/machine/types.ts";
 import type { QueueCommand } from "../../src/core/queue/commands.ts";
-import { adminToken } from "../../src/node/server/access/secret.ts";
+import { adminToken } from "../../src/node/server/plumbing/access/secret.ts";
 import {
   BOUNDS_COMMANDS,
   COMMANDS,

@@ -1,7 +1,7 @@
 import { copyFileSync, cpSync, existsSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { Prng } from "../../src/core/kernel/prng.ts";
-import { version } from "../../src/node/server/version.ts";
+import { version } from "../../src/node/server/plumbing/base/version.ts";
 import { NamespaceNetwork } from "../support/cluster/namespace-network.ts";
 import { NodeChoice } from "../support/cluster/node-choice.ts";
 import { type Program, ProcessCluster } from "../support/cluster/process-cluster.ts";

@@ -1,5 +1,5 @@
 import { join } from "node:path";
-import { GENESIS_FILE, secretsFile, writeGenesis } from "../../../src/node/server/ledger/genesis.ts";
+import { GENESIS_FILE, secretsFile, writeGenesis } from "../../../src/node/server/features/ledger/genesis.ts";
 import { eventually } from "../../../test/support/eventually.ts";
 import { jsonBodyOfSize, structuredBody } from "../clients/body.ts";
 import type { Rate } from "../clients/closed-loop.ts";

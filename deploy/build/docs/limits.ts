@@ -2,7 +2,7 @@ import { libraryLimits } from "../../../src/library/limits.ts";
 import { peerTimings } from "../../../src/node/io/peer/options.ts";
 import { limits } from "../../../src/core/kernel/limits.ts";
 import { nodeLimits } from "../../../src/node/limits.ts";
-import { CLIENT_LIMITS } from "../../../src/node/server/telemetry/http-statistics.ts";
+import { CLIENT_LIMITS } from "../../../src/node/server/plumbing/telemetry/http-statistics.ts";
 import { code, generatedFrom, table } from "./markdown.ts";
 
 const values = { ...limits, ...nodeLimits, ...libraryLimits, handshakeTimeoutMs: peerTimings.handshakeTimeoutMs };

@@ -1,7 +1,7 @@
 import { join } from "node:path";
 import { connect } from "../../../src/library/client/connect.ts";
-import { bearerHeaders } from "../../../src/node/server/access/secret.ts";
-import { tlsFileName } from "../../../src/node/server/configuration.ts";
+import { bearerHeaders } from "../../../src/node/server/plumbing/access/secret.ts";
+import { tlsFileName } from "../../../src/node/server/plumbing/base/configuration.ts";
 import { nodeSettings } from "../../../src/node/settings/definitions.ts";
 import { ProcessCluster, sourceProgram } from "../../../test/support/cluster/process-cluster.ts";
 import { eventually } from "../../../test/support/eventually.ts";

@@ -27,7 +27,7 @@ function buildProgram(folder: string): void {
   };
   const define = Object.entries(defines).flatMap(([name, value]) => ["--define", `${name}=${JSON.stringify(value)}`]);
   const form = ["--target=bun", "--minify-syntax", "--minify-whitespace", "--entry-naming=[name].[ext]"];
-  const entries = ["src/main.ts", "src/node/server/snapshots/snapshot-worker.ts"];
+  const entries = ["src/main.ts", "src/node/server/plumbing/snapshots/snapshot-worker.ts"];
   output(process.execPath, "build", ...form, ...define, ...entries, "--outdir", join(folder, BUNDLE));
 }
 

@@ -31,7 +31,9 @@ if (import.meta.main) {
   if (errors.length > 0) {
     console.error(errors.join("\n"));
     console.error("This code ships in the library, so it must run on Node 20.");
-    console.error("src/core/kernel/portable.ts and src/node/server/promises.ts have replacements for newer built-ins.");
+    console.error(
+      "src/core/kernel/portable.ts and src/node/server/plumbing/base/promises.ts have replacements for newer built-ins.",
+    );
     process.exitCode = 1;
   }
 }

@@ -2,8 +2,8 @@ import { ApiError } from "../../../src/api/errors.ts";
 import type { Operation } from "../../../src/api/operation.ts";
 import { cacheDirectives, deltaSeconds } from "../../../src/api/text/cache-control.ts";
 import { limits } from "../../../src/core/kernel/limits.ts";
-import type { Run, RunContext } from "../../../src/node/server/dispatch/handler.ts";
-import type { RawInput } from "../../../src/node/server/dispatch/validate.ts";
+import type { Run, RunContext } from "../../../src/node/server/plumbing/handlers/handler.ts";
+import type { RawInput } from "../../../src/node/server/plumbing/dispatch/validate.ts";
 import { add, badHeader } from "../input.ts";
 
 /** Header descriptions for the OpenAPI document. */

@@ -1,6 +1,6 @@
 import { isJsonType } from "../../../src/api/cache/content.ts";
 import { cacheStateOf, sourceOf } from "../../../src/api/cache/words.ts";
-import type { CacheApi } from "../../../src/node/server/cache/cache-api.ts";
+import type { CacheApi } from "../../../src/node/server/features/cache/cache-api.ts";
 
 export type CacheHit = Awaited<ReturnType<CacheApi["read"]>>;
 export type Written = Awaited<ReturnType<CacheApi["backend"]["write"]>>;

@@ -1,11 +1,11 @@
 import { JsonText } from "../../../src/api/json-text.ts";
 import { isSqsRequest } from "../../../src/api/sqs/replies.ts";
 import { limits } from "../../../src/core/kernel/limits.ts";
-import type { CacheApi } from "../../../src/node/server/cache/cache-api.ts";
-import { keptValue } from "../../../src/node/server/cache/operations.ts";
-import type { Run } from "../../../src/node/server/dispatch/handler.ts";
-import type { Dispatcher } from "../../../src/node/server/dispatch/dispatcher.ts";
-import type { RawInput } from "../../../src/node/server/dispatch/validate.ts";
+import type { CacheApi } from "../../../src/node/server/features/cache/cache-api.ts";
+import { keptValue } from "../../../src/node/server/features/cache/operations.ts";
+import type { Run } from "../../../src/node/server/plumbing/handlers/handler.ts";
+import type { Dispatcher } from "../../../src/node/server/plumbing/dispatch/dispatcher.ts";
+import type { RawInput } from "../../../src/node/server/plumbing/dispatch/validate.ts";
 import { type HttpEndpoint, HttpExchange } from "../exchange.ts";
 import { bearerToken, hasTls } from "../guard.ts";
 import { addAll, bodyFields } from "../input.ts";

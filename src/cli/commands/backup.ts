@@ -3,10 +3,10 @@ import { dirname } from "node:path";
 import type { ErrorBody } from "../../api/errors.ts";
 import { BackupError, EncryptedBackupError } from "../../core/wal/backup-error.ts";
 import { capability } from "../../core/kernel/feature-level.ts";
-import type { NodeTarget } from "../../node/server/outgoing/node-client.ts";
-import { clearBackupWarnings } from "../../node/server/backup/describe-backup.ts";
-import type { Progress } from "../../node/server/backup/bootstrap-cluster.ts";
-import { deleteOlderBackups, nameBackup, takeFromOutbox } from "../../node/server/backup/retention.ts";
+import type { NodeTarget } from "../../node/server/plumbing/outgoing/node-client.ts";
+import { clearBackupWarnings } from "../../node/server/features/backup/describe-backup.ts";
+import type { Progress } from "../../node/server/features/backup/bootstrap-cluster.ts";
+import { deleteOlderBackups, nameBackup, takeFromOutbox } from "../../node/server/features/backup/retention.ts";
 import {
   type Encoder,
   NoBackupError,
@@ -15,7 +15,7 @@ import {
   type SavedBackup,
   streamBackup,
   verifyStored,
-} from "../../node/server/backup/save-backup.ts";
+} from "../../node/server/features/backup/save-backup.ts";
 import { STANDARD_STREAM } from "../../api/text/read-file.ts";
 import { encryptWith } from "../support/age/encrypt.ts";
 import { readRecipients } from "../support/age/key-files.ts";

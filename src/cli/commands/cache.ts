@@ -4,7 +4,7 @@ import { isJsonType } from "../../api/cache/content.ts";
 import { deleteEntry, writeContent } from "../../api/cache/entries.ts";
 import { messageOf } from "../../core/kernel/thrown.ts";
 import type { Output } from "../../library/client/operations.ts";
-import { callNode, type NodeTarget } from "../../node/server/outgoing/node-client.ts";
+import { callNode, type NodeTarget } from "../../node/server/plumbing/outgoing/node-client.ts";
 import { CliError, type CliErrorCode, errorText } from "../support/cli-error.ts";
 import { surveyCluster } from "../support/cluster/survey.ts";
 import { exitCode } from "../support/exit-code.ts";

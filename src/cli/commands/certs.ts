@@ -5,15 +5,15 @@ import { DAY_MS, wholeUnitsOf } from "../../api/text/duration.ts";
 import { isWildcard } from "../../api/text/addresses.ts";
 import { shellWord } from "../../api/text/shell-word.ts";
 import { StartError } from "../../core/kernel/start-error.ts";
-import { APPLE_MAX_DAYS } from "../../node/server/tls/client-objections.ts";
+import { APPLE_MAX_DAYS } from "../../node/server/plumbing/tls/client-objections.ts";
 import {
   type CertificateDescription,
   describeCertificates,
   tlsSourceOf,
-} from "../../node/server/tls/describe-files.ts";
-import { expiryOfPeriod, expiryWarning } from "../../node/server/tls/expiry.ts";
-import { CA_DAYS, issueCertificate, renewCertificates } from "../../node/server/tls/key-directory.ts";
-import { renewalAdvice } from "../../node/server/tls/node-certificate.ts";
+} from "../../node/server/plumbing/tls/describe-files.ts";
+import { expiryOfPeriod, expiryWarning } from "../../node/server/plumbing/tls/expiry.ts";
+import { CA_DAYS, issueCertificate, renewCertificates } from "../../node/server/plumbing/tls/key-directory.ts";
+import { renewalAdvice } from "../../node/server/plumbing/tls/node-certificate.ts";
 import { checkName, splitList } from "../../node/settings/addresses.ts";
 import type { CliContext } from "../context.ts";
 import { exitCode } from "../support/exit-code.ts";

@@ -7,7 +7,7 @@ import { isLoopback, readHostPort } from "../../api/text/addresses.ts";
 import { StartError } from "../../core/kernel/start-error.ts";
 import { memberUrl } from "../../library/client/member-url.ts";
 import { nodeLimits } from "../../node/limits.ts";
-import type { NodeTarget } from "../../node/server/outgoing/node-client.ts";
+import type { NodeTarget } from "../../node/server/plumbing/outgoing/node-client.ts";
 import { ANSWER_MS, chooseNode, firstNode } from "../support/cluster/choose-node.ts";
 import { CliError } from "../support/cli-error.ts";
 import { queryStatus, submitChange } from "../support/cluster/cluster-client.ts";

@@ -1,6 +1,6 @@
 import { messageOf } from "../../core/kernel/thrown.ts";
-import { httpRequest, tlsFault } from "../../node/server/outgoing/http-request.ts";
-import type { NodeTarget } from "../../node/server/outgoing/node-client.ts";
+import { httpRequest, tlsFault } from "../../node/server/plumbing/outgoing/http-request.ts";
+import type { NodeTarget } from "../../node/server/plumbing/outgoing/node-client.ts";
 import type { Environment } from "../../node/settings/settings.ts";
 import { exitCode } from "../support/exit-code.ts";
 import { caFlag, type TargetFlags, urlFlag } from "../support/definition/flags.ts";

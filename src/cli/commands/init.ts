@@ -2,8 +2,13 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { limits } from "../../core/kernel/limits.ts";
 import { StartError } from "../../core/kernel/start-error.ts";
-import { TOKEN_FILE, writeFirstToken } from "../../node/server/access/first-token.ts";
-import { ACCESS_FILE, DEFAULT_CLUSTER_NAME, SQS_KEY_FILE, tlsFileName } from "../../node/server/configuration.ts";
+import { TOKEN_FILE, writeFirstToken } from "../../node/server/plumbing/access/first-token.ts";
+import {
+  ACCESS_FILE,
+  DEFAULT_CLUSTER_NAME,
+  SQS_KEY_FILE,
+  tlsFileName,
+} from "../../node/server/plumbing/base/configuration.ts";
 import {
   GENESIS_FILE,
   hasGenesis,
@@ -11,17 +16,17 @@ import {
   readGenesis,
   secretsFile,
   writeGenesis,
-} from "../../node/server/ledger/genesis.ts";
-import { CREATED } from "../../node/server/ledger/key-use.ts";
-import { writeSqsKey } from "../../node/server/sqs/key.ts";
+} from "../../node/server/features/ledger/genesis.ts";
+import { CREATED } from "../../node/server/features/ledger/key-use.ts";
+import { writeSqsKey } from "../../node/server/features/sqs/key.ts";
 import {
   CA_FILE,
   CA_KEY_FILE,
   type NodeHosts,
   writeCertificates,
   writing,
-} from "../../node/server/tls/key-directory.ts";
-import { readNodeCertificate } from "../../node/server/tls/node-certificate.ts";
+} from "../../node/server/plumbing/tls/key-directory.ts";
+import { readNodeCertificate } from "../../node/server/plumbing/tls/node-certificate.ts";
 import { certificateFlags, warnOfDays } from "./certs.ts";
 import {
   chosenStatefulSet,
@@ -40,7 +45,7 @@ import type { HostPort } from "../../api/text/addresses.ts";
 import { shellWord } from "../../api/text/shell-word.ts";
 import { printable, programName } from "../support/streams/output.ts";
 import { command } from "../support/definition/command.ts";
-import { keptKeyWarnings } from "../../node/server/tls/kept-keys.ts";
+import { keptKeyWarnings } from "../../node/server/features/ledger/kept-keys.ts";
 
 const DEFAULT_REPLICAS = 3;
 

@@ -2,9 +2,9 @@
 import { join } from "node:path";
 import type { HostPort } from "../../api/text/addresses.ts";
 import { capability, supports } from "../../core/kernel/feature-level.ts";
-import { ACCESS_FILE, SQS_KEY_FILE, tlsFileName } from "../../node/server/configuration.ts";
-import { carryFiles } from "../../node/server/ledger/carry-files.ts";
-import { type EntryRange, rangesText } from "../../node/server/ledger/entry-range.ts";
+import { ACCESS_FILE, SQS_KEY_FILE, tlsFileName } from "../../node/server/plumbing/base/configuration.ts";
+import { carryFiles } from "../../node/server/features/ledger/carry-files.ts";
+import { type EntryRange, rangesText } from "../../node/server/features/ledger/entry-range.ts";
 import {
   type LedgerEnd,
   GENESIS_FILE,
@@ -15,7 +15,7 @@ import {
   readSecrets,
   secretsFile,
   writeGenesis,
-} from "../../node/server/ledger/genesis.ts";
+} from "../../node/server/features/ledger/genesis.ts";
 import { parseHostPort, parsePeers } from "../../node/settings/addresses.ts";
 import { checkWorkingDirectory } from "../../node/settings/working-directory.ts";
 import { shellWord } from "../../api/text/shell-word.ts";

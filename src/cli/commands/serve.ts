@@ -1,11 +1,11 @@
 import { formatHostPort } from "../../api/text/addresses.ts";
 import { StartError } from "../../core/kernel/start-error.ts";
 import type { NodeConfiguration } from "../../node/server/assembly/configuration.ts";
-import { checkStart } from "../../node/server/startup/check-start.ts";
-import type { StartPlan } from "../../node/server/startup/cluster-bootstrap.ts";
-import { DEFAULT_CACHE, NO_SECURITY } from "../../node/server/configuration.ts";
-import type { RedisProbe, RedisProbes } from "../../node/server/queues/redis/probe.ts";
-import type { RunningNode } from "../../node/server/running-node.ts";
+import { checkStart } from "../../node/server/assembly/startup/check-start.ts";
+import type { StartPlan } from "../../node/server/assembly/startup/cluster-bootstrap.ts";
+import { DEFAULT_CACHE, NO_SECURITY } from "../../node/server/plumbing/base/configuration.ts";
+import type { RedisProbe, RedisProbes } from "../../node/server/features/queues/redis/probe.ts";
+import type { RunningNode } from "../../node/server/assembly/running-node.ts";
 import { CliError, supervised } from "../support/cli-error.ts";
 import { nodeSettings } from "../../node/settings/definitions.ts";
 import { configFlag, flagsOf, SETTINGS_HELP } from "../support/definition/setting-flags.ts";

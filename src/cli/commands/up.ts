@@ -1,5 +1,5 @@
-import { memoryLimitBytes } from "../../node/server/memory/limit.ts";
-import { surveyData } from "../../node/server/startup/data-survey.ts";
+import { memoryLimitBytes } from "../../node/server/plumbing/memory/limit.ts";
+import { surveyData } from "../../node/server/assembly/startup/data-survey.ts";
 import { supervised } from "../support/cli-error.ts";
 import { clusterSettings } from "../../node/settings/definitions.ts";
 import { configFlag, flagsOf, SETTINGS_HELP } from "../support/definition/setting-flags.ts";

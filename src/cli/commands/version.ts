@@ -1,5 +1,5 @@
 /** The `version` and `licenses` commands. */
-import { commit, version } from "../../node/server/version.ts";
+import { commit, version } from "../../node/server/plumbing/base/version.ts";
 import { notices } from "./licenses/notices.ts" with { type: "macro" };
 import { command } from "../support/definition/command.ts";
 

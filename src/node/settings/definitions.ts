@@ -7,7 +7,7 @@ import {
   DEFAULT_CLUSTER_NAME,
   DEFAULT_IDLE_SECONDS,
   DEFAULT_METRICS_QUEUES,
-} from "../server/configuration.ts";
+} from "../server/plumbing/base/configuration.ts";
 import type { SettingDefinitions } from "./setting.ts";
 
 const SAME_EVERYWHERE = "Must match on all nodes.";

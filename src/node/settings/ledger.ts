@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { type HostPort, isLoopback } from "../../api/text/addresses.ts";
 import { StartError } from "../../core/kernel/start-error.ts";
 import type { NodeConfiguration } from "../server/assembly/configuration.ts";
-import { type LedgerGenesis, readGenesis, readLedgerIdentity, secretsFile } from "../server/ledger/genesis.ts";
+import { type LedgerGenesis, readGenesis, readLedgerIdentity, secretsFile } from "../server/features/ledger/genesis.ts";
 import { parseHostPort } from "./addresses.ts";
 import type { NodeSettings } from "./settings.ts";
 

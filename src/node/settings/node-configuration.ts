@@ -2,9 +2,9 @@ import { formatHostPort, type HostPort, isLoopback, isWildcard } from "../../api
 import { limits } from "../../core/kernel/limits.ts";
 import { StartError } from "../../core/kernel/start-error.ts";
 import type { NodeConfiguration } from "../server/assembly/configuration.ts";
-import type { SecurityConfiguration } from "../server/configuration.ts";
-import { AllowedTargets } from "../server/push/allowed-targets.ts";
-import { hasNodeData } from "../server/startup/data-survey.ts";
+import type { SecurityConfiguration } from "../server/plumbing/base/configuration.ts";
+import { AllowedTargets } from "../server/features/push/allowed-targets.ts";
+import { hasNodeData } from "../server/assembly/startup/data-survey.ts";
 import {
   checkName,
   droppedUrlParts,

@@ -9,9 +9,9 @@ import {
   type SecurityConfiguration,
   SQS_KEY_FILE,
   tlsFileName,
-} from "../server/configuration.ts";
-import { checkToken, readTokenFile } from "../server/outgoing/credentials.ts";
-import { tlsPaths } from "../server/tls/tls-paths.ts";
+} from "../server/plumbing/base/configuration.ts";
+import { checkToken, readTokenFile } from "../server/plumbing/outgoing/credentials.ts";
+import { tlsPaths } from "../server/plumbing/tls/tls-paths.ts";
 import { readFileWithin } from "../../api/text/read-file.ts";
 import { shellWord } from "../../api/text/shell-word.ts";
 import { listenAddress } from "./addresses.ts";

@@ -1,8 +1,8 @@
 /** Reads the settings for Redis and the cache backend. */
 import { StartError } from "../../core/kernel/start-error.ts";
 import type { NodeConfiguration } from "../server/assembly/configuration.ts";
-import type { CacheConfiguration } from "../server/configuration.ts";
-import { parseRedisUrl } from "../server/queues/redis/redis-url.ts";
+import type { CacheConfiguration } from "../server/plumbing/base/configuration.ts";
+import { parseRedisUrl } from "../server/plumbing/redis/redis-url.ts";
 import type { forwardedSettings } from "./definitions.ts";
 import { type Environment, findVariable, type Setting, type Settings } from "./settings.ts";
 

@@ -1,5 +1,5 @@
 import { StartError } from "../../core/kernel/start-error.ts";
-import { readOtelVariables } from "../server/telemetry/tracing/variables.ts";
+import { readOtelVariables } from "../server/plumbing/telemetry/tracing/variables.ts";
 import type { Environment, Setting } from "./settings.ts";
 
 export interface TraceExport {

@@ -1,6 +1,6 @@
 /** Finds the settings that have no effect without another one. */
 import type { NodeConfiguration } from "../server/assembly/configuration.ts";
-import { NO_SECURITY } from "../server/configuration.ts";
+import { NO_SECURITY } from "../server/plumbing/base/configuration.ts";
 import { type forwardedSettings, nodeSettings } from "./definitions.ts";
 import type { NodeSettings, Setting } from "./settings.ts";
 import type { StoreSettings } from "./stores.ts";

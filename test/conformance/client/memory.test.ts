@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
-import { readGenesis } from "../../../src/node/server/ledger/genesis.ts";
+import { readGenesis } from "../../../src/node/server/features/ledger/genesis.ts";
 import { type MemoryCluster, memoryCluster } from "../../../src/testing/index.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
 import { clientSuites } from "./subject.ts";

@@ -1,4 +1,4 @@
-import type { QueueBackend } from "../../../src/node/server/queues/backend.ts";
+import type { QueueBackend } from "../../../src/node/server/features/queues/backend.ts";
 
 /** Wraps a backend and overrides some of its methods. */
 export function alteredBackend(backend: QueueBackend, changes: Partial<QueueBackend>): QueueBackend {

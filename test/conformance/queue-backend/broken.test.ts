@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import type { QueueBackend } from "../../../src/node/server/queues/backend.ts";
+import type { QueueBackend } from "../../../src/node/server/features/queues/backend.ts";
 import { localQueues } from "../../support/queues/local-queues.ts";
 import { alteredBackend } from "./altered-backend.ts";
 import { brokenControlling } from "./broken/controlling.ts";

@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, describe, test } from "bun:test";
-import type { QueueBackend } from "../../../src/node/server/queues/backend.ts";
+import type { QueueBackend } from "../../../src/node/server/features/queues/backend.ts";
 import type { QueueSubject } from "./subject.ts";
 import { TestQueue } from "./test-queue.ts";
 import { topics } from "./topics.ts";

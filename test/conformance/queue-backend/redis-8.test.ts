@@ -1,6 +1,6 @@
 /** Redis 8.8 checks a script's permissions only for a command with a valid number of arguments. */
 import { afterAll, expect, test } from "bun:test";
-import { RedisCacheStore } from "../../../src/node/server/cache/redis-store.ts";
+import { RedisCacheStore } from "../../../src/node/server/features/cache/redis-store.ts";
 import { has } from "../../support/needs.ts";
 import { openRedisQueues } from "../../support/redis/redis-queues.ts";
 import { RedisServer } from "../../support/redis/redis-server.ts";

@@ -1,4 +1,4 @@
-import type { QueueBackend } from "../../../src/node/server/queues/backend.ts";
+import type { QueueBackend } from "../../../src/node/server/features/queues/backend.ts";
 
 /**
  * Optional capabilities of a backend or its transport.

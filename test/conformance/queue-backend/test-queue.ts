@@ -7,7 +7,7 @@ import type {
   Subscribed,
   SubscribeOptions,
   SubscribeRequest,
-} from "../../../src/node/server/queues/backend.ts";
+} from "../../../src/node/server/features/queues/backend.ts";
 import type { QueueSettings } from "../../../src/core/queue/queue-settings.ts";
 import type {
   Delivery,

@@ -1,5 +1,5 @@
 import { afterAll, expect, test } from "bun:test";
-import { RedisCacheStore } from "../../../src/node/server/cache/redis-store.ts";
+import { RedisCacheStore } from "../../../src/node/server/features/cache/redis-store.ts";
 import { eventually } from "../../support/eventually.ts";
 import { has } from "../../support/needs.ts";
 import { openRedisQueues } from "../../support/redis/redis-queues.ts";

@@ -7,12 +7,18 @@ import { makeBatch, makeBundle } from "../../../src/core/pbft/content.ts";
 import { RequiredSignatures } from "../../../src/core/pbft/required-signatures.ts";
 import { requestBytes } from "../../../src/core/pbft/statement.ts";
 import { Validators } from "../../../src/core/pbft/validators.ts";
-import { readAnchors } from "../../../src/node/server/audit/anchors.ts";
-import { fileName } from "../../../src/node/server/audit/files.ts";
-import { type AuditEvent, decodeLine, EMPTY_HEAD, encodeLine, hashLine } from "../../../src/node/server/audit/line.ts";
-import { verifyAudit } from "../../../src/node/server/audit/verify.ts";
-import { LedgerTexts } from "../../../src/node/server/ledger/texts.ts";
-import { NotProvenError } from "../../../src/node/server/ledger/verify-text.ts";
+import { readAnchors } from "../../../src/node/server/features/audit/anchors.ts";
+import { fileName } from "../../../src/node/server/features/audit/files.ts";
+import {
+  type AuditEvent,
+  decodeLine,
+  EMPTY_HEAD,
+  encodeLine,
+  hashLine,
+} from "../../../src/node/server/features/audit/line.ts";
+import { verifyAudit } from "../../../src/node/server/features/audit/verify.ts";
+import { LedgerTexts } from "../../../src/node/server/features/ledger/texts.ts";
+import { NotProvenError } from "../../../src/node/server/features/ledger/verify-text.ts";
 import { simSha256 } from "../../../src/sim/ledger/sim-keys.ts";
 import { jsonOf, streamOf, bytesOf, stored, textOf } from "../inputs.ts";
 import { assertSame, roundTrip, type Subject, type Target } from "../target.ts";

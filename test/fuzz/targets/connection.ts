@@ -13,7 +13,7 @@ import { type OperationName, routes } from "../../../src/library/client/operatio
 import { type Socket, socketTransport } from "../../../src/library/client/socket-transport.ts";
 import type { Link } from "../../../src/library/client/transport.ts";
 import { crc32c } from "../../../src/core/kernel/crc32c.ts";
-import { validated } from "../../../src/node/server/dispatch/validate.ts";
+import { validated } from "../../../src/node/server/plumbing/dispatch/validate.ts";
 import { binaryFrame } from "../../support/http/wire-client.ts";
 import { bytesOf, jsonOf, textOf } from "../inputs.ts";
 import { assertSame, roundTrip, type Subject, type Target, unlessRefused } from "../target.ts";

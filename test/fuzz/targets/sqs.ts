@@ -1,10 +1,14 @@
 /* The requests and signatures of SQS clients. */
 import { createApp } from "../../../routes/app.ts";
-import { createRun } from "../../../src/node/server/dispatch/run.ts";
-import { queueApiError, type QueueStore, queueStore } from "../../../src/node/server/queues/operations/store.ts";
-import { SqsCredentials } from "../../../src/node/server/sqs/credentials.ts";
-import { SqsKey } from "../../../src/node/server/sqs/key.ts";
-import { openSqs } from "../../../src/node/server/sqs/open.ts";
+import { createRun } from "../../../src/node/server/plumbing/dispatch/run.ts";
+import {
+  queueApiError,
+  type QueueStore,
+  queueStore,
+} from "../../../src/node/server/features/queues/operations/store.ts";
+import { SqsCredentials } from "../../../src/node/server/features/sqs/credentials.ts";
+import { SqsKey } from "../../../src/node/server/features/sqs/key.ts";
+import { openSqs } from "../../../src/node/server/features/sqs/open.ts";
 import { localQueues } from "../../support/queues/local-queues.ts";
 import { signed, sqsHeaders } from "../../support/sqs/signer.ts";
 import { postSqs } from "../../support/sqs/sqs-requests.ts";

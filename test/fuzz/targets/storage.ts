@@ -2,7 +2,7 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { decodeIdentity, IDENTITY_FILE, rewriteIdentity } from "../../../src/node/io/disk/directory-identity.ts";
-import { decodeRecord, encodeRecord } from "../../../src/node/server/queues/redis/records.ts";
+import { decodeRecord, encodeRecord } from "../../../src/node/server/features/queues/redis/records.ts";
 import { BackupError } from "../../../src/core/wal/backup-error.ts";
 import { ByteReader, ByteWriter, DecodeError } from "../../../src/core/kernel/bytes.ts";
 import { crc32c } from "../../../src/core/kernel/crc32c.ts";

@@ -6,7 +6,7 @@ import { createConnection } from "node:net";
 import { limits } from "../../../src/core/kernel/limits.ts";
 import { libraryLimits } from "../../../src/library/limits.ts";
 import { nodeLimits } from "../../../src/node/limits.ts";
-import { bearerHeaders } from "../../../src/node/server/access/secret.ts";
+import { bearerHeaders } from "../../../src/node/server/plumbing/access/secret.ts";
 import { eventually } from "../../support/eventually.ts";
 import { call } from "../../support/cluster/node-client.ts";
 import { ProcessCluster } from "../../support/cluster/process-cluster.ts";

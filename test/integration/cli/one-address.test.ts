@@ -2,8 +2,8 @@
 import { expect, spyOn, test } from "bun:test";
 import { rmSync } from "node:fs";
 import { join } from "node:path";
-import { secretsFile, writeGenesis } from "../../../src/node/server/ledger/genesis.ts";
-import * as outgoing from "../../../src/node/server/outgoing/http-request.ts";
+import { secretsFile, writeGenesis } from "../../../src/node/server/features/ledger/genesis.ts";
+import * as outgoing from "../../../src/node/server/plumbing/outgoing/http-request.ts";
 import { cli } from "../../support/cli/cli-context.ts";
 import { ProcessCluster, SLOW_HEARTBEATS } from "../../support/cluster/process-cluster.ts";
 import { eventually } from "../../support/eventually.ts";

@@ -4,7 +4,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { connect } from "../../../src/library/client/index.ts";
 import { FEATURE_LEVEL } from "../../../src/core/kernel/feature-level.ts";
-import { renewCertificates, writeCertificates } from "../../../src/node/server/tls/key-directory.ts";
+import { renewCertificates, writeCertificates } from "../../../src/node/server/plumbing/tls/key-directory.ts";
 import { describeArea } from "../../conformance/client/calls.ts";
 import { cli } from "../../support/cli/cli-context.ts";
 import { eventually } from "../../support/eventually.ts";

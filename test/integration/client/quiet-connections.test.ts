@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { type Cluster, connect } from "../../../src/library/client/index.ts";
 import { limits } from "../../../src/core/kernel/limits.ts";
 import { nodeLimits } from "../../../src/node/limits.ts";
-import { httpDownload } from "../../../src/node/server/outgoing/http-request.ts";
+import { httpDownload } from "../../../src/node/server/plumbing/outgoing/http-request.ts";
 import { ProcessCluster } from "../../support/cluster/process-cluster.ts";
 import { eventually } from "../../support/eventually.ts";
 import { keepAliveInMs } from "../../support/http/keep-alive.ts";

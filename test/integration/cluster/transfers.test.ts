@@ -1,5 +1,5 @@
 import { describe, expect } from "bun:test";
-import { QUIET_MS } from "../../../src/node/server/http-server.ts";
+import { QUIET_MS } from "../../../src/node/server/plumbing/http/http-server.ts";
 import { eventually } from "../../support/eventually.ts";
 import { faultsOf } from "../../support/locks/lock-history.ts";
 import { LockLoad } from "../../support/locks/lock-load.ts";

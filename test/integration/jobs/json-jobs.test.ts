@@ -3,8 +3,8 @@ import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { LEVEL_0_6 } from "../../support/levels.ts";
-import { bearerHeaders } from "../../../src/node/server/access/secret.ts";
-import { fileName } from "../../../src/node/server/audit/files.ts";
+import { bearerHeaders } from "../../../src/node/server/plumbing/access/secret.ts";
+import { fileName } from "../../../src/node/server/features/audit/files.ts";
 import { ProcessCluster, SLOW_HEARTBEATS } from "../../support/cluster/process-cluster.ts";
 import { eventually } from "../../support/eventually.ts";
 

@@ -5,7 +5,7 @@ import { ed25519Signer, newEd25519KeyPair } from "../../../src/node/io/crypto/ed
 import { CONTINUITY_LEVEL } from "../../support/levels.ts";
 import { limits } from "../../../src/core/kernel/limits.ts";
 import { requestBytes } from "../../../src/core/pbft/statement.ts";
-import { readGenesis } from "../../../src/node/server/ledger/genesis.ts";
+import { readGenesis } from "../../../src/node/server/features/ledger/genesis.ts";
 import { success } from "../../support/cluster/node-client.ts";
 import { LedgerSite } from "../../support/ledger/ledger-site.ts";
 import { has } from "../../support/needs.ts";

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import type { ledgerStatus } from "../../../src/api/ledger/operations.ts";
 import type { OperationOutput } from "../../../src/api/operation.ts";
 import { RESTORE_LEVEL } from "../../support/levels.ts";
-import { writeGenesis } from "../../../src/node/server/ledger/genesis.ts";
+import { writeGenesis } from "../../../src/node/server/features/ledger/genesis.ts";
 import { eventually } from "../../support/eventually.ts";
 import { success } from "../../support/cluster/node-client.ts";
 import { ProcessCluster } from "../../support/cluster/process-cluster.ts";

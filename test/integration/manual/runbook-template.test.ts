@@ -3,7 +3,7 @@ import { expect, test } from "bun:test";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { connect } from "../../../src/library/client/index.ts";
-import { callNode } from "../../../src/node/server/outgoing/node-client.ts";
+import { callNode } from "../../../src/node/server/plumbing/outgoing/node-client.ts";
 import { runCommand } from "../../support/cli/run-command.ts";
 import { defaultProgram } from "../../support/cluster/process-cluster.ts";
 import { StatefulSet } from "../../support/cluster/stateful-set.ts";

@@ -4,7 +4,7 @@ import axe from "axe-core";
 import type { Browser, Locator, Page } from "playwright-core";
 import type { Cluster } from "../../../src/library/client/cluster.ts";
 import { connect } from "../../../src/library/client/connect.ts";
-import { writeGenesis } from "../../../src/node/server/ledger/genesis.ts";
+import { writeGenesis } from "../../../src/node/server/features/ledger/genesis.ts";
 import { clockTime, visible } from "../../../src/ui/format.ts";
 import { card, DESKTOP, launchBrowser, PHONE, visit } from "../../support/telemetry/browser.ts";
 import { dashboardUser } from "../../support/telemetry/dashboard-user.ts";

@@ -3,7 +3,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import grafana from "../../../deploy/monitoring/grafana.json" with { type: "json" };
 import { connect } from "../../../src/library/client/connect.ts";
-import { bearerHeaders } from "../../../src/node/server/access/secret.ts";
+import { bearerHeaders } from "../../../src/node/server/plumbing/access/secret.ts";
 import { eventually } from "../../support/eventually.ts";
 import { freePorts } from "../../support/free-ports.ts";
 import { failJob } from "../../support/jobs/sample-jobs.ts";

@@ -4,7 +4,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { createGateway } from "../../../deploy/edge/gateway.ts";
 import { connect } from "../../../src/library/client/connect.ts";
-import { bearerHeaders } from "../../../src/node/server/access/secret.ts";
+import { bearerHeaders } from "../../../src/node/server/plumbing/access/secret.ts";
 import { eventually } from "../../support/eventually.ts";
 import { samplesOf, valuesOf } from "../../support/telemetry/metrics-text.ts";
 import { MockCollector } from "../../support/telemetry/mock-collector.ts";

@@ -4,7 +4,7 @@ import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { tryWheel } from "../../../deploy/build/release/try-release.ts";
 import { buildWheel } from "../../../deploy/build/wheel.ts";
-import { version } from "../../../src/node/server/version.ts";
+import { version } from "../../../src/node/server/plumbing/base/version.ts";
 import { ProcessCluster } from "../../support/cluster/process-cluster.ts";
 import { codeBlocks, missing, readPage, withPorts } from "../../support/docs/manual.ts";
 import { has } from "../../support/needs.ts";

@@ -3,7 +3,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { shardOf } from "../../../src/core/ring/shard-of.ts";
 import { type Cluster, connect } from "../../../src/library/client/index.ts";
-import { fileName } from "../../../src/node/server/audit/files.ts";
+import { fileName } from "../../../src/node/server/features/audit/files.ts";
 import { ProcessCluster } from "../../support/cluster/process-cluster.ts";
 import { eventually } from "../../support/eventually.ts";
 import { has } from "../../support/needs.ts";

@@ -3,7 +3,7 @@ import { join } from "node:path";
 import type { clusterStatus } from "../../../src/api/cluster.ts";
 import type { OperationOutput } from "../../../src/api/operation.ts";
 import type { QueueMachine } from "../../../src/core/queue/queue-machine.ts";
-import { checkBackup } from "../../../src/node/server/backup/restore-backup.ts";
+import { checkBackup } from "../../../src/node/server/features/backup/restore-backup.ts";
 import { eventually } from "../../support/eventually.ts";
 import { success } from "../../support/cluster/node-client.ts";
 import { runCommand } from "../../support/cli/run-command.ts";

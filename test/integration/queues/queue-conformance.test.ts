@@ -1,5 +1,5 @@
 import { afterAll, beforeAll } from "bun:test";
-import type { Durability } from "../../../src/node/server/queues/backend.ts";
+import type { Durability } from "../../../src/node/server/features/queues/backend.ts";
 import { describeQueues } from "../../conformance/queue-backend/describe-queues.ts";
 import type { QueueSubject } from "../../conformance/queue-backend/subject.ts";
 import { HttpQueues } from "../../support/queues/http-queues.ts";

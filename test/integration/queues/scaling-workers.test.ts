@@ -4,7 +4,7 @@ import { runInNewContext } from "node:vm";
 import type { Cluster } from "../../../src/library/client/cluster.ts";
 import { connect } from "../../../src/library/client/connect.ts";
 import type { JobCommand } from "../../../src/core/jobs/commands.ts";
-import { bearerHeaders } from "../../../src/node/server/access/secret.ts";
+import { bearerHeaders } from "../../../src/node/server/plumbing/access/secret.ts";
 import { ProcessCluster, SLOW_HEARTBEATS } from "../../support/cluster/process-cluster.ts";
 import { readPage } from "../../support/docs/manual.ts";
 import { eventually } from "../../support/eventually.ts";

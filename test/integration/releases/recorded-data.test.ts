@@ -3,7 +3,7 @@ import { describe, expect, test } from "bun:test";
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { connect } from "../../../src/library/client/index.ts";
-import { loadTokens } from "../../../src/node/server/access/saved-tokens.ts";
+import { loadTokens } from "../../../src/node/server/plumbing/access/saved-tokens.ts";
 import { currentLibrary, sqsAt } from "../../support/releases/clients.ts";
 import { commandsOf, currentCommands } from "../../support/releases/command-tour.ts";
 import { NodeClient, success } from "../../support/cluster/node-client.ts";

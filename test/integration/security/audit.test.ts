@@ -1,8 +1,8 @@
 import { expect, test } from "bun:test";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { fileName } from "../../../src/node/server/audit/files.ts";
-import { readGenesis } from "../../../src/node/server/ledger/genesis.ts";
+import { fileName } from "../../../src/node/server/features/audit/files.ts";
+import { readGenesis } from "../../../src/node/server/features/ledger/genesis.ts";
 import { cli } from "../../support/cli/cli-context.ts";
 import { eventually } from "../../support/eventually.ts";
 import { success } from "../../support/cluster/node-client.ts";

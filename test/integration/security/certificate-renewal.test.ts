@@ -4,7 +4,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { createConnection } from "node:net";
 import { join } from "node:path";
 import { connect } from "../../../src/library/client/index.ts";
-import { renewCertificates } from "../../../src/node/server/tls/key-directory.ts";
+import { renewCertificates } from "../../../src/node/server/plumbing/tls/key-directory.ts";
 import { runCommand } from "../../support/cli/run-command.ts";
 import { fingerprintOf, presentedAt } from "../../support/cluster/presented-certificate.ts";
 import { ProcessCluster } from "../../support/cluster/process-cluster.ts";

@@ -6,8 +6,8 @@ import { encodeFeatureLevel, FEATURE_LEVEL } from "../../../src/core/kernel/feat
 import { encodeCommand } from "../../../src/core/control/commands.ts";
 import { ControlMachine } from "../../../src/core/control/control-machine.ts";
 import type { ControlCommand, ControlResult } from "../../../src/core/control/types.ts";
-import type { ControlGroup } from "../../../src/node/server/cluster/control-group.ts";
-import { lockOperations } from "../../../src/node/server/locks/operations.ts";
+import type { ControlGroup } from "../../../src/node/server/plumbing/groups/control-group.ts";
+import { lockOperations } from "../../../src/node/server/features/locks/operations.ts";
 import type { Timeline } from "./timeline.ts";
 
 export const NODES = ["http://node1", "http://node2", "http://node3"];

@@ -7,7 +7,7 @@ import { type PeerMessage, readPeerMessages, writePeerMessage } from "../../../s
 import { ByteWriter } from "../../../src/core/kernel/bytes.ts";
 import { FEATURE_LEVEL } from "../../../src/core/kernel/feature-level.ts";
 import { decodeRosterEntry, emptyRoster, rosterAfter } from "../../../src/core/control/roster.ts";
-import { cacheBacking } from "../../../src/node/server/cache/backing.ts";
+import { cacheBacking } from "../../../src/node/server/features/cache/backing.ts";
 
 const TICK_MS = 10;
 

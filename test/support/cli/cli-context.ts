@@ -1,7 +1,7 @@
 import type { RouteMap } from "@stricli/core";
 import type { CliContext, CliProcess, StopSignal, StopSignals } from "../../../src/cli/context.ts";
 import { runCli } from "../../../src/cli/application.ts";
-import type { Reloaded, RunningNode, StartNode } from "../../../src/node/server/running-node.ts";
+import type { Reloaded, RunningNode, StartNode } from "../../../src/node/server/assembly/running-node.ts";
 
 export interface CliRun {
   readonly code: number;

@@ -1,7 +1,7 @@
 import type { PeerCredentials } from "../../../src/node/io/peer/options.ts";
-import { DAY_MS } from "../../../src/node/server/tls/expiry.ts";
-import { certificatesPem, keyPem } from "../../../src/node/server/tls/pem-file.ts";
-import { type CertifiedKey, certifyNode, type Validity } from "../../../src/node/server/tls/signing.ts";
+import { DAY_MS } from "../../../src/node/server/plumbing/tls/expiry.ts";
+import { certificatesPem, keyPem } from "../../../src/node/server/plumbing/tls/pem-file.ts";
+import { type CertifiedKey, certifyNode, type Validity } from "../../../src/node/server/plumbing/tls/signing.ts";
 
 /** A validity period in days from now. */
 export function days(from: number, to: number): Validity {

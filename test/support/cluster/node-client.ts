@@ -11,7 +11,7 @@ import type {
 import type { OperationOutput } from "../../../src/api/operation.ts";
 import type { acquirePermits, inspectSemaphore, releasePermits } from "../../../src/api/semaphores.ts";
 import type { closeSession, openSession } from "../../../src/api/sessions.ts";
-import { bearerHeaders } from "../../../src/node/server/access/secret.ts";
+import { bearerHeaders } from "../../../src/node/server/plumbing/access/secret.ts";
 import { unlessLate } from "../late-refusals.ts";
 
 /** A success or an error reply. Check `status` first. */

@@ -2,13 +2,17 @@ import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { CACHE_LEVEL } from "../levels.ts";
-import { writeFirstToken } from "../../../src/node/server/access/first-token.ts";
-import { bearerHeaders } from "../../../src/node/server/access/secret.ts";
-import { type SecurityConfiguration, SQS_KEY_FILE, tlsFileName } from "../../../src/node/server/configuration.ts";
-import type { Credentials } from "../../../src/node/server/outgoing/credentials.ts";
-import { GENESIS_FILE, secretsFile, writeGenesis } from "../../../src/node/server/ledger/genesis.ts";
-import { writeSqsKey } from "../../../src/node/server/sqs/key.ts";
-import { writeCertificates } from "../../../src/node/server/tls/key-directory.ts";
+import { writeFirstToken } from "../../../src/node/server/plumbing/access/first-token.ts";
+import { bearerHeaders } from "../../../src/node/server/plumbing/access/secret.ts";
+import {
+  type SecurityConfiguration,
+  SQS_KEY_FILE,
+  tlsFileName,
+} from "../../../src/node/server/plumbing/base/configuration.ts";
+import type { Credentials } from "../../../src/node/server/plumbing/outgoing/credentials.ts";
+import { GENESIS_FILE, secretsFile, writeGenesis } from "../../../src/node/server/features/ledger/genesis.ts";
+import { writeSqsKey } from "../../../src/node/server/features/sqs/key.ts";
+import { writeCertificates } from "../../../src/node/server/plumbing/tls/key-directory.ts";
 import { type ClusterNetwork, LoopbackNetwork, type NetworkFactory, ProxyNetwork } from "./cluster-network.ts";
 import { eventually } from "../eventually.ts";
 import { IS_PATIENT } from "../patience.ts";

@@ -1,8 +1,8 @@
 import { copyFileSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { writeFirstToken } from "../../../src/node/server/access/first-token.ts";
-import { GENESIS_FILE, secretsFile, writeGenesis } from "../../../src/node/server/ledger/genesis.ts";
-import { writeCertificates } from "../../../src/node/server/tls/key-directory.ts";
+import { writeFirstToken } from "../../../src/node/server/plumbing/access/first-token.ts";
+import { GENESIS_FILE, secretsFile, writeGenesis } from "../../../src/node/server/features/ledger/genesis.ts";
+import { writeCertificates } from "../../../src/node/server/plumbing/tls/key-directory.ts";
 import { runCommand } from "../cli/run-command.ts";
 import { eventually } from "../eventually.ts";
 import { freePorts } from "../free-ports.ts";

@@ -9,8 +9,8 @@ import {
   type NodeStatus,
   type ObserveOptions,
   type SubmitOptions,
-} from "../../../src/node/server/cluster/control-group.ts";
-import { Observers } from "../../../src/node/server/cluster/observers.ts";
+} from "../../../src/node/server/plumbing/groups/control-group.ts";
+import { Observers } from "../../../src/node/server/plumbing/groups/observers.ts";
 import { ScriptedControlGroup } from "./scripted-control-group.ts";
 
 const INGRESS = 1;

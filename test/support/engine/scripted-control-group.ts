@@ -14,7 +14,7 @@ import {
   type NodeStatus,
   type ObserveOptions,
   type SubmitOptions,
-} from "../../../src/node/server/cluster/control-group.ts";
+} from "../../../src/node/server/plumbing/groups/control-group.ts";
 
 const target: ShardTarget = {
   leader: "node3",

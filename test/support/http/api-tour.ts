@@ -1,4 +1,4 @@
-import { bearerHeaders } from "../../../src/node/server/access/secret.ts";
+import { bearerHeaders } from "../../../src/node/server/plumbing/access/secret.ts";
 import { eventually } from "../eventually.ts";
 import { failingJob, queryInput } from "../jobs/sample-jobs.ts";
 

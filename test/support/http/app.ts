@@ -2,12 +2,12 @@ import { createApp } from "../../../routes/app.ts";
 import type { ErrorBody } from "../../../src/api/errors.ts";
 import { ApiError } from "../../../src/api/errors.ts";
 import type { CacheBackend } from "../../../src/node/engine/cache/cache-backend.ts";
-import type { QueueBackend } from "../../../src/node/server/queues/backend.ts";
-import type { ApplicationDependencies } from "../../../src/node/server/application.ts";
-import { CacheApi } from "../../../src/node/server/cache/cache-api.ts";
-import type { ControlGroup } from "../../../src/node/server/cluster/control-group.ts";
-import { HttpStatistics } from "../../../src/node/server/telemetry/http-statistics.ts";
-import type { LedgerService } from "../../../src/node/server/ledger/ledger-service.ts";
+import type { QueueBackend } from "../../../src/node/server/features/queues/backend.ts";
+import type { ApplicationDependencies } from "../../../src/node/server/assembly/application.ts";
+import { CacheApi } from "../../../src/node/server/features/cache/cache-api.ts";
+import type { ControlGroup } from "../../../src/node/server/plumbing/groups/control-group.ts";
+import { HttpStatistics } from "../../../src/node/server/plumbing/telemetry/http-statistics.ts";
+import type { LedgerService } from "../../../src/node/server/features/ledger/ledger-service.ts";
 import { metricsOver, runOver } from "./run-over.ts";
 
 const NO_BACKUPS = { open: () => Promise.reject(new ApiError("backup_failed")) };

@@ -14,11 +14,11 @@ import { limits } from "../../../src/core/kernel/limits.ts";
 import { appendProgram } from "../../../src/core/ledger/appending.ts";
 import type { Bounds, Timing } from "../../../src/core/pbft/options.ts";
 import type { NodeFacts } from "../../../src/core/raft/types.ts";
-import { clusterIdOf } from "../../../src/node/server/ledger/genesis.ts";
-import { sha256 } from "../../../src/node/server/ledger/sha256.ts";
+import { clusterIdOf } from "../../../src/node/server/features/ledger/genesis.ts";
+import { sha256 } from "../../../src/node/server/features/ledger/sha256.ts";
 import { adversaries } from "../../../src/sim/ledger/adversary/library.ts";
 import { MemoryVolume } from "../../../src/sim/fakes/memory-volume.ts";
-import { LedgerService } from "../../../src/node/server/ledger/ledger-service.ts";
+import { LedgerService } from "../../../src/node/server/features/ledger/ledger-service.ts";
 import { openLog } from "../../../src/core/wal/open-log.ts";
 import type { WriteAheadLog } from "../../../src/core/wal/records.ts";
 

@@ -1,5 +1,5 @@
 import { Prng } from "../../../src/core/kernel/prng.ts";
-import type { Credentials } from "../../../src/node/server/outgoing/credentials.ts";
+import type { Credentials } from "../../../src/node/server/plumbing/outgoing/credentials.ts";
 import type { Hold } from "./lock-history.ts";
 import { NodeChoice } from "../cluster/node-choice.ts";
 import { NodeClient, type Reply } from "../cluster/node-client.ts";

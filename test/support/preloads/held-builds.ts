@@ -1,7 +1,7 @@
 /** A small replay budget. The builds of a node wait while the file `DATA.hold-builds` exists. */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
-import { WorkerSnapshotMaker } from "../../../src/node/server/snapshots/worker-snapshot-maker.ts";
+import { WorkerSnapshotMaker } from "../../../src/node/server/plumbing/snapshots/worker-snapshot-maker.ts";
 import { changeLimits } from "../engine/change-limits.ts";
 
 changeLimits({ maxReplayWork: 10_000 });

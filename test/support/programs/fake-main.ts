@@ -4,7 +4,7 @@
  */
 import { runCli } from "../../../src/cli/application.ts";
 import { StartError } from "../../../src/core/kernel/start-error.ts";
-import type { StartNode } from "../../../src/node/server/running-node.ts";
+import type { StartNode } from "../../../src/node/server/assembly/running-node.ts";
 
 const startNode: StartNode = async (configuration) => {
   const { nodeId, peerAddress, members = new Map([[nodeId, peerAddress]]) } = configuration;

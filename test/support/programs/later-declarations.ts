@@ -23,8 +23,8 @@ if (isDeclared) {
 const { ApiError } = await import("../../../src/api/errors.ts");
 const { snapshotBytes } = await import("../../../src/core/kernel/snapshot-pages.ts");
 const { QueueMachine } = await import("../../../src/core/queue/queue-machine.ts");
-const { EmbeddedQueues } = await import("../../../src/node/server/queues/embedded/embedded-queues.ts");
-const { checkAttributes, checkSettings } = await import("../../../src/node/server/queues/capabilities.ts");
+const { EmbeddedQueues } = await import("../../../src/node/server/features/queues/embedded/embedded-queues.ts");
+const { checkAttributes, checkSettings } = await import("../../../src/node/server/features/queues/capabilities.ts");
 const { ScriptedControlGroup } = await import("../engine/scripted-control-group.ts");
 const { appOver } = await import("../http/app.ts");
 const { LocalShard } = await import("../queues/local-shard.ts");

@@ -40,7 +40,7 @@ import {
   type ReceiveRequest,
   type Subscribed,
   type SubscribeRequest,
-} from "../../../src/node/server/queues/backend.ts";
+} from "../../../src/node/server/features/queues/backend.ts";
 import { JsonSplit } from "../../../src/api/text/json-split.ts";
 import type { QueueSettings } from "../../../src/core/queue/queue-settings.ts";
 import type {

@@ -1,6 +1,6 @@
-import { DeadLetterMover } from "../../../src/node/server/queues/embedded/dead-letter-mover.ts";
-import { EmbeddedQueues } from "../../../src/node/server/queues/embedded/embedded-queues.ts";
-import { ScheduleFirer } from "../../../src/node/server/queues/embedded/schedule-firer.ts";
+import { DeadLetterMover } from "../../../src/node/server/features/queues/embedded/dead-letter-mover.ts";
+import { EmbeddedQueues } from "../../../src/node/server/features/queues/embedded/embedded-queues.ts";
+import { ScheduleFirer } from "../../../src/node/server/features/queues/embedded/schedule-firer.ts";
 import { LocalShard } from "./local-shard.ts";
 
 const FIRE_MS = 100;

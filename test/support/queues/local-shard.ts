@@ -4,8 +4,8 @@ import type { QueueResult } from "../../../src/core/queue/results.ts";
 import type { QueueAnswer } from "../../../src/core/queue/answers.ts";
 import { answerTo, type QueueQuery } from "../../../src/core/queue/queries.ts";
 import { QueueMachine } from "../../../src/core/queue/queue-machine.ts";
-import { GroupError, type SubmitOptions } from "../../../src/node/server/cluster/control-group.ts";
-import type { QueueShard } from "../../../src/node/server/queues/embedded/shard-client.ts";
+import { GroupError, type SubmitOptions } from "../../../src/node/server/plumbing/groups/control-group.ts";
+import type { QueueShard } from "../../../src/node/server/features/queues/embedded/shard-client.ts";
 
 const INGRESS = 1;
 

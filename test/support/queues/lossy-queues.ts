@@ -6,12 +6,12 @@ import { JsonSplit } from "../../../src/api/text/json-split.ts";
 import { parseReplyJson } from "../../../src/library/client/json.ts";
 import type { Attempt, LinkEvents } from "../../../src/library/client/transport.ts";
 import { Prng } from "../../../src/core/kernel/prng.ts";
-import { EmbeddedQueues } from "../../../src/node/server/queues/embedded/embedded-queues.ts";
-import { queueOperations } from "../../../src/node/server/queues/open.ts";
-import { queueStore } from "../../../src/node/server/queues/operations/store.ts";
+import { EmbeddedQueues } from "../../../src/node/server/features/queues/embedded/embedded-queues.ts";
+import { queueOperations } from "../../../src/node/server/features/queues/open.ts";
+import { queueStore } from "../../../src/node/server/features/queues/operations/store.ts";
 import { Scheduler } from "../../../src/sim/scheduler.ts";
 import { LocalShard } from "./local-shard.ts";
-import type { RunContext } from "../../../src/node/server/dispatch/handler.ts";
+import type { RunContext } from "../../../src/node/server/plumbing/handlers/handler.ts";
 
 /** A `late` request fails at the client and reaches the node afterwards. A `silent` one vanishes without an error. */
 export type Fate = "served" | "refused" | "lostRequest" | "lostReply" | "late" | "silent" | "slowReply";

@@ -1,4 +1,4 @@
-import type { Credentials } from "../../../src/node/server/outgoing/credentials.ts";
+import type { Credentials } from "../../../src/node/server/plumbing/outgoing/credentials.ts";
 import { NodeClient } from "../cluster/node-client.ts";
 
 interface Delivered {

@@ -2,10 +2,10 @@ import type { Logger } from "../../../src/core/kernel/logger.ts";
 import type { RedisAddress } from "../../../src/node/io/redis/address.ts";
 import type { RedisTimings } from "../../../src/node/io/redis/connection.ts";
 import type { DeploymentMemory } from "../../../src/node/io/redis/deployment.ts";
-import { randomNonce } from "../../../src/node/server/random-id.ts";
-import { parseRedisUrl } from "../../../src/node/server/queues/redis/redis-url.ts";
-import { RedisParts } from "../../../src/node/server/queues/redis/redis-parts.ts";
-import { RedisQueues } from "../../../src/node/server/queues/redis/redis-queues.ts";
+import { randomNonce } from "../../../src/node/server/plumbing/base/random-id.ts";
+import { parseRedisUrl } from "../../../src/node/server/plumbing/redis/redis-url.ts";
+import { RedisParts } from "../../../src/node/server/features/queues/redis/redis-parts.ts";
+import { RedisQueues } from "../../../src/node/server/features/queues/redis/redis-queues.ts";
 
 const silent: Logger = { debug() {}, info() {}, warn() {}, error() {} };
 

@@ -113,7 +113,7 @@ const storedKeys: Names = {
     "attributes BinaryValue body DataType dedupe_id group hides_trace id moved reason receives sent_at_ms source StringValue trace_header",
   "redis/redis-schedules.ts": "cron missed overlap zone",
   "sqs/records.ts": "attributes createdAtMs modifiedAtMs policies tags",
-  "startup/redis-access.ts": "epoch url version",
+  "redis/redis-access.ts": "epoch url version",
   "time-series/series-files.ts": "cutAt format rows wallMs",
 };
 

@@ -6,8 +6,8 @@
  */
 import { readdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import type * as PemFile from "../../../src/node/server/tls/pem-file.ts";
-import type * as Signing from "../../../src/node/server/tls/signing.ts";
+import type * as PemFile from "../../../src/node/server/plumbing/tls/pem-file.ts";
+import type * as Signing from "../../../src/node/server/plumbing/tls/signing.ts";
 import { eventually } from "../eventually.ts";
 import { type NodeClient, success } from "../cluster/node-client.ts";
 import { writeAgeKeys } from "./age-keys.ts";
@@ -55,8 +55,14 @@ function mufakat({ variables }: RecordedNode, ...words: readonly string[]): Prom
 
 /** Replaces the certificates of `init`, which last at most ten years, so that the recording does not expire. */
 async function certifyForCenturies(path: string): Promise<void> {
-  const { certificatesPem, keyPem } = await importFrom<typeof PemFile>(release, "src/node/server/tls/pem-file.ts");
-  const { certifyNode, createAuthority } = await importFrom<typeof Signing>(release, "src/node/server/tls/signing.ts");
+  const { certificatesPem, keyPem } = await importFrom<typeof PemFile>(
+    release,
+    "src/node/server/plumbing/tls/pem-file.ts",
+  );
+  const { certifyNode, createAuthority } = await importFrom<typeof Signing>(
+    release,
+    "src/node/server/plumbing/tls/signing.ts",
+  );
   const validity = { notBefore: new Date("2020-01-01"), notAfter: new Date("2220-01-01") };
   const authority = await createAuthority("recorded", validity);
   const { key, certificate } = await certifyNode(authority, "node1", ["localhost", "127.0.0.1"], validity);

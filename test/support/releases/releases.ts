@@ -68,10 +68,13 @@ export function importFrom<Module>(release: Release, path: string): Promise<Modu
 }
 
 /**
- * Turns a path of today into that of the release. Before 0.5.0, src and test/unit had no wings, and test/integration had no
- * folders. Before 0.3.0, test/support had none either.
+ * Turns a path of today into that of the release. Before 0.7.0, the server had no features/ and plumbing/. Before 0.5.0,
+ * src and test/unit had no wings, and test/integration had no folders. Before 0.3.0, test/support had none either.
  */
-export function pathIn(release: Release, path: string): string {
+export function pathIn(release: Release, today: string): string {
+  const path = isAtLeast(release, "0.7.0")
+    ? today
+    : today.replace(/(?<=^src\/node\/server\/)(features|plumbing)\//, "");
   if (isAtLeast(release, "0.5.0")) return path;
   if (path.startsWith("test/integration/")) return `test/integration/${basename(path)}`;
   if (path.startsWith("test/support/") && !isAtLeast(release, "0.3.0")) return `test/support/${basename(path)}`;

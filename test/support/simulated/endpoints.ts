@@ -1,5 +1,5 @@
 import { limits } from "../../../src/core/kernel/limits.ts";
-import type { Endpoints, PushReply, PushRequest } from "../../../src/node/server/push/endpoints.ts";
+import type { Endpoints, PushReply, PushRequest } from "../../../src/node/server/features/push/endpoints.ts";
 
 /** Pushes through the simulated `fetch`. It stands in for `NetworkEndpoints`, which needs real sockets, and has no guard. */
 export function simulatedEndpoints(): Endpoints {

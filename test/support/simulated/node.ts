@@ -11,23 +11,23 @@ import { finished } from "../../../src/core/kernel/steps.ts";
 import { replicaOf } from "../../../src/node/engine/consensus/members.ts";
 import type { NodeFacts, ReplicaId } from "../../../src/core/raft/types.ts";
 import type { NodeConfiguration } from "../../../src/node/server/assembly/configuration.ts";
-import { groupsOf, kindOf, machineOf, openCheckpoints } from "../../../src/node/server/cluster/group-kinds.ts";
-import { clusterId, firstConfiguration } from "../../../src/node/server/cluster/membership.ts";
+import { groupsOf, kindOf, machineOf, openCheckpoints } from "../../../src/node/server/plumbing/groups/group-kinds.ts";
+import { clusterId, firstConfiguration } from "../../../src/node/server/plumbing/groups/membership.ts";
 import {
   DEFAULT_CLUSTER_NAME,
   DEFAULT_IDLE_SECONDS,
   initialReplicaCount,
   NO_SECURITY,
-} from "../../../src/node/server/configuration.ts";
-import { startHttpServer } from "../../../src/node/server/http-server.ts";
-import { AllowedTargets } from "../../../src/node/server/push/allowed-targets.ts";
-import type { RunningNode } from "../../../src/node/server/running-node.ts";
+} from "../../../src/node/server/plumbing/base/configuration.ts";
+import { startHttpServer } from "../../../src/node/server/plumbing/http/http-server.ts";
+import { AllowedTargets } from "../../../src/node/server/features/push/allowed-targets.ts";
+import type { RunningNode } from "../../../src/node/server/assembly/running-node.ts";
 import { ServingNode, type ServingDependencies } from "../../../src/node/server/assembly/serving-node.ts";
-import { NEW_CLUSTER_SHARDS } from "../../../src/node/server/startup/cluster-bootstrap.ts";
-import { StartProgress } from "../../../src/node/server/startup/start-progress.ts";
-import { answerStarting } from "../../../src/node/server/startup/starting.ts";
-import type { OnClose } from "../../../src/node/server/subsystem.ts";
-import { logInternalError } from "../../../src/node/server/telemetry/logging.ts";
+import { NEW_CLUSTER_SHARDS } from "../../../src/node/server/assembly/startup/cluster-bootstrap.ts";
+import { StartProgress } from "../../../src/node/server/assembly/startup/start-progress.ts";
+import { answerStarting } from "../../../src/node/server/assembly/startup/starting.ts";
+import type { OnClose } from "../../../src/node/server/plumbing/subsystem/subsystem.ts";
+import { logInternalError } from "../../../src/node/server/plumbing/telemetry/logging.ts";
 import { MemoryJournal } from "../../../src/sim/fakes/memory-journal.ts";
 import type { SimNetwork } from "../../../src/sim/fakes/network.ts";
 import { SimDisk } from "../../../src/sim/fakes/sim-disk.ts";
@@ -76,7 +76,7 @@ export interface Machine {
   runs(replica: ReplicaId): void;
 }
 
-/** Starts a real node on a simulated disk and network. This takes the place of `src/node/server/node.ts`. */
+/** Starts a real node on a simulated disk and network. This takes the place of `src/node/server/assembly/node.ts`. */
 export async function startSimulatedNode(
   machine: Machine,
   configuration: NodeConfiguration,

@@ -1,7 +1,7 @@
 /** A simulated cluster whose links a test cuts, and the probes that show what each node really serves. */
 import { spyOn } from "bun:test";
 import type { Prng } from "../../../src/core/kernel/prng.ts";
-import * as outgoing from "../../../src/node/server/outgoing/http-request.ts";
+import * as outgoing from "../../../src/node/server/plumbing/outgoing/http-request.ts";
 import { cli } from "../cli/cli-context.ts";
 import { ProcessCluster } from "../cluster/process-cluster.ts";
 import { queueOn } from "../docs/runbook/health-check.ts";

@@ -1,9 +1,9 @@
 import type * as App from "../../../routes/app.ts";
-import type * as Run from "../../../src/node/server/dispatch/run.ts";
-import type * as Mover from "../../../src/node/server/queues/embedded/dead-letter-mover.ts";
-import type * as Embedded from "../../../src/node/server/queues/embedded/embedded-queues.ts";
-import type * as Store from "../../../src/node/server/queues/operations/store.ts";
-import type * as Open from "../../../src/node/server/sqs/open.ts";
+import type * as Run from "../../../src/node/server/plumbing/dispatch/run.ts";
+import type * as Mover from "../../../src/node/server/features/queues/embedded/dead-letter-mover.ts";
+import type * as Embedded from "../../../src/node/server/features/queues/embedded/embedded-queues.ts";
+import type * as Store from "../../../src/node/server/features/queues/operations/store.ts";
+import type * as Open from "../../../src/node/server/features/sqs/open.ts";
 import { localNonce } from "../queues/local-queues.ts";
 import type * as Shard from "../queues/local-shard.ts";
 import { importFrom, type Release } from "../releases/releases.ts";
@@ -14,10 +14,10 @@ export async function localSqs({ release, level }: { release?: Release; level?: 
   const load = <Module>(path: string): Promise<Module> =>
     release === undefined ? import(`../../../${path}`) : importFrom(release, path);
   const { createApp } = await load<typeof App>("routes/app.ts");
-  const { createRun } = await load<typeof Run>("src/node/server/dispatch/run.ts");
-  const { EmbeddedQueues } = await load<typeof Embedded>("src/node/server/queues/embedded/embedded-queues.ts");
-  const { queueStore } = await load<typeof Store>("src/node/server/queues/operations/store.ts");
-  const { openSqs } = await load<typeof Open>("src/node/server/sqs/open.ts");
+  const { createRun } = await load<typeof Run>("src/node/server/plumbing/dispatch/run.ts");
+  const { EmbeddedQueues } = await load<typeof Embedded>("src/node/server/features/queues/embedded/embedded-queues.ts");
+  const { queueStore } = await load<typeof Store>("src/node/server/features/queues/operations/store.ts");
+  const { openSqs } = await load<typeof Open>("src/node/server/features/sqs/open.ts");
   const { LocalShard } = await load<typeof Shard>("test/support/queues/local-shard.ts");
   let nowMs = 1_000;
   let alarm: (() => void) | undefined;
@@ -32,7 +32,9 @@ export async function localSqs({ release, level }: { release?: Release; level?: 
       postSqs(app, { "x-amz-target": `AmazonSQS.${action}` }, JSON.stringify(input)),
     /** Each `tick` of the mover carries dead letters to their dead-letter queues. Releases have one since 0.4.0. */
     async createMover() {
-      const { DeadLetterMover } = await load<typeof Mover>("src/node/server/queues/embedded/dead-letter-mover.ts");
+      const { DeadLetterMover } = await load<typeof Mover>(
+        "src/node/server/features/queues/embedded/dead-letter-mover.ts",
+      );
       const parts = { backend: queues, wallMs: () => nowMs, hasRoom: () => true, admit() {} };
       return new DeadLetterMover(shards, parts, console);
     },

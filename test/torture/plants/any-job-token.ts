@@ -1,5 +1,5 @@
 /** Planted: the JSON API confirms an extension with any token (rule J2). */
-import { JobQueue } from "../../../src/node/server/jobs/json/job-queue.ts";
+import { JobQueue } from "../../../src/node/server/features/jobs/json/job-queue.ts";
 
 const inherited = JobQueue.prototype.run;
 JobQueue.prototype.run = async function run(command, request, memo) {

@@ -1,5 +1,5 @@
 /** Planted: each attempt of a pushed message has another id. */
-import { RequestBuilder } from "../../../src/node/server/push/request.ts";
+import { RequestBuilder } from "../../../src/node/server/features/push/request.ts";
 import { patch } from "../../planted/patch.ts";
 
 patch(

@@ -1,5 +1,5 @@
 /** Planted: a replica that is behind a listener takes its position for one of another cluster (rule E2). */
-import { TopicReader } from "../../../src/node/server/topics/reader.ts";
+import { TopicReader } from "../../../src/node/server/features/topics/reader.ts";
 
 const inherited = TopicReader.prototype.read;
 TopicReader.prototype.read = async function read(request, waitMs, signal) {

@@ -1,5 +1,5 @@
 /** Planted: the JSON API ignores the key of an add, so a retry adds a second job. */
-import { JobQueue, UNKEYED } from "../../../src/node/server/jobs/json/job-queue.ts";
+import { JobQueue, UNKEYED } from "../../../src/node/server/features/jobs/json/job-queue.ts";
 
 const inherited = JobQueue.prototype.run;
 JobQueue.prototype.run = function run(command, request, memo) {

@@ -1,5 +1,5 @@
 /** Planted: a pusher gives a message back unsent on its second to fourth attempt. */
-import { Pusher } from "../../../src/node/server/push/pusher.ts";
+import { Pusher } from "../../../src/node/server/features/push/pusher.ts";
 import { patch } from "../../planted/patch.ts";
 
 patch(

@@ -1,6 +1,6 @@
 /** Planted: a pusher does not see `Retry-After`. */
-import type { Endpoints } from "../../../src/node/server/push/endpoints.ts";
-import { Pusher } from "../../../src/node/server/push/pusher.ts";
+import type { Endpoints } from "../../../src/node/server/features/push/endpoints.ts";
+import { Pusher } from "../../../src/node/server/features/push/pusher.ts";
 import { patch } from "../../planted/patch.ts";
 
 const changed = new WeakSet<Endpoints>();

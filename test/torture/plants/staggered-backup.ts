@@ -1,5 +1,5 @@
 /** Planted: a backup takes the groups' snapshots one after another, without a common moment (rule M3). */
-import { HeldGroups } from "../../../src/node/server/backup/held-groups.ts";
+import { HeldGroups } from "../../../src/node/server/features/backup/held-groups.ts";
 import { patch } from "../../planted/patch.ts";
 
 patch(

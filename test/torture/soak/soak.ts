@@ -2,7 +2,7 @@
 import { appendFileSync, mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { bearerHeaders } from "../../../src/node/server/access/secret.ts";
+import { bearerHeaders } from "../../../src/node/server/plumbing/access/secret.ts";
 import { cleanEnvironment, ProcessCluster, type Program } from "../../support/cluster/process-cluster.ts";
 import { eventually } from "../../support/eventually.ts";
 import { PYTHON_VARIABLES, pythonTools } from "../../support/python/environments.ts";

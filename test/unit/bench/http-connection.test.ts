@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { HttpConnection } from "../../../bench/load/clients/http-connection.ts";
-import { lateError } from "../../../src/node/server/dispatch/stalls.ts";
+import { lateError } from "../../../src/node/server/plumbing/dispatch/stalls.ts";
 
 test("HttpConnection sends and receives bodies larger than the socket buffer", async () => {
   using server = Bun.serve({

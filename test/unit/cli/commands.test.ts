@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { PassingStartError, StartError } from "../../../src/core/kernel/start-error.ts";
-import { version } from "../../../src/node/server/version.ts";
+import { version } from "../../../src/node/server/plumbing/base/version.ts";
 import { cli, FakeNode, TestSignals } from "../../support/cli/cli-context.ts";
 import { eventually } from "../../support/eventually.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";

@@ -7,7 +7,7 @@ import { closestSpelling } from "../../../src/api/text/spelling.ts";
 import { nodeConfiguration, type NodeFlags } from "../../../src/node/settings/node-configuration.ts";
 import { nodeUrls } from "../../../src/cli/support/cluster/node-url.ts";
 import { StartError } from "../../../src/core/kernel/start-error.ts";
-import { DEFAULT_CACHE } from "../../../src/node/server/configuration.ts";
+import { DEFAULT_CACHE } from "../../../src/node/server/plumbing/base/configuration.ts";
 import { cli } from "../../support/cli/cli-context.ts";
 import { projectRoot } from "../../support/source-files.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";

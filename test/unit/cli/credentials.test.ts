@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { clusterTarget } from "../../../src/cli/support/cluster/target.ts";
 import { fetchFailure } from "../../../src/library/client/fetch-once.ts";
 import { connect } from "../../../src/library/client/index.ts";
-import { readOutsideCertificate } from "../../../src/node/server/tls/outside-certificate.ts";
+import { readOutsideCertificate } from "../../../src/node/server/plumbing/tls/outside-certificate.ts";
 import { cli } from "../../support/cli/cli-context.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
 import { has } from "../../support/needs.ts";

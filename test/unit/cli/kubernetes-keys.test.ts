@@ -1,10 +1,10 @@
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import { appendFileSync, copyFileSync, existsSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { carryFiles } from "../../../src/node/server/ledger/carry-files.ts";
-import { readGenesis, readSecrets, writeGenesis } from "../../../src/node/server/ledger/genesis.ts";
-import { KeyFiles } from "../../../src/node/server/ledger/key-files.ts";
-import { readNodeCertificate } from "../../../src/node/server/tls/node-certificate.ts";
+import { carryFiles } from "../../../src/node/server/features/ledger/carry-files.ts";
+import { readGenesis, readSecrets, writeGenesis } from "../../../src/node/server/features/ledger/genesis.ts";
+import { KeyFiles } from "../../../src/node/server/features/ledger/key-files.ts";
+import { readNodeCertificate } from "../../../src/node/server/plumbing/tls/node-certificate.ts";
 import { cli } from "../../support/cli/cli-context.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
 

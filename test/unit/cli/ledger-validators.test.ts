@@ -6,7 +6,7 @@ import { withLedger } from "../../../src/cli/commands/up/plan.ts";
 import { Ed25519Checker } from "../../../src/node/io/crypto/ed25519.ts";
 import { bytesOf } from "../../../src/core/ledger/validator-sets.ts";
 import { requestBytes } from "../../../src/core/pbft/statement.ts";
-import { readSecrets } from "../../../src/node/server/ledger/genesis.ts";
+import { readSecrets } from "../../../src/node/server/features/ledger/genesis.ts";
 import { cli } from "../../support/cli/cli-context.ts";
 import { ScriptedControlGroup } from "../../support/engine/scripted-control-group.ts";
 import { appOver } from "../../support/http/app.ts";

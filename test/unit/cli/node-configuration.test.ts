@@ -4,8 +4,8 @@ import { join } from "node:path";
 import { nodeConfiguration, type NodeFlags, quorum } from "../../../src/node/settings/node-configuration.ts";
 import { nodeUrls } from "../../../src/cli/support/cluster/node-url.ts";
 import { StartError } from "../../../src/core/kernel/start-error.ts";
-import { AllowedTargets } from "../../../src/node/server/push/allowed-targets.ts";
-import { writeGenesis } from "../../../src/node/server/ledger/genesis.ts";
+import { AllowedTargets } from "../../../src/node/server/features/push/allowed-targets.ts";
+import { writeGenesis } from "../../../src/node/server/features/ledger/genesis.ts";
 import { parsePeers } from "../../../src/node/settings/addresses.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
 

@@ -1,7 +1,7 @@
 /** Commands that judge the members through node1, which does not hold the shard and is the only node that they reach. */
 import { expect, spyOn, test } from "bun:test";
 import * as pauses from "../../../src/cli/support/pause.ts";
-import { RELAY_HEADER } from "../../../src/node/server/outgoing/http-request.ts";
+import { RELAY_HEADER } from "../../../src/node/server/plumbing/outgoing/http-request.ts";
 import { cli } from "../../support/cli/cli-context.ts";
 
 const NODES = ["node1", "node2", "node3"];

@@ -2,7 +2,7 @@ import { afterEach, describe, expect, test } from "bun:test";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { tlsText } from "../../../src/cli/commands/status/tls.ts";
-import { certifyNode, createAuthority } from "../../../src/node/server/tls/signing.ts";
+import { certifyNode, createAuthority } from "../../../src/node/server/plumbing/tls/signing.ts";
 import { cli } from "../../support/cli/cli-context.ts";
 import { credentialsOf, days } from "../../support/cluster/node-certificates.ts";
 import { freePorts } from "../../support/free-ports.ts";

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { nodeStarts } from "../../../src/cli/commands/up/plan.ts";
-import type { SurveyedData } from "../../../src/node/server/startup/data-survey.ts";
+import type { SurveyedData } from "../../../src/node/server/assembly/startup/data-survey.ts";
 
 const THREE = ["node1", "node2", "node3"];
 const of = (met: readonly string[]): SurveyedData => ({ initialMembers: THREE, isOld: false, met });

@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { clientFiles } from "../../../deploy/build/describe-client.ts";
 import { fromHex, groupBy, toHex } from "../../../src/core/kernel/portable.ts";
-import { nextInstantOf } from "../../../src/node/server/queues/schedules/next-instant.ts";
+import { nextInstantOf } from "../../../src/node/server/features/queues/schedules/next-instant.ts";
 import { base64UrlOf } from "../../../src/api/text/base64.ts";
 
 test("src/library/client/api is what `npm run openapi` generates", () => {

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { ed25519Signer, newEd25519KeyPair } from "../../../src/node/io/crypto/ed25519.ts";
 import { requestBytes } from "../../../src/core/pbft/statement.ts";
-import { NotProvenError, TextVerifier } from "../../../src/node/server/ledger/verify-text.ts";
+import { NotProvenError, TextVerifier } from "../../../src/node/server/features/ledger/verify-text.ts";
 import { appOver } from "../../support/http/app.ts";
 import { LedgerHosts } from "../../support/ledger/ledger-hosts.ts";
 import { ScriptedControlGroup } from "../../support/engine/scripted-control-group.ts";

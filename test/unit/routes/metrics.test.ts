@@ -1,12 +1,12 @@
 import { expect, test } from "bun:test";
-import { GroupError } from "../../../src/node/server/cluster/control-group.ts";
-import { HttpStatistics } from "../../../src/node/server/telemetry/http-statistics.ts";
-import { Metrics } from "../../../src/node/server/telemetry/metrics.ts";
+import { GroupError } from "../../../src/node/server/plumbing/groups/control-group.ts";
+import { HttpStatistics } from "../../../src/node/server/plumbing/telemetry/http-statistics.ts";
+import { Metrics } from "../../../src/node/server/features/metrics/metrics.ts";
 import { appOver } from "../../support/http/app.ts";
 import { CacheSurface } from "../../support/cache/cache-surface.ts";
 import { emptyStatistics, groupStatus, ScriptedControlGroup } from "../../support/engine/scripted-control-group.ts";
-import { QueueShards } from "../../../src/node/server/queues/embedded/shard-machines.ts";
-import { queueMetrics } from "../../../src/node/server/queues/metrics/queue-metrics.ts";
+import { QueueShards } from "../../../src/node/server/features/queues/embedded/shard-machines.ts";
+import { queueMetrics } from "../../../src/node/server/features/queues/metrics/queue-metrics.ts";
 
 /** Parses the text format into samples by name and labels. Throws on a malformed line. */
 function parse(text: string): Map<string, number> {

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { inspectLock } from "../../../src/api/locks.ts";
 import type { LockView } from "../../../src/core/locks/types.ts";
-import { GroupError } from "../../../src/node/server/cluster/control-group.ts";
+import { GroupError } from "../../../src/node/server/plumbing/groups/control-group.ts";
 import { ask } from "../../support/http/app.ts";
 import { ScriptedControlGroup } from "../../support/engine/scripted-control-group.ts";
 

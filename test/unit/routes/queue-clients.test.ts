@@ -3,7 +3,7 @@ import { expect, spyOn, test } from "bun:test";
 import { limits, unreserved } from "../../../src/core/kernel/limits.ts";
 import { queueOperationOptions } from "../../../src/node/engine/shards/queue-protocol.ts";
 import { nodeLimits } from "../../../src/node/limits.ts";
-import { GroupError } from "../../../src/node/server/cluster/control-group.ts";
+import { GroupError } from "../../../src/node/server/plumbing/groups/control-group.ts";
 import { QueueSurface } from "../../support/queues/queue-surface.ts";
 
 /** A queue with one message in flight and one ready. */

@@ -1,6 +1,6 @@
 import { afterAll, describe, expect, test } from "bun:test";
-import { encodeEnvelope } from "../../../src/node/server/queues/envelope.ts";
-import { encodeTraced } from "../../../src/node/server/queues/traced-message.ts";
+import { encodeEnvelope } from "../../../src/node/server/features/queues/envelope.ts";
+import { encodeTraced } from "../../../src/node/server/features/queues/traced-message.ts";
 import { memoryCluster } from "../../../src/testing/index.ts";
 import { QueueSurface } from "../../support/queues/queue-surface.ts";
 import { searchCases } from "../../support/queues/search-cases.ts";

@@ -4,7 +4,7 @@ import { errorCodes } from "../../../src/api/errors.ts";
 import { acquireLock, checkFence, inspectLock, listLocks, releaseLock } from "../../../src/api/locks.ts";
 import { closeSession, listSessions, openSession, renewSession } from "../../../src/api/sessions.ts";
 import type { LockError } from "../../../src/core/locks/results.ts";
-import { GroupError } from "../../../src/node/server/cluster/control-group.ts";
+import { GroupError } from "../../../src/node/server/plumbing/groups/control-group.ts";
 import { appOver, ask } from "../../support/http/app.ts";
 import { ScriptedControlGroup } from "../../support/engine/scripted-control-group.ts";
 

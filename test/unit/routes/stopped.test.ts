@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { stoppedGroup } from "../../../src/node/server/cluster/stopped-group.ts";
+import { stoppedGroup } from "../../../src/node/server/plumbing/groups/stopped-group.ts";
 import { appOver } from "../../support/http/app.ts";
 import { groupStatus, ScriptedControlGroup } from "../../support/engine/scripted-control-group.ts";
 

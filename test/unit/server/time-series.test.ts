@@ -2,9 +2,9 @@ import { describe, expect, jest, test } from "bun:test";
 import { appendFileSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { messageQueues, Sampler } from "../../../src/node/server/telemetry/time-series/sampler.ts";
-import { SeriesFiles } from "../../../src/node/server/telemetry/time-series/series-files.ts";
-import { type Row, SAMPLE_MS, Series } from "../../../src/node/server/telemetry/time-series/series.ts";
+import { messageQueues, Sampler } from "../../../src/node/server/features/monitor/time-series/sampler.ts";
+import { SeriesFiles } from "../../../src/node/server/features/monitor/time-series/series-files.ts";
+import { type Row, SAMPLE_MS, Series } from "../../../src/node/server/features/monitor/time-series/series.ts";
 
 const START_MS = 1_800_000_000_000;
 const HOUR_TICKS = 3_600_000 / SAMPLE_MS;

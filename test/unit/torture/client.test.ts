@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { join } from "node:path";
 import { Prng } from "../../../src/core/kernel/prng.ts";
-import { lateError } from "../../../src/node/server/dispatch/stalls.ts";
+import { lateError } from "../../../src/node/server/plumbing/dispatch/stalls.ts";
 import { NodeChoice } from "../../support/cluster/node-choice.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
 import { TortureClient } from "../../torture/client.ts";

@@ -1,8 +1,8 @@
 import { expect, test } from "bun:test";
 import { limits } from "../../../src/core/kernel/limits.ts";
 import { ratesBetween, type RouteCounts } from "../../../src/core/kernel/rates.ts";
-import { SharedSample } from "../../../src/node/server/telemetry/monitor/shared-sample.ts";
-import { type Observation, Timeline } from "../../../src/node/server/telemetry/monitor/timeline.ts";
+import { SharedSample } from "../../../src/node/server/features/monitor/shared-sample.ts";
+import { type Observation, Timeline } from "../../../src/node/server/features/monitor/timeline.ts";
 import { longestWait } from "../../../src/ui/data/claims.ts";
 import { type Figures, hitRatio, quantile, withoutWaits } from "../../../src/ui/data/rates.ts";
 import { clientOf, duration, exact, visible } from "../../../src/ui/format.ts";

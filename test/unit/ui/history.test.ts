@@ -2,8 +2,8 @@ import { describe, expect, test } from "bun:test";
 import { MufakatError } from "../../../src/library/client/errors.ts";
 import { limits } from "../../../src/core/kernel/limits.ts";
 import type { Counters } from "../../../src/core/kernel/rates.ts";
-import { QueueHistory } from "../../../src/node/server/telemetry/monitor/queue-history.ts";
-import { NodeHistory } from "../../../src/node/server/telemetry/monitor/recorder.ts";
+import { QueueHistory } from "../../../src/node/server/features/monitor/queue-history.ts";
+import { NodeHistory } from "../../../src/node/server/features/monitor/recorder.ts";
 import { type Queue, SeenQueues } from "../../../src/ui/data/queue-history.ts";
 import { momentsOf, Track } from "../../../src/ui/data/track.ts";
 

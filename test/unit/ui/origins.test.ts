@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { createApp } from "../../../routes/app.ts";
-import { dashboardPage } from "../../../src/node/server/pages/dashboard.ts";
+import { dashboardPage } from "../../../src/node/server/features/pages/dashboard.ts";
 import { ScriptedControlGroup } from "../../support/engine/scripted-control-group.ts";
 import { runOver } from "../../support/http/run-over.ts";
 

@@ -2,7 +2,7 @@ import { Agent } from "node:http";
 import { Agent as SecureAgent } from "node:https";
 import { messageOf } from "../../../core/kernel/thrown.ts";
 import { type Cluster, connect, MufakatError } from "../../../library/client/index.ts";
-import { directFetch } from "../../../node/server/outgoing/http-request.ts";
+import { directFetch } from "../../../node/server/plumbing/outgoing/http-request.ts";
 import { CliError } from "../../support/cli-error.ts";
 import { commandError } from "../../support/cluster/cluster-client.ts";
 import { exitCode } from "../../support/exit-code.ts";

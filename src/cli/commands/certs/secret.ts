@@ -2,19 +2,19 @@
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { StartError } from "../../../core/kernel/start-error.ts";
-import { readFirstToken } from "../../../node/server/access/first-token.ts";
-import { ACCESS_FILE, SQS_KEY_FILE, tlsFileName } from "../../../node/server/configuration.ts";
+import { readFirstToken } from "../../../node/server/plumbing/access/first-token.ts";
+import { ACCESS_FILE, SQS_KEY_FILE, tlsFileName } from "../../../node/server/plumbing/base/configuration.ts";
 import {
   GENESIS_FILE,
   hasGenesis,
   readGenesis,
   readLedgerIdentity,
   secretsFile,
-} from "../../../node/server/ledger/genesis.ts";
-import { SqsKey } from "../../../node/server/sqs/key.ts";
-import { CA_FILE, certifiedNodes } from "../../../node/server/tls/key-directory.ts";
-import { readNodeCertificate } from "../../../node/server/tls/node-certificate.ts";
-import { readPemFile } from "../../../node/server/tls/pem-file.ts";
+} from "../../../node/server/features/ledger/genesis.ts";
+import { SqsKey } from "../../../node/server/features/sqs/key.ts";
+import { CA_FILE, certifiedNodes } from "../../../node/server/plumbing/tls/key-directory.ts";
+import { readNodeCertificate } from "../../../node/server/plumbing/tls/node-certificate.ts";
+import { readPemFile } from "../../../node/server/plumbing/tls/pem-file.ts";
 import { command } from "../../support/definition/command.ts";
 import { optionalFlag, textFlag } from "../../support/definition/flags.ts";
 import { jsonText } from "../../support/streams/output.ts";

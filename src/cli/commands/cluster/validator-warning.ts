@@ -1,6 +1,6 @@
 /** Tells an operator what replacing or removing a node costs the ledger. */
 import { messageOf } from "../../../core/kernel/thrown.ts";
-import { callNode, type NodeTarget } from "../../../node/server/outgoing/node-client.ts";
+import { callNode, type NodeTarget } from "../../../node/server/plumbing/outgoing/node-client.ts";
 import { queryLedgers } from "../../support/cluster/find-ledger.ts";
 import { isClosed, type LedgerStatus, listSigners } from "../../support/cluster/ledger-signers.ts";
 import { surveyCluster } from "../../support/cluster/survey.ts";

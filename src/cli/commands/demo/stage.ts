@@ -1,5 +1,5 @@
 import { join } from "node:path";
-import { type HttpAnswer, httpRequest } from "../../../node/server/outgoing/http-request.ts";
+import { type HttpAnswer, httpRequest } from "../../../node/server/plumbing/outgoing/http-request.ts";
 import type { CliContext } from "../../context.ts";
 import { pause } from "../../support/pause.ts";
 import { requestStop, signalGroup } from "../../../node/io/platform.ts";

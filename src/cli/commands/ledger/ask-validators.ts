@@ -2,11 +2,11 @@
 import { MufakatError } from "../../../library/client/errors.ts";
 import type { Output } from "../../../library/client/operations.ts";
 import { limits } from "../../../core/kernel/limits.ts";
-import { entriesOf, hasEntries } from "../../../node/server/ledger/entry-range.ts";
-import { type LedgerEnd, type LedgerGenesis, predecessorsOf } from "../../../node/server/ledger/genesis.ts";
-import { LedgerCopy } from "../../../node/server/ledger/ledger-copy.ts";
-import { NotProvenError } from "../../../node/server/ledger/verify-text.ts";
-import { callNode, nodeCaller } from "../../../node/server/outgoing/node-client.ts";
+import { entriesOf, hasEntries } from "../../../node/server/features/ledger/entry-range.ts";
+import { type LedgerEnd, type LedgerGenesis, predecessorsOf } from "../../../node/server/features/ledger/genesis.ts";
+import { LedgerCopy } from "../../../node/server/features/ledger/ledger-copy.ts";
+import { NotProvenError } from "../../../node/server/features/ledger/verify-text.ts";
+import { callNode, nodeCaller } from "../../../node/server/plumbing/outgoing/node-client.ts";
 import { CliError } from "../../support/cli-error.ts";
 import { callCluster, commandError } from "../../support/cluster/cluster-client.ts";
 import type { Survey } from "../../support/cluster/survey.ts";

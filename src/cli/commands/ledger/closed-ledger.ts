@@ -1,9 +1,9 @@
 /** Decides whether a ledger can be continued, which node has most of it, and what its successor may lack. */
 import type { Output } from "../../../library/client/operations.ts";
-import type { EntryRange } from "../../../node/server/ledger/entry-range.ts";
-import type { LedgerGenesis } from "../../../node/server/ledger/genesis.ts";
-import { CLOSED } from "../../../node/server/ledger/silence.ts";
-import type { NodeTarget } from "../../../node/server/outgoing/node-client.ts";
+import type { EntryRange } from "../../../node/server/features/ledger/entry-range.ts";
+import type { LedgerGenesis } from "../../../node/server/features/ledger/genesis.ts";
+import { CLOSED } from "../../../node/server/features/ledger/silence.ts";
+import type { NodeTarget } from "../../../node/server/plumbing/outgoing/node-client.ts";
 import { CliError } from "../../support/cli-error.ts";
 import type { ClusterStatus } from "../../support/cluster/cluster-client.ts";
 

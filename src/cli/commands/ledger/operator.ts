@@ -11,9 +11,14 @@ import {
   readSecrets,
   type Secrets,
   secretsFile,
-} from "../../../node/server/ledger/genesis.ts";
-import { type Keys, type KnownSet, provenSets, signedChange } from "../../../node/server/ledger/signed-change.ts";
-import { NotProvenError } from "../../../node/server/ledger/verify-text.ts";
+} from "../../../node/server/features/ledger/genesis.ts";
+import {
+  type Keys,
+  type KnownSet,
+  provenSets,
+  signedChange,
+} from "../../../node/server/features/ledger/signed-change.ts";
+import { NotProvenError } from "../../../node/server/features/ledger/verify-text.ts";
 import { isPresent } from "../../../api/text/read-file.ts";
 import { CliError } from "../../support/cli-error.ts";
 import { firstNode } from "../../support/cluster/choose-node.ts";

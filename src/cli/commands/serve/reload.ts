@@ -1,8 +1,8 @@
 /** What `serve` does on SIGHUP. */
 import { StartError } from "../../../core/kernel/start-error.ts";
 import { nodeLimits } from "../../../node/limits.ts";
-import type { Reloaded, RunningNode } from "../../../node/server/running-node.ts";
-import { stampOf } from "../../../node/server/tls/followed-files.ts";
+import type { Reloaded, RunningNode } from "../../../node/server/assembly/running-node.ts";
+import { stampOf } from "../../../node/server/plumbing/tls/followed-files.ts";
 import { TextError } from "../../../api/text/decode.ts";
 import { readFileWithin } from "../../../api/text/read-file.ts";
 import { kebabCase } from "../../../node/settings/setting.ts";

@@ -1,8 +1,8 @@
 import { ApiError, errorCodes } from "../../../api/errors.ts";
 import { unreachable } from "../../../core/kernel/assert.ts";
-import { lockError } from "../../../node/server/cluster/control-errors.ts";
-import * as outputs from "../../../node/server/locks/replies.ts";
-import { version } from "../../../node/server/version.ts";
+import { lockError } from "../../../node/server/plumbing/groups/control-errors.ts";
+import * as outputs from "../../../node/server/features/locks/replies.ts";
+import { version } from "../../../node/server/plumbing/base/version.ts";
 import type {
   AttemptResult,
   AttemptRecord,

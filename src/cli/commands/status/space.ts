@@ -1,7 +1,7 @@
 /** The lines of `mufakat status` that say which queues and topics hold the space, while memory or a disk is short, and which job queues are full. */
 import { shellWord } from "../../../api/text/shell-word.ts";
 import type { Output } from "../../../library/client/operations.ts";
-import { callNode, type NodeTarget } from "../../../node/server/outgoing/node-client.ts";
+import { callNode, type NodeTarget } from "../../../node/server/plumbing/outgoing/node-client.ts";
 import { capability, supports } from "../../../core/kernel/feature-level.ts";
 import { limits } from "../../../core/kernel/limits.ts";
 import { errorCode } from "../../../core/kernel/thrown.ts";

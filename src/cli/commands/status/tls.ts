@@ -1,7 +1,7 @@
 import type { z } from "zod";
 import type { clusterStatus } from "../../../api/cluster.ts";
-import { type Expiry, expiryOfPeriod, expiryWarning, remoteRenewal } from "../../../node/server/tls/expiry.ts";
-import { OUTSIDE_RENEWAL } from "../../../node/server/tls/outside-certificate.ts";
+import { type Expiry, expiryOfPeriod, expiryWarning, remoteRenewal } from "../../../node/server/plumbing/tls/expiry.ts";
+import { OUTSIDE_RENEWAL } from "../../../node/server/plumbing/tls/outside-certificate.ts";
 import { printable } from "../../support/streams/output.ts";
 
 export type TlsReport = z.output<typeof clusterStatus.output>["tls"];

@@ -2,7 +2,7 @@
 import { nodeStatus } from "../../../api/cluster.ts";
 import { parseReply } from "../../../api/parse-reply.ts";
 import type { OperationOutput } from "../../../api/operation.ts";
-import { httpGet } from "../../../node/server/outgoing/http-request.ts";
+import { httpGet } from "../../../node/server/plumbing/outgoing/http-request.ts";
 import { quorum } from "../../../node/settings/node-configuration.ts";
 import { printable } from "../../support/streams/output.ts";
 import type { ClusterPlan } from "./plan.ts";

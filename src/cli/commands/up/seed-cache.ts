@@ -3,7 +3,7 @@ import { MufakatError } from "../../../library/client/errors.ts";
 import { limits } from "../../../core/kernel/limits.ts";
 import { StartError } from "../../../core/kernel/start-error.ts";
 import { nodeLimits } from "../../../node/limits.ts";
-import { nodeCaller } from "../../../node/server/outgoing/node-client.ts";
+import { nodeCaller } from "../../../node/server/plumbing/outgoing/node-client.ts";
 import { TextError } from "../../../api/text/decode.ts";
 import { readMembersFile } from "../../../api/text/read-file.ts";
 import { CliError } from "../../support/cli-error.ts";

@@ -1,5 +1,5 @@
 import type { Encrypter } from "age-encryption";
-import type { Encoder } from "../../../node/server/backup/save-backup.ts";
+import type { Encoder } from "../../../node/server/features/backup/save-backup.ts";
 
 /** Encrypts to the recipients, no faster than the output is taken. After an error, the output lacks its last chunk, so age refuses it. */
 export function encryptWith(encrypter: Encrypter): Encoder {

@@ -1,5 +1,5 @@
 /** Chooses among the addresses of `--url`, for commands that ask a single node. */
-import type { NodeTarget } from "../../../node/server/outgoing/node-client.ts";
+import type { NodeTarget } from "../../../node/server/plumbing/outgoing/node-client.ts";
 import { CliError } from "../cli-error.ts";
 import { queryStatus, type ClusterStatus } from "./cluster-client.ts";
 import type { ClusterTarget } from "./target.ts";

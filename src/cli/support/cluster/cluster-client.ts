@@ -12,7 +12,7 @@ import type { Input, OperationName, Output } from "../../../library/client/opera
 import type { ClusterView, Link, LinkEvents } from "../../../library/client/transport.ts";
 import { formatHostPort, type HostPort } from "../../../api/text/addresses.ts";
 import { limits } from "../../../core/kernel/limits.ts";
-import { callNode, type NodeTarget, nodeTransport } from "../../../node/server/outgoing/node-client.ts";
+import { callNode, type NodeTarget, nodeTransport } from "../../../node/server/plumbing/outgoing/node-client.ts";
 import { CliError } from "../cli-error.ts";
 import { parseHostPort, PEER_PORT_OFFSET } from "../../../node/settings/addresses.ts";
 import { exitCode } from "../exit-code.ts";

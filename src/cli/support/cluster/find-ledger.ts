@@ -1,6 +1,6 @@
 /** Finds the nodes that run the ledger. The others refuse to read it or to change its validators. */
 import { messageOf } from "../../../core/kernel/thrown.ts";
-import { callNode, type NodeTarget } from "../../../node/server/outgoing/node-client.ts";
+import { callNode, type NodeTarget } from "../../../node/server/plumbing/outgoing/node-client.ts";
 import { CliError } from "../cli-error.ts";
 import type { LedgerStatus } from "./ledger-signers.ts";
 import { SLOW_ANSWER_MS, type Survey, surveyCluster } from "./survey.ts";

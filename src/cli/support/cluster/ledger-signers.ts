@@ -1,7 +1,7 @@
 // Reads from a node's ledger status which validators can still sign. Released commands refuse new fields in that reply,
 // so only its notices say that the ledger is closed, or that another validator has stopped signing.
 import type { Output } from "../../../library/client/operations.ts";
-import { CLOSED } from "../../../node/server/ledger/silence.ts";
+import { CLOSED } from "../../../node/server/features/ledger/silence.ts";
 
 export type LedgerStatus = Output<"ledger.status">;
 

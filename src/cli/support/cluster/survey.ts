@@ -1,6 +1,6 @@
 /** Reaches as many members as this machine can, for commands that ask every node. */
 import { isUnrelated } from "../../../library/client/nodes.ts";
-import type { NodeTarget } from "../../../node/server/outgoing/node-client.ts";
+import type { NodeTarget } from "../../../node/server/plumbing/outgoing/node-client.ts";
 import { CliError } from "../cli-error.ts";
 import { ANSWER_MS, type AnsweringNode, firstNode, nodesOf } from "./choose-node.ts";
 import { type ClusterStatus, memberTarget, queryStatus } from "./cluster-client.ts";

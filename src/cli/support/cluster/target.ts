@@ -1,5 +1,10 @@
 /** Resolves the nodes that a client command contacts, and its credentials. */
-import { checkToken, type Credentials, readCaFile, readTokenFile } from "../../../node/server/outgoing/credentials.ts";
+import {
+  checkToken,
+  type Credentials,
+  readCaFile,
+  readTokenFile,
+} from "../../../node/server/plumbing/outgoing/credentials.ts";
 import { loadLocalSettings } from "../../../node/settings/load-settings.ts";
 import { localTlsFile } from "../../../node/settings/security.ts";
 import { type Environment, findVariable } from "../../../node/settings/settings.ts";

@@ -2,7 +2,7 @@
 import type { Command } from "@stricli/core";
 import type { Caller, CallOptions } from "../../../library/client/caller.ts";
 import type { Input, OperationName, Output } from "../../../library/client/operations.ts";
-import { nodeCaller } from "../../../node/server/outgoing/node-client.ts";
+import { nodeCaller } from "../../../node/server/plumbing/outgoing/node-client.ts";
 import type { CliContext } from "../../context.ts";
 import { CliError } from "../cli-error.ts";
 import { callCluster, clusterClient } from "../cluster/cluster-client.ts";

@@ -4,11 +4,11 @@ import { systemRandom } from "../../io/crypto/random.ts";
 import { SHARD_REPLICAS } from "../../io/disk/directory-identity.ts";
 import type { Steps } from "../../../core/kernel/steps.ts";
 import type { ReplicaId } from "../../../core/raft/types.ts";
-import { EngineControlGroup } from "../cluster/engine-control-group.ts";
-import { controlDefinition, HostedGroups, type HostingDependencies } from "../cluster/hosted-groups.ts";
-import { nodeStatus, type ReportSources } from "../cluster/node-report.ts";
-import type { OnClose } from "../subsystem.ts";
-import { type AssemblyContext, type OpenSubsystems, Subsystems } from "../subsystems.ts";
+import { EngineControlGroup } from "../plumbing/groups/engine-control-group.ts";
+import { controlDefinition, HostedGroups, type HostingDependencies } from "../plumbing/groups/hosted-groups.ts";
+import { nodeStatus, type ReportSources } from "../plumbing/groups/node-report.ts";
+import type { OnClose } from "../plumbing/subsystem/subsystem.ts";
+import { type AssemblyContext, type OpenSubsystems, Subsystems } from "./subsystems.ts";
 import type { NodeConfiguration } from "./configuration.ts";
 
 /** The part of a node that exists before its subsystems. */

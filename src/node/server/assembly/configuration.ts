@@ -1,7 +1,7 @@
-import type { BaseConfiguration } from "../configuration.ts";
-import type { LedgerConfiguration } from "../ledger/genesis.ts";
-import type { Adversaries } from "../ledger/ledger-service.ts";
-import type { AllowedTargets } from "../push/allowed-targets.ts";
+import type { BaseConfiguration } from "../plumbing/base/configuration.ts";
+import type { LedgerConfiguration } from "../features/ledger/genesis.ts";
+import type { Adversaries } from "../features/ledger/ledger-service.ts";
+import type { AllowedTargets } from "../features/push/allowed-targets.ts";
 
 /** A node's validated settings. `settings/` builds them from flags, variables, a file and defaults. */
 export interface NodeConfiguration extends BaseConfiguration, LedgerConfiguration {

@@ -11,8 +11,8 @@ import type { Interrupt } from "../../../core/kernel/interrupt.ts";
 import type { Steps } from "../../../core/kernel/steps.ts";
 import { CONTROL_GROUP, type ReplicaId } from "../../../core/raft/types.ts";
 import type { SegmentedLog } from "../../../core/wal/log.ts";
-import type { ApplicationDependencies, CreateApplication } from "../application.ts";
-import type { AssemblyContext } from "../subsystems.ts";
+import type { ApplicationDependencies, CreateApplication } from "./application.ts";
+import type { AssemblyContext } from "./subsystems.ts";
 import {
   type AssembledNode,
   assembleNode,
@@ -20,28 +20,28 @@ import {
   type AssemblyDependencies,
   type NodeServiceDependencies,
 } from "./assemble-node.ts";
-import { CatchUp, describeBehind } from "../cluster/catch-up.ts";
-import { ClockSkew } from "../cluster/clock-skew.ts";
-import { warnOfLargeNumbers } from "../cluster/first-numbers.ts";
-import { logLevelHold } from "../cluster/level-log.ts";
-import { isReady, nodeStatistics } from "../cluster/node-report.ts";
-import { Readiness, SILENT_PEER_MS } from "../cluster/readiness.ts";
-import { StopWait } from "../cluster/stop-wait.ts";
-import { healthProblemOf } from "../cluster/node-health.ts";
-import { Stalls, TICK_MS } from "../dispatch/stalls.ts";
-import type { Run } from "../dispatch/handler.ts";
-import { createRun } from "../dispatch/run.ts";
-import { endWaits } from "../dispatch/waits.ts";
-import type { HttpServer } from "../http-server.ts";
-import { openSqs, type SqsDependencies } from "../sqs/open.ts";
-import type { StartProgress } from "../startup/start-progress.ts";
-import { runWithPauses } from "../startup/starting.ts";
-import { verifyPages } from "../startup/verify-pages.ts";
-import { loggedEvents } from "../telemetry/engine-log.ts";
-import { HttpStatistics } from "../telemetry/http-statistics.ts";
-import { LeaderChangeLogger, logInternalError } from "../telemetry/logging.ts";
-import { Metrics } from "../telemetry/metrics.ts";
-import type { OtlpTracer } from "../telemetry/tracing/otlp-tracer.ts";
+import { CatchUp, describeBehind } from "../plumbing/groups/catch-up.ts";
+import { ClockSkew } from "../features/cluster/clock-skew.ts";
+import { warnOfLargeNumbers } from "../features/cluster/first-numbers.ts";
+import { logLevelHold } from "../features/cluster/level-log.ts";
+import { isReady, nodeStatistics } from "../plumbing/groups/node-report.ts";
+import { Readiness, SILENT_PEER_MS } from "../features/cluster/readiness.ts";
+import { StopWait } from "../features/cluster/stop-wait.ts";
+import { healthProblemOf } from "../features/cluster/node-health.ts";
+import { Stalls, TICK_MS } from "../plumbing/dispatch/stalls.ts";
+import type { Run } from "../plumbing/handlers/handler.ts";
+import { createRun } from "../plumbing/dispatch/run.ts";
+import { endWaits } from "../plumbing/dispatch/waits.ts";
+import type { HttpServer } from "../plumbing/http/http-server.ts";
+import { openSqs, type SqsDependencies } from "../features/sqs/open.ts";
+import type { StartProgress } from "./startup/start-progress.ts";
+import { runWithPauses } from "./startup/starting.ts";
+import { verifyPages } from "./startup/verify-pages.ts";
+import { loggedEvents } from "../plumbing/telemetry/engine-log.ts";
+import { HttpStatistics } from "../plumbing/telemetry/http-statistics.ts";
+import { LeaderChangeLogger, logInternalError } from "../plumbing/telemetry/logging.ts";
+import { Metrics } from "../features/metrics/metrics.ts";
+import type { OtlpTracer } from "../plumbing/telemetry/tracing/otlp-tracer.ts";
 import type { NodeConfiguration } from "./configuration.ts";
 
 /** The steps of a start that may wait. */

@@ -1,4 +1,4 @@
-import type { QueueBackend } from "../../../../src/node/server/queues/backend.ts";
+import type { QueueBackend } from "../../../../src/node/server/features/queues/backend.ts";
 import type { Topic } from "../topic.ts";
 
 /** A backend that violates one guarantee and keeps the others where possible. */

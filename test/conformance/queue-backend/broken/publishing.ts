@@ -6,7 +6,7 @@ import { order } from "../topics/order.ts";
 import { anyBytes, publishing } from "../topics/publishing.ts";
 import { overlaps, repeatedSchedules, schedules } from "../topics/schedules.ts";
 import type { NewMessage, Published } from "../../../../src/core/queue/types.ts";
-import type { QueueBackend } from "../../../../src/node/server/queues/backend.ts";
+import type { QueueBackend } from "../../../../src/node/server/features/queues/backend.ts";
 import { requestIds } from "../topics/request-ids.ts";
 import type { BrokenBackend } from "./broken-backend.ts";
 

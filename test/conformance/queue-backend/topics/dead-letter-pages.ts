@@ -1,6 +1,6 @@
 import { expect } from "bun:test";
 import type { MessageView } from "../../../../src/core/queue/types.ts";
-import { deadLetterCursor } from "../../../../src/node/server/queues/paging.ts";
+import { deadLetterCursor } from "../../../../src/node/server/features/queues/paging.ts";
 import { textsOf } from "../messages.ts";
 import type { TestQueue } from "../test-queue.ts";
 import type { Topic } from "../topic.ts";

@@ -1,5 +1,5 @@
 import { expect } from "bun:test";
-import type { ChangeOptions } from "../../../../src/node/server/queues/backend.ts";
+import type { ChangeOptions } from "../../../../src/node/server/features/queues/backend.ts";
 import { message } from "../messages.ts";
 import type { Topic } from "../topic.ts";
 

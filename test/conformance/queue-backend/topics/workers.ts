@@ -1,7 +1,7 @@
 import { expect } from "bun:test";
 import { limits } from "../../../../src/core/kernel/limits.ts";
 import type { Delivery, WorkerReport, WorkerView } from "../../../../src/core/queue/types.ts";
-import type { SubscribeRequest } from "../../../../src/node/server/queues/backend.ts";
+import type { SubscribeRequest } from "../../../../src/node/server/features/queues/backend.ts";
 import { eventually } from "../../../support/eventually.ts";
 import { numbered, receiptsOf, textOf, textsOf } from "../messages.ts";
 import { inBackground, type TestQueue } from "../test-queue.ts";

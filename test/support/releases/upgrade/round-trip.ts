@@ -2,7 +2,7 @@ import { expect } from "bun:test";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { FEATURE_LEVEL } from "../../../../src/core/kernel/feature-level.ts";
-import { bearerHeaders } from "../../../../src/node/server/access/secret.ts";
+import { bearerHeaders } from "../../../../src/node/server/plumbing/access/secret.ts";
 import { keyPairOf, type Library, libraryOf, type Sqs, sqsAt } from "../clients.ts";
 import {
   commandsOf,

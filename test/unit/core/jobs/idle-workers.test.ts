@@ -2,7 +2,7 @@
 import { expect, test } from "bun:test";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import type { NodeClock } from "../../../../src/node/io/clocks.ts";
-import { IdleWorkers, type WorkSource } from "../../../../src/node/server/jobs/idle-workers.ts";
+import { IdleWorkers, type WorkSource } from "../../../../src/node/server/features/jobs/idle-workers.ts";
 
 const STOPPED_CLOCK = { monotonicMs: () => 0, after: () => () => {} } as unknown as NodeClock;
 const NO_WORK = { type: "work", isReady: false, nextDueMs: 0, isSooner: false } as const;

@@ -10,7 +10,7 @@ import { type Change, changes } from "../../../../src/core/locks/transitions.ts"
 import type { ControlCommand } from "../../../../src/core/control/types.ts";
 import { TransitionHash } from "../../../../src/core/machine/transition-hash.ts";
 import { CANCELLED, STALE_OPERATION } from "../../../../src/core/machine/types.ts";
-import { adminToken } from "../../../../src/node/server/access/secret.ts";
+import { adminToken } from "../../../../src/node/server/plumbing/access/secret.ts";
 import { fixedAndVariedSeeds, fixedSeeds } from "../../../support/seed.ts";
 import { acquire, acquireAll, acquirePermits, Harness, once, owner, session } from "./harness.ts";
 import { encodeEntry, type RandomEntry, logOfLevel } from "./random-log.ts";

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { join } from "node:path";
 import { dropMessage } from "../../../../src/core/queue/single.ts";
-import { commandsFor } from "../../../../src/node/server/queues/capabilities.ts";
+import { commandsFor } from "../../../../src/node/server/features/queues/capabilities.ts";
 import { localQueues } from "../../../support/queues/local-queues.ts";
 import { message } from "./harness.ts";
 

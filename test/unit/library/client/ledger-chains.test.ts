@@ -6,9 +6,9 @@ import { verifyReceipt } from "../../../../src/library/client/ledger/receipt.ts"
 import { type Ed25519KeyPair, ed25519Signer, newEd25519KeyPair } from "../../../../src/node/io/crypto/ed25519.ts";
 import { bytesOf } from "../../../../src/core/ledger/validator-sets.ts";
 import { requestBytes } from "../../../../src/core/pbft/statement.ts";
-import { readAnchors } from "../../../../src/node/server/audit/anchors.ts";
-import type { Continued } from "../../../../src/node/server/ledger/genesis.ts";
-import { NotProvenError, TextVerifier } from "../../../../src/node/server/ledger/verify-text.ts";
+import { readAnchors } from "../../../../src/node/server/features/audit/anchors.ts";
+import type { Continued } from "../../../../src/node/server/features/ledger/genesis.ts";
+import { NotProvenError, TextVerifier } from "../../../../src/node/server/features/ledger/verify-text.ts";
 import { WrittenLedger } from "../../../support/ledger/written-ledger.ts";
 import { temporaryDirectory } from "../../../support/temporary-directory.ts";
 

@@ -6,7 +6,7 @@ import { ed25519Signer, newEd25519KeyPair } from "../../../../src/node/io/crypto
 import { Prng } from "../../../../src/core/kernel/prng.ts";
 import { requestBytes } from "../../../../src/core/pbft/statement.ts";
 import type { Client } from "../../../../src/core/pbft/types.ts";
-import { NotProvenError, TextVerifier } from "../../../../src/node/server/ledger/verify-text.ts";
+import { NotProvenError, TextVerifier } from "../../../../src/node/server/features/ledger/verify-text.ts";
 import { LedgerHosts } from "../../../support/ledger/ledger-hosts.ts";
 import { fixedAndVariedSeeds, fixedSeeds } from "../../../support/seed.ts";
 

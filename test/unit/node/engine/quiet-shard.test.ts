@@ -4,7 +4,7 @@ import { LeaderEntries } from "../../../../src/node/engine/consensus/leader-entr
 import type { JobCommand } from "../../../../src/core/jobs/commands.ts";
 import { NEAR_CACHE_LEVEL } from "../../../support/levels.ts";
 import { limits } from "../../../../src/core/kernel/limits.ts";
-import { jobMetrics } from "../../../../src/node/server/jobs/metrics.ts";
+import { jobMetrics } from "../../../../src/node/server/features/jobs/metrics.ts";
 import { add } from "../../../support/jobs/sample-jobs.ts";
 import { Harness } from "../../core/queue/harness.ts";
 

@@ -14,8 +14,8 @@ import { changeBytes, keyOf } from "../../../../src/core/ledger/validator-sets.t
 import { Verifier } from "../../../../src/core/ledger/verify.ts";
 import { requestBytes } from "../../../../src/core/pbft/statement.ts";
 import type { PbftRequest } from "../../../../src/core/pbft/types.ts";
-import { sha256 } from "../../../../src/node/server/ledger/sha256.ts";
-import { statusOf } from "../../../../src/node/server/ledger/status.ts";
+import { sha256 } from "../../../../src/node/server/features/ledger/sha256.ts";
+import { statusOf } from "../../../../src/node/server/features/ledger/status.ts";
 import { twoFacedVoter } from "../../../../src/sim/ledger/adversary/behaviours.ts";
 import { LedgerHosts } from "../../../support/ledger/ledger-hosts.ts";
 import { requestOf } from "../../../support/ledger/pbft-cluster.ts";

@@ -12,7 +12,7 @@ import {
   certifyNode,
   createAuthority,
   extendAuthority,
-} from "../../../../src/node/server/tls/signing.ts";
+} from "../../../../src/node/server/plumbing/tls/signing.ts";
 import { certify, credentialsOf, days } from "../../../support/cluster/node-certificates.ts";
 import {
   connected,

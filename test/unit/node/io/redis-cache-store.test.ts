@@ -1,9 +1,9 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { CacheError } from "../../../../src/node/engine/cache/cache-backend.ts";
-import { RedisCacheStore } from "../../../../src/node/server/cache/redis-store.ts";
+import { RedisCacheStore } from "../../../../src/node/server/features/cache/redis-store.ts";
 import type { RedisTimings } from "../../../../src/node/io/redis/connection.ts";
 import { RedisRouter } from "../../../../src/node/io/redis/router.ts";
-import { parseRedisUrl } from "../../../../src/node/server/queues/redis/redis-url.ts";
+import { parseRedisUrl } from "../../../../src/node/server/plumbing/redis/redis-url.ts";
 import { eventually } from "../../../support/eventually.ts";
 import { RedisServer } from "../../../support/redis/redis-server.ts";
 import { has } from "../../../support/needs.ts";

@@ -86,7 +86,7 @@ describe("a Redis", () => {
   });
 
   test("is checked for every command that the queue scripts use", () => {
-    const folder = join(projectRoot, "src/node/server/queues/redis/lua");
+    const folder = join(projectRoot, "src/node/server/features/queues/redis/lua");
     const all = readdirSync(folder).flatMap((file) => [
       ...readFileSync(join(folder, file), "utf8").matchAll(/\bp?call\('([A-Z]+)'/g),
     ]);

@@ -2,7 +2,7 @@ import { describe, expect, test } from "bun:test";
 import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { OtherLedgerError, SqliteLedger } from "../../../../src/node/io/sqlite/ledger.ts";
-import { sha256 } from "../../../../src/node/server/ledger/sha256.ts";
+import { sha256 } from "../../../../src/node/server/features/ledger/sha256.ts";
 import { isNoRoom } from "../../../../src/core/wal/errors.ts";
 import { SmallDisk } from "../../../support/cluster/small-disk.ts";
 import { temporaryDirectory } from "../../../support/temporary-directory.ts";

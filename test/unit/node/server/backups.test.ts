@@ -8,11 +8,11 @@ import type {
 } from "../../../../src/node/engine/consistent-snapshots/consistent-snapshot.ts";
 import { LEVEL_0_4 } from "../../../support/levels.ts";
 import { nodeLimits } from "../../../../src/node/limits.ts";
-import { type BackupRequest, Backups, type OpenBackup } from "../../../../src/node/server/backup/backups.ts";
-import type { HeldLedger, Holdings } from "../../../../src/node/server/backup/holdings.ts";
-import type { PartSources } from "../../../../src/node/server/backup/part-sources.ts";
-import { verifyStored } from "../../../../src/node/server/backup/save-backup.ts";
-import { GroupError } from "../../../../src/node/server/cluster/control-group.ts";
+import { type BackupRequest, Backups, type OpenBackup } from "../../../../src/node/server/features/backup/backups.ts";
+import type { HeldLedger, Holdings } from "../../../../src/node/server/features/backup/holdings.ts";
+import type { PartSources } from "../../../../src/node/server/features/backup/part-sources.ts";
+import { verifyStored } from "../../../../src/node/server/features/backup/save-backup.ts";
+import { GroupError } from "../../../../src/node/server/plumbing/groups/control-group.ts";
 import { BackupReader } from "../../../../src/core/wal/backup-reader.ts";
 import { appOver } from "../../../support/http/app.ts";
 import { joined, snapshotOf } from "../../../support/cluster/backup-file.ts";

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import type { Loaded } from "../../../../src/core/cache/directory-entry.ts";
 import type { CacheStore } from "../../../../src/node/engine/cache/cache-store.ts";
-import { cacheBacking } from "../../../../src/node/server/cache/backing.ts";
+import { cacheBacking } from "../../../../src/node/server/features/cache/backing.ts";
 
 test("an unresponsive store fails before the read times out, and its late reply is ignored", async () => {
   const late = Promise.withResolvers<undefined>();

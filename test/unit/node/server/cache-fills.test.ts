@@ -2,9 +2,9 @@ import { describe, expect, test } from "bun:test";
 import { type CachedValue, CacheError } from "../../../../src/node/engine/cache/cache-backend.ts";
 import type { CacheStore, StoredValue } from "../../../../src/node/engine/cache/cache-store.ts";
 import { Prng } from "../../../../src/core/kernel/prng.ts";
-import { cacheBacking } from "../../../../src/node/server/cache/backing.ts";
-import { CacheApi, type CacheApiDependencies } from "../../../../src/node/server/cache/cache-api.ts";
-import { randomId } from "../../../../src/node/server/random-id.ts";
+import { cacheBacking } from "../../../../src/node/server/features/cache/backing.ts";
+import { CacheApi, type CacheApiDependencies } from "../../../../src/node/server/features/cache/cache-api.ts";
+import { randomId } from "../../../../src/node/server/plumbing/base/random-id.ts";
 import { CacheHosts } from "../../../support/cache/cache-hosts.ts";
 
 const LEASE_MS = 60_000;

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { CatchUp, describeBehind } from "../../../../src/node/server/cluster/catch-up.ts";
+import { CatchUp, describeBehind } from "../../../../src/node/server/plumbing/groups/catch-up.ts";
 
 const TIMEOUT_MS = 4_000;
 const HOUR_MS = 3_600_000;

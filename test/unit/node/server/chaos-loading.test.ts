@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { join } from "node:path";
-import { writeGenesis } from "../../../../src/node/server/ledger/genesis.ts";
+import { writeGenesis } from "../../../../src/node/server/features/ledger/genesis.ts";
 import { eventually } from "../../../support/eventually.ts";
 import { freePorts } from "../../../support/free-ports.ts";
 import { projectRoot } from "../../../support/source-files.ts";

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { skewOf } from "../../../../src/node/server/cluster/clock-skew.ts";
+import { skewOf } from "../../../../src/node/server/features/cluster/clock-skew.ts";
 
 test.each([
   ["no peer", [], undefined],

@@ -3,11 +3,11 @@ import { LEVEL_0_4 } from "../../../support/levels.ts";
 import { limits } from "../../../../src/core/kernel/limits.ts";
 import type { QueueCommand } from "../../../../src/core/queue/commands.ts";
 import type { NewMessage } from "../../../../src/core/queue/types.ts";
-import { GroupError } from "../../../../src/node/server/cluster/control-group.ts";
-import { recordsFor } from "../../../../src/node/server/queues/capabilities.ts";
-import { DeadLetterMover } from "../../../../src/node/server/queues/embedded/dead-letter-mover.ts";
-import { EmbeddedQueues } from "../../../../src/node/server/queues/embedded/embedded-queues.ts";
-import { decodeEnvelope } from "../../../../src/node/server/queues/envelope.ts";
+import { GroupError } from "../../../../src/node/server/plumbing/groups/control-group.ts";
+import { recordsFor } from "../../../../src/node/server/features/queues/capabilities.ts";
+import { DeadLetterMover } from "../../../../src/node/server/features/queues/embedded/dead-letter-mover.ts";
+import { EmbeddedQueues } from "../../../../src/node/server/features/queues/embedded/embedded-queues.ts";
+import { decodeEnvelope } from "../../../../src/node/server/features/queues/envelope.ts";
 import { LocalShard } from "../../../support/queues/local-shard.ts";
 import { message } from "../../core/queue/harness.ts";
 

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { Reclaiming } from "../../../../src/node/engine/snapshots/reclaiming.ts";
-import { reserveOf } from "../../../../src/node/server/disk/reserve.ts";
+import { reserveOf } from "../../../../src/node/server/plumbing/disk/reserve.ts";
 
 const MIB = 2 ** 20;
 const disk = (freeMib: number, totalMib = 10_000) => ({ freeBytes: freeMib * MIB, totalBytes: totalMib * MIB });

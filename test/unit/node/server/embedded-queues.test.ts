@@ -1,9 +1,9 @@
 import { describe, expect, test } from "bun:test";
 import { ApiError } from "../../../../src/api/errors.ts";
-import { QueueError } from "../../../../src/node/server/queues/backend.ts";
+import { QueueError } from "../../../../src/node/server/features/queues/backend.ts";
 import type { QueueResult } from "../../../../src/core/queue/results.ts";
-import { GroupError } from "../../../../src/node/server/cluster/control-group.ts";
-import { EmbeddedQueues } from "../../../../src/node/server/queues/embedded/embedded-queues.ts";
+import { GroupError } from "../../../../src/node/server/plumbing/groups/control-group.ts";
+import { EmbeddedQueues } from "../../../../src/node/server/features/queues/embedded/embedded-queues.ts";
 import { localQueues } from "../../../support/queues/local-queues.ts";
 import { bodyOf, message } from "../../core/queue/harness.ts";
 

@@ -5,7 +5,7 @@ import type { GroupHost } from "../../../../src/node/engine/consensus/group-host
 import type { OperationOptions, Settle } from "../../../../src/node/engine/consensus/ingress.ts";
 import type { ControlCommand, ControlResult } from "../../../../src/core/control/types.ts";
 import { MemoryReports } from "../../../../src/node/engine/memory-reports.ts";
-import { EngineControlGroup } from "../../../../src/node/server/cluster/engine-control-group.ts";
+import { EngineControlGroup } from "../../../../src/node/server/plumbing/groups/engine-control-group.ts";
 import { groupStatus, ScriptedControlGroup } from "../../../support/engine/scripted-control-group.ts";
 import { acquire, acquireAll, acquirePermits, Harness, once, owner } from "../../core/locks/harness.ts";
 

@@ -2,7 +2,7 @@ import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
 import { checkJson } from "../../../../src/api/json-text.ts";
 import { limits } from "../../../../src/core/kernel/limits.ts";
-import { decodeEnvelope, encodeEnvelope, type Envelope } from "../../../../src/node/server/queues/envelope.ts";
+import { decodeEnvelope, encodeEnvelope, type Envelope } from "../../../../src/node/server/features/queues/envelope.ts";
 
 const TOO_DEEP = "[".repeat(limits.maxJsonDepth + 1) + "]".repeat(limits.maxJsonDepth + 1);
 const stored = (envelope: Envelope): string => Buffer.from(encodeEnvelope(envelope)).toString();

@@ -1,7 +1,7 @@
 /** Tests rule M1 for an initial member with a new data directory. */
 import { expect, test } from "bun:test";
 import { limits } from "../../../../src/core/kernel/limits.ts";
-import { FirstContact } from "../../../../src/node/server/startup/first-contact.ts";
+import { FirstContact } from "../../../../src/node/server/assembly/startup/first-contact.ts";
 
 const NODE = { nodeId: "peer", incarnation: 7, peerAddress: { host: "h", port: 1 }, clientAddress: undefined };
 

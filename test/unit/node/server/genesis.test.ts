@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { chmodSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { readGenesis, readLedgerIdentity, writeGenesis } from "../../../../src/node/server/ledger/genesis.ts";
+import { readGenesis, readLedgerIdentity, writeGenesis } from "../../../../src/node/server/features/ledger/genesis.ts";
 import { cli } from "../../../support/cli/cli-context.ts";
 import { projectRoot } from "../../../support/source-files.ts";
 import { temporaryDirectory } from "../../../support/temporary-directory.ts";

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import type { TransferResult } from "../../../../src/node/engine/consensus/transfers.ts";
-import { handOver } from "../../../../src/node/server/cluster/hosted-groups.ts";
+import { handOver } from "../../../../src/node/server/plumbing/groups/hosted-groups.ts";
 
 /** A node that leads until a transfer succeeds. `ends` scripts the outcome of each transfer. */
 function node(ends: (TransferResult | "never")[], role: "leader" | "follower" = "leader") {

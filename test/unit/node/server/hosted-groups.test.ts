@@ -2,8 +2,8 @@ import { describe, expect, test } from "bun:test";
 import { controlProtocol } from "../../../../src/node/engine/consensus/control-protocol.ts";
 import { ControlMachine } from "../../../../src/core/control/control-machine.ts";
 import type { Configuration } from "../../../../src/core/raft/types.ts";
-import { HostedGroups, shardDefinitions } from "../../../../src/node/server/cluster/hosted-groups.ts";
-import { clusterId, firstConfiguration } from "../../../../src/node/server/cluster/membership.ts";
+import { HostedGroups, shardDefinitions } from "../../../../src/node/server/plumbing/groups/hosted-groups.ts";
+import { clusterId, firstConfiguration } from "../../../../src/node/server/plumbing/groups/membership.ts";
 import { type FakeNode, FakeNodes } from "../../../support/engine/engine-fakes.ts";
 
 /** A lock machine substitutes for a shard's machine. */

@@ -1,7 +1,12 @@
 import { afterEach, describe, expect, spyOn, test } from "bun:test";
 import { limits } from "../../../../src/core/kernel/limits.ts";
 import { PassingStartError } from "../../../../src/core/kernel/start-error.ts";
-import { type Fetch, type HttpServer, QUIET_MS, startHttpServer } from "../../../../src/node/server/http-server.ts";
+import {
+  type Fetch,
+  type HttpServer,
+  QUIET_MS,
+  startHttpServer,
+} from "../../../../src/node/server/plumbing/http/http-server.ts";
 import { appOver } from "../../../support/http/app.ts";
 import { LocalControlGroup } from "../../../support/engine/local-control-group.ts";
 import { has } from "../../../support/needs.ts";

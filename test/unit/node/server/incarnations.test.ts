@@ -3,8 +3,8 @@ import { systemClock } from "../../../../src/library/client/clock.ts";
 import { closedError } from "../../../../src/library/client/errors.ts";
 import { Nodes } from "../../../../src/library/client/nodes.ts";
 import type { Link } from "../../../../src/library/client/transport.ts";
-import type { NodeStatus } from "../../../../src/node/server/cluster/control-group.ts";
-import { incarnationsOf } from "../../../../src/node/server/cluster/incarnations.ts";
+import type { NodeStatus } from "../../../../src/node/server/plumbing/groups/control-group.ts";
+import { incarnationsOf } from "../../../../src/node/server/plumbing/groups/incarnations.ts";
 
 type Member = Pick<NodeStatus["members"][number], "replica" | "incarnation" | "role">;
 

@@ -5,8 +5,8 @@ import type { ControlCommand, ControlResult } from "../../../../src/core/control
 import { encodeFeatureLevel } from "../../../../src/core/kernel/feature-level.ts";
 import { LEVEL_0_4 } from "../../../support/levels.ts";
 import { limits } from "../../../../src/core/kernel/limits.ts";
-import { GroupError } from "../../../../src/node/server/cluster/control-group.ts";
-import { OwnKeyClaim } from "../../../../src/node/server/ledger/key-claim.ts";
+import { GroupError } from "../../../../src/node/server/plumbing/groups/control-group.ts";
+import { OwnKeyClaim } from "../../../../src/node/server/features/ledger/key-claim.ts";
 import { eventually } from "../../../support/eventually.ts";
 
 const keyOf = (number: number): string => String(number).padStart(64, "0");

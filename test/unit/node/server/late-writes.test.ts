@@ -10,12 +10,12 @@ import { resetRate, takeRate } from "../../../../src/api/rate-limits.ts";
 import { releasePermits } from "../../../../src/api/semaphores.ts";
 import { actions } from "../../../../src/api/sqs/actions.ts";
 import { encodeAckToken } from "../../../../src/api/ack-token.ts";
-import { JobShards } from "../../../../src/node/server/jobs/job-shards.ts";
-import { settleActions } from "../../../../src/node/server/sqs/settle.ts";
+import { JobShards } from "../../../../src/node/server/features/jobs/job-shards.ts";
+import { settleActions } from "../../../../src/node/server/features/sqs/settle.ts";
 import { systemClock } from "../../../../src/node/io/clocks.ts";
-import { Stalls } from "../../../../src/node/server/dispatch/stalls.ts";
-import { Dispatcher } from "../../../../src/node/server/dispatch/dispatcher.ts";
-import { Intake } from "../../../../src/node/server/memory/intake.ts";
+import { Stalls } from "../../../../src/node/server/plumbing/dispatch/stalls.ts";
+import { Dispatcher } from "../../../../src/node/server/plumbing/dispatch/dispatcher.ts";
+import { Intake } from "../../../../src/node/server/plumbing/memory/intake.ts";
 import { eventually } from "../../../support/eventually.ts";
 
 const MIB = 2 ** 20;

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { LeaderChangeLogger, whileRunning } from "../../../../src/node/server/telemetry/logging.ts";
+import { LeaderChangeLogger, whileRunning } from "../../../../src/node/server/plumbing/telemetry/logging.ts";
 import { eventually } from "../../../support/eventually.ts";
 
 class RecordingLog {

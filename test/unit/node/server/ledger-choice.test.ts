@@ -1,6 +1,6 @@
 // Rule M4.
 import { expect, test } from "bun:test";
-import type { HeldLedger } from "../../../../src/node/server/backup/holdings.ts";
+import type { HeldLedger } from "../../../../src/node/server/features/backup/holdings.ts";
 import {
   entriesOnlyOn,
   isWhole,
@@ -8,7 +8,7 @@ import {
   mayExceed,
   wholeLedger,
   withoutWholeLedger,
-} from "../../../../src/node/server/backup/ledger-choice.ts";
+} from "../../../../src/node/server/features/backup/ledger-choice.ts";
 
 const held = (changes: Partial<HeldLedger> = {}): HeldLedger => {
   return {

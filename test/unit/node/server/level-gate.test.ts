@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { LevelGate } from "../../../../src/node/server/cluster/level-gate.ts";
+import { LevelGate } from "../../../../src/node/server/plumbing/groups/level-gate.ts";
 
 test("requests wait in order for a level that is about to rise, and later ones do not wait", async () => {
   let reads = 0;

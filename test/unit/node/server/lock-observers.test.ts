@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import type { ApiError } from "../../../../src/api/errors.ts";
 import { nodeLimits } from "../../../../src/node/limits.ts";
-import { Observers } from "../../../../src/node/server/cluster/observers.ts";
+import { Observers } from "../../../../src/node/server/plumbing/groups/observers.ts";
 
 const LONG_MS = 60_000;
 

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { nodeLimits } from "../../../../src/node/limits.ts";
-import { LockQuota } from "../../../../src/node/server/cluster/lock-quota.ts";
+import { LockQuota } from "../../../../src/node/server/plumbing/groups/lock-quota.ts";
 
 const SHARE = nodeLimits.reservedLockRecords;
 

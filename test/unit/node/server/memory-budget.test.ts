@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { MemoryBudget, type YieldingCache } from "../../../../src/node/server/memory/budget.ts";
+import { MemoryBudget, type YieldingCache } from "../../../../src/node/server/plumbing/memory/budget.ts";
 
 /** A process with a budget of 100 bytes, whose memory falls when a collection ends. */
 class Process {

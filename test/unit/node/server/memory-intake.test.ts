@@ -6,7 +6,7 @@ import { writeEntry } from "../../../../src/api/cache/entries.ts";
 import type { Operation } from "../../../../src/api/operation.ts";
 import { releaseLock } from "../../../../src/api/locks.ts";
 import { nodeLimits } from "../../../../src/node/limits.ts";
-import { Intake } from "../../../../src/node/server/memory/intake.ts";
+import { Intake } from "../../../../src/node/server/plumbing/memory/intake.ts";
 import { eventually } from "../../../support/eventually.ts";
 
 const MIB = 2 ** 20;

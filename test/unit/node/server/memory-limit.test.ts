@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
-import { memoryLimitBytes } from "../../../../src/node/server/memory/limit.ts";
+import { memoryLimitBytes } from "../../../../src/node/server/plumbing/memory/limit.ts";
 
 const MACHINE_BYTES = 9_000;
 

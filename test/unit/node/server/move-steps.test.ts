@@ -10,11 +10,11 @@ import { encodeQuery } from "../../../../src/core/queue/queries.ts";
 import { QueueMachine } from "../../../../src/core/queue/queue-machine.ts";
 import type { NewMessage } from "../../../../src/core/queue/types.ts";
 import { nodeLimits } from "../../../../src/node/limits.ts";
-import { GroupError } from "../../../../src/node/server/cluster/control-group.ts";
-import { DeadLetterMover } from "../../../../src/node/server/queues/embedded/dead-letter-mover.ts";
-import { EmbeddedQueues } from "../../../../src/node/server/queues/embedded/embedded-queues.ts";
-import type { MovedShard } from "../../../../src/node/server/queues/embedded/move-steps.ts";
-import { decodeEnvelope } from "../../../../src/node/server/queues/envelope.ts";
+import { GroupError } from "../../../../src/node/server/plumbing/groups/control-group.ts";
+import { DeadLetterMover } from "../../../../src/node/server/features/queues/embedded/dead-letter-mover.ts";
+import { EmbeddedQueues } from "../../../../src/node/server/features/queues/embedded/embedded-queues.ts";
+import type { MovedShard } from "../../../../src/node/server/features/queues/embedded/move-steps.ts";
+import { decodeEnvelope } from "../../../../src/node/server/features/queues/envelope.ts";
 import { Harness, message, small, snapshotOf } from "../../core/queue/harness.ts";
 import { variedSeeds } from "../../../support/seed.ts";
 

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { Prng } from "../../../../src/core/kernel/prng.ts";
-import { nextInstantOf } from "../../../../src/node/server/queues/schedules/next-instant.ts";
+import { nextInstantOf } from "../../../../src/node/server/features/queues/schedules/next-instant.ts";
 import { variedSeed } from "../../../support/seed.ts";
 
 const MINUTE = 60_000;

@@ -4,11 +4,11 @@ import type { HostPort } from "../../../../src/api/text/addresses.ts";
 import type { DataDirectory } from "../../../../src/node/io/disk/data-directory.ts";
 import { frameTypes } from "../../../../src/node/io/peer/frames.ts";
 import type { NodeConfiguration } from "../../../../src/node/server/assembly/configuration.ts";
-import { type CacheConfiguration, DEFAULT_CACHE } from "../../../../src/node/server/configuration.ts";
-import { AllowedTargets } from "../../../../src/node/server/push/allowed-targets.ts";
-import { FirstContact } from "../../../../src/node/server/startup/first-contact.ts";
-import { NodePeers, type PeerOwner } from "../../../../src/node/server/startup/node-peers.ts";
-import { SettingAgreement } from "../../../../src/node/server/startup/setting-agreement.ts";
+import { type CacheConfiguration, DEFAULT_CACHE } from "../../../../src/node/server/plumbing/base/configuration.ts";
+import { AllowedTargets } from "../../../../src/node/server/features/push/allowed-targets.ts";
+import { FirstContact } from "../../../../src/node/server/assembly/startup/first-contact.ts";
+import { NodePeers, type PeerOwner } from "../../../../src/node/server/assembly/startup/node-peers.ts";
+import { SettingAgreement } from "../../../../src/node/server/assembly/startup/setting-agreement.ts";
 import { CLUSTER_ID, eventually, nodesOfThisFile, ScriptedPeer, TestNode } from "../../../support/peers/peer-nodes.ts";
 
 const { stops, stopLater } = nodesOfThisFile();

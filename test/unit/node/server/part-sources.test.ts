@@ -1,8 +1,8 @@
 /** Whether a backup for a command of 0.1.0, which cannot carry the ledger, must be marked as partial. */
 import { expect, test } from "bun:test";
 import { Components } from "../../../../src/node/engine/components.ts";
-import type { HeldLedger, Holdings } from "../../../../src/node/server/backup/holdings.ts";
-import { openPartSources } from "../../../../src/node/server/backup/part-sources.ts";
+import type { HeldLedger, Holdings } from "../../../../src/node/server/features/backup/holdings.ts";
+import { openPartSources } from "../../../../src/node/server/features/backup/part-sources.ts";
 
 const PEER = 2;
 

@@ -12,12 +12,12 @@ import { bytesOf } from "../../../../src/core/ledger/validator-sets.ts";
 import type { Client } from "../../../../src/core/pbft/types.ts";
 import { SqliteLedger } from "../../../../src/node/io/sqlite/ledger.ts";
 import { BatchText } from "../../../../src/api/ledger/certificate.ts";
-import { earlierEntry } from "../../../../src/node/server/ledger/earlier-entry.ts";
-import { LedgerCopy } from "../../../../src/node/server/ledger/ledger-copy.ts";
-import { ledgerPath } from "../../../../src/node/server/ledger/ledger-files.ts";
-import type { LedgerService } from "../../../../src/node/server/ledger/ledger-service.ts";
-import { PastLedgers } from "../../../../src/node/server/ledger/past-ledgers.ts";
-import { sha256 } from "../../../../src/node/server/ledger/sha256.ts";
+import { earlierEntry } from "../../../../src/node/server/features/ledger/earlier-entry.ts";
+import { LedgerCopy } from "../../../../src/node/server/features/ledger/ledger-copy.ts";
+import { ledgerPath } from "../../../../src/node/server/features/ledger/ledger-files.ts";
+import type { LedgerService } from "../../../../src/node/server/features/ledger/ledger-service.ts";
+import { PastLedgers } from "../../../../src/node/server/features/ledger/past-ledgers.ts";
+import { sha256 } from "../../../../src/node/server/features/ledger/sha256.ts";
 import { WrittenLedger } from "../../../support/ledger/written-ledger.ts";
 import { temporaryDirectory } from "../../../support/temporary-directory.ts";
 

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
-import { withPublishedPorts } from "../../../../src/node/server/cluster/published-ports.ts";
-import { dialPlainly } from "../../../../src/node/server/outgoing/http-request.ts";
+import { withPublishedPorts } from "../../../../src/node/server/features/cluster/published-ports.ts";
+import { dialPlainly } from "../../../../src/node/server/plumbing/outgoing/http-request.ts";
 
 test.each([
   ["0.0.0.0", "127.0.0.1", "127.0.0.1:8002", "node2:8002"],

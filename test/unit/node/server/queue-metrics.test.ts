@@ -3,10 +3,10 @@ import fc from "fast-check";
 import type { QueueStatistics } from "../../../../src/core/queue/types.ts";
 import { NO_BOUNDS } from "../../../../src/core/queue/bounds.ts";
 import { viewOf } from "../../../../src/core/queue/views.ts";
-import { Exposition } from "../../../../src/node/server/telemetry/exposition.ts";
-import { addQueues } from "../../../../src/node/server/queues/metrics/queue-metrics.ts";
-import { redisSource } from "../../../../src/node/server/queues/metrics/queue-sources.ts";
-import { QueueSurvey } from "../../../../src/node/server/queues/metrics/queue-survey.ts";
+import { Exposition } from "../../../../src/node/server/plumbing/telemetry/exposition.ts";
+import { addQueues } from "../../../../src/node/server/features/queues/metrics/queue-metrics.ts";
+import { redisSource } from "../../../../src/node/server/features/queues/metrics/queue-sources.ts";
+import { QueueSurvey } from "../../../../src/node/server/features/queues/metrics/queue-survey.ts";
 import { samplesOf, valuesOf } from "../../../support/telemetry/metrics-text.ts";
 
 function queue(name: string, figures: Partial<QueueStatistics> = {}): QueueStatistics {

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import fc from "fast-check";
 import type { MessageView } from "../../../../src/core/queue/types.ts";
-import { deadLetterCursor, type MessageSource, readPage } from "../../../../src/node/server/queues/paging.ts";
+import { deadLetterCursor, type MessageSource, readPage } from "../../../../src/node/server/features/queues/paging.ts";
 
 const BATCH = 2;
 const ids = Array.from({ length: 12 }, (_, i) => `m-${i}`);

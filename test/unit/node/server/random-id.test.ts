@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { randomId } from "../../../../src/node/server/random-id.ts";
+import { randomId } from "../../../../src/node/server/plumbing/base/random-id.ts";
 
 test("ids are unique and have 22 URL-safe characters", () => {
   const ids = Array.from({ length: 10_000 }, randomId);

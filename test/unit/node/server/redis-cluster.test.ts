@@ -1,9 +1,9 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import type { RedisAddress } from "../../../../src/node/io/redis/address.ts";
 import { slotOf } from "../../../../src/node/io/redis/cluster-slots.ts";
-import { RedisCacheStore } from "../../../../src/node/server/cache/redis-store.ts";
-import { probeRedis } from "../../../../src/node/server/queues/redis/probe.ts";
-import { parseRedisUrl } from "../../../../src/node/server/queues/redis/redis-url.ts";
+import { RedisCacheStore } from "../../../../src/node/server/features/cache/redis-store.ts";
+import { probeRedis } from "../../../../src/node/server/features/queues/redis/probe.ts";
+import { parseRedisUrl } from "../../../../src/node/server/plumbing/redis/redis-url.ts";
 import { eventually } from "../../../support/eventually.ts";
 import { has } from "../../../support/needs.ts";
 import { makeCertificate } from "../../../support/peers/certificate.ts";

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import type { Delivery, NewMessage } from "../../../../src/core/queue/types.ts";
-import type { RedisQueues } from "../../../../src/node/server/queues/redis/redis-queues.ts";
+import type { RedisQueues } from "../../../../src/node/server/features/queues/redis/redis-queues.ts";
 import { eventually } from "../../../support/eventually.ts";
 import { openRedisQueues } from "../../../support/redis/redis-queues.ts";
 import { RedisServer } from "../../../support/redis/redis-server.ts";

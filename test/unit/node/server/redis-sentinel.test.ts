@@ -1,9 +1,9 @@
 import { describe, expect, test } from "bun:test";
 import type { RedisAddress } from "../../../../src/node/io/redis/address.ts";
 import { RedisHealth } from "../../../../src/node/io/redis/health.ts";
-import { probeRedis } from "../../../../src/node/server/queues/redis/probe.ts";
-import { parseRedisUrl } from "../../../../src/node/server/queues/redis/redis-url.ts";
-import { openRedisAccess } from "../../../../src/node/server/startup/redis-access.ts";
+import { probeRedis } from "../../../../src/node/server/features/queues/redis/probe.ts";
+import { parseRedisUrl } from "../../../../src/node/server/plumbing/redis/redis-url.ts";
+import { openRedisAccess } from "../../../../src/node/server/plumbing/redis/redis-access.ts";
 import { eventually } from "../../../support/eventually.ts";
 import { freePorts } from "../../../support/free-ports.ts";
 import { has } from "../../../support/needs.ts";

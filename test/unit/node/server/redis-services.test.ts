@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
-import type { Durability } from "../../../../src/node/server/queues/backend.ts";
-import { probeRedis } from "../../../../src/node/server/queues/redis/probe.ts";
-import { parseRedisUrl } from "../../../../src/node/server/queues/redis/redis-url.ts";
+import type { Durability } from "../../../../src/node/server/features/queues/backend.ts";
+import { probeRedis } from "../../../../src/node/server/features/queues/redis/probe.ts";
+import { parseRedisUrl } from "../../../../src/node/server/plumbing/redis/redis-url.ts";
 import { makeCertificate } from "../../../support/peers/certificate.ts";
 import { eventually } from "../../../support/eventually.ts";
 import { freePorts } from "../../../support/free-ports.ts";

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { parseRedisUrl } from "../../../../src/node/server/queues/redis/redis-url.ts";
+import { parseRedisUrl } from "../../../../src/node/server/plumbing/redis/redis-url.ts";
 
 describe("the URL of a Redis", () => {
   test("has a default port and database", () => {

@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
-import type { QueueBackend } from "../../../../src/node/server/queues/backend.ts";
+import type { QueueBackend } from "../../../../src/node/server/features/queues/backend.ts";
 import { Prng } from "../../../../src/core/kernel/prng.ts";
 import type { Delivery, NewMessage } from "../../../../src/core/queue/types.ts";
 import { importFrom, releases } from "../../../support/releases/releases.ts";

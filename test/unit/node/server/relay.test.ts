@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
-import { withRelay } from "../../../../src/node/server/cluster/relay.ts";
-import { dialPlainly, RELAY_HEADER } from "../../../../src/node/server/outgoing/http-request.ts";
+import { withRelay } from "../../../../src/node/server/features/cluster/relay.ts";
+import { dialPlainly, RELAY_HEADER } from "../../../../src/node/server/plumbing/outgoing/http-request.ts";
 import { has } from "../../../support/needs.ts";
 
 /** Relays a request that arrived with `scheme` to a member that advertises `localhost` and has no TLS. */

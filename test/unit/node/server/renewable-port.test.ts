@@ -1,10 +1,10 @@
 import { afterAll, beforeAll, describe, expect, mock, spyOn, test } from "bun:test";
 import { join } from "node:path";
 import { nodeLimits } from "../../../../src/node/limits.ts";
-import { type Fetch, startHttpServer } from "../../../../src/node/server/http-server.ts";
-import type { SocketHandler } from "../../../../src/node/server/request-controls.ts";
-import { writeCertificates } from "../../../../src/node/server/tls/key-directory.ts";
-import { readOutsideCertificate } from "../../../../src/node/server/tls/outside-certificate.ts";
+import { type Fetch, startHttpServer } from "../../../../src/node/server/plumbing/http/http-server.ts";
+import type { SocketHandler } from "../../../../src/node/server/plumbing/http/request-controls.ts";
+import { writeCertificates } from "../../../../src/node/server/plumbing/tls/key-directory.ts";
+import { readOutsideCertificate } from "../../../../src/node/server/plumbing/tls/outside-certificate.ts";
 import { fingerprintOf, presentedAt } from "../../../support/cluster/presented-certificate.ts";
 import { eventually } from "../../../support/eventually.ts";
 import { temporaryDirectory } from "../../../support/temporary-directory.ts";

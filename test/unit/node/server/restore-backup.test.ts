@@ -9,14 +9,14 @@ import { encodeFeatureLevel, FEATURE_LEVEL } from "../../../../src/core/kernel/f
 import { snapshotBytes } from "../../../../src/core/kernel/snapshot-pages.ts";
 import { ControlMachine } from "../../../../src/core/control/control-machine.ts";
 import type { QueueMachine } from "../../../../src/core/queue/queue-machine.ts";
-import { restoreBackup, type Restored } from "../../../../src/node/server/backup/restore-backup.ts";
-import { readSurvivor } from "../../../../src/node/server/backup/survivor.ts";
+import { restoreBackup, type Restored } from "../../../../src/node/server/features/backup/restore-backup.ts";
+import { readSurvivor } from "../../../../src/node/server/features/backup/survivor.ts";
 import { backupFile, backupHead } from "../../../support/cluster/backup-file.ts";
 import { folderDigest } from "../../../support/storage/folder-digest.ts";
 import { commandEntries, exclusive, registration, threeNodes } from "../../../support/cluster/node-data.ts";
 import { contentOf, restoreInto } from "../../core/locks/snapshots.ts";
 import { message, Harness } from "../../core/queue/harness.ts";
-import { readMembership } from "../../../../src/node/server/backup/survivor.ts";
+import { readMembership } from "../../../../src/node/server/features/backup/survivor.ts";
 
 const GENERATION_STEP = 2 ** 40;
 const LAST_INDEX = 6;

@@ -5,9 +5,9 @@ import type { QueueCommand } from "../../../../src/core/queue/commands.ts";
 import { intervalText } from "../../../../src/core/queue/intervals.ts";
 import type { QueueResult } from "../../../../src/core/queue/results.ts";
 import type { ScheduleState } from "../../../../src/core/queue/views.ts";
-import { dueInstant } from "../../../../src/node/server/queues/schedules/due-instant.ts";
-import { nextInstantOf } from "../../../../src/node/server/queues/schedules/next-instant.ts";
-import { ScheduleFirer } from "../../../../src/node/server/queues/embedded/schedule-firer.ts";
+import { dueInstant } from "../../../../src/node/server/features/queues/schedules/due-instant.ts";
+import { nextInstantOf } from "../../../../src/node/server/features/queues/schedules/next-instant.ts";
+import { ScheduleFirer } from "../../../../src/node/server/features/queues/embedded/schedule-firer.ts";
 import { message } from "../../core/queue/harness.ts";
 
 const at = (text: string): number => Date.parse(text);

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { nodeLimits } from "../../../../src/node/limits.ts";
-import { SearchPacer } from "../../../../src/node/server/search/pacer.ts";
+import { SearchPacer } from "../../../../src/node/server/plumbing/search/pacer.ts";
 
 const STEP_MS = 4;
 

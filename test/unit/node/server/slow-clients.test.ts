@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { limits } from "../../../../src/core/kernel/limits.ts";
-import { SlowClients } from "../../../../src/node/server/cache/slow-clients.ts";
+import { SlowClients } from "../../../../src/node/server/features/cache/slow-clients.ts";
 
 test("a node keeps only the latest slow clients, and counts their repeats", () => {
   let nowMs = 0;

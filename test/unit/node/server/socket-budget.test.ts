@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { SocketBudget } from "../../../../src/node/server/dispatch/socket-budget.ts";
+import { SocketBudget } from "../../../../src/node/server/plumbing/dispatch/socket-budget.ts";
 
 function budgetOf(limit: number, open = 0) {
   const warnings: string[] = [];

@@ -2,7 +2,7 @@
 import { describe, expect, test } from "bun:test";
 import { OldFrameDetector } from "../../../../routes/connection/old-frame-detector.ts";
 import { nodeLimits } from "../../../../src/node/limits.ts";
-import { Stalls, TICK_MS } from "../../../../src/node/server/dispatch/stalls.ts";
+import { Stalls, TICK_MS } from "../../../../src/node/server/plumbing/dispatch/stalls.ts";
 
 function node() {
   const time = { nowMs: 0, sleptMs: 0, hasLeader: true };

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { StoreAgreement } from "../../../../src/node/server/queues/store-agreement.ts";
+import { StoreAgreement } from "../../../../src/node/server/features/queues/store-agreement.ts";
 
 const HERE = "redis://here:6379";
 

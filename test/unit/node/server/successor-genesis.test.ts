@@ -3,11 +3,11 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync }
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { lossWarnings } from "../../../../src/cli/commands/ledger-continue.ts";
-import { carryFiles } from "../../../../src/node/server/ledger/carry-files.ts";
+import { carryFiles } from "../../../../src/node/server/features/ledger/carry-files.ts";
 import { closedLedger, type Validator } from "../../../../src/cli/commands/ledger/closed-ledger.ts";
 import type { ClusterStatus } from "../../../../src/cli/support/cluster/cluster-client.ts";
 import { newEd25519KeyPair } from "../../../../src/node/io/crypto/ed25519.ts";
-import { distrust } from "../../../../src/node/server/audit/keys.ts";
+import { distrust } from "../../../../src/node/server/features/audit/keys.ts";
 import {
   genesisOf,
   type LedgerGenesis,
@@ -15,9 +15,9 @@ import {
   readLedgerIdentity,
   readSecrets,
   writeGenesis,
-} from "../../../../src/node/server/ledger/genesis.ts";
-import { markUsed } from "../../../../src/node/server/ledger/key-use.ts";
-import { CLOSED, SigningPolicy } from "../../../../src/node/server/ledger/silence.ts";
+} from "../../../../src/node/server/features/ledger/genesis.ts";
+import { markUsed } from "../../../../src/node/server/features/ledger/key-use.ts";
+import { CLOSED, SigningPolicy } from "../../../../src/node/server/features/ledger/silence.ts";
 import { PRIVATE_MODE } from "../../../support/storage/file-modes.ts";
 
 const root = mkdtempSync(join(tmpdir(), "mufakat-successor-"));

@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { join } from "node:path";
 import { readTraceExport } from "../../../../src/node/settings/trace-export.ts";
 import { connect } from "../../../../src/library/client/connect.ts";
-import { parseTraceparent } from "../../../../src/node/server/telemetry/tracing/trace.ts";
+import { parseTraceparent } from "../../../../src/node/server/plumbing/telemetry/tracing/trace.ts";
 import { ask } from "../../../support/http/app.ts";
 import { ScriptedControlGroup } from "../../../support/engine/scripted-control-group.ts";
 
@@ -97,7 +97,7 @@ test.each([
 test.each([
   ["src/testing/index.ts", []],
   ["deploy/edge/main.ts", []],
-  ["src/node/server/node.ts", ["dynamic-import"]],
+  ["src/node/server/assembly/node.ts", ["dynamic-import"]],
 ])("%s does not load OpenTelemetry by itself", async (entry, kinds) => {
   const entrypoints = [join(import.meta.dir, "../../../..", entry)];
   const { metafile } = await Bun.build({ entrypoints, target: "bun", packages: "external", metafile: true });

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import type { LongTurn } from "../../../../src/node/engine/turn-watch.ts";
-import { TurnWarnings } from "../../../../src/node/server/telemetry/logging.ts";
+import { TurnWarnings } from "../../../../src/node/server/plumbing/telemetry/logging.ts";
 
 const turn: LongTurn = {
   durationMs: 33.4,

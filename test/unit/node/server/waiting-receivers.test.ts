@@ -1,7 +1,7 @@
 import { afterEach, expect, jest, test } from "bun:test";
 import type { Delivery } from "../../../../src/core/queue/types.ts";
-import type { ReceiveTerms, Taken } from "../../../../src/node/server/queues/redis/reception.ts";
-import { WaitingReceivers } from "../../../../src/node/server/queues/redis/waiting-receivers.ts";
+import type { ReceiveTerms, Taken } from "../../../../src/node/server/features/queues/redis/reception.ts";
+import { WaitingReceivers } from "../../../../src/node/server/features/queues/redis/waiting-receivers.ts";
 
 const NONE: Taken = { deliveries: [], nextInMs: undefined };
 const delivery = (id: string) => ({ id }) as Delivery;

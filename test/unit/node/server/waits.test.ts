@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { getEventListeners } from "node:events";
 import { Interrupt } from "../../../../src/core/kernel/interrupt.ts";
-import { endWaits, untilStop } from "../../../../src/node/server/dispatch/waits.ts";
+import { endWaits, untilStop } from "../../../../src/node/server/plumbing/dispatch/waits.ts";
 
 describe("untilStop", () => {
   test("gives up when the node stops", async () => {

@@ -12,11 +12,11 @@ import { ControlMachine } from "../../../../src/core/control/control-machine.ts"
 import { encodeCommand } from "../../../../src/core/queue/commands.ts";
 import { QueueMachine } from "../../../../src/core/queue/queue-machine.ts";
 import type { Entry, Snapshot } from "../../../../src/core/raft/types.ts";
-import { machineOf, openCheckpoints } from "../../../../src/node/server/cluster/group-kinds.ts";
+import { machineOf, openCheckpoints } from "../../../../src/node/server/plumbing/groups/group-kinds.ts";
 import {
   type WorkerMakerDependencies,
   WorkerSnapshotMaker,
-} from "../../../../src/node/server/snapshots/worker-snapshot-maker.ts";
+} from "../../../../src/node/server/plumbing/snapshots/worker-snapshot-maker.ts";
 import type { SegmentedLog } from "../../../../src/core/wal/log.ts";
 import { openLog } from "../../../../src/core/wal/open-log.ts";
 import { readSnapshot } from "../../../../src/core/wal/snapshot-content.ts";

@@ -1,9 +1,9 @@
 import { describe, expect, spyOn, test } from "bun:test";
 import { limits } from "../../../../../src/core/kernel/limits.ts";
 import { nodeLimits } from "../../../../../src/node/limits.ts";
-import { AddressRate, FairPool, TokenlessSockets } from "../../../../../src/node/server/access/addresses.ts";
-import { generateToken } from "../../../../../src/node/server/access/secret.ts";
-import type { AcceptSocket } from "../../../../../src/node/server/request-controls.ts";
+import { AddressRate, FairPool, TokenlessSockets } from "../../../../../src/node/server/plumbing/access/addresses.ts";
+import { generateToken } from "../../../../../src/node/server/plumbing/access/secret.ts";
+import type { AcceptSocket } from "../../../../../src/node/server/plumbing/http/request-controls.ts";
 import { eventually } from "../../../../support/eventually.ts";
 import { GuardedApp } from "../../../../support/http/guarded-app.ts";
 

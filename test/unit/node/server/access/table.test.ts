@@ -5,7 +5,7 @@ import type { AccessChange, AccessToken } from "../../../../../src/core/control/
 import { encodeCommand } from "../../../../../src/core/control/commands.ts";
 import { ControlMachine } from "../../../../../src/core/control/control-machine.ts";
 import type { ControlCommand, ControlResult } from "../../../../../src/core/control/types.ts";
-import { adminToken } from "../../../../../src/node/server/access/secret.ts";
+import { adminToken } from "../../../../../src/node/server/plumbing/access/secret.ts";
 
 function apply(machine: ControlMachine, kind: "command" | "feature", payload: Uint8Array): ControlResult | undefined {
   let result: ControlResult | undefined;

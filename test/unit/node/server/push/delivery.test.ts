@@ -9,7 +9,7 @@ import {
   type PushOptions,
   RetryLaterError,
 } from "../../../../../src/library/client/index.ts";
-import { outcomeOf } from "../../../../../src/node/server/push/retry-decision.ts";
+import { outcomeOf } from "../../../../../src/node/server/features/push/retry-decision.ts";
 import { memoryCluster } from "../../../../../src/testing/index.ts";
 
 const secret = `whsec_${btoa("the first secret of this test!!!")}`;

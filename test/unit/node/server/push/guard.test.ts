@@ -2,10 +2,10 @@
 import { expect, test } from "bun:test";
 import { limits } from "../../../../../src/core/kernel/limits.ts";
 import { nodeLimits } from "../../../../../src/node/limits.ts";
-import { AddressGuard } from "../../../../../src/node/server/push/address-guard.ts";
-import { AllowedTargets } from "../../../../../src/node/server/push/allowed-targets.ts";
-import { NetworkEndpoints } from "../../../../../src/node/server/push/network-endpoints.ts";
-import { roomFor } from "../../../../../src/node/server/push/quota.ts";
+import { AddressGuard } from "../../../../../src/node/server/features/push/address-guard.ts";
+import { AllowedTargets } from "../../../../../src/node/server/features/push/allowed-targets.ts";
+import { NetworkEndpoints } from "../../../../../src/node/server/features/push/network-endpoints.ts";
+import { roomFor } from "../../../../../src/node/server/features/push/quota.ts";
 import { nodeConfiguration } from "../../../../../src/node/settings/node-configuration.ts";
 
 function endpointsOf(entries: string | undefined, names: Record<string, string[]>) {

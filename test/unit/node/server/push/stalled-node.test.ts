@@ -1,9 +1,9 @@
 import { expect, test } from "bun:test";
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer } from "node:net";
-import { AddressGuard } from "../../../../../src/node/server/push/address-guard.ts";
-import { AllowedTargets } from "../../../../../src/node/server/push/allowed-targets.ts";
-import { NetworkEndpoints } from "../../../../../src/node/server/push/network-endpoints.ts";
+import { AddressGuard } from "../../../../../src/node/server/features/push/address-guard.ts";
+import { AllowedTargets } from "../../../../../src/node/server/features/push/allowed-targets.ts";
+import { NetworkEndpoints } from "../../../../../src/node/server/features/push/network-endpoints.ts";
 
 const TIMEOUT_MS = 200;
 

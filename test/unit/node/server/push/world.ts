@@ -7,9 +7,9 @@ import type { QueueCommand } from "../../../../../src/core/queue/commands.ts";
 import type { PushHealth } from "../../../../../src/core/queue/push-fields.ts";
 import type { QueueResult } from "../../../../../src/core/queue/results.ts";
 import type { QueueView } from "../../../../../src/core/queue/views.ts";
-import type { PushReply, PushRequest } from "../../../../../src/node/server/push/endpoints.ts";
-import type { PushedShard, PusherDependencies } from "../../../../../src/node/server/push/pusher.ts";
-import { Pushers } from "../../../../../src/node/server/push/pushers.ts";
+import type { PushReply, PushRequest } from "../../../../../src/node/server/features/push/endpoints.ts";
+import type { PushedShard, PusherDependencies } from "../../../../../src/node/server/features/push/pusher.ts";
+import { Pushers } from "../../../../../src/node/server/features/push/pushers.ts";
 import { bodyOf, Harness, message } from "../../../core/queue/harness.ts";
 
 /** A status, a status with the seconds of `Retry-After`, a refused connection, a broken one, or no answer at all. */

@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, describe, expect, spyOn, test } from "bun:test";
 import { nodeLimits } from "../../../../../src/node/limits.ts";
-import type { QueueRecords } from "../../../../../src/node/server/queues/backend.ts";
-import { moveBack } from "../../../../../src/node/server/queues/move-back.ts";
+import type { QueueRecords } from "../../../../../src/node/server/features/queues/backend.ts";
+import { moveBack } from "../../../../../src/node/server/features/queues/move-back.ts";
 import { eventually } from "../../../../support/eventually.ts";
 import { GuardedApp } from "../../../../support/http/guarded-app.ts";
 import { signed } from "../../../../support/sqs/signer.ts";

@@ -1,9 +1,9 @@
 /** A request with `X-Amz-Target` is served or refused as SQS, wherever and whenever it arrives. */
 import { expect, test } from "bun:test";
 import { createApp } from "../../../../../routes/app.ts";
-import { createRun } from "../../../../../src/node/server/dispatch/run.ts";
-import { startHttpServer } from "../../../../../src/node/server/http-server.ts";
-import { answerStarting } from "../../../../../src/node/server/startup/starting.ts";
+import { createRun } from "../../../../../src/node/server/plumbing/dispatch/run.ts";
+import { startHttpServer } from "../../../../../src/node/server/plumbing/http/http-server.ts";
+import { answerStarting } from "../../../../../src/node/server/assembly/startup/starting.ts";
 import { GuardedApp } from "../../../../support/http/guarded-app.ts";
 
 const target = (action: string) => ({ "x-amz-target": `AmazonSQS.${action}` });

@@ -1,0 +1,47 @@
+import type { Logger } from "../../../../core/kernel/logger.ts";
+import { unwritableDirectory } from "../../../io/disk/data-directory.ts";
+import type { NodeConfiguration } from "../configuration.ts";
+import { signerOf } from "../../features/audit/keys.ts";
+import { openCacheStore } from "../../features/cache/open-store.ts";
+import { planStart, type StartPlan } from "./cluster-bootstrap.ts";
+import { memoryWarnings } from "../../plumbing/memory/open.ts";
+import { NodeFiles } from "./node-files.ts";
+import { probeStores, type RedisProbes } from "../../features/queues/redis/probe.ts";
+
+export interface StartCheck {
+  readonly plan: StartPlan;
+  readonly probes: RedisProbes;
+  readonly warnings: readonly string[];
+}
+
+/**
+ * Reads what a start reads, with the same code. It changes nothing and binds no port, so the node may be running.
+ *
+ * @throws {StartError} if the start would
+ */
+export async function checkStart(configuration: NodeConfiguration): Promise<StartCheck> {
+  const { nodeId, dataDirectory, cache, security } = configuration;
+  const warnings = memoryWarnings(configuration);
+  const warn = (message: string): void => void warnings.push(message);
+  const log: Logger = { debug() {}, info() {}, warn: (_fields, message) => warn(message), error() {} };
+  const { firstToken } = new NodeFiles(configuration, log);
+  const plan = await planStart(configuration, warn);
+  // Only a warning, because one initial member with the file is enough.
+  if (plan.state === "new" && security?.tokens === "require" && firstToken === undefined) {
+    const place = security.accessFile === undefined ? "" : ` at ${security.accessFile}`;
+    warn(
+      `There is no access file${place}. A new cluster becomes ready only if a node has one: give --access the access.json of "mufakat init".`,
+    );
+  }
+  // Only a warning, because the node may run as another user than the check.
+  const unwritable = unwritableDirectory(dataDirectory);
+  if (unwritable !== undefined) warn(unwritable);
+  const { clusterName } = plan;
+  if (cache?.behind !== undefined && cache.behind.type !== "redis") {
+    await (await openCacheStore(cache.behind, { clusterName, nodeId, log })).close();
+  }
+  if (security !== undefined && security.tokens !== "off") signerOf(configuration, log);
+  const probes = await probeStores(configuration, clusterName, log);
+  warnings.push(...new Set([probes.queues, probes.cache].flatMap((probe) => probe?.found?.warnings ?? [])));
+  return { plan, probes, warnings };
+}

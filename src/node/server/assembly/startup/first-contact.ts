@@ -1,0 +1,93 @@
+import type { PeerEvents } from "../../../engine/ports.ts";
+import { limits } from "../../../../core/kernel/limits.ts";
+import type { NodeFacts, ReplicaId } from "../../../../core/raft/types.ts";
+
+export interface FirstContactDependencies {
+  /** The other initial members. */
+  readonly initialMembers: readonly ReplicaId[];
+  /** Whether an unreachable initial member prevents the start. */
+  readonly awaitsAll: boolean;
+  readonly engine: PeerEvents;
+  /** Makes the incarnations durable. @returns false if that failed */
+  persist(incarnations: ReadonlyMap<ReplicaId, number>): boolean;
+}
+
+/**
+ * Keeps an initial member with an unused data directory out of all groups until every other initial member has accepted it or is
+ * unreachable (rule M1). Such an initial member cannot tell a new cluster from a lost disk. Two of them would otherwise elect a
+ * leader before the third refuses them, and their directories would then hold votes.
+ */
+export class FirstContact implements PeerEvents {
+  /** The last one admitted for each peer. Kept in memory while no frame passes, so that the directory stays unused. */
+  readonly incarnations = new Map<ReplicaId, number>();
+  private state: "waiting" | "accepted" | "refused" = "waiting";
+  private readonly connected = new Map<ReplicaId, NodeFacts>();
+  private readonly unreachable = new Set<ReplicaId>();
+  /** The peers that have sent a frame. A peer stays in this set when its frames are dropped for exceeding the limit. */
+  private readonly senders = new Set<ReplicaId>();
+  /** Frames are held and not dropped, because a peer sends some only once for each connection. */
+  private readonly held = new Map<ReplicaId, { readonly frames: Uint8Array[]; bytes: number }>();
+
+  constructor(private readonly deps: FirstContactDependencies) {}
+
+  get holdsFrames(): boolean {
+    return this.state !== "accepted";
+  }
+
+  /** A peer sends frames only after it has recorded this node's incarnation. */
+  get isKnown(): boolean {
+    return this.held.size > 0;
+  }
+
+  /** A peer that has sent a frame may have voted. Any other may return with a new directory. */
+  boundIncarnation(peer: ReplicaId): number | undefined {
+    return this.senders.has(peer) ? this.incarnations.get(peer) : undefined;
+  }
+
+  onFrame(peer: ReplicaId, frame: Uint8Array): boolean {
+    if (!this.holdsFrames) return this.deps.engine.onFrame(peer, frame);
+    this.senders.add(peer);
+    const held = this.held.get(peer) ?? { frames: [], bytes: 0 };
+    held.bytes += frame.length;
+    if (held.bytes > limits.maxFrameBytes) {
+      // The connection closes, and the peer begins again on the next one.
+      this.held.delete(peer);
+      return false;
+    }
+    held.frames.push(new Uint8Array(frame));
+    this.held.set(peer, held);
+    this.decide();
+    return true;
+  }
+
+  onConnected(peer: ReplicaId, node: NodeFacts): void {
+    if (!this.holdsFrames) return this.deps.engine.onConnected(peer, node);
+    this.connected.set(peer, node);
+    this.decide();
+  }
+
+  onDisconnected(peer: ReplicaId): void {
+    if (this.holdsFrames) this.connected.delete(peer);
+    else this.deps.engine.onDisconnected(peer);
+  }
+
+  onUnreachable(peer: ReplicaId): void {
+    if (!this.deps.awaitsAll) this.unreachable.add(peer);
+    this.decide();
+  }
+
+  onRefused(): void {
+    if (this.state === "waiting") this.state = "refused";
+  }
+
+  private decide(): void {
+    const { connected, held, unreachable, deps } = this;
+    if (this.state !== "waiting" || connected.size + held.size === 0) return;
+    if (!deps.initialMembers.every((peer) => connected.has(peer) || held.has(peer) || unreachable.has(peer))) return;
+    if (!deps.persist(this.incarnations)) return;
+    this.state = "accepted";
+    for (const [peer, node] of connected) deps.engine.onConnected(peer, node);
+    for (const [peer, { frames }] of held) for (const frame of frames) deps.engine.onFrame(peer, frame);
+    held.clear();
+  }
+}

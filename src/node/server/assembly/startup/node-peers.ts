@@ -1,0 +1,199 @@
+import type { Logger } from "../../../../core/kernel/logger.ts";
+import type { Engine } from "../../../engine/engine.ts";
+import type { PeerEvents } from "../../../engine/ports.ts";
+import { systemRandom } from "../../../io/crypto/random.ts";
+import { type DataDirectory, explainFailure } from "../../../io/disk/data-directory.ts";
+import { describeReverted, markReverted, revertedFailure } from "../../../io/disk/reverted-mark.ts";
+import { EMBEDDED } from "../../../io/peer/handshake.ts";
+import { nodeFactsOf, TcpPeerNetwork } from "../../../io/peer/network.ts";
+import type { PeerIdentity } from "../../../io/peer/options.ts";
+import type { HostPort } from "../../../../api/text/addresses.ts";
+import { capability, supports } from "../../../../core/kernel/feature-level.ts";
+import { StartError } from "../../../../core/kernel/start-error.ts";
+import type { RevertedError } from "../../../../core/raft/reverted-error.ts";
+import type { NodeFacts, ReplicaId } from "../../../../core/raft/types.ts";
+import type { NodeConfiguration } from "../configuration.ts";
+import type { HostedGroups } from "../../plumbing/groups/hosted-groups.ts";
+import { StoreAgreement } from "../../features/queues/store-agreement.ts";
+import { KeyAgreement } from "../../features/sqs/key.ts";
+import { whileRunning } from "../../plumbing/telemetry/logging.ts";
+import { FirstContact } from "./first-contact.ts";
+import type { NodeFiles } from "./node-files.ts";
+import { SettingAgreement } from "./setting-agreement.ts";
+
+/** Handshake rejections that stop this node. */
+const STOPPING: ReadonlySet<string> = new Set(["wiped_node", "removed_node", "duplicate_node", "cloned_node"]);
+
+/** What the peer port needs of its node. */
+export interface PeerOwner {
+  readonly log: Logger;
+  readonly files: NodeFiles;
+  /** Undefined until the node runs. */
+  control(): HostedGroups["control"] | undefined;
+  engine(): Pick<Engine, "progress" | "fail"> | undefined;
+  /** The announced client address. Its port is 0 until the node listens on a port that the system chose. */
+  advertised(): HostPort;
+  isStopping(): boolean;
+  fail(error: Error): void;
+}
+
+/** A node's peer port: what the node tells its peers about itself, and what it remembers about them. */
+export class NodePeers {
+  readonly network: TcpPeerNetwork;
+  readonly stores: StoreAgreement;
+  readonly sqsKeys: KeyAgreement;
+  private readonly settings: SettingAgreement;
+  private listensAt: HostPort | undefined;
+  private firstContact: FirstContact | undefined;
+
+  constructor(
+    private readonly configuration: NodeConfiguration,
+    private readonly directory: DataDirectory,
+    private readonly owner: PeerOwner,
+  ) {
+    const { peerListen, members, redis } = configuration;
+    this.stores = new StoreAgreement(redis?.shown ?? EMBEDDED, owner.log, () => this.network.connectedPeers());
+    this.sqsKeys = new KeyAgreement(owner.files.sqsKey, owner.log, () => this.network.connectedPeers());
+    this.settings = new SettingAgreement(configuration, owner.log);
+    this.network = new TcpPeerNetwork({
+      self: () => this.identity(),
+      ...(members !== undefined && { addresses: members }),
+      listen: peerListen,
+      tls: owner.files.tls?.forPeers(),
+      deps: {
+        knownIncarnation: (peer) =>
+          (directory.knownIncarnation(peer) ?? this.firstContact?.boundIncarnation(peer))?.toString(),
+        rememberIncarnation: (peer, incarnation) => this.rememberIncarnation(peer, Number(incarnation)),
+        holdsFrames: () => this.firstContact?.holdsFrames === true,
+        onUnreachable: (peer) => this.firstContact?.onUnreachable(peer),
+        rememberAlone: (alone) => directory.rememberAlone(alone),
+        knownAddress: (peer) => directory.knownAddress(peer),
+        rememberAddress: (peer, address) => this.rememberAddress(peer, address),
+        // After a rollback, release 0.3.0 would trust a guess like an advertised address.
+        remembersGuesses: () => supports(owner.control()?.machine.featureLevel ?? 0, capability.rememberedAddresses),
+        onQueueStore: (peer, store) => this.stores.heard(peer, store),
+        onSqsKey: (peer, fingerprint) => this.sqsKeys.heard(peer, fingerprint),
+        onSettingDigests: (peer, digests) => this.settings.heard(peer, digests),
+        onRefused: (peer, code, sentence) => this.refused(peer, code, sentence),
+        progressOf: (peer) => owner.engine()?.progress.recordOf(peer) ?? [],
+        checkProgress: (positions) => {
+          const proof = owner.engine()?.progress.check(positions);
+          // This ends the turns at once, and leads to `leaveAsReverted`.
+          if (proof !== undefined) owner.engine()?.fail(proof);
+        },
+      },
+      random: systemRandom,
+      logger: whileRunning(owner.log, () => owner.isStopping()),
+    });
+  }
+
+  /** The address that the node listens on, with the actual port if port 0 was requested. */
+  get address(): HostPort {
+    return this.listensAt ?? this.configuration.peerListen;
+  }
+
+  listen(): void {
+    this.listensAt = this.network.listen();
+  }
+
+  /** Dials the peers, and accepts their connections. */
+  start(engine: PeerEvents): void {
+    if (this.directory.isUnused) {
+      const { membership, replica } = this.directory.identity;
+      const initialMembers = membership?.voters.filter((voter) => voter !== replica) ?? [];
+      const awaitsAll = this.configuration.awaitsInitialMembers === true;
+      if (awaitsAll) {
+        this.owner.log.info(
+          {},
+          `the data directory is new: waiting until all ${initialMembers.length + 1} initial members run. ` +
+            "If the cluster has never started and should have fewer, begin again with empty data directories",
+        );
+      }
+      this.firstContact = new FirstContact({ initialMembers, awaitsAll, engine, persist: (met) => this.persist(met) });
+    }
+    this.network.start(this.firstContact ?? engine);
+  }
+
+  /** Takes this node out of its cluster for good (rule M5). @returns the error with which it stops */
+  leaveAsReverted(proof: RevertedError): StartError {
+    const { directory } = this;
+    const { log } = this.owner;
+    log.error({ proof: proof.message }, "this node's data directory is older than what it has confirmed");
+    this.network.leaveAsReverted(describeReverted(directory.identity.nodeId));
+    try {
+      markReverted(directory);
+    } catch (error) {
+      log.error({ error: String(error) }, "cannot mark the data directory as reverted: do not start it again");
+    }
+    return revertedFailure(directory);
+  }
+
+  facts(): NodeFacts {
+    return nodeFactsOf(this.identity());
+  }
+
+  private identity(): PeerIdentity {
+    const { clusterId, nodeId, incarnation, replica = 0 } = this.directory.identity;
+    const { peerAddress } = this.configuration;
+    const advertised = this.owner.advertised();
+    return {
+      clusterId,
+      nodeId,
+      replica,
+      incarnation: String(incarnation),
+      peerAddress: peerAddress.port === 0 ? { host: peerAddress.host, port: this.address.port } : peerAddress,
+      clientAddress: advertised.port === 0 ? undefined : advertised,
+      queueStore: this.stores.own,
+      sqsKey: this.owner.files.sqsKey?.fingerprint,
+      settingDigests: this.settings.own,
+    };
+  }
+
+  private rememberIncarnation(peer: ReplicaId, incarnation: number): void {
+    if (this.firstContact?.holdsFrames === true) this.firstContact.incarnations.set(peer, incarnation);
+    else this.directory.rememberIncarnation(peer, incarnation);
+  }
+
+  private persist(incarnations: ReadonlyMap<ReplicaId, number>): boolean {
+    try {
+      for (const [peer, incarnation] of incarnations) this.directory.rememberIncarnation(peer, incarnation);
+      return true;
+    } catch (error) {
+      if (!(error instanceof Error)) throw error;
+      this.owner.fail(explainFailure(this.directory.path, error));
+      return false;
+    }
+  }
+
+  private rememberAddress(peer: ReplicaId, address: HostPort | undefined): void {
+    if (!supports(this.owner.control()?.machine.featureLevel ?? 0, capability.addressGossip)) return;
+    try {
+      this.directory.rememberAddress(peer, address);
+    } catch (error) {
+      // The address only speeds up the next start, so a failure such as a full disk is not fatal.
+      this.owner.log.debug({ peer, error: String(error) }, "cannot remember a peer's address");
+    }
+  }
+
+  /**
+   * Stops the node if peers know it under another identity, because it has lost state that it acknowledged (rule M1).
+   * `wrong_cluster` is fatal only before the node has met its cluster. Otherwise one stray process at a peer's address
+   * would stop every node that dials it.
+   */
+  private refused(peer: string, code: string, sentence: string): void {
+    this.owner.log.error({ peer, code }, sentence);
+    if (STOPPING.has(code) || (code === "wrong_cluster" && !this.hasJoined())) {
+      const remedy = code === "wrong_cluster" ? ` If ${peer} was restored, start with an empty --data and --join.` : "";
+      this.firstContact?.onRefused();
+      // If only this peer's address is wrong, the other initial members may have recorded the incarnation and will expect it.
+      this.directory.abandon({ keepsIncarnation: code === "wrong_cluster" });
+      this.owner.fail(new StartError(`${peer} refused this node: ${sentence}.${remedy}`));
+    }
+  }
+
+  private hasJoined(): boolean {
+    if (this.firstContact?.isKnown === true) return true;
+    const replicas = [...(this.owner.control()?.followMembers().replicas.keys() ?? [])];
+    return replicas.some((replica) => this.directory.knownIncarnation(replica) !== undefined);
+  }
+}

@@ -1,0 +1,48 @@
+import { createHash } from "node:crypto";
+import type { Logger } from "../../../../core/kernel/logger.ts";
+import type { NodeConfiguration } from "../configuration.ts";
+
+const DIGEST_BYTES = 2;
+
+/** Warns about peers that differ in a setting which must match. They are admitted, so that a rollout can change it. */
+export class SettingAgreement {
+  /** The digests by flag, as a query string. Peers of other releases compare them, so their inputs must not change. */
+  readonly own: string;
+  private readonly told = new Map<string, string | undefined>();
+
+  constructor(
+    { cache, pushTo }: Pick<NodeConfiguration, "cache" | "pushTo">,
+    private readonly log: Pick<Logger, "warn">,
+  ) {
+    const behind = cache?.behind;
+    const origin = behind?.type === "url" ? withoutSecrets(behind.url) : behind?.type === "file" ? "file" : "";
+    this.own = new URLSearchParams({
+      "cache-store": digestOf(behind?.type === "redis" ? "redis" : "memory"),
+      "cache-origin": digestOf(origin),
+      "push-to": digestOf(pushTo?.canonicalText ?? ""),
+    }).toString();
+  }
+
+  /** Skips the settings that only one side announces. Releases up to 0.4.0 announce none. */
+  heard(nodeId: string, digests: string | undefined): void {
+    if (this.told.get(nodeId) === digests) return;
+    this.told.set(nodeId, digests);
+    const theirs = new URLSearchParams(digests);
+    for (const [setting, digest] of new URLSearchParams(this.own)) {
+      if (!theirs.has(setting) || theirs.get(setting) === digest) continue;
+      this.log.warn(
+        { peer: nodeId, setting },
+        `${nodeId} has another --${setting} than this node: give all nodes the same value.`,
+      );
+    }
+  }
+}
+
+/** Credentials and the query may differ between nodes, and their digest would help to guess a password. */
+function withoutSecrets(url: string): string {
+  return url.replace(/[?#].*/, "").replace(/\/\/[^/]*@/, "//");
+}
+
+function digestOf(value: string): string {
+  return createHash("sha256").update(value).digest().toString("hex", 0, DIGEST_BYTES);
+}

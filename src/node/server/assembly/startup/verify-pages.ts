@@ -1,0 +1,35 @@
+import type { Checkpoints } from "../../../../core/wal/checkpoints.ts";
+import { DatabaseDamagedError, LogDamageError } from "../../../../core/wal/errors.ts";
+
+/** The verification takes a tenth of the loop's time. */
+const WORK_MS = 2;
+const REST_MS = 18;
+
+/**
+ * Verifies the pages that the start has left out, while the node serves.
+ *
+ * @param isReplaying the verification waits while this is true, because it would delay the readiness
+ * @param fail stops the node, whose next start verifies the damaged database whole, and uses only its intact checkpoints
+ * @returns a function that ends the verification
+ */
+export function verifyPages(
+  checkpoints: Checkpoints,
+  isReplaying: () => boolean,
+  fail: (error: Error) => void,
+): () => void {
+  const steps = checkpoints.verifyRest();
+  const proceed = (): void => {
+    try {
+      for (const untilMs = performance.now() + (isReplaying() ? 0 : WORK_MS); performance.now() < untilMs;) {
+        if (steps.next().done === true) return;
+      }
+      timer = setTimeout(proceed, REST_MS);
+    } catch (error) {
+      if (!(error instanceof DatabaseDamagedError)) return fail(error as Error);
+      const advice = "start the node again, and it repairs itself if the cluster has other nodes";
+      fail(new LogDamageError(`A shard's checkpoint is damaged (${error.message})`, advice));
+    }
+  };
+  let timer = setTimeout(proceed, REST_MS);
+  return () => clearTimeout(timer);
+}

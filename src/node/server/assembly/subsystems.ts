@@ -1,0 +1,86 @@
+import type { Steps } from "../../../core/kernel/steps.ts";
+import { openAccess } from "../features/tokens/open.ts";
+import { openLastBackup } from "../features/backup/last-backup.ts";
+import { type CacheContext, type CacheSubsystem, openCache } from "../features/cache/open.ts";
+import { openCluster } from "../features/cluster/open.ts";
+import { openReplicaCount } from "../features/cluster/replica-count.ts";
+import { openNodeHealth } from "../features/cluster/node-health.ts";
+import { openJobs } from "../features/jobs/open.ts";
+import { type LedgerContext, type LedgerSubsystem, openLedger } from "../features/ledger/open.ts";
+import { openLocks } from "../features/locks/open.ts";
+import { openPush, type PushContext } from "../features/push/open.ts";
+import { openQueues, type QueueContext } from "../features/queues/open.ts";
+import type { QueueStore } from "../features/queues/operations/store.ts";
+import { openRateLimits } from "../features/rate-limits/open.ts";
+import { openRedisHealth } from "../plumbing/redis/redis-health.ts";
+import type { Subsystem } from "../plumbing/subsystem/subsystem.ts";
+import { type MonitorContext, type MonitorSubsystem, openMonitor } from "../features/monitor/open.ts";
+import { openTimeSeries } from "../features/monitor/time-series/open.ts";
+import { openTopics } from "../features/topics/open.ts";
+
+/** Everything that any feature needs. Only the assembly sees it whole. */
+export type AssemblyContext = CacheContext & LedgerContext & MonitorContext & PushContext & QueueContext;
+
+/** The subsystems that other parts of a node use directly. */
+export interface OpenSubsystems {
+  readonly queues: { readonly store: QueueStore };
+  readonly cache: CacheSubsystem;
+  readonly ledger: LedgerSubsystem;
+  readonly dashboard: MonitorSubsystem;
+}
+
+/** The subsystems of a node, real or in memory. */
+export class Subsystems {
+  /** The subsystems in the order of opening. After a failed start, the list holds those that need closing. */
+  readonly all: Subsystem[] = [];
+
+  /** Pauses while it loads the queues' shards. */
+  *open(context: AssemblyContext): Steps<OpenSubsystems> {
+    this.add(openCluster(context, (nodeId) => this.beforeRemoval(nodeId)));
+    this.add(openReplicaCount(context, context.queueStore !== undefined));
+    this.add(openNodeHealth(context));
+    this.add(openLocks(context));
+    const queues = this.add(yield* openQueues(context));
+    this.add(openJobs(context, queues));
+    this.add(openTopics(context, queues));
+    this.add(openPush(context, queues.store, queues.shards));
+    const cache = this.add(openCache(context));
+    this.add(openRateLimits(context, cache.host));
+    this.add(openRedisHealth(context));
+    const ledger = this.add(openLedger(context));
+    this.add(openAccess(context));
+    this.add(openLastBackup(context));
+    this.add(openTimeSeries(context));
+    const dashboard = this.add(openMonitor(context, cache, ledger.service));
+    return { queues, cache, ledger, dashboard };
+  }
+
+  add<Opened extends Subsystem>(subsystem: Opened): Opened {
+    this.all.push(subsystem);
+    return subsystem;
+  }
+
+  tick(): void {
+    for (const subsystem of this.all) subsystem.tick?.();
+  }
+
+  async finish(): Promise<void> {
+    for (const subsystem of this.all) await subsystem.finish?.();
+  }
+
+  async refuse(): Promise<void> {
+    for (const subsystem of this.all) await subsystem.refuse?.();
+  }
+
+  async leave(): Promise<void> {
+    for (const subsystem of this.all) await subsystem.leave?.();
+  }
+
+  private async beforeRemoval(nodeId: string): Promise<void> {
+    for (const subsystem of this.all) await subsystem.beforeRemoval?.(nodeId);
+  }
+
+  close(): void {
+    for (const subsystem of this.all.toReversed()) subsystem.close?.();
+  }
+}

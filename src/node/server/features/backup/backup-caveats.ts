@@ -1,0 +1,24 @@
+/** What a backup may lack, as the node, `backup` and `restore` say it. Each text continues a sentence about the backup. */
+import { BackupError } from "../../../../core/wal/backup-error.ts";
+import { capability } from "../../../../core/kernel/feature-level.ts";
+import { type BackupHead, PARTIAL } from "../../../../core/wal/backup-format.ts";
+
+/** The headers of a download. The first is `true` or `false`, and the second lists node ids. */
+export const MOMENT_HEADER = "Mufakat-Backup-One-Moment";
+export const UNAUDITED_HEADER = "Mufakat-Backup-Missing-Audit";
+
+export const NO_MOMENT = `is not one moment of the cluster, which needs feature level ${capability.consistentBackups}, so it may lack a message that moved between queues while it was taken, and ledger entries that its node had missed`;
+
+/** @returns undefined for a whole backup */
+export function whyPartial({ version, groups }: BackupHead): string | undefined {
+  if (!version.endsWith(PARTIAL)) return undefined;
+  return groups <= 1
+    ? "holds only a part of the cluster"
+    : "lacks the ledger and the audit logs, because a command before release 0.3.0 took it";
+}
+
+/** @throws {BackupError} if the backup must not count as a success */
+export function requireWhole(head: BackupHead): void {
+  const why = whyPartial(head);
+  if (why !== undefined) throw new BackupError("partial_backup", why);
+}

@@ -1,0 +1,233 @@
+import { ApiError } from "../../../../api/errors.ts";
+import { ByteWriter } from "../../../../core/kernel/bytes.ts";
+import { limits } from "../../../../core/kernel/limits.ts";
+import type { Logger } from "../../../../core/kernel/logger.ts";
+import { messageOf } from "../../../../core/kernel/thrown.ts";
+import type { GroupId, ReplicaId, Snapshot } from "../../../../core/raft/types.ts";
+import {
+  BACKUP_FORMAT,
+  type BackupHead,
+  type BackupPart,
+  BackupWriter,
+  PARTIAL,
+} from "../../../../core/wal/backup-format.ts";
+import { apiErrorOf, GroupError } from "../../plumbing/groups/control-group.ts";
+import { MemberError } from "../../plumbing/groups/member-requests.ts";
+import { type DialMember, dialPlainly } from "../../plumbing/outgoing/http-request.ts";
+import { version } from "../../plumbing/base/version.ts";
+import { NO_MOMENT } from "./backup-caveats.ts";
+import type { PartSources } from "./part-sources.ts";
+import { type HeldGroupsDependencies, type HeldGroup, HeldGroups } from "./held-groups.ts";
+import { type HeldParts, holdParts, type PartName } from "./held-parts.ts";
+import { fetchFrom, type Peer, probe, type Reach } from "./peer-downloads.ts";
+
+const PIECE_BYTES = 64 * 1024;
+
+export interface BackupsDependencies extends HeldGroupsDependencies {
+  readonly log: Pick<Logger, "warn">;
+  readonly dial?: DialMember;
+  readonly cluster: () => { readonly clusterName: string; readonly clusterId: string };
+  readonly wallMs: () => number;
+  /** The sources of the ledger and the audit logs. Without them, backups have format 1, which holds only groups. */
+  readonly parts?: PartSources;
+}
+
+export interface BackupRequest {
+  /** Aborts when the client disconnects. */
+  readonly signal: AbortSignal;
+  /** A single local group or part, for another node's backup. It is served while a whole backup is in progress. */
+  readonly only?: GroupId | PartName | undefined;
+  /** The consistent snapshot of that other node's backup. */
+  readonly snapshotId?: number | undefined;
+  /** The client's token, with which the other nodes are asked. */
+  readonly token?: string | undefined;
+  /** Whether the client cannot read the format with parts. */
+  readonly needsFirstFormat?: boolean;
+}
+
+export interface OpenBackup {
+  /** The backup's bytes, which are produced only as fast as the client reads them. */
+  readonly stream: ReadableStream<Uint8Array>;
+  readonly isOneMoment: boolean;
+  /** The nodes whose audit logs it lacks. */
+  readonly unaudited: readonly string[];
+}
+
+/** What a backup will consist of. Without `parts` it has the first format. */
+interface Contents extends Partial<HeldParts> {
+  readonly groups: readonly HeldGroup[];
+  /** Whether it leaves out a part of the cluster's state. */
+  readonly isPartial: boolean;
+}
+
+/**
+ * Streams cluster backups, one at a time. A backup holds an ordinary snapshot of each group, and all of them show the
+ * same moment (rule M3). The ledger (rule M4) and the audit logs of all reachable nodes follow. What this node lacks is
+ * fetched from the others.
+ */
+export class Backups {
+  private inProgress = false;
+
+  constructor(private readonly deps: BackupsDependencies) {}
+
+  /** @throws {ApiError} if no backup can be made now */
+  async open(request: BackupRequest): Promise<OpenBackup> {
+    const { deps } = this;
+    const isWhole = request.only === undefined;
+    if (isWhole && this.inProgress) throw new ApiError("backup_under_way");
+    if (isWhole) this.inProgress = true;
+    const lifetime = new AbortController();
+    const end = (): void => {
+      if (isWhole && !lifetime.signal.aborted) this.inProgress = false;
+      lifetime.abort(new GroupError("aborted"));
+    };
+    if (request.signal.aborted) end();
+    request.signal.addEventListener("abort", end);
+    try {
+      const wallMs = deps.wallMs();
+      const reach: Reach = (replica) => this.reach(replica, request.token);
+      const groups = new HeldGroups(deps, reach, lifetime.signal);
+      const contents = await this.hold(request, groups, reach);
+      lifetime.signal.throwIfAborted();
+      const { unaudited = [] } = contents;
+      for (const { why } of unaudited) deps.log.warn({}, `a backup lacks an audit log: ${why}`);
+      const { isOneMoment } = groups;
+      if (isWhole && !isOneMoment) deps.log.warn({}, `a backup ${NO_MOMENT}`);
+      const stream = streamOf(this.pieces(contents, wallMs), request.signal, end);
+      return { stream, isOneMoment, unaudited: unaudited.map(({ nodeId }) => nodeId) };
+    } catch (error) {
+      end();
+      throw error instanceof MemberError ? this.failed(error) : apiErrorOf(error, deps.group);
+    }
+  }
+
+  private async hold(request: BackupRequest, groups: HeldGroups, reach: Reach): Promise<Contents> {
+    const { parts, group } = this.deps;
+    const { only } = request;
+    if (typeof only === "number") return { groups: [await groups.one(only, request.snapshotId)], isPartial: true };
+    if (only === "audit") return { groups: [], parts: [parts?.audit?.() ?? []], isPartial: true };
+    if (only === "ledger") {
+      if (parts?.ledger !== undefined) return { groups: [], parts: [await parts.ledger()], isPartial: true };
+      throw new ApiError("backup_failed", { message: "This node runs no ledger.", details: { reason: "ledger" } });
+    }
+    const snapshots = await groups.fix();
+    if (parts?.areKnown() !== true) return { groups: await snapshots(), isPartial: false };
+    if (request.needsFirstFormat === true) return { groups: await snapshots(), isPartial: await parts.exist() };
+    // The ledger's end is fixed soon after the groups' moment, and not only when their snapshots are built.
+    const held = await holdParts(parts, group, reach);
+    return { groups: await snapshots(), ...held, isPartial: false };
+  }
+
+  /** Logs a failure, because the client learns no cause once the stream has begun. */
+  private failed(error: unknown): ApiError {
+    const why = messageOf(error);
+    this.deps.log.warn({}, `a backup failed: ${why}`);
+    const isPeer = error instanceof MemberError;
+    const message = `The backup failed${isPeer ? ", because it needs data from another node" : ""}: ${why}`;
+    return new ApiError("backup_failed", { message, details: { reason: isPeer ? "peer" : "unreadable" } });
+  }
+
+  private reach(replica: ReplicaId, token: string | undefined): Promise<Peer> {
+    const { dial = dialPlainly, group } = this.deps;
+    const { nodeId = "the node", address } = group.status().members.find((each) => each.replica === replica) ?? {};
+    if (address !== undefined) return probe(dial, { nodeId, url: `http://${address}` }, token);
+    return Promise.reject(new MemberError({ nodeId, url: "an unknown address" }, "it has not announced its port"));
+  }
+
+  private async *pieces({ groups, parts, isPartial }: Contents, wallMs: number): AsyncGenerator<Uint8Array, void> {
+    const { clusterName, clusterId } = this.deps.cluster();
+    const writer = new BackupWriter();
+    const head: BackupHead = {
+      clusterName,
+      clusterId,
+      version: isPartial ? version + PARTIAL : version,
+      wallMs,
+      groups: groups.length,
+    };
+    yield writer.head(parts === undefined ? head : { ...head, format: BACKUP_FORMAT });
+    try {
+      for (const held of groups) {
+        if ("peer" in held) {
+          yield* fetchFrom(held.peer, held.query, writer);
+          continue;
+        }
+        yield writer.group(held.group, held.snapshot);
+        for (const bytes of this.content(held.group, held.snapshot)) yield writer.content(bytes);
+      }
+      for (const held of parts ?? []) {
+        yield* "peer" in held ? fetchFrom(held.peer, `part=${held.name}`, writer) : joined(held, writer);
+      }
+    } catch (error) {
+      throw this.failed(error);
+    }
+    yield writer.end();
+  }
+
+  private *content(group: GroupId, snapshot: Snapshot): Generator<Uint8Array, void> {
+    for (let at = 0; at < snapshot.totalBytes; at += limits.maxSnapshotChunkBytes) {
+      const length = Math.min(limits.maxSnapshotChunkBytes, snapshot.totalBytes - at);
+      const bytes = this.deps.store.read(group, snapshot, at, length);
+      if (bytes?.length !== length) throw new Error("a snapshot read for a backup is truncated");
+      yield bytes;
+    }
+  }
+}
+
+/** Joins small parts, because each piece of the stream costs a turn of the event loop. */
+function* joined(parts: Iterable<BackupPart>, writer: BackupWriter): Generator<Uint8Array, void> {
+  const piece = new ByteWriter();
+  for (const part of parts) {
+    piece.raw(writer.part(part));
+    if (piece.length < PIECE_BYTES) continue;
+    yield piece.copy();
+    piece.reset();
+  }
+  if (piece.length > 0) yield piece.copy();
+}
+
+/**
+ * Produces one chunk per event loop turn, on demand, so a fast client cannot stall the loop nor a slow one fill memory.
+ */
+function streamOf(
+  pieces: AsyncGenerator<Uint8Array, void>,
+  signal: AbortSignal,
+  ended: () => void,
+): ReadableStream<Uint8Array> {
+  let isOpen = true;
+  const end = (): void => {
+    if (isOpen) ended();
+    isOpen = false;
+    // Cancels any download from another node.
+    void pieces.return();
+  };
+  return new ReadableStream<Uint8Array>(
+    {
+      start(controller) {
+        const abandon = (): void => {
+          if (isOpen) controller.error(new ApiError("cancelled"));
+          end();
+        };
+        signal.addEventListener("abort", abandon, { once: true });
+      },
+      async pull(controller) {
+        await new Promise((resolve) => setImmediate(resolve));
+        if (!isOpen) return;
+        try {
+          const next = await pieces.next();
+          if (!isOpen) return;
+          if (next.done !== true) {
+            controller.enqueue(next.value);
+            return;
+          }
+          end();
+          controller.close();
+        } catch (error) {
+          end();
+          controller.error(error);
+        }
+      },
+      cancel: end,
+    },
+    { highWaterMark: 0 },
+  );
+}

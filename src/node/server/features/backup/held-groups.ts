@@ -1,0 +1,194 @@
+/** Finds the snapshots of a backup's groups, and keeps them until the backup ends. */
+import { ApiError } from "../../../../api/errors.ts";
+import type { ConsistentSnapshots } from "../../../engine/consistent-snapshots/consistent-snapshots.ts";
+import type { SnapshotGroup } from "../../../engine/consistent-snapshots/consistent-snapshot.ts";
+import type { SnapshotFailure, SnapshotMade } from "../../../engine/snapshots/snapshot-maker.ts";
+import { capability, supports } from "../../../../core/kernel/feature-level.ts";
+import type { GroupId, Snapshot } from "../../../../core/raft/types.ts";
+import type { SnapshotStore } from "../../../../core/wal/snapshot-store.ts";
+import { nodeLimits } from "../../../limits.ts";
+import type { ControlGroup } from "../../plumbing/groups/control-group.ts";
+import type { BackupSource } from "../../plumbing/groups/hosted-groups.ts";
+import { MemberError } from "../../plumbing/groups/member-requests.ts";
+import type { Peer, Reach } from "./peer-downloads.ts";
+
+/** A group's state: a pinned local snapshot, or the node and the query with which to fetch it. */
+export type HeldGroup =
+  | { readonly group: GroupId; readonly snapshot: Snapshot }
+  | { readonly group: GroupId; readonly peer: Peer; readonly query: string };
+
+export interface HeldGroupsDependencies {
+  readonly group: ControlGroup;
+  /** All groups, by number. */
+  readonly sources: readonly BackupSource[];
+  readonly store: Pick<SnapshotStore, "pin" | "read">;
+  readonly consistentSnapshots: Pick<ConsistentSnapshots, "start" | "snapshot">;
+  /** How long to try for a common moment. Defaults to `nodeLimits.maxBackupAttemptsMs`. */
+  readonly attemptsMs?: number;
+}
+
+/** Where a group's snapshot will come from. `peer` is set unless the group is here. */
+interface Place extends SnapshotGroup {
+  readonly peer: Peer | undefined;
+}
+
+/** The least time between two attempts, in which writes go on. */
+const RETRY_MS = 250;
+/** After this many failed consistent snapshots, the cluster counts as slow and gets the longest pause. */
+const SHORT_PAUSES = 4;
+
+/** The groups of one backup. Its `signal` must abort when the backup ends, which releases them. */
+export class HeldGroups {
+  /** The consistent snapshot that has given all groups the same moment, if any. */
+  private snapshotId: number | undefined;
+  private failedAttempts = 0;
+
+  constructor(
+    private readonly deps: HeldGroupsDependencies,
+    private readonly reach: Reach,
+    private readonly signal: AbortSignal,
+  ) {}
+
+  get isOneMoment(): boolean {
+    return this.snapshotId !== undefined;
+  }
+
+  /**
+   * Fixes the state of every group, at one moment if the cluster's feature level allows it (rule M3).
+   *
+   * @returns a function that waits for the local snapshots
+   */
+  async fix(): Promise<() => Promise<HeldGroup[]>> {
+    const { group } = this.deps;
+    const hasMoments = (): boolean => supports(group.state.featureLevel, capability.consistentBackups);
+    // A node that has just started may not have applied the cluster's level yet.
+    await group.readBarrier();
+    if (!hasMoments()) {
+      const held = await this.snapshots(await this.withRetries(() => this.places()));
+      // Readers infer from a backup's feature level that it shows one moment. If the level has risen meanwhile, the
+      // snapshots must be taken again with a consistent snapshot.
+      if (!hasMoments()) return () => Promise.resolve(held);
+    }
+    const places = await this.withRetries(() => this.tryConsistentSnapshot());
+    return () => this.snapshots(places);
+  }
+
+  /** Holds one local group for another node's backup. @param snapshotId that backup's consistent snapshot, if it has one */
+  async one(group: GroupId, snapshotId: number | undefined): Promise<HeldGroup> {
+    this.snapshotId = snapshotId;
+    if (snapshotId !== undefined) return this.snapshot(group);
+    const source = this.deps.sources[group];
+    if (source === undefined || !(await isCurrentHere(source))) throw elsewhere(group);
+    return this.snapshot(group);
+  }
+
+  /** Repeats an attempt that a change of leader may have spoilt. */
+  private async withRetries(attempt: () => Promise<Place[] | ApiError>): Promise<Place[]> {
+    const untilMs = performance.now() + (this.deps.attemptsMs ?? nodeLimits.maxBackupAttemptsMs);
+    for (;;) {
+      this.signal.throwIfAborted();
+      const result = await attempt();
+      if (!(result instanceof ApiError)) return result;
+      if (performance.now() >= untilMs) throw result;
+      // The delay is random, so that two nodes that take backups do not keep refusing each other's consistent snapshots.
+      await Bun.sleep(RETRY_MS * (1 + Math.random()));
+    }
+  }
+
+  /** Finds a source for each group. Doing so before a consistent snapshot avoids pausing all groups while one has no leader. */
+  private async places(): Promise<Place[] | ApiError> {
+    const found = await Promise.all(this.deps.sources.map((source) => this.placeOf(source)));
+    const places = found.filter((place): place is Place => !(place instanceof ApiError));
+    return found.find((place) => place instanceof ApiError) ?? places;
+  }
+
+  private async placeOf(source: BackupSource): Promise<Place | ApiError> {
+    const { group } = source;
+    if (await isCurrentHere(source)) return { group, leader: source.leader(), isHere: true, peer: undefined };
+    const leader = source.leader();
+    if (leader === 0) return elsewhere(group);
+    try {
+      return { group, leader, isHere: false, peer: await this.reach(leader) };
+    } catch (error) {
+      // A node that has just stopped closes its client port before its peers notice.
+      await Bun.sleep(RETRY_MS);
+      if (error instanceof MemberError && source.leader() !== leader) return elsewhere(group);
+      throw error;
+    }
+  }
+
+  private async tryConsistentSnapshot(): Promise<Place[] | ApiError> {
+    const places = await this.places();
+    if (places instanceof ApiError) return places;
+    this.signal.throwIfAborted();
+    const pauseMs = this.failedAttempts < SHORT_PAUSES ? nodeLimits.backupPauseMs : nodeLimits.maxBackupPauseMs;
+    const failedGroup = await new Promise<GroupId | undefined>((resolve, reject) => {
+      const attempt = this.deps.consistentSnapshots.start(places, pauseMs, resolve);
+      this.snapshotId = attempt.id;
+      this.signal.addEventListener("abort", () => {
+        attempt.end();
+        reject(this.signal.reason);
+      });
+    });
+    if (failedGroup === undefined) return places;
+    this.failedAttempts += 1;
+    const message = `The backup found no common moment of all groups, because the leader of group ${failedGroup} kept changing or answered too slowly: retry when "mufakat status" shows a healthy cluster.`;
+    return new ApiError("backup_failed", { message, details: { reason: "moment", group: failedGroup } });
+  }
+
+  private async snapshots(places: readonly Place[]): Promise<HeldGroup[]> {
+    const held: HeldGroup[] = [];
+    for (const { group, peer } of places) {
+      const query = `group=${group}${this.snapshotId === undefined ? "" : `&cut=${this.snapshotId}`}`;
+      held.push(peer === undefined ? await this.snapshot(group) : { group, peer, query });
+    }
+    return held;
+  }
+
+  private snapshot(group: GroupId): Promise<HeldGroup> {
+    const { snapshotId, signal } = this;
+    const { consistentSnapshots, sources, store } = this.deps;
+    return new Promise((resolve, reject) => {
+      signal.throwIfAborted();
+      const done: SnapshotMade = (failure, snapshot) => {
+        if (signal.aborted) return reject(signal.reason);
+        if (snapshot === undefined) return reject(refusal(failure));
+        signal.addEventListener("abort", store.pin(group, snapshot));
+        return resolve({ group, snapshot });
+      };
+      if (snapshotId === undefined) sources[group]?.take(done);
+      else consistentSnapshots.snapshot(snapshotId, group, done);
+    });
+  }
+}
+
+/** Whether this node replicates the group, and has applied all that was acknowledged before. @throws {GroupError} */
+async function isCurrentHere(source: BackupSource): Promise<boolean> {
+  if (!source.isHere()) return false;
+  try {
+    await source.readBarrier();
+  } catch (error) {
+    if (source.isHere()) throw error;
+  }
+  // The shard may have moved away meanwhile.
+  return source.isHere();
+}
+
+/** Fails the whole backup, because one that lacks a group would look complete. */
+function elsewhere(group: GroupId): ApiError {
+  const message = `This node has no replica of group ${group} and does not know its leader: retry later.`;
+  return new ApiError("backup_failed", { message, details: { reason: "elsewhere", group } });
+}
+
+function refusal(failure: SnapshotFailure | undefined): ApiError {
+  if (failure?.reason === "noRoom") {
+    const message = "This node has no disk space for a snapshot: free some space, or try another node.";
+    return new ApiError("disk_full", { message });
+  }
+  const reason = failure?.reason ?? "died";
+  const message =
+    reason === "overtaken"
+      ? "This node no longer has the state of the backup's moment: retry."
+      : `This node could not take a snapshot (${reason}): check its log, and try another node.`;
+  return new ApiError("backup_failed", { message, details: { reason } });
+}

@@ -1,0 +1,71 @@
+/** Carries a ledger into a restored or recovered directory, where it is readable and closed (rule P5). */
+import { closeSync, constants, copyFileSync, fsyncSync, openSync, statSync } from "node:fs";
+import { join } from "node:path";
+import type { ControlMachine } from "../../../../core/control/control-machine.ts";
+import { LEDGER_GROUP } from "../../../engine/ledger/ledger-host.ts";
+import { RecordLog } from "../../../engine/ledger/record-log.ts";
+import { capability, supports } from "../../../../core/kernel/feature-level.ts";
+import type { LedgerRecord } from "../../../../core/pbft/records.ts";
+import type { SegmentedLog } from "../../../../core/wal/log.ts";
+import type { LogRecord } from "../../../../core/wal/records.ts";
+import { databaseFiles, ledgerPath, presentLedger } from "../ledger/ledger-files.ts";
+import { sha256 } from "../ledger/sha256.ts";
+
+export interface LedgerExtent {
+  /** The last batch that the node executed. */
+  readonly batches: number;
+  /** The last batch whose entries it can prove. Without `capability.signingReports` a node stores only its checkpoints' proofs. */
+  readonly certified: number;
+}
+
+/** The batches up to the last checkpoint are in the directory's database, and later ones in the records. */
+export interface KeptLedger extends LedgerExtent {
+  readonly clusterId: string;
+  readonly records: readonly LedgerRecord[];
+}
+
+/** A survivor's ledger, whose databases are still in its directory. */
+export interface SurvivingLedger extends KeptLedger {
+  readonly directory: string;
+  /** When the database last changed. The keys are older, whatever this machine's clock says now. */
+  readonly changedAtMs: number;
+}
+
+/** With `capability.keyClaims`, validators claim their keys in the control group. An earlier state cannot rule a ledger out. */
+export function mayHaveHadLedger({ featureLevel, keyClaims }: ControlMachine): boolean {
+  return !supports(featureLevel, capability.keyClaims) || keyClaims.length > 0;
+}
+
+/** @returns undefined if the node was no validator */
+export function readKeptLedger(directory: string, log: SegmentedLog): SurvivingLedger | undefined {
+  const clusterId = presentLedger(directory)?.clusterId;
+  if (clusterId === undefined) return undefined;
+  const changedAtMs = Math.ceil(statSync(ledgerPath(directory, clusterId), { throwIfNoEntry: false })?.mtimeMs ?? 0);
+  const records = new RecordLog(log, LEDGER_GROUP).read(sha256);
+  let batches = 0;
+  let certified = 0;
+  for (const record of records) {
+    if (record.type !== "decided" && record.type !== "stable" && record.type !== "certified") continue;
+    batches = Math.max(batches, record.certificate.batch);
+    if (record.type !== "decided") certified = Math.max(certified, record.certificate.batch);
+  }
+  return { directory, clusterId, changedAtMs, records, batches, certified };
+}
+
+/** Copies the databases, also those of earlier ledgers. The caller syncs the directory. */
+export function copyLedgerFiles({ directory }: SurvivingLedger, to: string): void {
+  for (const name of databaseFiles(directory)) {
+    copyFileSync(join(directory, name), join(to, name), constants.COPYFILE_FICLONE);
+    const descriptor = openSync(join(to, name), "r+");
+    try {
+      fsyncSync(descriptor);
+    } finally {
+      closeSync(descriptor);
+    }
+  }
+}
+
+/** The records for a new log. The last one keeps the replica from signing. */
+export function closedRecords({ records }: KeptLedger, log: SegmentedLog): LogRecord[] {
+  return new RecordLog(log, LEDGER_GROUP).append([...records, { type: "silenced" }]);
+}

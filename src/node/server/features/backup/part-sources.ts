@@ -1,0 +1,128 @@
+/** Connects a backup to what this node has besides the groups: its ledger and its audit log. */
+import { existsSync } from "node:fs";
+import { join } from "node:path";
+import { LEDGER_GROUP } from "../../../engine/ledger/ledger-host.ts";
+import { RecordLog } from "../../../engine/ledger/record-log.ts";
+import { LEDGER_FILE } from "../../../io/disk/data-directory.ts";
+import { capability, supports } from "../../../../core/kernel/feature-level.ts";
+import type { ReplicaId } from "../../../../core/raft/types.ts";
+import type { BackupPart } from "../../../../core/wal/backup-format.ts";
+import { AUDIT_FOLDER } from "../audit/files.ts";
+import { predecessorsOf } from "../ledger/genesis.ts";
+import { databaseFiles } from "../ledger/ledger-files.ts";
+import type { LedgerContext, LedgerSubsystem } from "../ledger/open.ts";
+import { sha256 } from "../ledger/sha256.ts";
+import type { NodeContext, Subsystem } from "../../plumbing/subsystem/subsystem.ts";
+import { auditParts, holdLedger, type LedgerSource } from "./backup-parts.ts";
+import { awaitHandOver } from "./hand-over.ts";
+import { type HeldLedger, type Holdings, HoldingsExchange } from "./holdings.ts";
+import { mayExceed } from "./ledger-choice.ts";
+import { LedgerPeers } from "./ledger-peers.ts";
+
+/** How often a node renews what it knows of a connected peer's ledger. */
+const SURVEY_EVERY_MS = 10_000;
+
+export interface PartSources {
+  /** Whether every node has the feature level to send parts and to restore them. */
+  areKnown(): boolean;
+  /** Whether a backup without parts may lack something. */
+  exist(): Promise<boolean>;
+  /** Undefined if this node runs no ledger. @throws {ApiError} */
+  readonly ledger: (() => Promise<Iterable<BackupPart>>) | undefined;
+  /** Undefined if this node keeps no audit log. */
+  readonly audit: (() => Iterable<BackupPart>) | undefined;
+  own(): Holdings;
+  /** @returns the holdings of the peers that answer */
+  query(peers: readonly ReplicaId[]): Promise<ReadonlyMap<ReplicaId, Holdings>>;
+  /** Whether each peer signs, if it has announced that it runs a ledger. */
+  readonly validators: ReadonlyMap<ReplicaId, boolean>;
+}
+
+export function openPartSources(context: LedgerContext, { service, past }: LedgerSubsystem): PartSources & Subsystem {
+  const { configuration, directory, engine, group, gate, log, validators } = context;
+  const genesis = configuration.ledger?.genesis;
+  const source = service && genesis && { genesis, host: service.host, past };
+  const idle = source === undefined && hasStoredEntries(context) ? "locked" : "none";
+  const auditFolder = gate && directory && join(directory, AUDIT_FOLDER);
+  const peers = new LedgerPeers(directory);
+  const own = (): Holdings => ({
+    hasAudit: auditFolder !== undefined,
+    ledger: source ? heldLedger(source, service.isClosed) : idle,
+    ledgerPeers: [...peers.all],
+  });
+  const exchange = new HoldingsExchange(engine, own);
+  const query: PartSources["query"] = async (asked) => {
+    const answers = await exchange.query(asked);
+    for (const [peer, { ledger }] of answers) {
+      if (mayExceed(ledger, own().ledger)) peers.all.add(peer);
+      else peers.all.delete(peer);
+    }
+    return answers;
+  };
+  /** When each connected peer is asked next. */
+  const surveyAtMs = new Map<ReplicaId, number>();
+  const detach = engine.addComponent({
+    messageTypes: ["holdings"],
+    receive: (peer, { payload }) => exchange.receive(peer, payload),
+  });
+  const sources: PartSources & Subsystem = {
+    areKnown: () => supports(group.state.featureLevel, capability.fullBackups),
+    async exist() {
+      // This node may not have received the ledger's entries yet.
+      const answers = await query([...engine.peers()]);
+      if ([own(), ...answers.values()].some(hasParts)) return true;
+      return source === undefined && [...peers.all].some((peer) => !answers.has(peer));
+    },
+    ledger: source && (() => holdLedger(source, log)),
+    audit: auditFolder === undefined ? undefined : () => auditParts(configuration.nodeId, auditFolder),
+    own,
+    query,
+    validators,
+    beforeRemoval: (nodeId) => awaitHandOver(sources, group, nodeId),
+    tick() {
+      const nowMs = engine.nowMs();
+      for (const peer of engine.peers()) {
+        if (!engine.features.knows(peer, capability.consistentBackups)) {
+          surveyAtMs.delete(peer);
+          if (engine.isConnected(peer) && validators.has(peer) && service?.isClosed !== true) peers.all.add(peer);
+        } else if (nowMs >= (surveyAtMs.get(peer) ?? 0)) {
+          surveyAtMs.set(peer, nowMs + SURVEY_EVERY_MS);
+          void query([peer]);
+        }
+      }
+      if (supports(group.state.featureLevel, capability.consistentBackups)) peers.save();
+    },
+    close: detach,
+  };
+  return sources;
+}
+
+function hasParts({ hasAudit, ledger }: Holdings): boolean {
+  if (hasAudit || typeof ledger === "string") return hasAudit || ledger === "locked";
+  return ledger.prepared > 0 || ledger.chain.length > 1;
+}
+
+function heldLedger({ genesis, host, past }: LedgerSource, isClosed: boolean): HeldLedger {
+  const { count: validators, quorum } = host.term.validators;
+  const missing = past?.all.filter(({ archive }) => archive === undefined) ?? [];
+  return {
+    chain: [...predecessorsOf(genesis).map((earlier) => earlier.genesis.clusterId), genesis.clusterId],
+    ends: [...predecessorsOf(genesis).map(({ ledgerEnd }) => ledgerEnd.sequence), host.sequence],
+    missing: missing.map((each) => each.genesis.clusterId),
+    lost: missing.filter(({ isLost }) => isLost).map((each) => each.genesis.clusterId),
+    isClosed,
+    certified: host.archive.lastCertified,
+    prepared: host.replica.progress.prepared,
+    validators,
+    quorum,
+    signs: host.signs,
+  };
+}
+
+/** A ledger that was opened but never used does not count, since `init` writes ledger keys for every cluster. */
+function hasStoredEntries({ directory, engine }: NodeContext): boolean {
+  if (directory === undefined || !existsSync(join(directory, LEDGER_FILE))) return false;
+  const isContinued = databaseFiles(directory).some((name) => name.startsWith(`${LEDGER_FILE}.`));
+  const records = new RecordLog(engine.log, LEDGER_GROUP).read(sha256);
+  return isContinued || records.some(({ type }) => type === "decided" || type === "stable" || type === "certified");
+}

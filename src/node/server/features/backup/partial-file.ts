@@ -1,0 +1,76 @@
+import {
+  closeSync,
+  existsSync,
+  fstatSync,
+  fsyncSync,
+  lstatSync,
+  openSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
+import { unfinishedFile } from "../../../io/disk/durable-file.ts";
+import { StartError } from "../../../../core/kernel/start-error.ts";
+
+/**
+ * `FILE.partial`, to which a backup is downloaded. An existing one may be a leftover, or belong to another command that
+ * still runs. It is replaced only when a node has begun to send, and that other command then fails.
+ */
+export class PartialFile implements Disposable {
+  readonly path: string;
+  private descriptor: number | undefined;
+
+  constructor(private readonly file: string) {
+    this.path = `${file}.partial`;
+    // A directory that cannot be written is reported before the cluster takes its snapshots.
+    if (!existsSync(this.path)) this.open();
+  }
+
+  write(bytes: Uint8Array): void {
+    writeFileSync(this.open(), bytes);
+  }
+
+  sync(): void {
+    fsyncSync(this.open());
+  }
+
+  /** @throws {StartError} if another command has replaced the file */
+  requireOwn(): void {
+    if (!this.isAt(this.path)) throw this.replaced();
+  }
+
+  /** Gives the download its final name. @throws {StartError} */
+  finish(target: string): void {
+    this.requireOwn();
+    // No other command touches this name, so the file cannot be replaced between the check and the rename.
+    const taken = `${this.path}.${crypto.randomUUID().slice(0, 8)}`;
+    renameSync(this.path, taken);
+    const isOwn = this.isAt(taken);
+    try {
+      renameSync(taken, isOwn ? target : this.path);
+    } finally {
+      rmSync(taken, { force: true });
+    }
+    if (!isOwn) throw this.replaced();
+  }
+
+  [Symbol.dispose](): void {
+    if (this.isAt(this.path)) rmSync(this.path, { force: true });
+    if (this.descriptor !== undefined) closeSync(this.descriptor);
+  }
+
+  private open(): number {
+    // A backup contains session ids, which are secrets.
+    return (this.descriptor ??= openSync(unfinishedFile(this.path), "wx", 0o600));
+  }
+
+  private isAt(path: string): boolean {
+    if (this.descriptor === undefined) return false;
+    const found = lstatSync(path, { bigint: true, throwIfNoEntry: false });
+    return found?.ino === fstatSync(this.descriptor, { bigint: true }).ino;
+  }
+
+  private replaced(): StartError {
+    return new StartError(`Another backup is writing ${this.file}: wait for that one, or choose another name.`);
+  }
+}

@@ -1,0 +1,336 @@
+import { statSync } from "node:fs";
+import { join } from "node:path";
+import { errorCode } from "../../../../core/kernel/thrown.ts";
+import type { StateMachine, StateRestoration } from "../../../engine/consensus/state-machine.ts";
+import { systemClock } from "../../../io/clocks.ts";
+import { refuseDirectory, RESTORED_AUDIT } from "../../../io/disk/data-directory.ts";
+import { NewDataDirectory, requireFree } from "../../../io/disk/new-data-directory.ts";
+import { assert } from "../../../../core/kernel/assert.ts";
+import { BackupError } from "../../../../core/wal/backup-error.ts";
+import { DecodeError } from "../../../../core/kernel/bytes.ts";
+import { capability, supports } from "../../../../core/kernel/feature-level.ts";
+import { QueueMachine } from "../../../../core/queue/queue-machine.ts";
+import { ControlMachine } from "../../../../core/control/control-machine.ts";
+import { CONTROL_GROUP, type GroupId, type Snapshot } from "../../../../core/raft/types.ts";
+import { isStoredFile } from "../../../../api/text/read-file.ts";
+import type { BackupHead, BackupPart } from "../../../../core/wal/backup-format.ts";
+import { BackupReader } from "../../../../core/wal/backup-reader.ts";
+import { checkingMachine, kindOf, type MachineFor, machineOf } from "../../plumbing/groups/group-kinds.ts";
+import type { LedgerGenesis } from "../ledger/genesis.ts";
+import { NO_MOMENT, requireWhole, whyPartial } from "./backup-caveats.ts";
+import { forEachPiece } from "./file-pieces.ts";
+import {
+  bootstrapCluster,
+  type Bootstrapped,
+  type InheritedGroup,
+  type InheritedState,
+  notedToken,
+  noteToken,
+  keepMessageIds,
+  messageIdWarnings,
+  type Progress,
+  raiseTokens,
+  requireKnownLevels,
+  voidAccessTokens,
+} from "./bootstrap-cluster.ts";
+import { whyLedgerHasGaps } from "./ledger-gaps.ts";
+import { type RestoredLedger, RestoredParts } from "./restored-parts.ts";
+import type { ReplicaCount } from "../../../../core/kernel/replica-count.ts";
+
+export interface BackupInput {
+  readonly file: string;
+  /** The bytes of the backup, if `file` is standard input or encrypted. */
+  readonly input?: AsyncIterable<Uint8Array> | undefined;
+  /** The genesis that the ledger must have. */
+  readonly genesis?: LedgerGenesis | undefined;
+  /** The output of `ledger export` under `genesis`, for a backup without a ledger. */
+  readonly exported?: AsyncIterable<Uint8Array> | undefined;
+  /** Defaults to the standard machine for each group number. */
+  readonly machineFor?: MachineFor;
+}
+
+export interface RestoreOptions extends BackupInput {
+  /** An absolute path. The directory must be empty or not exist. */
+  readonly dataDirectory: string;
+  readonly nodeId: string;
+  /** Defaults to the name in the backup. */
+  readonly clusterName: string | undefined;
+  /** Defaults to the number that the backup's shards had. */
+  readonly queueReplicas?: ReplicaCount | undefined;
+  /** The setting of the nodes. It counts only if no operator has changed the count of the backup's cluster. */
+  readonly configuredReplicas?: ReplicaCount | undefined;
+  /** The largest fencing token that resources are known to have seen. All new tokens will be larger. */
+  readonly tokensAbove?: number | undefined;
+  /** Keeps the bearer tokens instead of voiding them. */
+  readonly keepAccessTokens?: boolean | undefined;
+  /** Defaults to the system clock. */
+  readonly wallMs?: number;
+}
+
+export interface Restored extends Bootstrapped, Pick<ReadBackup, "backlog" | "audited" | "warnings"> {
+  readonly backup: BackupHead;
+  /** The folder with the audit logs. */
+  readonly auditPath: string;
+}
+
+/** The suffix of the file that records the token floor: see {@link notedToken}. */
+const NOTE = ".tokens";
+/** A backup records only a count that was changed. A shard of three replicas has four voters during a move, but not five. */
+const MORE_REPLICAS = 5;
+
+/** The contents of a verified backup. */
+export interface ReadBackup {
+  readonly head: BackupHead;
+  /** The control group's snapshot. */
+  readonly snapshot: Snapshot;
+  readonly machine: ControlMachine;
+  /** Groups 1, 2, … */
+  readonly shards: readonly InheritedGroup[];
+  /** Undefined if the shards had the default number of replicas. */
+  readonly shardReplicas: number | undefined;
+  /** What the shards hold, including dead letters and finished jobs. */
+  readonly backlog: { readonly messages: number; readonly jobs: number };
+  readonly ledger: RestoredLedger | undefined;
+  /** The nodes whose audit logs it holds. */
+  readonly audited: readonly string[];
+  /** What it may lack. */
+  readonly warnings: readonly string[];
+}
+
+/**
+ * Creates the data directory of a new single-node cluster from a backup (rule M2). The ledger and the audit logs are
+ * written while they are read, and removed again if the backup turns out to be invalid.
+ *
+ * @throws {BackupError} if the file is not a complete backup
+ * @throws {StartError} if the directory is not empty or a write fails
+ */
+export async function restoreBackup(options: RestoreOptions, progress: Progress): Promise<Restored> {
+  const { file, dataDirectory, nodeId, clusterName } = options;
+  const { wallMs = systemClock.wallMs(), tokensAbove = 0 } = options;
+  requireFree(dataDirectory);
+  let directory: NewDataDirectory | undefined;
+  const opened = (): NewDataDirectory => (directory ??= new NewDataDirectory(dataDirectory));
+  const note = isStoredFile(file) ? file + NOTE : undefined;
+  let backup: ReadBackup;
+  try {
+    backup = await readBackup(options, progress, () => opened().path);
+    keepMessageIds(backup, backup.head.clusterId);
+    raiseTokens(backup, wallMs, {
+      highest: Math.max(tokensAbove, note === undefined ? 0 : notedToken(note)),
+      takenAtMs: backup.head.wallMs,
+    });
+    backup.machine.noteRestoredBackup(Math.min(backup.head.wallMs, wallMs));
+  } catch (error) {
+    directory?.discard();
+    throw directory !== undefined && /^E[A-Z]+$/.test(errorCode(error) ?? "")
+      ? refuseDirectory(dataDirectory, error)
+      : error;
+  }
+  const adminToken = options.keepAccessTokens === true ? undefined : voidAccessTokens(backup.machine, wallMs);
+  try {
+    const { head, snapshot, machine, shards, backlog, ledger, audited, warnings } = backup;
+    const { caveats, ...replicas } = replicasOf(backup, options);
+    const inherited: InheritedState = {
+      ...inheritedFrom(machine, snapshot),
+      machine,
+      shards,
+      nodeId,
+      configuration: snapshot.configuration,
+      clusterName: clusterName ?? head.clusterName,
+      ...replicas,
+      ledger,
+    };
+    const bootstrapped = await bootstrapCluster(opened(), inherited, progress);
+    // Record the floor before a node can start and issue tokens.
+    const unnoted = note === undefined ? "it came through a pipe" : noteToken(note, bootstrapped.tokenFloor);
+    opened().finish();
+    return {
+      ...bootstrapped,
+      unnoted,
+      adminToken,
+      backup: head,
+      backlog,
+      audited,
+      warnings: [...warnings, ...caveats, ...unservedWarnings(ledger, nodeId)],
+      auditPath: join(bootstrapped.path, RESTORED_AUDIT),
+    };
+  } finally {
+    directory?.close();
+  }
+}
+
+/**
+ * Verifies a backup as a restore would, and writes nothing.
+ *
+ * @throws {BackupError} {@link StartError}
+ */
+export async function checkBackup(source: BackupInput, progress: Progress): Promise<ReadBackup> {
+  const backup = await readBackup(source, progress);
+  requireKnownLevels(backup);
+  requireWhole(backup.head);
+  return backup;
+}
+
+/** @param directory see {@link RestoredParts} */
+async function readBackup(source: BackupInput, progress: Progress, directory?: () => string): Promise<ReadBackup> {
+  const { file, input, genesis, exported } = source;
+  // These machines keep message bodies out of memory, so that the backlog need not fit into it.
+  const {
+    machineFor = (group) => (directory === undefined ? checkingMachine() : machineOf(kindOf(group), directory())),
+  } = source;
+  const parts = new RestoredParts(directory);
+  const contents = new BackupContents(parts, machineFor);
+  const reader = new BackupReader(contents);
+  try {
+    if (input !== undefined) {
+      const total = isStoredFile(file) ? statSync(file).size : undefined;
+      let done = 0;
+      for await (const bytes of input) {
+        reader.take(bytes);
+        if (total !== undefined) progress("reading", (done += bytes.length), total);
+      }
+    } else {
+      forEachPiece(file, (bytes, done, total) => {
+        reader.take(bytes);
+        progress("reading", done, total);
+      });
+    }
+    reader.finish();
+    const groups = contents.read();
+    if (genesis !== undefined && exported !== undefined) await parts.import(genesis, exported);
+    const ledger = parts.finish();
+    if (genesis !== undefined && ledger?.clusterId !== genesis.clusterId) {
+      const what =
+        ledger === undefined ? "no ledger" : `the ledger of another genesis (cluster id ${ledger.clusterId})`;
+      throw new BackupError("foreign_backup", `holds ${what}`);
+    }
+    const backlog = backlogOf(groups.shards);
+    return { ...groups, backlog, ledger, audited: [...parts.audited], warnings: warningsOf(groups, parts.ledgers) };
+  } finally {
+    parts.close();
+  }
+}
+
+function backlogOf(shards: readonly InheritedGroup[]): ReadBackup["backlog"] {
+  const backlog = { messages: 0, jobs: 0 };
+  for (const { machine } of shards) {
+    if (!(machine instanceof QueueMachine)) continue;
+    backlog.messages += machine.counts.messages;
+    backlog.jobs += machine.jobCount;
+  }
+  return backlog;
+}
+
+function warningsOf(
+  { head, machine, shards }: Pick<ReadBackup, "head" | "machine" | "shards">,
+  ledgers: readonly LedgerGenesis[],
+): string[] {
+  const caveats = [
+    whyPartial(head),
+    whyLedgerHasGaps(ledgers),
+    !supports(machine.featureLevel, capability.consistentBackups) ? NO_MOMENT : undefined,
+  ];
+  const ofBackup = caveats.flatMap((caveat) => (caveat === undefined ? [] : `the backup ${caveat}`));
+  return [...ofBackup, ...messageIdWarnings({ machine, shards })];
+}
+
+function unservedWarnings(ledger: RestoredLedger | undefined, nodeId: string): string[] {
+  if (ledger === undefined || ledger.sequence === 0 || ledger.validators.includes(nodeId)) return [];
+  return [
+    `${nodeId} is no validator, and only a validator passes the ledger's entries on. To keep them, restore again into ` +
+      `an empty directory, with one of these as --id: ${ledger.validators.join(", ")}`,
+  ];
+}
+
+function inheritedFrom(machine: StateMachine<unknown>, snapshot: Snapshot): InheritedGroup {
+  const { index, term, leaseTimeMs, totalBytes: stateBytes } = snapshot;
+  return { machine, point: { index, term, leaseTimeMs }, stateBytes };
+}
+
+/** A backup without `capability.replicaCount` must keep its level, so it cannot record `all`. */
+function replicasOf({ machine, snapshot, shardReplicas }: ReadBackup, options: RestoreOptions) {
+  const changed = snapshot.configuration.facts?.replicaCount;
+  const count = options.queueReplicas ?? changed ?? options.configuredReplicas ?? shardReplicas;
+  const isRecorded =
+    changed !== undefined || (count === "all" && supports(machine.featureLevel, capability.replicaCount));
+  const isLowered = count === "all" && !isRecorded;
+  const remedy = 'run "mufakat cluster replicas all" once it has risen';
+  return {
+    shardReplicas: count === "all" ? MORE_REPLICAS : count,
+    replicaCount: isRecorded ? count : undefined,
+    caveats: isLowered
+      ? [
+          `each queue gets five replicas, because the backup is below feature level ${capability.replicaCount}: ${remedy}`,
+        ]
+      : [],
+  };
+}
+
+/** Restores state machines from the records of a backup. */
+class BackupContents {
+  private readonly machine = new ControlMachine();
+  private known: { head?: BackupHead; snapshot?: Snapshot } = {};
+  private readonly shards: InheritedGroup[] = [];
+  private shardReplicas: number | undefined;
+  /** The restoration of the group being read. */
+  private restoration: StateRestoration | undefined;
+  /** Reported only after the whole file is read, because only the checksum tells corruption from an unknown format. */
+  private refusal: DecodeError | undefined;
+
+  constructor(
+    private readonly parts: RestoredParts,
+    private readonly machineFor: MachineFor,
+  ) {}
+
+  head(head: BackupHead): void {
+    this.known = { head };
+  }
+
+  group(group: GroupId, snapshot: Snapshot): void {
+    this.attempt(() => {
+      const isControl = group === CONTROL_GROUP;
+      const machine = isControl ? this.machine : this.machineFor(group);
+      if (machine === undefined) throw new DecodeError(`unknown group ${group}`);
+      if (isControl) this.known = { ...this.known, snapshot };
+      // Groups must be consecutive. A missing one is an error, not an empty shard.
+      else if (this.shards.push(inheritedFrom(machine, snapshot)) !== group)
+        throw new DecodeError(`no group before ${group}`);
+      if (!isControl && snapshot.configuration.voters.length >= MORE_REPLICAS) this.shardReplicas = MORE_REPLICAS;
+      this.restoration = machine.restore();
+    });
+  }
+
+  content(bytes: Uint8Array): void {
+    this.attempt(() => this.restoration?.take(bytes));
+  }
+
+  groupEnd(): void {
+    this.attempt(() => this.restoration?.finish());
+  }
+
+  part(part: BackupPart): void {
+    this.parts.take(part);
+  }
+
+  /** @throws {BackupError} if the backup is intact but this release cannot decode it */
+  read(): Omit<ReadBackup, "ledger" | "backlog" | "audited" | "warnings"> {
+    const { machine, shards, shardReplicas } = this;
+    const { head, snapshot } = this.known;
+    assert(head !== undefined, "a backup that was read has a head");
+    if (this.refusal === undefined && snapshot !== undefined) return { head, snapshot, machine, shards, shardReplicas };
+    throw new BackupError(
+      "other_format",
+      `holds a state that this release cannot read (${this.refusal?.message ?? "it has no locks"}): restore it with release ${head.version}`,
+    );
+  }
+
+  private attempt(work: () => void): void {
+    if (this.refusal !== undefined) return;
+    try {
+      work();
+    } catch (error) {
+      if (!(error instanceof DecodeError)) throw error;
+      this.refusal = error;
+    }
+  }
+}

@@ -1,0 +1,126 @@
+import type { CancelSignal } from "../../../../core/kernel/interrupt.ts";
+import { ApiError } from "../../../../api/errors.ts";
+import {
+  type CacheBackend,
+  CacheError,
+  type CacheHit,
+  type CacheStatistics,
+} from "../../../engine/cache/cache-backend.ts";
+import type { CacheRing } from "../../../engine/cache/cache-host.ts";
+import { DurationHistogram } from "../../../engine/duration-histogram.ts";
+import { type NodeClock, systemClock } from "../../../io/clocks.ts";
+import type { RedisRouter } from "../../../io/redis/router.ts";
+import type { RedisDurability } from "../../../io/redis/server-checks.ts";
+import { Fills } from "./fills.ts";
+import { PlaceholderFilter } from "./placeholders.ts";
+
+/** Finer than the default buckets, because a local hit takes microseconds. */
+const LOCAL_HIT_BOUNDS_MS = [0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1, 5] as const;
+
+export interface CacheApiDependencies {
+  readonly clock?: NodeClock;
+  /** The backend caches a read-only origin, so it never holds a placeholder. */
+  readonly isReadOnly?: boolean;
+  /** Whether all nodes support fills. Defaults to true. */
+  readonly mayFill?: () => boolean;
+  /** Whether all nodes accept a `fill_id`, so that a reply may offer one. Defaults to true. */
+  readonly namesFills?: () => boolean;
+  /** Tells clients which nodes are homes. */
+  readonly ring?: () => CacheRing;
+}
+
+/**
+ * The cache interface for routes and handlers. It translates cache errors to API errors. HTTP reads call it directly,
+ * because dispatching an API operation would cost more than a local hit.
+ */
+export class CacheApi {
+  /** Measured from the arrival of a request until its reply is built. */
+  readonly localHits = new DurationHistogram(LOCAL_HIT_BOUNDS_MS);
+  readonly backend: CacheBackend;
+  readonly fills: Fills;
+  readonly namesFills: () => boolean;
+  readonly ring: CacheApiDependencies["ring"];
+  private readonly filter: PlaceholderFilter;
+
+  constructor(
+    backend: CacheBackend,
+    /** The durability of acknowledged writes (rule C7). Absent without a store. */
+    private readonly store?: Pick<RedisRouter, "durability" | "replicas">,
+    {
+      clock = systemClock,
+      isReadOnly = false,
+      mayFill = () => true,
+      namesFills = () => true,
+      ring,
+    }: CacheApiDependencies = {},
+  ) {
+    this.filter = new PlaceholderFilter(backend);
+    // The filter reads before it deletes, which would send a request to the origin.
+    this.backend = isReadOnly ? backend : this.filter;
+    this.fills = new Fills(this.filter, mayFill, clock);
+    this.namesFills = namesFills;
+    this.ring = ring;
+  }
+
+  /** The fields that a store adds to each write's reply. */
+  confirmed(): { readonly durability?: RedisDurability; readonly replicas?: number } {
+    if (this.store === undefined) return {};
+    const { durability, replicas } = this.store;
+    return replicas === undefined ? { durability } : { durability, replicas };
+  }
+
+  /** Returns a local hit. On undefined, call {@link read}. */
+  peek(key: string): CacheHit | undefined {
+    return this.backend.peek(key);
+  }
+
+  /** Like {@link peek}, for a request that follows up a read which has already been counted. */
+  peekUncounted(key: string): CacheHit | undefined {
+    return this.filter.peekUncounted(key);
+  }
+
+  /** The backend's figures, without the reads that no application made. */
+  statistics(): CacheStatistics {
+    return this.filter.statistics();
+  }
+
+  /** @throws {ApiError} on failure, and on a miss: `absent`, `lost` or `unreachable` */
+  async read(key: string, signal: CancelSignal | undefined): Promise<CacheHit> {
+    const found = await this.explained(this.backend.read(key, { signal }));
+    if (typeof found === "string") throw new ApiError(found, { details: { key } });
+    return found;
+  }
+
+  /** Awaits a backend call and rethrows a `CacheError` as an {@link ApiError}. */
+  async explained<Result>(asked: Result | Promise<Result>): Promise<Result> {
+    try {
+      return await asked;
+    } catch (error) {
+      throw error instanceof CacheError ? cacheApiError(error) : error;
+    }
+  }
+}
+
+function cacheApiError({ code, message, current }: CacheError): ApiError {
+  // Keep the backend's message if it says more than the code.
+  const told = message === code ? {} : { message };
+  switch (code) {
+    case "version_mismatch":
+      return new ApiError(code, { ...told, details: { version: current ?? null } });
+    // The API code `unreachable` is for reads and has a different HTTP status.
+    case "unreachable":
+      return new ApiError("home_unreachable", told);
+    case "store_unavailable":
+      return new ApiError(code, {
+        message:
+          "The cache's store or origin is unavailable, and the request had no effect. The node logs have the cause. " +
+          "Values in memory are still served.",
+        ...told,
+      });
+    case "limit":
+      return new ApiError(code, { details: { limit: "maxCacheBytes" } });
+    case "read_only_origin":
+    case "outcome_unknown":
+      return new ApiError(code, told);
+  }
+}

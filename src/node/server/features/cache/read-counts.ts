@@ -1,0 +1,79 @@
+import type { CachedValue, CacheStatistics } from "../../../engine/cache/cache-backend.ts";
+import { kindOfKey } from "../../../../core/kernel/namespace-keys.ts";
+import { nodeLimits } from "../../../limits.ts";
+
+const COMMA = 0x2c;
+
+/**
+ * Corrects a backend's hits and misses, so that each read of an application counts once.
+ *
+ * Only the client can tell that an entry of a namespace is outdated, because the entry's tags are on other nodes. So
+ * the read counts as a hit at first, and becomes a miss when the client removes or replaces that entry.
+ */
+export class ReadCounts {
+  private hits = 0;
+  private misses = 0;
+  private reportedHits = 0;
+  /** The hits of the entries that were read lately. When `recent` is full, it replaces `older`. */
+  private recent = new Map<string, number>();
+  private older = new Map<string, number>();
+
+  /** Takes back a read that the backend has counted. */
+  ignore(isHit: boolean): void {
+    if (isHit) this.hits--;
+    else this.misses--;
+  }
+
+  /** Records a client's read, which the backend has counted. */
+  read(key: string, isHit: boolean): void {
+    const kind = kindOfKey(key);
+    if (kind === "internal") this.ignore(isHit);
+    else if (kind === "entry") this.setHits(key, (this.hitsOf(key) ?? 0) + Number(isHit));
+  }
+
+  hitWasMiss(): void {
+    this.hits--;
+    this.misses++;
+  }
+
+  /** Whether the key is an entry with a recent hit. */
+  hasHit(key: string): boolean {
+    return kindOfKey(key) === "entry" && (this.hitsOf(key) ?? 0) > 0;
+  }
+
+  /** Records a conditional delete. `getOrLoad` sends one for an entry that it has found outdated. */
+  removedVersion(key: string): void {
+    if (kindOfKey(key) !== "entry") return;
+    const hits = this.hitsOf(key);
+    // A near cache may have read the entry without asking this node.
+    if (hits === undefined) this.misses++;
+    else if (hits > 0) {
+      this.hitWasMiss();
+      this.setHits(key, hits - 1);
+    }
+  }
+
+  /** Records the write of an entry that {@link hasHit}. A new mark shows that an invalidation lies in between. */
+  replaced(key: string, old: CachedValue | undefined, { body }: CachedValue): void {
+    // An entry begins with its mark: the members `generation` and `since`.
+    const markLength = body.indexOf(COMMA, body.indexOf(COMMA) + 1);
+    if (old?.body.subarray(0, markLength + 1).some((byte, at) => byte !== body[at]) === true) this.hitWasMiss();
+    this.setHits(key, 0);
+  }
+
+  /** Prometheus takes a falling counter for a restart, so a hit that was already reported cancels a later one. */
+  corrected(counted: CacheStatistics): CacheStatistics {
+    this.reportedHits = Math.max(this.reportedHits, counted.hits + this.hits);
+    return { ...counted, hits: this.reportedHits, misses: counted.misses + this.misses };
+  }
+
+  private hitsOf(key: string): number | undefined {
+    return this.recent.get(key) ?? this.older.get(key);
+  }
+
+  private setHits(key: string, hits: number): void {
+    if (this.recent.set(key, hits).size < nodeLimits.maxRecentEntryReads / 2) return;
+    this.older = this.recent;
+    this.recent = new Map();
+  }
+}

@@ -1,0 +1,90 @@
+/**
+ * Passes a request on to the member that its `Mufakat-Relay-To` header names, for an operator who reaches only this node.
+ * That member checks the client's token itself. It does not get the header, so a request cannot circle.
+ */
+import { Agent } from "node:https";
+import { ApiError, type ErrorBody, throwIfRefused } from "../../../../api/errors.ts";
+import type { OperationOutput } from "../../../../api/operation.ts";
+import { readHostPort } from "../../../../api/text/addresses.ts";
+import { messageOf } from "../../../../core/kernel/thrown.ts";
+import { checkFeature } from "../../../admission.ts";
+import { nodeLimits } from "../../../limits.ts";
+import type { Run } from "../../plumbing/handlers/handler.ts";
+import { type DialMember, httpRequest, RELAY_HEADER } from "../../plumbing/outgoing/http-request.ts";
+import type { ControlGroup } from "../../plumbing/groups/control-group.ts";
+import { callMember, type MemberError } from "../../plumbing/groups/member-requests.ts";
+
+/** The operations of the commands whose result depends on the node that is asked. */
+const RELAYED: ReadonlySet<string> = new Set([
+  "cluster.status",
+  "cache.statistics",
+  "cache.loans",
+  "ledger.status",
+  "ledger.validators",
+  "ledger.changeValidators",
+  "ledger.entry",
+  "ledger.entries",
+  "ledger.batches",
+  "ledger.evidence",
+]);
+
+/** @param linkedIp where a host name is connected as a peer, which is known seconds before DNS has a new pod's address */
+export function withRelay(
+  run: Run,
+  group: Pick<ControlGroup, "status">,
+  dial: DialMember,
+  linkedIp: (host: string) => string | undefined,
+): Run {
+  // A command sends several reads in a row, and a TLS handshake costs more than any of them.
+  const agent = new Agent({ keepAlive: true });
+  let pending = 0;
+  return (operation, input, context) => {
+    const request = RELAYED.has(operation.name) ? context.request : undefined;
+    const nodeId = request?.headers.get(RELAY_HEADER);
+    if (request === undefined || !nodeId || nodeId === group.status().nodeId) return run(operation, input, context);
+    const relay = async (): Promise<unknown> => {
+      const address = group.status().members.find((member) => member.nodeId === nodeId && member.connected)?.address;
+      if (address === undefined) {
+        throw new ApiError("not_ready", {
+          message: "Mufakat-Relay-To names no member that is connected to this node.",
+        });
+      }
+      // `pending` includes this request.
+      throwIfRefused(checkFeature("maxRelayedRequests", pending - 1));
+      const { pathname, search } = new URL(request.url, "http://localhost");
+      const method = operation.retry === "read" ? "GET" : "POST";
+      const failure = method === "GET" ? "not_ready" : "outcome_unknown";
+      const path = method === "GET" ? pathname + search : pathname;
+      const content = method === "GET" ? undefined : new TextEncoder().encode(JSON.stringify(input));
+      const timeoutMs = method === "GET" ? nodeLimits.maxRelayedReadMs : nodeLimits.maxRelayedChangeMs;
+      const ip = linkedIp(readHostPort(address)?.host ?? "");
+      const options = { timeoutMs, ip, token: context.requester?.token, body: content };
+      const { status, body, text } = await callMember(dial, { nodeId, url: `http://${address}` }, (url, ca) => {
+        const hasTls = url.startsWith("https:");
+        // During a move to TLS, `dial` falls back to the plain port. The client did not agree to that for its token.
+        if (!hasTls && request.url.startsWith("https:")) throw withoutTls(nodeId);
+        return httpRequest(method, url + path, { ...options, ca, ...(method === "GET" && hasTls && { agent }) });
+      }).catch((error: unknown) => {
+        const { cause } = error as MemberError;
+        throw cause instanceof ApiError ? cause : new ApiError(failure, { message: messageOf(error) });
+      });
+      if (status === 200 && body !== undefined) {
+        // Printing the parsed reply could change the text of a ledger entry.
+        const headers = { "Content-Type": "application/json", "Cache-Control": "no-store" };
+        return operation.returnsPayload === true ? new Response(text, { headers }) : body;
+      }
+      const error = (body as Partial<ErrorBody> | undefined)?.error;
+      if (error === undefined) throw new ApiError(failure, { message: `${nodeId} answered ${status}.` });
+      const { code, ...told } = error;
+      throw new ApiError(code, told);
+    };
+    pending++;
+    // The cast is safe: the member has run the same operation, and the HTTP transport also accepts a `Response`.
+    return relay().finally(() => pending--) as Promise<OperationOutput<typeof operation>>;
+  };
+}
+
+function withoutTls(nodeId: string): ApiError {
+  const message = `${nodeId} has no TLS port that answers, and a request that came over TLS is not relayed without it.`;
+  return new ApiError("not_ready", { message });
+}

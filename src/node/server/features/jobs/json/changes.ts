@@ -1,0 +1,110 @@
+/** What any client can do to one job without its token, and pausing a queue. */
+import { ApiError } from "../../../../../api/errors.ts";
+import { toCount } from "../../../../../api/job-options/numbers.ts";
+import {
+  appendJobLog,
+  cancelJob,
+  pauseJobs,
+  promoteJob,
+  removeJob,
+  resumeJobs,
+  retryJob,
+  setJobData,
+} from "../../../../../api/job-queue/jobs.ts";
+import type { RefusalReason } from "../../../../../core/jobs/results.ts";
+import type { Register } from "../../../plumbing/handlers/handler.ts";
+import { checkSize, type JobQueue, type JobRequest, type OpenJobQueue, requestOf } from "./job-queue.ts";
+import { type BullmqOptions, decodeObject, encodeText } from "./options.ts";
+
+export function changeOperations(register: Register, open: OpenJobQueue): void {
+  stateOperations(register, open);
+
+  register(setJobData, async (input, context) => {
+    const { id, data } = input;
+    checkSize("data", data.bytes.length, "maxJobBytes");
+    const queue = await open(input.queue);
+    const { result } = await queue.run(
+      { type: "setData", id, data: data.bytes },
+      requestOf(setJobData, input, context),
+    );
+    if (result.type === "refused") throw queue.notFound(id);
+    return { queue: queue.key, id, status: "changed" as const };
+  });
+
+  register(appendJobLog, async (input, context) => {
+    const { id } = input;
+    const row = encodeText(input.row);
+    checkSize("row", row.length, "maxJobNoteBytes");
+    const queue = await open(input.queue);
+    const { job } = await queue.query({ type: "job", id });
+    const options: BullmqOptions = job === undefined ? {} : decodeObject(job.view.options);
+    const keep = toCount(options.keepLogs) || undefined;
+    const { result } = await queue.run({ type: "log", id, row, keep }, requestOf(appendJobLog, input, context));
+    if (result.type !== "count") throw queue.notFound(id);
+    return { queue: queue.key, id, total: result.count };
+  });
+
+  for (const operation of [pauseJobs, resumeJobs]) {
+    register(operation, async (input, context) => {
+      const queue = await open(input.queue);
+      const paused = operation === pauseJobs;
+      await queue.run({ type: "pause", paused }, requestOf(operation, input, context));
+      return { queue: queue.key, paused };
+    });
+  }
+}
+
+function stateOperations(register: Register, open: OpenJobQueue): void {
+  register(retryJob, async (input, context) => {
+    const { id, reset_attempts: resets } = input;
+    const request = requestOf(retryJob, input, context);
+    const queue = await open(input.queue);
+    for (const state of ["failed", "completed"] as const) {
+      const command = { type: "retry", id, state, lifo: false, resetsMade: resets, resetsStarted: resets } as const;
+      const { result } = await queue.run(command, request);
+      if (result.type !== "refused") return { queue: queue.key, id, state: "waiting" as const };
+    }
+    throw await queue.wrongState(id, "Only a failed or completed job can be retried.");
+  });
+
+  register(promoteJob, async (input, context) => {
+    const { id } = input;
+    const queue = await open(input.queue);
+    const { result } = await queue.run({ type: "promote", id }, requestOf(promoteJob, input, context));
+    if (result.type === "refused") throw await queue.wrongState(id, "Only a delayed job can be promoted.");
+    return { queue: queue.key, id, state: "waiting" as const };
+  });
+
+  register(cancelJob, async (input, context) => {
+    const { id, reason } = input;
+    const queue = await open(input.queue);
+    const { result } = await queue.run({ type: "cancel", id, reason }, requestOf(cancelJob, input, context));
+    if (result.type === "count" && result.count > 0) return { queue: queue.key, id, status: "cancelling" as const };
+    throw await queue.wrongState(id, "Only an active job can be cancelled: remove this one instead.");
+  });
+
+  register(removeJob, async (input, context) => {
+    const queue = await open(input.queue);
+    await remove(queue, input.id, requestOf(removeJob, input, context));
+    return { queue: queue.key, id: input.id, status: "removed" as const };
+  });
+}
+
+async function remove(queue: JobQueue, id: string, request: JobRequest): Promise<void> {
+  const command = { type: "remove", id, what: "tree" } as const;
+  // The command has the same result for a job that does not exist.
+  const { state } = await queue.query({ type: "state", id });
+  const receipt = await (state === undefined ? queue.replay(request) : queue.run(command, request));
+  if (receipt === undefined) throw queue.notFound(id);
+  let { result } = receipt;
+  while (result.type === "ids" && result.more) ({ result } = await queue.run(command));
+  if (result.type === "refused") throw removalError(result.reason);
+}
+
+function removalError(reason: RefusalReason): ApiError {
+  const message =
+    reason === "belongsToScheduler"
+      ? "The job is the next one of its scheduler: remove the scheduler instead."
+      : "The job or one of its children is running: cancel it, and remove it once it has ended.";
+  return new ApiError("wrong_job_state", { message });
+}

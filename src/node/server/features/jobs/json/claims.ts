@@ -1,0 +1,140 @@
+/**
+ * Claims for workers that speak JSON. The node does what a BullMQ Worker does beside its processor (rule J13): it lists
+ * the worker, recovers stalled jobs, advances schedulers, and fails the jobs that must not run.
+ */
+import { ApiError } from "../../../../../api/errors.ts";
+import { toGroupLimits, toRateLimit } from "../../../../../api/job-options/stored.ts";
+import { claimJobs } from "../../../../../api/job-queue/work.ts";
+import type { OperationInput } from "../../../../../api/operation.ts";
+import type { JobView } from "../../../../../core/jobs/fields.ts";
+import { assert } from "../../../../../core/kernel/assert.ts";
+import type { CancelSignal } from "../../../../../core/kernel/interrupt.ts";
+import type { Logger } from "../../../../../core/kernel/logger.ts";
+import type { Register } from "../../../plumbing/handlers/handler.ts";
+import { randomId } from "../../../plumbing/base/random-id.ts";
+import { isKeyed, type JobQueue, type JobRequest, type OpenJobQueue, requestOf } from "./job-queue.ts";
+import { pause } from "./pause.ts";
+import { advanceScheduler } from "./schedulers.ts";
+import { finalFailure } from "./settlements.ts";
+import { showJob } from "./views.ts";
+import { recoverStalled, stayListed } from "./upkeep.ts";
+
+/** A waiting claim looks after the queue this often, because another worker's lock may begin and end meanwhile. */
+const UPKEEP_MS = 5_000;
+const MIN_UPKEEP_MS = 50;
+
+type ClaimInput = OperationInput<typeof claimJobs>;
+
+interface Held {
+  readonly view: JobView;
+  readonly token: string;
+}
+
+export function claimOperation(register: Register, open: OpenJobQueue, log: Logger): void {
+  register(claimJobs, async (input, context) => {
+    const request = requestOf(claimJobs, input, context);
+    const queue = await open(input.queue);
+    const poll = new Poll(queue, input, input.wait > 0 ? context.signal : undefined);
+    const held = await poll.run(request);
+    for (const warning of poll.warnings) log.warn({ queue: queue.key }, warning);
+    return {
+      queue: queue.key,
+      jobs: held.map(({ view, token }) => ({ ...showJob(queue.prefix, view), token })),
+      visibility_ms: input.visibility,
+      warnings: poll.warnings.length === 0 ? undefined : poll.warnings,
+    };
+  });
+}
+
+/** One request of a worker. */
+class Poll {
+  readonly warnings: string[] = [];
+  private readonly untilMs: number;
+
+  constructor(
+    private readonly queue: JobQueue,
+    private readonly input: ClaimInput,
+    private readonly signal: CancelSignal | undefined,
+  ) {
+    this.untilMs = queue.clock.monotonicMs() + input.wait;
+  }
+
+  async run(request: JobRequest): Promise<Held[]> {
+    await this.lookAfterQueue();
+    for (;;) {
+      const { held, limitedMs } = await this.claim(request);
+      if (held.length === 0) {
+        if (await this.waitForWork(limitedMs)) continue;
+        return [];
+      }
+      const runnable = await this.prepare(held, request);
+      if (runnable.length > 0) return runnable;
+    }
+  }
+
+  private async claim(request: JobRequest): Promise<{ held: Held[]; limitedMs: number }> {
+    const { queue, input } = this;
+    const tokens = Array.from({ length: input.max }, randomId);
+    const terms = { limiter: toRateLimit(input.limiter), groups: toGroupLimits(input.group) };
+    const claim = { tokens, lockMs: input.visibility, worker: input.worker, ...terms };
+    const { result, memo } = await queue.run(
+      { type: "claim", wallMs: queue.clock.wallMs(), claim },
+      request,
+      tokens.join(),
+    );
+    assert(result.type === "claimed", "a claim is never refused");
+    const kept = memo.split(",");
+    return { held: result.jobs.map((view, at) => ({ view, token: kept[at] ?? "" })), limitedMs: result.limitedMs };
+  }
+
+  /** @returns the jobs that the worker may run */
+  private async prepare(held: readonly Held[], request: JobRequest): Promise<Held[]> {
+    const { queue } = this;
+    try {
+      // The retry of a request with a key gets the same jobs, so they stay claimed for it.
+      if (this.signal?.aborted === true && !isKeyed(request)) throw new ApiError("outcome_unknown");
+      await Promise.all(held.map((each) => this.prepareOne(each)));
+      return held.filter(({ view }) => view.deferredFailure === undefined);
+    } catch (error) {
+      // A job must not run unless its scheduler has advanced. If it cannot be returned either, it stalls.
+      const locks = held.map(({ view, token }) => ({ id: view.id, token }));
+      if (!isKeyed(request)) await queue.run({ type: "unclaim", locks }).catch(() => {});
+      const cause = error instanceof Error ? error.message : String(error);
+      throw new ApiError("outcome_unknown", { message: `Jobs were claimed, but cannot be handed out: ${cause}` });
+    }
+  }
+
+  private async prepareOne({ view, token }: Held): Promise<void> {
+    const { queue } = this;
+    const warning = view.scheduler === undefined ? undefined : await advanceScheduler(queue, view.scheduler, view);
+    if (warning !== undefined) this.warnings.push(warning);
+    const reason = view.deferredFailure;
+    if (reason !== undefined) await queue.run(finalFailure(view, token, { reason }, queue.clock.wallMs()));
+  }
+
+  /** @returns whether another claim is worthwhile before the wait ends */
+  private async waitForWork(limitedMs: number): Promise<boolean> {
+    const { queue, signal } = this;
+    const { clock } = queue;
+    const freeAtMs = clock.monotonicMs() + limitedMs;
+    while (clock.monotonicMs() < this.untilMs && !queue.shards.isClosed) {
+      const nextUpkeepMs = await this.lookAfterQueue();
+      const nowMs = clock.monotonicMs();
+      const sliceMs = Math.max(0, Math.min(this.untilMs - nowMs, nextUpkeepMs));
+      // The query `work` ignores the rate limit.
+      if (nowMs < freeAtMs) await pause(clock, Math.min(sliceMs, freeAtMs - nowMs), signal);
+      else if ((await queue.wait({ type: "work", wallMs: clock.wallMs(), knownDueMs: 0 }, sliceMs, signal)).isReady) {
+        return true;
+      }
+    }
+    return false;
+  }
+
+  /** @returns the time until it should run again */
+  private async lookAfterQueue(): Promise<number> {
+    const { queue, input } = this;
+    const { stallsInMs = Infinity } = await stayListed(queue, input.worker);
+    if (stallsInMs === 0) await recoverStalled(queue, input.max_stalls);
+    return Math.min(Math.max(stallsInMs, MIN_UPKEEP_MS), UPKEEP_MS);
+  }
+}

@@ -1,0 +1,156 @@
+import { ApiError } from "../../../../../api/errors.ts";
+import { JsonText } from "../../../../../api/json-text.ts";
+import { shownName } from "../../../../../api/names.ts";
+import type { Operation } from "../../../../../api/operation.ts";
+import type { JobCommand } from "../../../../../core/jobs/commands.ts";
+import { splitQueueKey } from "../../../../../core/jobs/fields.ts";
+import type { AnswerOf, JobQuery } from "../../../../../core/jobs/queries.ts";
+import type { JobLimit, JobResult } from "../../../../../core/jobs/results.ts";
+import { crc32c } from "../../../../../core/kernel/crc32c.ts";
+import { Hash } from "../../../../../core/kernel/hash.ts";
+import type { CancelSignal } from "../../../../../core/kernel/interrupt.ts";
+import { limits } from "../../../../../core/kernel/limits.ts";
+import type { RequestId } from "../../../../../core/queue/types.ts";
+import type { NodeClock } from "../../../../io/clocks.ts";
+import type { RunContext } from "../../../plumbing/handlers/handler.ts";
+import type { ChangeOptions } from "../../queues/backend.ts";
+import { changeOptions } from "../../queues/operations/store.ts";
+import { randomId } from "../../../plumbing/base/random-id.ts";
+import type { JobShards } from "../job-shards.ts";
+import { stateName } from "./views.ts";
+
+type WithoutQueue<Value> = Value extends { readonly queue: string } ? Omit<Value, "queue"> : Value;
+type Command = WithoutQueue<JobCommand>;
+type QueueQuery = Extract<JobQuery, { readonly queue: string }>;
+type QueueScopedQuery = WithoutQueue<QueueQuery>;
+
+/** What tells a client's retry from a new request (rule J12). */
+export interface JobRequest extends ChangeOptions {
+  readonly fingerprint: number;
+}
+
+/** For a command that the node sends of its own accord, or that is harmless to repeat. */
+export const UNKEYED: JobRequest = { fingerprint: 0 };
+
+export interface Receipt {
+  readonly result: Exclude<JobResult, { type: "limit" }>;
+  /** Like the result, these two are from the first time that the request ran. */
+  readonly memo: string;
+  readonly lastEvent: number;
+}
+
+/** @throws {ApiError} */
+export function requestOf(
+  { name }: Operation,
+  input: { readonly request_id?: RequestId | undefined },
+  context: RunContext,
+  isSettlement = false,
+): JobRequest {
+  const options = changeOptions(input.request_id, context, isSettlement);
+  // A client's retry may have a higher floor in its request id, and a shorter wait.
+  const essence = { ...input, request_id: undefined, wait: undefined };
+  return { ...options, fingerprint: isKeyed(options) ? new RequestHash().text(name).value(essence).finish() : 0 };
+}
+
+export function isKeyed({ idempotencyKey, requestId }: ChangeOptions): boolean {
+  return idempotencyKey !== undefined || requestId !== undefined;
+}
+
+class RequestHash extends Hash {
+  override value(value: unknown): this {
+    if (value instanceof JsonText) return this.integer(value.bytes.length).integer(crc32c(value.bytes) >>> 0);
+    return super.value(typeof value === "number" ? String(value) : value);
+  }
+}
+
+/** One job queue, as the handlers of the JSON API use it. Its shard has `capability.jobApi`. */
+export class JobQueue {
+  readonly prefix: string;
+  readonly name: string;
+
+  /** @param key `PREFIX:NAME` */
+  constructor(
+    readonly shards: JobShards,
+    readonly clock: NodeClock,
+    readonly key: string,
+  ) {
+    ({ prefix: this.prefix, queue: this.name } = splitQueueKey(key));
+  }
+
+  /** The answer covers everything that was acknowledged before. */
+  query<Query extends QueueScopedQuery>(query: Query): Promise<AnswerOf<Query["type"]>> {
+    return this.shards.query(this.prefix, this.named(query)) as Promise<AnswerOf<Query["type"]>>;
+  }
+
+  /** The answer may be stale, but it covers this node's earlier requests. */
+  peek<Query extends QueueScopedQuery>(query: Query): Promise<AnswerOf<Query["type"]>> {
+    return this.shards.queryLocally(this.prefix, this.named(query)) as Promise<AnswerOf<Query["type"]>>;
+  }
+
+  wait<Query extends QueueScopedQuery>(
+    query: Query,
+    waitMs: number,
+    signal: CancelSignal | undefined,
+  ): Promise<AnswerOf<Query["type"]>> {
+    return this.shards.wait(this.prefix, this.named(query), waitMs, signal) as Promise<AnswerOf<Query["type"]>>;
+  }
+
+  /**
+   * @param memo what the reply needs besides the result, if a retry could not derive it again
+   * @throws {ApiError} if the command meets a limit
+   */
+  async run(command: Command, request: JobRequest = UNKEYED, memo = ""): Promise<Receipt> {
+    const commands = [{ ...command, queue: this.name } as JobCommand];
+    for (;;) {
+      const { result, ...rest } = await this.shards.request(this.prefix, commands, request, memo);
+      if (result?.type === "limit") throw limitError(result.limit);
+      // Without a result, the entry was used up by other work, such as a part of a large flow (rule J5).
+      if (result !== undefined) return { result, ...rest };
+    }
+  }
+
+  /** For a request that can no longer succeed. @returns its receipt if it has succeeded before */
+  async replay(request: JobRequest): Promise<Receipt | undefined> {
+    if (!isKeyed(request)) return undefined;
+    // No job has this token, so the command itself is always refused.
+    const receipt = await this.run({ type: "giveBack", id: "", token: randomId() }, request);
+    return receipt.result.type === "refused" ? undefined : receipt;
+  }
+
+  notFound(id: string): ApiError {
+    return new ApiError("not_found", { message: `The job queue ${shownName(this.key)} has no job ${shownName(id)}.` });
+  }
+
+  /** Explains a refusal by the job's present state. @param rule says which state the job would need */
+  async wrongState(id: string, rule: string): Promise<ApiError> {
+    const { state } = await this.peek({ type: "state", id });
+    if (state === undefined) return this.notFound(id);
+    const details = { state: stateName(state) };
+    return new ApiError("wrong_job_state", { message: `The job's state is ${details.state}. ${rule}`, details });
+  }
+
+  private named(query: QueueScopedQuery): QueueQuery {
+    return { ...query, queue: this.name } as QueueQuery;
+  }
+}
+
+/** @throws {ApiError} `feature_level`, or if the cluster keeps no jobs */
+export type OpenJobQueue = (key: string) => Promise<JobQueue>;
+
+type SizeLimit = "maxJobBytes" | "maxJobNoteBytes";
+
+function limitError(limit: JobLimit): ApiError {
+  if (limit === "maxJobBytes") return tooLarge("data", limit);
+  return new ApiError("limit", { details: { limit } });
+}
+
+/** @throws {ApiError} that names the field */
+export function checkSize(field: string, bytes: number, limit: SizeLimit): void {
+  if (bytes > limits[limit]) throw tooLarge(field, limit);
+}
+
+function tooLarge(field: string, limit: SizeLimit): ApiError {
+  const message = `is too large: the limit is ${limits[limit]} bytes. Store it elsewhere, and pass a reference`;
+  const details = { limit, max_bytes: limits[limit], fields: [{ field, message }] };
+  return new ApiError("too_large", { message: `${field}: ${message}.`, details });
+}

@@ -1,0 +1,184 @@
+/** What a worker does with a claimed job. The job's options decide what follows, as in BullMQ's `moveToFailed`. */
+import { ApiError, badField } from "../../../../../api/errors.ts";
+import { toCount } from "../../../../../api/job-options/numbers.ts";
+import { chooseRetention } from "../../../../../api/job-options/stored.ts";
+import { completeJob, extendJob, failJob, releaseJob } from "../../../../../api/job-queue/work.ts";
+import { shownName } from "../../../../../api/names.ts";
+import type { OperationInput, OperationOutput } from "../../../../../api/operation.ts";
+import type { CommandOf } from "../../../../../core/jobs/commands.ts";
+import type { FinishedState, JobView } from "../../../../../core/jobs/fields.ts";
+import type { AnswerOf } from "../../../../../core/jobs/queries.ts";
+import type { RefusalReason } from "../../../../../core/jobs/results.ts";
+import { limits } from "../../../../../core/kernel/limits.ts";
+import type { Register } from "../../../plumbing/handlers/handler.ts";
+import { checkSize, type JobQueue, type JobRequest, type OpenJobQueue, requestOf } from "./job-queue.ts";
+import { attemptsOf, backoffMs, type BullmqOptions, decodeObject, encodeJson, encodeText } from "./options.ts";
+import { stayListed } from "./upkeep.ts";
+import { tracesOf } from "./views.ts";
+
+/** JSON has at most six bytes for a character, so a reason or a stack trace of this length always fits. */
+const MAX_NOTE_CHARACTERS = Math.floor(limits.maxJobNoteBytes / 7);
+
+type Command<Type extends "finish" | "postpone" | "requeue" | "giveBack"> = Type extends unknown
+  ? Omit<CommandOf<Type>, "queue">
+  : never;
+type Held = { readonly id: string; readonly token: string };
+type Attempt = AnswerOf<"attempt"> & { readonly job: JobView };
+type Failure = { readonly reason: string; readonly stack?: string | undefined };
+
+/** A command that ends an attempt, and where it leaves the job. */
+interface Ending {
+  readonly command: Command<"finish" | "postpone" | "requeue" | "giveBack">;
+  readonly outcome: Pick<OperationOutput<typeof failJob>, "state" | "due_at_ms">;
+}
+
+export function settlementOperations(register: Register, open: OpenJobQueue): void {
+  register(completeJob, async (input, context) => {
+    const value = input.result?.bytes ?? encodeText("null");
+    checkSize("result", value.length, "maxJobBytes");
+    const queue = await open(input.queue);
+    return settle(queue, input, requestOf(completeJob, input, context, true), ({ job }, wallMs) => ({
+      command: finish(job, input.token, "completed", value, wallMs),
+      outcome: { state: "completed" },
+    }));
+  });
+
+  register(failJob, async (input, context) => {
+    const request = requestOf(failJob, input, context, true);
+    return settle(await open(input.queue), input, request, (attempt, wallMs) => afterFailure(attempt, input, wallMs));
+  });
+
+  register(releaseJob, async (input, context) => {
+    const { id, token, delay: delayMs } = input;
+    const unchanged = { failedReason: undefined, stacktrace: undefined, countsAttempt: false, next: undefined };
+    return settle(await open(input.queue), input, requestOf(releaseJob, input, context, true), (attempt, wallMs) =>
+      // Only `giveBack` turns a pending cancellation into a failure.
+      delayMs === 0 || attempt.cancellation !== undefined
+        ? { command: { type: "giveBack", id, token }, outcome: { state: "waiting" } }
+        : { command: { type: "postpone", id, token, wallMs, delayMs, ...unchanged }, outcome: { state: "delayed" } },
+    );
+  });
+
+  register(extendJob, async (input, context) => {
+    const { id, token, progress } = input;
+    checkSize("progress", progress?.bytes.length ?? 0, "maxJobNoteBytes");
+    const queue = await open(input.queue);
+    const command = { type: "extend", locks: [{ id, token }], lockMs: input.visibility } as const;
+    const { result } = await queue.run(command, requestOf(extendJob, input, context, true));
+    if (result.type !== "ids" || result.ids.length > 0) throw staleAttempt();
+    const { job, cancellation } = await queue.peek({ type: "attempt", id, token });
+    if (job !== undefined) {
+      if (progress !== undefined) await queue.run({ type: "setProgress", id, progress: progress.bytes });
+      await stayListed(queue, job.processedBy ?? "");
+    }
+    return {
+      queue: queue.key,
+      id,
+      state: "active" as const,
+      cancelled: cancellation !== undefined,
+      reason: cancellation,
+    };
+  });
+}
+
+async function settle(
+  queue: JobQueue,
+  held: Held,
+  request: JobRequest,
+  decide: (attempt: Attempt, wallMs: number) => Ending,
+): Promise<OperationOutput<typeof failJob>> {
+  const attempt = await findAttempt(queue, held);
+  const ending = attempt && decide(attempt, queue.clock.wallMs());
+  const receipt = await (ending
+    ? queue.run(ending.command, request, JSON.stringify(ending.outcome))
+    : queue.replay(request));
+  if (receipt === undefined) throw staleAttempt();
+  if (receipt.result.type === "refused") throw refusalError(receipt.result.reason);
+  return { queue: queue.key, id: held.id, ...(JSON.parse(receipt.memo) as Ending["outcome"]) };
+}
+
+/**
+ * A job's options and its count of attempts do not change while a token holds it. So a replica that knows the token
+ * needs no read barrier.
+ */
+async function findAttempt(queue: JobQueue, { id, token }: Held): Promise<Attempt | undefined> {
+  const query = { type: "attempt", id, token } as const;
+  const local = await queue.peek(query);
+  const { job, ...rest } = local.job === undefined ? await queue.query(query) : local;
+  return job && { ...rest, job };
+}
+
+function afterFailure({ job, cancellation }: Attempt, input: OperationInput<typeof failJob>, wallMs: number): Ending {
+  const { id, token, retry = cancellation === undefined } = input;
+  const options: BullmqOptions = decodeObject(job.options);
+  const attempt = job.attemptsMade + 1;
+  if (!retry || attempt >= attemptsOf(options)) {
+    return { command: finalFailure(job, token, input, wallMs), outcome: { state: "failed" } };
+  }
+  const delayMs = input.delay ?? backoffMs(options, attempt, Math.random());
+  if (delayMs === undefined) {
+    const strategy = shownName(String(options.backoff?.type));
+    throw badField("delay", `is required, because only a BullMQ Worker can compute the job's backoff ${strategy}`);
+  }
+  const common = { id, token, wallMs, ...failureNotes(job, input) };
+  if (delayMs === 0) {
+    return { command: { type: "requeue", ...common, lifo: Boolean(options.lifo) }, outcome: { state: "waiting" } };
+  }
+  return {
+    command: { type: "postpone", ...common, delayMs, countsAttempt: true, next: undefined },
+    outcome: { state: "delayed", due_at_ms: wallMs + delayMs },
+  };
+}
+
+/** Fails a job without a further attempt. */
+export function finalFailure(job: JobView, token: string, failure: Failure, wallMs: number): Command<"finish"> {
+  const { failedReason, stacktrace } = failureNotes(job, failure);
+  return { ...finish(job, token, "failed", failedReason, wallMs), stacktrace };
+}
+
+function finish(
+  job: JobView,
+  token: string,
+  state: FinishedState,
+  value: Uint8Array,
+  wallMs: number,
+): Command<"finish"> {
+  const options: BullmqOptions = decodeObject(job.options);
+  const retention = chooseRetention(state === "completed" ? options.removeOnComplete : options.removeOnFail, undefined);
+  const unused = { stacktrace: undefined, metricsPoints: 0, next: undefined };
+  return {
+    type: "finish",
+    id: job.id,
+    token,
+    wallMs,
+    state,
+    value,
+    attempts: attemptsOf(options),
+    ...retention,
+    ...unused,
+  };
+}
+
+/** Failing must always be possible, so long texts are cut, and the oldest stack traces make room. */
+function failureNotes(job: JobView, { reason, stack }: Failure): { failedReason: Uint8Array; stacktrace: Uint8Array } {
+  const options: BullmqOptions = decodeObject(job.options);
+  const all = stack === undefined ? tracesOf(job) : [...tracesOf(job), stack.slice(0, MAX_NOTE_CHARACTERS)];
+  let traces = all.slice(Math.max(0, all.length - (toCount(options.stackTraceLimit) ?? Infinity)));
+  while (encodeJson(traces).length > limits.maxJobNoteBytes) traces = traces.slice(Math.ceil(traces.length / 4));
+  return { failedReason: encodeText(reason.slice(0, MAX_NOTE_CHARACTERS)), stacktrace: encodeJson(traces) };
+}
+
+function staleAttempt(): ApiError {
+  return new ApiError("stale_attempt", {
+    message:
+      "The token does not hold this job: the attempt has already ended, its visibility has run out, or the token is of another job.",
+  });
+}
+
+function refusalError(reason: RefusalReason): ApiError {
+  if (reason !== "pendingChildren" && reason !== "failedChildren") return staleAttempt();
+  const children = reason === "pendingChildren" ? "unfinished children" : "a failed child";
+  return new ApiError("wrong_job_state", {
+    message: `The job has ${children}, so it cannot complete: fail it instead.`,
+  });
+}

@@ -1,0 +1,26 @@
+/** The commands that a BullMQ Worker sends on timers, and the node sends while a worker polls it (rule J13). */
+import type { AnswerOf } from "../../../../../core/jobs/queries.ts";
+import { base64Of } from "../../../../../api/text/base64.ts";
+import type { JobQueue } from "./job-queue.ts";
+import { encodeText } from "./options.ts";
+
+/** A worker stays listed this long after its last request at most, and half as long at least. */
+const LISTED_MS = 60_000;
+
+/** Lists the worker as BullMQ's `getWorkers` expects it. Workers with one name share an entry. */
+export async function stayListed(queue: JobQueue, worker: string): Promise<AnswerOf<"upkeep">> {
+  // `mufakat/bullmq` shows the second word of an id as the address.
+  const id = `${encodeURIComponent(worker.slice(0, 100).toWellFormed())} http`;
+  const upkeep = await queue.peek({ type: "upkeep", client: id });
+  if (upkeep.listedMs < LISTED_MS / 2) {
+    const name = `${queue.prefix}:${base64Of(encodeText(queue.name))}:w:${worker}`;
+    // A worker goes on without an entry, as BullMQ's does. Its next command reports an outage.
+    await queue.run({ type: "announce", id, name, forMs: LISTED_MS }).catch(() => {});
+  }
+  return upkeep;
+}
+
+/** It sets no interval, which would make BullMQ's Workers skip their own checks. */
+export async function recoverStalled(queue: JobQueue, maxStalls: number): Promise<void> {
+  await queue.run({ type: "recoverStalled", maxStalls, intervalMs: 0 });
+}

@@ -1,0 +1,61 @@
+/** Shows the job table's rows as the JSON API's replies. */
+import type { JobStateName, ShownJob } from "../../../../../api/job-queue/fields.ts";
+import { type JsonText, jsonText, toJsonText } from "../../../../../api/json-text.ts";
+import type { JobState, JobView } from "../../../../../core/jobs/fields.ts";
+import { attemptsOf, type BullmqOptions, decodeObject, decodeText } from "./options.ts";
+
+export function stateName(state: JobState): JobStateName {
+  if (state === "prioritized") return "waiting";
+  return state === "waiting-children" ? "waiting_children" : state;
+}
+
+/** The table's lists of a state, or of all states in the order in which a job passes through them. */
+export function listsOf(state: JobStateName | undefined): JobState[] {
+  if (state === "waiting") return ["waiting", "prioritized"];
+  if (state !== undefined) return [state === "waiting_children" ? "waiting-children" : state];
+  return ["waiting-children", "delayed", "waiting", "prioritized", "active", "failed", "completed"];
+}
+
+/**
+ * Stored JSON, byte for byte. The binary commands can store anything else, which is shown as a string. The bytes are
+ * copied, because a view would keep its whole page in memory.
+ */
+export function showJson(bytes: Uint8Array): JsonText {
+  return jsonText(new Uint8Array(bytes)) ?? toJsonText(decodeText(bytes));
+}
+
+export function tracesOf({ stacktrace }: JobView): string[] {
+  const traces = stacktrace && showJson(stacktrace).toJSON();
+  return Array.isArray(traces) ? traces.filter((trace) => typeof trace === "string") : [];
+}
+
+/** @param score the job's score in its list, if it may be delayed */
+export function showJob(prefix: string, view: JobView, score?: number): ShownJob {
+  const { state, parent } = view;
+  const options: BullmqOptions = decodeObject(view.options);
+  const stack = tracesOf(view);
+  return {
+    id: view.id,
+    name: view.name,
+    state: stateName(state),
+    data: showJson(view.data),
+    result: state === "completed" && view.returnValue !== undefined ? showJson(view.returnValue) : undefined,
+    reason: view.failedReason && decodeText(view.failedReason),
+    stack: stack.length === 0 ? undefined : stack,
+    progress: view.progress && showJson(view.progress),
+    priority: view.priority,
+    attempts: attemptsOf(options),
+    attempts_made: view.attemptsMade,
+    stalls: view.stalls,
+    group: options.group ? String(options.group.id) : undefined,
+    deduplication_id: view.deduplicationId,
+    scheduler: view.scheduler,
+    parent: parent && { queue: `${prefix}:${parent.queue}`, id: parent.id },
+    worker: view.processedBy,
+    added_at_ms: view.timestamp,
+    due_at_ms: state === "delayed" ? score : undefined,
+    started_at_ms: view.processedOn,
+    finished_at_ms: view.finishedOn,
+    options: showJson(view.options),
+  };
+}

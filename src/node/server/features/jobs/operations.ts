@@ -1,0 +1,79 @@
+import { ApiError, badField } from "../../../../api/errors.ts";
+import { queryJobs, executeJobs, listJobFailures, listJobQueues } from "../../../../api/jobs.ts";
+import { splitQueueKey } from "../../../../core/jobs/fields.ts";
+import { jobAnswer, jobQuery } from "../../../../core/jobs/queries.ts";
+import { isDrop } from "../../../../core/jobs/transfer-fields.ts";
+import { capability } from "../../../../core/kernel/feature-level.ts";
+import { encode } from "../../../../core/machine/variants.ts";
+import { isReservedBatch, runJobs } from "../../../../core/queue/jobs.ts";
+import { Base64Bytes, base64Of } from "../../../../api/text/base64.ts";
+import type { Register } from "../../plumbing/handlers/handler.ts";
+import { changeOptions } from "../queues/operations/store.ts";
+import { listFigures } from "./figures.ts";
+import type { JobShards } from "./job-shards.ts";
+
+export interface JobDependencies {
+  /** Throws if the cluster keeps no jobs. */
+  readonly shards: () => JobShards;
+  /** Throws if the nodes have no memory or disk space for further jobs. */
+  readonly admit: () => void;
+  readonly wallMs: () => number;
+}
+
+export function jobOperations(register: Register, { shards, admit, wallMs }: JobDependencies): void {
+  register(executeJobs, async ({ prefix, commands, request_id }, context) => {
+    const { overload } = context;
+    if (overload !== undefined && !isReservedBatch({ commands })) throw new ApiError("limit", overload);
+    // A scheduler needs no admission, because an application sets it at startup, before its workers can free memory.
+    if (commands.some((each) => "jobs" in each || (each.type === "transfer" && !isDrop(each.step)))) admit();
+    try {
+      const results = await shards().execute({ prefix, commands }, changeOptions(request_id, context));
+      return { results: new Base64Bytes(results) };
+    } catch (error) {
+      throw toFinalRefusal(
+        error,
+        prefix === "" ? "key_prefix" : "commands",
+        runJobs.levelOf({ type: "jobs", prefix, commands }),
+      );
+    }
+  });
+
+  register(queryJobs, async ({ key_prefix: prefix, question: query, wait }, context) => {
+    try {
+      const answer =
+        wait > 0 && "queue" in query
+          ? await shards().wait(prefix, query, wait, context.signal)
+          : await shards().query(prefix, query);
+      return { answer: base64Of(encode(jobAnswer, answer)) };
+    } catch (error) {
+      throw toFinalRefusal(error, "question", jobQuery.variantOf(query).since);
+    }
+  });
+
+  register(listJobQueues, async ({ prefix, after, limit }) => {
+    const queues = await listFigures(shards(), { startsWith: prefix, after, limit, wallMs: wallMs() });
+    return { queues, next: queues[limit - 1]?.queue };
+  });
+
+  register(listJobFailures, async ({ queue, limit }) => {
+    const { prefix, queue: name } = splitQueueKey(queue);
+    const answer = await shards().query(prefix, { type: "failures", queue: name, limit });
+    const failures = answer.failures.map(({ id, name, reason, attemptsMade, finishedOn }) => ({
+      id,
+      name,
+      reason,
+      attempts: attemptsMade,
+      failed_at_ms: finishedOn,
+    }));
+    return { queue, failures };
+  });
+}
+
+/**
+ * Refuses a command or query of a later level as a node of 0.3.0 does. The client would repeat a `feature_level`
+ * until its timeout, instead of falling back at once.
+ */
+function toFinalRefusal(error: unknown, field: string, level: number): unknown {
+  if (level <= capability.jobs || !(error instanceof ApiError) || error.code !== "feature_level") return error;
+  return badField(field, `needs feature level ${level}: upgrade all nodes, and remove --hold-level`);
+}

@@ -1,0 +1,47 @@
+import { ApiError } from "../../../../api/errors.ts";
+import { changeJobBound, readJobBound } from "../../../../api/jobs.ts";
+import type { OperationOutput } from "../../../../api/operation.ts";
+import { largestQueues } from "../../../../api/queues/views.ts";
+import { capability } from "../../../../core/kernel/feature-level.ts";
+import { largestOf, setJobBound } from "../../../../core/queue/space.ts";
+import type { Register } from "../../plumbing/handlers/handler.ts";
+import { QueueError } from "../queues/backend.ts";
+import { hasLevel, queryShard, type QueueShard, reachLevel, submit } from "../queues/embedded/shard-client.ts";
+
+/**
+ * The bound of job queues, of which every shard has a copy, and the largest queues of all shards.
+ *
+ * @param requireJobs throws if the cluster keeps no jobs
+ */
+export function spaceOperations(register: Register, shards: readonly QueueShard[], requireJobs: () => void): void {
+  register(readJobBound, () => readBound(shards));
+
+  register(changeJobBound, async ({ max_bytes: maxBytes }, { sender }) => {
+    requireJobs();
+    // The reads refuse the change as a whole if a shard is down or below the level.
+    await Promise.all(shards.map((shard) => reachLevel(shard, capability.jobBounds)));
+    await readBound(shards);
+    const ends = await Promise.allSettled(shards.map((shard) => submit(shard, setJobBound, { maxBytes }, { sender })));
+    if (ends.every(({ status }) => status === "fulfilled")) return { max_bytes: maxBytes };
+    throw new QueueError("outcome_unknown", "Some shards may not have the new bound: repeat the request.");
+  });
+
+  register(largestQueues, async () => {
+    const asked = shards.map(async (shard) => {
+      if (!(await hasLevel(shard, capability.jobBounds))) throw new ApiError("feature_level");
+      return (await queryShard(shard, { type: "largest" }, "largest")).queues;
+    });
+    const largest = largestOf((await Promise.all(asked)).flat());
+    return { queues: largest.map(({ isFull, ...queue }) => ({ ...queue, ...(isFull && { full: true }) })) };
+  });
+}
+
+async function readBound(shards: readonly QueueShard[]): Promise<OperationOutput<typeof readJobBound>> {
+  const asked = shards.map(async (shard) =>
+    (await hasLevel(shard, capability.jobBounds))
+      ? (await queryShard(shard, { type: "jobBound" }, "jobBound")).maxBytes
+      : 0,
+  );
+  const [first = 0, ...others] = await Promise.all(asked);
+  return { max_bytes: first, ...(others.some((other) => other !== first) && { partial: true }) };
+}

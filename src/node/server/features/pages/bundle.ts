@@ -1,0 +1,21 @@
+import { join } from "node:path";
+
+/** Bundles src/ui for browsers. It runs as a macro too, where `Bun.build` is not available. */
+export async function bundlePage(): Promise<{ script: string; style: string }> {
+  const [script, style] = await Promise.all([bundle("main.tsx"), bundle("style.css")]);
+  return { script, style };
+}
+
+async function bundle(entry: string): Promise<string> {
+  const command = [process.execPath, "build", "--production", "--target=browser", `src/ui/${entry}`];
+  const cwd = join(import.meta.dir, "../../../../..");
+  // A node of `up` has no console, so Windows would open a window for its child.
+  const child = Bun.spawn(command, { cwd, windowsHide: true, stdout: "pipe", stderr: "pipe" });
+  const [text, errors, code] = await Promise.all([
+    new Response(child.stdout).text(),
+    new Response(child.stderr).text(),
+    child.exited,
+  ]);
+  if (code !== 0) throw new Error(`The dashboard cannot be bundled: ${errors}`);
+  return text;
+}

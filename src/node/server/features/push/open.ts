@@ -1,0 +1,69 @@
+import { isStalled } from "../../../../core/queue/push-fields.ts";
+import type { Clock } from "../../../../library/client/clock.ts";
+import { DEFAULT_METRICS_QUEUES } from "../../plumbing/base/configuration.ts";
+import type { QueueStore } from "../queues/operations/store.ts";
+import type { NodeContext, Subsystem } from "../../plumbing/subsystem/subsystem.ts";
+import { seriesBy, type SubsystemMetrics } from "../../plumbing/telemetry/exposition.ts";
+import type { Tracer } from "../../plumbing/telemetry/tracing/trace.ts";
+import type { Endpoints } from "./endpoints.ts";
+import { pushOperations } from "./operations.ts";
+import type { PushedShard, PusherDependencies } from "./pusher.ts";
+import { Pushers } from "./pushers.ts";
+
+/** What push needs beyond the common context. */
+export interface PushContext extends NodeContext {
+  /** What the pushers use. Their clock has timers. */
+  readonly push: { readonly endpoints: Endpoints; readonly clock: Clock; readonly tracer?: Tracer | undefined };
+}
+
+/** Sends the messages of queues that have a push to their endpoints. */
+export function openPush(context: PushContext, store: QueueStore, shards: readonly PushedShard[]): Subsystem {
+  const { clock, endpoints, tracer } = context.push;
+  const deps: PusherDependencies = {
+    clock,
+    endpoints,
+    tracer,
+    log: context.log,
+    use: { requests: 0, bytes: 0 },
+    results: { acked: 0, failed: 0, throttled: 0, unanswered: 0, unsent: 0 },
+    isStopping: false,
+  };
+  const pushers = new Pushers(shards, deps);
+  return {
+    handlers: (register) => pushOperations(register, store, endpoints),
+    metrics: pushMetrics(deps, pushers, shards, context.configuration.metricsQueues ?? DEFAULT_METRICS_QUEUES),
+    tick: () => pushers.tick(),
+    dueAtMs: () => clock.wallMs() + pushers.dueInMs,
+    finish: () => pushers.stop(),
+    close: () => pushers.close(),
+  };
+}
+
+/** Only a shard's leader reports its pushes. */
+function pushMetrics(
+  { clock, use, results }: PusherDependencies,
+  pushers: Pushers,
+  shards: readonly PushedShard[],
+  maxQueues: number,
+): SubsystemMetrics {
+  return {
+    text(page, mayShow) {
+      const pushes = shards.flatMap((shard) => (shard.leads() ? shard.machine.pushes() : []));
+      // An endpoint that failed is tried again only with a message, so the state of an empty queue may be outdated.
+      const stalled = pushes
+        .filter(
+          ({ queue, health, hasMessages }) => isStalled(health.state) && (hasMessages || pushers.isDelaying(queue)),
+        )
+        .map(({ queue, health }) => [queue, Math.max(0, clock.wallMs() - health.sinceMs) / 1000] as const)
+        .sort((a, b) => b[1] - a[1]);
+      const ends = seriesBy("result", Object.entries(results));
+      const named = seriesBy("queue", stalled.filter(([queue]) => mayShow(queue)).slice(0, maxQueues));
+      page.add("mufakat_pushes", "gauge", "Queues with a push in the shards that this node leads.", pushes.length);
+      page.add("mufakat_push_open_requests", "gauge", "Webhook requests that are open or about to be.", use.requests);
+      page.add("mufakat_push_requests_total", "counter", "Webhook requests, by how they ended.", ends);
+      const stall =
+        "How long the webhook has been down or throttled. Only such queues have a series, while messages wait.";
+      page.add("mufakat_push_stall_seconds", "gauge", stall, named);
+    },
+  };
+}

@@ -1,0 +1,16 @@
+import { nodeLimits } from "../../../limits.ts";
+
+/** Requests that are open or about to be, and the bytes of their bodies. */
+export interface Use {
+  requests: number;
+  bytes: number;
+}
+
+/**
+ * How many more requests a queue may open. It may hold no more than the node has left, so slow endpoints always leave
+ * room for the other queues (Choudhury & Hahne, "Dynamic queue length thresholds", 1998).
+ */
+export function roomFor(queue: Use, node: Use): number {
+  if (queue.bytes >= nodeLimits.maxPushBytes - node.bytes) return 0;
+  return Math.max(0, Math.ceil((nodeLimits.maxPushRequests - node.requests - queue.requests) / 2));
+}

@@ -1,0 +1,146 @@
+/**
+ * Decides whether and when a pushed message is tried again (rule U8). `outcomeOf` reads the reply. If the endpoint has
+ * judged the message, that settles it, and a nack follows the queue's retry settings. Otherwise `decideRetry` decides.
+ *
+ * A *miss* is a timeout, a reset, a proxy's error or a bare 503. Nothing tells whether the message or the endpoint is at
+ * fault, so the message is retried on a long schedule, and only its later misses are failures.
+ */
+import { pushHeaders } from "../../../../library/client/push/headers.ts";
+import { limits } from "../../../../core/kernel/limits.ts";
+import { utf8Prefix } from "../../../../core/kernel/utf8.ts";
+import { type BackOff, backOffMs } from "../../../../core/queue/back-off.ts";
+import type { TakenMessage } from "../../../../core/queue/results.ts";
+import { isRetry } from "../../../../core/queue/retries.ts";
+import type { Settlement } from "../../../../core/queue/types.ts";
+import type { PushReply } from "./endpoints.ts";
+
+/** A request that ended without the endpoint's verdict on its message. */
+export interface Trouble {
+  /** `refused`: a 503 without `Retry-After`. `throttled`: any other 429 or 503. `late` and `cut` include a proxy's answers. */
+  readonly type: "unsent" | "throttled" | "refused" | "late" | "cut";
+  readonly reason: string;
+  /** The time of `Retry-After`. */
+  readonly waitMs?: number | undefined;
+}
+
+type Verdict = Exclude<Settlement, { type: "extend" }>;
+export type Outcome = Verdict | Trouble;
+
+/** What follows a miss that counts. `reason` is set if the miss is a failure. */
+export interface Miss {
+  readonly type: "miss";
+  /** The message's new count. */
+  readonly misses: number;
+  readonly delayMs: number;
+  readonly reason: string | undefined;
+}
+
+/** `return` gives the message back without a failure, after a delay that holds up no other message. */
+export type RetryDecision = Verdict | Miss | { readonly type: "return"; readonly delayMs: number };
+
+/** What a pusher remembers about a message that has had a trouble. */
+export interface TroubleFacts {
+  /** The message's count before this request. */
+  readonly misses: number;
+  /** The trouble is a miss that raises the count. */
+  readonly isCounted: boolean;
+  /** The message had returned before, and this request was no probe. */
+  readonly isRepeated: boolean;
+  /** The message waits by itself, instead of pausing the push. */
+  readonly waitsAlone: boolean;
+  /** The number of messages that have returned and have no answer yet. */
+  readonly crowd: number;
+}
+
+export interface RetryFacts extends TroubleFacts {
+  readonly taken: Pick<TakenMessage, "message" | "attempt" | "history">;
+  readonly tookMs: number;
+  readonly freeMisses: number | undefined;
+  /** The queue's settings. */
+  readonly backOff: BackOff;
+}
+
+/** The delay after the second miss, and the longest. With an hour, good messages waited too long after an outage. */
+const SCHEDULE: BackOff = { backoffMs: 5_000, maxBackoffMs: 600_000 };
+/** A miss that takes this long counts twice, because it has kept a slot from other messages. */
+const SLOW_MISS_MS = 10_000;
+/** A timeout has fewer, because each one may have run the handler for the whole time limit. */
+const FREE_MISSES = { late: 7, cut: 20, refused: 20 };
+/** Answers to slow requests end each pause at once, so a message that always breaks off would be sent in a loop. */
+const LOOP_GUARD_MS = 1_000;
+/** Throttled messages come back at random times. Each message of the crowd widens the span by a step, up to `crowdMs`. */
+const SPREAD = { stepMs: 1_000, crowdMs: 60_000 };
+const NUMBER = /^\d+(\.\d+)?$/;
+/** A `Retry-After` that cannot be read still asks for a pause. */
+const UNREADABLE_WAIT_MS = 1_000;
+/** A proxy gives these when the application behind it does not answer. Those from 520 on are Cloudflare's. */
+const PROXY_TIMEOUTS = [504, 522, 524];
+const PROXY_ERRORS = [502, 520, 521, 523, 525, 526, 527, 530];
+
+/** @param quote returns the start of a body without secrets */
+export function outcomeOf(reply: PushReply, quote: (body: string) => string, wallMs: number): Outcome {
+  if ("why" in reply) {
+    const { status, why: reason } = reply;
+    return status === "invalid" ? { type: "nack", delayMs: undefined, reason } : { type: status, reason };
+  }
+  const { status } = reply;
+  if (status >= 200 && status < 300) return { type: "ack" };
+  const quoted = status >= 300 && status < 400 ? "redirects are not followed" : quote(reply.body);
+  const reason = utf8Prefix(`The endpoint answered ${status}${quoted && `: ${quoted}`}`, limits.maxReasonBytes);
+  if (reply.header(pushHeaders.deadLetter)?.toLowerCase() === "true") return { type: "deadLetter", reason };
+  const delay = reply.header(pushHeaders.retryInMs) ?? "";
+  if (NUMBER.test(delay)) return { type: "nack", delayMs: Math.min(Math.ceil(+delay), limits.maxDelayMs), reason };
+  if (PROXY_TIMEOUTS.includes(status)) return { type: "late", reason };
+  if (PROXY_ERRORS.includes(status)) return { type: "cut", reason };
+  if (status !== 429 && status !== 503) return { type: "nack", delayMs: undefined, reason };
+  const retryAfter = reply.header("retry-after");
+  if (retryAfter === undefined) return { type: status === 503 ? "refused" : "throttled", reason };
+  const waitMs = retryAfterMs(retryAfter, Date.parse(reply.header("date") ?? "") || wallMs);
+  return { type: "throttled", reason, waitMs };
+}
+
+/** `Retry-After` is seconds or a date. A date counts from the reply's own, because the two clocks may differ. */
+function retryAfterMs(value: string, dateMs: number): number {
+  const waitMs = NUMBER.test(value) ? Math.ceil(Number(value) * 1000) : Date.parse(value) - dateMs;
+  return Number.isNaN(waitMs) ? UNREADABLE_WAIT_MS : Math.min(Math.max(0, Math.ceil(waitMs)), limits.maxPushPauseMs);
+}
+
+export function isVerdict(outcome: Outcome): outcome is Verdict {
+  return outcome.type === "ack" || outcome.type === "nack" || outcome.type === "deadLetter";
+}
+
+export function isMiss(trouble: Trouble): trouble is Trouble & { readonly type: keyof typeof FREE_MISSES } {
+  return trouble.type in FREE_MISSES;
+}
+
+/** Decides whether a trouble is a failure of the message, and how long the message waits. */
+export function decideRetry(trouble: Trouble, facts: RetryFacts, random: () => number): RetryDecision {
+  if (!isMiss(trouble))
+    return { type: "return", delayMs: facts.waitsAlone ? throttledDelayMs(trouble, facts.crowd, random()) : 0 };
+  const guardMs = trouble.type === "cut" && facts.isRepeated ? LOOP_GUARD_MS : 0;
+  if (!facts.isCounted) {
+    // A retry has already waited for its count, and may be needed for the next probe. A delay that is not random could
+    // keep it in step with a message that crashes the endpoint.
+    const delayMs = isRetry(facts) ? Math.ceil(limits.maxPushBackOffMs * (1 - random())) : guardMs;
+    return { type: "return", delayMs };
+  }
+  const { message, attempt, history } = facts.taken;
+  const misses = facts.misses + (facts.tookMs >= SLOW_MISS_MS ? 2 : 1);
+  const delayMs = misses === 1 ? guardMs : backOffMs(SCHEDULE, misses - 1, message, attempt);
+  const isFree = misses <= (facts.freeMisses ?? FREE_MISSES[trouble.type]);
+  if (isFree) return { type: "miss", misses, delayMs, reason: undefined };
+  const failureDelayMs = backOffMs(facts.backOff, (history?.failures ?? 0) + 1, message, attempt);
+  return { type: "miss", misses, delayMs: Math.max(delayMs, failureDelayMs), reason: trouble.reason };
+}
+
+/** The same decision for a shard without `capability.pushMisses`, whose commands store no count and take shorter delays. */
+export function withoutCount({ delayMs, reason }: Miss): RetryDecision {
+  if (reason !== undefined) return { type: "nack", delayMs, reason };
+  return { type: "return", delayMs: Math.min(delayMs, limits.maxPushPauseMs) };
+}
+
+function throttledDelayMs({ waitMs = 0 }: Trouble, crowd: number, random: number): number {
+  const leastMs = Math.max(waitMs, limits.maxPushBackOffMs);
+  const spanMs = Math.min(crowd * SPREAD.stepMs, SPREAD.crowdMs) + SPREAD.stepMs;
+  return leastMs + Math.floor(random * Math.min(spanMs, limits.maxPushPauseMs - leastMs));
+}

@@ -1,0 +1,177 @@
+import { ApiError, badField } from "../../../../../api/errors.ts";
+import { shownName } from "../../../../../api/names.ts";
+import { type QueueFailure, QueueError } from "../backend.ts";
+import { assert } from "../../../../../core/kernel/assert.ts";
+import { capability, supports } from "../../../../../core/kernel/feature-level.ts";
+import type { Declared } from "../../../../../core/queue/command.ts";
+import type { BasicCommand, QueueCommand } from "../../../../../core/queue/commands.ts";
+import type { QueueRefusal, QueueResult } from "../../../../../core/queue/results.ts";
+import type { QueueAnswer } from "../../../../../core/queue/answers.ts";
+import type { QueueQuery } from "../../../../../core/queue/queries.ts";
+import type { Subscribe } from "../../../../../core/queue/subscribe.ts";
+import type { StoredMessageView } from "../../../../../core/queue/views.ts";
+import type { MessageView, Receipt, RequestId, SettlementResult } from "../../../../../core/queue/types.ts";
+import type { GroupId } from "../../../../../core/raft/types.ts";
+import { GroupError, type SubmitOptions } from "../../../plumbing/groups/control-group.ts";
+import type { GroupClient } from "../../../plumbing/groups/group-client.ts";
+import type { JobBatch } from "../../../../../core/queue/jobs.ts";
+
+/** A queue shard, which this node may or may not replicate. */
+export interface QueueShard {
+  readonly group: GroupId;
+  readonly client: Pick<GroupClient<QueueCommand, QueueResult>, "submit" | "close">;
+  /**
+   * The answer covers everything that was acknowledged before the call (rule R4).
+   *
+   * @throws {GroupError}
+   * @throws {ApiError} `feature_level`
+   */
+  read(query: QueueQuery): Promise<QueueAnswer>;
+  /** Answers from this node's replica as it is, which may be stale. @returns undefined if the node has none in use */
+  readLocally?(query: QueueQuery): QueueAnswer | undefined;
+  /** Whether the shard has reached a feature level. @throws {GroupError} */
+  hasLevel(level: number): Promise<boolean>;
+  /**
+   * Waits until the shard has reached a level with `capability.requestIds`. Omitted if it always has.
+   *
+   * @returns undefined if that is already known, so that the caller need not await
+   * @throws {GroupError}
+   * @throws {ApiError} `feature_level`
+   */
+  awaitLevel?(level: number): Promise<void> | undefined;
+}
+
+/** Submits a command once the shard has the level for it. @returns its declared result @throws {QueueError} */
+export async function submit<Command extends BasicCommand | Subscribe | JobBatch, Result>(
+  shard: QueueShard,
+  declared: Declared<Command, Result>,
+  fields: NoInfer<Omit<Command, "type">>,
+  options?: SubmitOptions,
+  id?: RequestId,
+): Promise<Result> {
+  const command = { type: declared.type, ...fields } as unknown as Command;
+  const level = Math.max(declared.levelOf(command), id === undefined ? 0 : capability.requestIds);
+  let result: QueueResult;
+  try {
+    const waiting = passLevel(shard, level);
+    if (waiting !== undefined) await waiting;
+    const sent: QueueCommand = id === undefined ? command : { type: "numbered", id, command: command as BasicCommand };
+    result = await shard.client.submit(sent, options);
+  } catch (error) {
+    rethrow(error);
+  }
+  if (result.type === "error") throw refusal(result);
+  const fits = declared.results.some(({ type }) => type === result.type);
+  assert(fits, "the result must fit the command");
+  return result as Result;
+}
+
+/** A shard would skip a command of a later level as undecodable, and never answer it (rule R7). */
+function passLevel(shard: QueueShard, level: number): Promise<void> | undefined {
+  if (level <= capability.membership) return undefined;
+  if (supports(level, capability.requestIds)) return shard.awaitLevel?.(level);
+  return shard.hasLevel(level).then((isReached) => {
+    if (!isReached) throw new ApiError("feature_level");
+  });
+}
+
+/** @throws {QueueError} */
+export async function queryShard<T extends QueueAnswer["type"]>(
+  shard: QueueShard,
+  query: QueueQuery,
+  type: T,
+): Promise<Extract<QueueAnswer, { type: T }>> {
+  const answer = await shard.read(query).catch(rethrow);
+  assert(answer.type === type, `expected the answer ${type}, got ${answer.type}`);
+  return answer as Extract<QueueAnswer, { type: T }>;
+}
+
+/** @throws {QueueError} */
+export function hasLevel(shard: QueueShard, level: number): Promise<boolean> {
+  return shard.hasLevel(level).catch(rethrow);
+}
+
+/** Whether the shard can store the reason of a nack. @throws {QueueError} */
+export function storesReasons(shard: QueueShard): Promise<boolean> {
+  return shard.hasLevel(capability.queueCorrections).catch(rethrow);
+}
+
+/** Whether the shard can store the report of a worker. @throws {QueueError} */
+export async function storesReports(shard: QueueShard): Promise<boolean> {
+  // A new shard rises to all its levels at once. Without this wait, it would miss a worker's first report.
+  await reachLevel(shard, capability.requestIds);
+  return shard.hasLevel(capability.namedWorkers).catch(rethrow);
+}
+
+/** @throws {QueueError} @throws {ApiError} `feature_level` */
+export async function reachLevel(shard: QueueShard, level: number): Promise<void> {
+  await passLevel(shard, level)?.catch(rethrow);
+}
+
+/** One result per receipt. @param ends the results of the receipts that pass `isOwn`; the others are unknown */
+export function endsOf(
+  receipts: readonly Receipt[],
+  isOwn: (receipt: Receipt) => boolean,
+  ends: readonly SettlementResult[],
+): readonly SettlementResult[] {
+  if (ends.length === receipts.length) return ends;
+  let next = 0;
+  return receipts.map((receipt) => (isOwn(receipt) ? ends[next++] : undefined) ?? "unknown_receipt");
+}
+
+/** Message numbers are unique only within a shard. */
+export function idOf({ group }: QueueShard, message: number): string {
+  return `${group}-${message}`;
+}
+
+/** @returns undefined if the id is malformed or belongs to another shard */
+export function numberOf({ group }: QueueShard, id: string): number | undefined {
+  const match = /^(\d{1,4})-(\d{1,16})$/.exec(id);
+  const number = match !== null && Number(match[1]) === group ? Number(match[2]) : 0;
+  return Number.isSafeInteger(number) && number > 0 ? number : undefined;
+}
+
+export function viewOf(
+  shard: QueueShard,
+  { message, dueAtMs, ...view }: StoredMessageView,
+  nowMs: number,
+): MessageView {
+  return { ...view, id: idOf(shard, message), dueInMs: Math.max(0, dueAtMs - nowMs) };
+}
+
+/** Converts a {@link GroupError} to a {@link QueueError}. Other errors pass through. */
+export function toQueueError(error: unknown): unknown {
+  return error instanceof GroupError
+    ? new QueueError(error.code satisfies QueueFailure, undefined, error.refusal)
+    : error;
+}
+
+function rethrow(error: unknown): never {
+  throw toQueueError(error);
+}
+
+/** Whether a queue's own bound has refused the messages (rule U9). */
+export function isQueueFull(error: unknown): boolean {
+  const limit = error instanceof ApiError ? error.details?.["limit"] : undefined;
+  return limit === "queueMaxMessages" || limit === "queueMaxBytes";
+}
+
+export function refusal(error: QueueRefusal): QueueError | ApiError {
+  switch (error.code) {
+    case "limit":
+      return new ApiError("limit", { details: { limit: error.limit } });
+    case "idempotency_key_reused":
+      return new ApiError("bad_request", {
+        message: `Idempotency-Key: was used for another request: choose a new one for each request.`,
+        details: { header: "Idempotency-Key" },
+      });
+    case "stale_request":
+      return new ApiError("stale_request");
+    case "request_id_reused":
+      return badField("request_id", "was used for another request: give each request its own sequence");
+    // The client has disconnected and will not read the reply.
+    case "cancelled":
+    case "stale_operation":
+      return new QueueError("outcome_unknown", `the request was ended: ${shownName(error.code)}`);
+  }
+}

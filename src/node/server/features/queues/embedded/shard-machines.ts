@@ -1,0 +1,215 @@
+import { ApiError } from "../../../../../api/errors.ts";
+import type { Logger } from "../../../../../core/kernel/logger.ts";
+import type { Engine } from "../../../../engine/engine.ts";
+import { queueOperationOptions, queueProtocol } from "../../../../engine/shards/queue-protocol.ts";
+import { unreachable } from "../../../../../core/kernel/assert.ts";
+import { capability } from "../../../../../core/kernel/feature-level.ts";
+import type { QueueCommand } from "../../../../../core/queue/commands.ts";
+import type { QueueResult } from "../../../../../core/queue/results.ts";
+import { decodeAnswer, type QueueAnswer } from "../../../../../core/queue/answers.ts";
+import { answerTo, encodeQuery, levelOfQuery, type QueueQuery } from "../../../../../core/queue/queries.ts";
+import { QueueMachine } from "../../../../../core/queue/queue-machine.ts";
+import { CONTROL_GROUP, type Configuration, type GroupId } from "../../../../../core/raft/types.ts";
+import { shardOf } from "../../../../../core/ring/shard-of.ts";
+import { DeadLetterMover } from "./dead-letter-mover.ts";
+import { EmbeddedQueues } from "./embedded-queues.ts";
+import type { MoveDependencies } from "./move-steps.ts";
+import { GroupClient } from "../../../plumbing/groups/group-client.ts";
+import { newQueueMachine } from "../../../plumbing/groups/group-kinds.ts";
+import type { HostedGroups } from "../../../plumbing/groups/hosted-groups.ts";
+import { LevelGate } from "../../../plumbing/groups/level-gate.ts";
+import type { QueueCounts } from "../metrics/queue-metrics.ts";
+import { embeddedSource, type ReportedShard } from "../metrics/queue-sources.ts";
+import type { QueueSource } from "../metrics/queue-survey.ts";
+import type { QueueShard } from "./shard-client.ts";
+import { randomNonce } from "../../../plumbing/base/random-id.ts";
+import { ScheduleFirer } from "./schedule-firer.ts";
+import { stoppedError } from "../../../plumbing/groups/stopped-group.ts";
+
+/** Keeps the log cache small because there are many shards. Older entries for a lagging follower are read from disk. */
+const SHARD_BOUNDS = { maxLogCacheBytes: 4 * 1024 * 1024 };
+
+/** A shard with its local state machine, which may be empty. */
+export interface HostedShard extends QueueShard {
+  readonly machine: QueueMachine;
+  /** True if this node has no replica. */
+  isOutside(): boolean;
+  /** True if this node has no replica, or a suspended one. The local machine is stale then. */
+  isElsewhere(): boolean;
+  /** The present lease time, for reads of the local machine. */
+  leaseTimeMs(): number;
+}
+
+/** Owns a node's shard state machines and builds the queue backend on them. */
+export class QueueShards {
+  private readonly machines = new Map<GroupId, QueueMachine>();
+  private shards: readonly HostedShard[] = [];
+
+  /** @param directory where long backlogs are paged to disk; undefined keeps them in memory */
+  constructor(
+    private readonly nodeId: string,
+    private readonly directory: string | undefined,
+  ) {}
+
+  readonly define = (group: GroupId, configuration: Configuration) => {
+    const machine = this.directory === undefined ? new QueueMachine() : newQueueMachine(this.directory);
+    this.machines.set(group, machine);
+    return { group, machine, protocol: queueProtocol(this.nodeId), configuration, bounds: SHARD_BOUNDS };
+  };
+
+  /** @returns undefined if the cluster was created without shards */
+  queues(engine: Engine, groups: HostedGroups, wallMs: () => number, admit: () => void): EmbeddedQueues | undefined {
+    const shards = [...this.machines].map(([group, machine]) => shardFrom(engine, groups, group, machine));
+    if (shards.length === 0) return undefined;
+    this.shards = shards;
+    return new EmbeddedQueues({
+      shards,
+      shardOf: (queue) => shardOf(queue, shards.length),
+      nonce: randomNonce,
+      wallMs,
+      admit,
+    });
+  }
+
+  /** Creates the firer for the schedules of the shards that this node leads. */
+  firer(engine: Engine, log: Logger): ScheduleFirer {
+    return new ScheduleFirer(this.withLeadership(engine), log);
+  }
+
+  /** Creates the mover for the dead letters of the shards that this node leads. */
+  mover(engine: Engine, deps: MoveDependencies, log: Logger): DeadLetterMover {
+    return new DeadLetterMover(this.withLeadership(engine), deps, log);
+  }
+
+  metricsSource(engine: Engine, wallMs: () => number): QueueSource {
+    return embeddedSource(this.withLeadership(engine), wallMs);
+  }
+
+  close(): void {
+    for (const machine of this.machines.values()) machine.close();
+  }
+
+  withLeadership(engine: Engine): (HostedShard & ReportedShard)[] {
+    return this.shards.map((shard) => ({
+      ...shard,
+      leads: () => engine.group(shard.group)?.raft.established === true,
+    }));
+  }
+
+  /** A suspended replica counts with the state that it has. */
+  count(): QueueCounts {
+    const sum = { queues: 0, messages: 0, bytes: 0, inFlight: 0, receivers: 0 };
+    for (const shard of this.shards) {
+      if (shard.isOutside()) continue;
+      const { counts } = shard.machine;
+      sum.queues += counts.queues;
+      sum.messages += counts.messages;
+      sum.bytes += counts.bytes;
+      sum.inFlight += counts.inFlight;
+      sum.receivers += counts.receivers;
+    }
+    return sum;
+  }
+}
+
+function shardFrom(engine: Engine, groups: HostedGroups, group: GroupId, machine: QueueMachine): HostedShard {
+  const client = new GroupClient<QueueCommand, QueueResult>(engine, group, {
+    optionsOf: queueOperationOptions,
+    stoppedError: () => {
+      const stopped = groups.stopOf(group);
+      return stopped === undefined ? undefined : stoppedError(stopped);
+    },
+  });
+  const control = new GroupClient<never, unknown>(engine, CONTROL_GROUP, {
+    optionsOf: unreachable,
+    stoppedError: () => undefined,
+  });
+  const reader = new ShardReader(client, machine, control);
+  const gates = new Map<number, LevelGate>();
+  const addGate = (level: number): LevelGate => {
+    const gate = new LevelGate({
+      isKnown: () => reader.knownLevel >= level,
+      confirm: () => reader.hasLevel(level),
+      isBlocked: () => engine.features.hasNodeBelow(level),
+    });
+    gates.set(level, gate);
+    return gate;
+  };
+  return {
+    group,
+    client,
+    machine,
+    read: (query) => reader.read(query),
+    readLocally: (query) =>
+      client.host.isRelayed ? undefined : answerTo(machine, query, client.host.raft.leaseTime.nowMs),
+    hasLevel: (level) => reader.hasLevel(level),
+    awaitLevel: (level) => (gates.get(level) ?? addGate(level)).pass(),
+    isOutside: () => client.host.isOutside,
+    isElsewhere: () => client.host.isRelayed,
+    leaseTimeMs: () => Math.max(client.host.raft.leaseTime.nowMs, machine.leaseTimeMs),
+  };
+}
+
+/** Reads a shard's state from the local replica if there is one, otherwise from the shard's leader. */
+class ShardReader {
+  private level = 0;
+
+  /** @param control only read, for the control group's feature level, which every node supports */
+  constructor(
+    private readonly client: GroupClient<QueueCommand, QueueResult>,
+    private readonly machine: QueueMachine,
+    private readonly control: GroupClient<never, unknown>,
+  ) {}
+
+  async read(query: QueueQuery): Promise<QueueAnswer> {
+    const { client, machine } = this;
+    if (client.host.isRelayed) return this.query(query);
+    try {
+      await client.readBarrier();
+      return answerTo(machine, query, client.host.raft.leaseTime.nowMs);
+    } catch (error) {
+      // Read remotely if this node left the shard, or was suspended, during the barrier.
+      if (!client.host.isRelayed) throw error;
+      return this.query(query);
+    }
+  }
+
+  /** A lower bound of the shard's feature level. */
+  get knownLevel(): number {
+    const { featureLevel } = this.machine;
+    if (featureLevel > this.level && !this.client.host.isOutside) this.level = featureLevel;
+    return this.level;
+  }
+
+  /**
+   * Levels only rise, so a high local level is final. A low one needs a linearizable read (rule R7). Otherwise a restarted
+   * node that has not replayed its log yet would see the initial level, and drop the reason of a nack.
+   */
+  async hasLevel(level: number): Promise<boolean> {
+    if (this.knownLevel >= level) return true;
+    if (this.client.host.isOutside && !(await this.clusterHas(capability.queueCorrections))) return false;
+    const answer = await this.read({ type: "level" });
+    if (answer.type === "level") this.level = Math.max(this.level, answer.level);
+    return this.level >= level;
+  }
+
+  /** Whether every node supports the level. */
+  private async clusterHas(level: number): Promise<boolean> {
+    const { control } = this;
+    if (control.host.machine.featureLevel < level) await control.readBarrier();
+    return control.host.machine.featureLevel >= level;
+  }
+
+  /** Sends the query to the shard's leader, which may run an older release. */
+  private async query(query: QueueQuery): Promise<QueueAnswer> {
+    const isKnown = await this.clusterHas(Math.max(capability.queueCorrections, levelOfQuery(query)));
+    return decodeAnswer(await this.client.query(encodeQuery(isKnown ? query : downgradeQuery(query))));
+  }
+}
+
+/** The query as every release knows it. @throws {ApiError} if it has no such form */
+function downgradeQuery(query: QueueQuery): QueueQuery {
+  if (query.type === "messages") return { ...query, withReasons: false };
+  if (levelOfQuery(query) > 0) throw new ApiError("feature_level");
+  return query;
+}

@@ -1,0 +1,35 @@
+import { capability } from "../../../../../core/kernel/feature-level.ts";
+import { changeFound } from "../../../../../core/queue/search/change-found.ts";
+import type { FoundMessages, QueueSearch } from "../backend.ts";
+import { numberOf, queryShard, type QueueShard, reachLevel, submit, viewOf } from "./shard-client.ts";
+
+interface Dependencies {
+  readonly nonce: () => number;
+  readonly admit?: () => void;
+}
+
+/** See `QueueCapabilities.search`. */
+export async function searchShard(
+  shard: QueueShard,
+  queue: string,
+  { nonce, admit }: Dependencies,
+): Promise<QueueSearch> {
+  await reachLevel(shard, capability.search);
+  const isRemote = shard.readLocally?.({ type: "level" }) === undefined;
+  // One read barrier serves all steps, so that no step holds up other searches while it waits for the leader.
+  if (!isRemote) await queryShard(shard, { type: "level" }, "level");
+  const step: QueueSearch["step"] = async (request) => {
+    const namedNumber = numberOf(shard, request.filter.anywhere ?? "") ?? 0;
+    const query = { type: "search", queue, searchId: nonce(), namedNumber, ...request } as const;
+    const local = isRemote ? undefined : shard.readLocally?.(query);
+    const { messages, nowMs, scanned, start, next, dead } =
+      local?.type === "found" ? local : await queryShard(shard, query, "found");
+    const change: FoundMessages["change"] = async (action, options) => {
+      // Dead letters are paged out whole, but a redriven message has a record in memory.
+      if (action === "redrive") admit?.();
+      return (await submit(shard, changeFound, { queue, action, messages, dead }, options)).count;
+    };
+    return { messages: messages.map((stored) => viewOf(shard, stored, nowMs)), scanned, start, next, change };
+  };
+  return { isRemote, step };
+}

@@ -1,0 +1,133 @@
+import { ApiError, badField } from "../../../../../api/errors.ts";
+import type { JsonBytes } from "../../../../../api/json-text.ts";
+import { type ChangeOptions, type Durability, type QueueBackend, QueueError } from "../backend.ts";
+import { limits } from "../../../../../core/kernel/limits.ts";
+import type { NewMessage, RequestId } from "../../../../../core/queue/types.ts";
+import type { AccessGate } from "../../../plumbing/access/gate.ts";
+import type { LevelGate } from "../../../plumbing/groups/level-gate.ts";
+import type { RunContext } from "../../../plumbing/handlers/handler.ts";
+
+/** The backend as the handlers see it. It takes only validated JSON, so replies may embed its bodies unchecked. */
+export type JsonQueues = QueueBackend<JsonBytes>;
+
+/** Gives handlers the queue backend, or an API error if queues are unavailable. */
+export interface QueueStore {
+  /** @throws {ApiError} */
+  readonly backend: JsonQueues;
+  /** The fields common to all queue replies. */
+  confirmed(): { readonly node: string; readonly durability: Durability };
+  /** Set if nodes of an earlier release could share the store. A shard checks its own level instead. */
+  readonly workerLevel: Pick<LevelGate, "pass"> | undefined;
+  /** Set if nodes of an earlier release could share the store, because they would ignore the bounds of queues. */
+  readonly boundsLevel: Pick<LevelGate, "pass"> | undefined;
+  /** Whether every node can continue a listing from a `deadLetterCursor`. */
+  readonly takesCursors: () => boolean;
+  readonly wallMs: () => number;
+  /** Counts and audits the denials that only a handler can find. */
+  readonly gate?: Pick<AccessGate, "denied"> | undefined;
+}
+
+interface QueueDependencies {
+  readonly nodeId: string;
+  /** Undefined if the node has no queues. */
+  readonly queues: QueueBackend | undefined;
+  /** Returns the reason if queues cannot be served at present. */
+  readonly conflict?: (() => string | undefined) | undefined;
+  readonly workerLevel?: QueueStore["workerLevel"];
+  readonly boundsLevel?: QueueStore["boundsLevel"];
+  readonly takesCursors?: QueueStore["takesCursors"];
+  readonly wallMs?: QueueStore["wallMs"];
+  readonly gate?: QueueStore["gate"];
+}
+
+export function queueStore(deps: QueueDependencies): QueueStore {
+  const {
+    nodeId,
+    queues,
+    conflict,
+    workerLevel,
+    boundsLevel,
+    gate,
+    takesCursors = () => true,
+    wallMs = Date.now,
+  } = deps;
+  const kept = (): JsonQueues => {
+    // The cast is safe: a store returns the bytes that it was given, and only these handlers give it any.
+    if (queues !== undefined) return queues as JsonQueues;
+    throw new ApiError("store_unavailable", {
+      message: "This cluster was created by a release without queues: create a new cluster to use them.",
+    });
+  };
+  const served = (): JsonQueues => {
+    const message = conflict?.();
+    if (message !== undefined) throw new ApiError("store_unavailable", { message });
+    return kept();
+  };
+  return {
+    get backend() {
+      return served();
+    },
+    confirmed: () => ({ node: nodeId, durability: kept().durability }),
+    workerLevel,
+    boundsLevel,
+    takesCursors,
+    wallMs,
+    gate,
+  };
+}
+
+/**
+ * The key or request id of a change. There is no abort signal: a change proceeds even if the client disconnects,
+ * unless its sender is late.
+ *
+ * @param isSettlement beyond the window, drop the id instead of refusing: a receipt settles only once anyway (rule R9).
+ *   Otherwise one publish that is stuck on a leaderless shard would block the client's extensions on every shard.
+ * @throws {ApiError}
+ */
+export function changeOptions(
+  requestId: RequestId | undefined,
+  { idempotencyKey, sender }: RunContext,
+  isSettlement: boolean = false,
+): ChangeOptions {
+  if (requestId === undefined) return { idempotencyKey, sender };
+  if (idempotencyKey !== undefined) throw badField("request_id", "cannot be combined with Idempotency-Key");
+  // The floor only rises between attempts, so this never refuses the retry of an executed request (rule Q2).
+  if (requestId.sequence - requestId.floor >= limits.maxRequestWindow) {
+    if (isSettlement) return {};
+    throw new ApiError("limit", { details: { limit: "maxRequestWindow" } });
+  }
+  return { requestId, sender };
+}
+
+/** Converts a {@link QueueError} to an `ApiError`. Other errors pass through. */
+export function queueApiError(error: unknown): unknown {
+  if (!(error instanceof QueueError)) return error;
+  const { code, message, refusal } = error;
+  // The client of an aborted request is gone.
+  if (code === "aborted") return new ApiError("outcome_unknown");
+  if (refusal !== undefined) return new ApiError("limit", refusal);
+  // Keep the backend's message if it has one.
+  return new ApiError(code, message === code ? {} : { message });
+}
+
+/** Retrying a publish can duplicate the message, so its `outcome_unknown` error explains how to retry safely. */
+export function publishError(
+  error: unknown,
+  messages: readonly NewMessage[],
+  { idempotencyKey, requestId }: ChangeOptions,
+  { replicas }: Pick<QueueBackend, "replicas">,
+): unknown {
+  if (!(error instanceof QueueError) || error.code !== "outcome_unknown") return error;
+  const isNamed = requestId !== undefined || messages.every(({ dedupeId }) => dedupeId !== undefined);
+  const general = "The outcome of the publish is unknown: it may have taken effect, or still may.";
+  // Redis explains an unknown outcome only if too few replicas have confirmed the publish.
+  const unseen = replicas === undefined || error.message === error.code ? general : error.message;
+  const remedy = isNamed
+    ? `Retry with the same ${requestId === undefined ? "dedupe_id" : "request_id"}: the message is stored only once.`
+    : "A retry may publish it twice: use a dedupe_id to make retries safe.";
+  const keyed = idempotencyKey === undefined ? remedy : "Retry with the same Idempotency-Key or dedupe_id.";
+  return new ApiError("outcome_unknown", {
+    message: `${unseen} ${isNamed ? remedy : keyed}`,
+    details: { safe_to_retry: isNamed },
+  });
+}

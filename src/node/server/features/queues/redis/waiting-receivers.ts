@@ -1,0 +1,285 @@
+import { sleep } from "../../../plumbing/base/promises.ts";
+import { QueueError } from "../backend.ts";
+import type { CancelSignal } from "../../../../../core/kernel/interrupt.ts";
+import { limits } from "../../../../../core/kernel/limits.ts";
+import type { Delivery, SettlementResult } from "../../../../../core/queue/types.ts";
+import type { ReceiveTerms, Taken, WorkerRequest } from "./reception.ts";
+
+interface WaitRequest {
+  /** Unique among the waiters of all nodes. */
+  readonly name: string;
+  readonly max: number;
+  readonly visibilityMs: number | undefined;
+  readonly untilMs: number;
+  /** Set for a subscribe. It has no acks, resume or report, which only the first call carries. */
+  readonly worker: WorkerRequest | undefined;
+}
+
+/** Makes a waiting receive a subscribe. */
+export interface Subscribing {
+  readonly worker: WorkerRequest;
+  /** Called after the first call, with the results of the acks. */
+  readonly onApplied: (ends: readonly SettlementResult[]) => void;
+  readonly onWaiting: (() => void) | undefined;
+}
+
+/** A request that waits for messages of one queue. */
+interface Waiting extends WaitRequest {
+  readonly end: (deliveries: readonly Delivery[]) => void;
+  readonly fail: (error: unknown) => void;
+}
+
+export interface ReceiverStore {
+  isUsable(queue: string): boolean;
+  take(queue: string, asked: ReceiveTerms): Promise<Taken>;
+  /** Requeues deliveries whose receiver has left. */
+  giveBack(deliveries: readonly Delivery[]): void;
+  /** Unregisters a receiver that got no message. */
+  leave(queue: string, name: string): void;
+}
+
+const BUSY_MS = 1_000;
+/** How long another node gets to serve its receiver before this node checks, in case that node is dead. */
+const OTHERS_MS = 1_000;
+/** The wait of a request that a suspect holds back. It is short, because Redis announces no message to such a request. */
+const HELD_BACK_MS = 250;
+/** Maximum receivers served by one call. */
+const MAX_SERVED = 100;
+
+/** Whether the worker's requests must leave the line, so that other receivers get their turn. */
+function endsWaits({ isSuperseded, isHeldBack }: Taken): boolean {
+  return isSuperseded === true || isHeldBack === true;
+}
+
+/**
+ * This node's waiting receivers for one queue, served in arrival order. It does not poll: Redis announces new messages,
+ * and each reply says when the next delay, visibility timeout or rate limit ends.
+ */
+export class WaitingReceivers {
+  private readonly waiting = new Set<Waiting>();
+  private timer: ReturnType<typeof setTimeout> | undefined;
+  private timerAtMs = Number.POSITIVE_INFINITY;
+  /** Counts notifications, to detect one that arrives during a call. */
+  private heard = 0;
+  private isLooking = false;
+  /** The receivers covered by the call in flight. */
+  private asking: readonly Waiting[] = [];
+  /** Members of `asking` that timed out during the call. */
+  private readonly late = new Set<Waiting>();
+  /** Requests whose first call is in flight. A resume removes those that it ends. */
+  private readonly entering = new Set<WaitRequest>();
+  /** Number of open requests, including those not yet waiting. */
+  private present = 0;
+
+  constructor(
+    private readonly queue: string,
+    private readonly store: ReceiverStore,
+  ) {}
+
+  get isEmpty(): boolean {
+    return this.present === 0;
+  }
+
+  /**
+   * @param name unique among the waiters of all nodes
+   * @returns an empty list on timeout
+   * @throws {QueueError}
+   */
+  async receive(
+    name: string,
+    { max, waitMs, visibilityMs }: { max: number; waitMs: number; visibilityMs: number | undefined },
+    signal: CancelSignal | undefined,
+    subscribing?: Subscribing,
+  ): Promise<readonly Delivery[]> {
+    const worker = subscribing && { ...subscribing.worker, acks: [], held: undefined, report: undefined };
+    const request = { name, max, visibilityMs, untilMs: performance.now() + waitMs, worker };
+    this.entering.add(request);
+    this.present += 1;
+    try {
+      const { heard } = this;
+      const taken = await this.take(request, subscribing?.worker);
+      const { deliveries, ends = [], isSuperseded = false } = taken;
+      subscribing?.onApplied(ends);
+      if (deliveries.length > 0 || isSuperseded || ends.some((end) => end !== "done")) return deliveries;
+      if (taken.isHeldBack === true) {
+        subscribing?.onWaiting?.();
+        await sleep(Math.min(waitMs, HELD_BACK_MS));
+        return [];
+      }
+      if (!this.entering.delete(request) || signal?.aborted === true) {
+        this.store.leave(this.queue, name);
+        return [];
+      }
+      const served = this.wait(request, heard, signal);
+      subscribing?.onWaiting?.();
+      return await served;
+    } finally {
+      this.entering.delete(request);
+      this.present -= 1;
+      if (this.isEmpty) this.stopTimer();
+    }
+  }
+
+  /** Ends all waits with an empty result. */
+  close(): void {
+    for (const one of this.waiting) one.end([]);
+  }
+
+  /** Ends a subscription's waits of epochs below `epoch` with an empty result. */
+  supersede(subscription: number, epoch: number): void {
+    const isOlder = ({ worker }: WaitRequest): boolean => worker?.subscription === subscription && worker.epoch < epoch;
+    for (const one of this.entering) if (isOlder(one)) this.entering.delete(one);
+    for (const one of this.waiting) if (isOlder(one)) this.dismiss(one);
+  }
+
+  /** Schedules a fallback check when another node's receiver is next. */
+  lookLater(): void {
+    this.lookIn(OTHERS_MS);
+  }
+
+  /** Checks for messages now. */
+  poll(): void {
+    this.heard += 1;
+    if (!this.isLooking) void this.distribute();
+  }
+
+  /** Repeats each receiver's first call, because Redis may have lost its registration. */
+  async reregister(): Promise<void> {
+    await Promise.all([...this.waiting].map((one) => this.reenter(one)));
+  }
+
+  private async reenter(one: Waiting): Promise<void> {
+    if (!this.waiting.has(one) || !this.store.isUsable(this.queue)) return;
+    const taken = await this.take(one, one.worker).catch(() => undefined);
+    // A Cluster that is down, or is moving the slot, recovers without an event.
+    if (taken === undefined) setTimeout(() => void this.reenter(one), BUSY_MS).unref();
+    else if (taken.deliveries.length > 0) this.hand(one, taken.deliveries);
+    else if (endsWaits(taken)) this.dismiss(one);
+  }
+
+  private async take({ name, max, visibilityMs }: WaitRequest, worker: WorkerRequest | undefined): Promise<Taken> {
+    const asked = { max, visibilityMs, receivers: { type: "enter", name }, worker } as const;
+    const taken = await this.store.take(this.queue, asked);
+    if (taken.deliveries.length === 0) this.lookIn(taken.nextInMs);
+    return taken;
+  }
+
+  private dismiss(one: Waiting): void {
+    if (this.waiting.delete(one)) this.store.leave(this.queue, one.name);
+    one.end([]);
+  }
+
+  private async wait(
+    request: WaitRequest,
+    heard: number,
+    signal: CancelSignal | undefined,
+  ): Promise<readonly Delivery[]> {
+    const { promise, resolve, reject } = Promise.withResolvers<readonly Delivery[]>();
+    const waiting = { ...request, end: resolve, fail: reject };
+    const timer = setTimeout(() => this.giveUp(waiting), Math.max(0, request.untilMs - performance.now()));
+    const abort = (): void => reject(new QueueError("aborted"));
+    signal?.addEventListener("abort", abort, { once: true });
+    this.waiting.add(waiting);
+    // The only notification may have arrived between the first call and this line.
+    if (heard !== this.heard) this.poll();
+    try {
+      return await promise;
+    } finally {
+      clearTimeout(timer);
+      signal?.removeEventListener("abort", abort);
+      // Redis has already unregistered a receiver that was served.
+      if (this.waiting.delete(waiting)) this.store.leave(this.queue, request.name);
+    }
+  }
+
+  /**
+   * Times a receiver out, but not while a call for it is in flight. Otherwise the message that Redis returns
+   * would have to be requeued with an attempt used up.
+   */
+  private giveUp(one: Waiting): void {
+    if (this.asking.includes(one)) this.late.add(one);
+    else if (this.store.isUsable(this.queue)) one.end([]);
+    else one.fail(new QueueError("store_unavailable"));
+  }
+
+  /** Serves the oldest receiver, and later ones with the same visibility timeout, subscription and epoch, in one call. */
+  private async distribute(): Promise<void> {
+    this.isLooking = true;
+    try {
+      for (let heard = -1; heard !== this.heard && this.waiting.size > 0;) {
+        ({ heard } = this);
+        const { max, visibilityMs, waiters } = this.wanted();
+        this.asking = waiters;
+        const receivers = { type: "serve", waiters } as const;
+        const asked = { max, visibilityMs, receivers, worker: waiters[0]?.worker };
+        const taken = await this.store.take(this.queue, asked);
+        this.spread(taken.deliveries, waiters);
+        if (endsWaits(taken)) for (const one of waiters) this.dismiss(one);
+        this.answered();
+        if (taken.deliveries.length === max || endsWaits(taken)) this.heard += 1;
+        else this.lookIn(taken.nextInMs);
+      }
+    } catch (error) {
+      // Retry soon in case Redis was busy; after an outage, `reregister` runs. Any other error is a bug.
+      if (error instanceof QueueError) this.lookIn(BUSY_MS);
+      else for (const one of this.waiting) one.fail(error);
+    } finally {
+      this.answered();
+      this.isLooking = false;
+    }
+  }
+
+  private answered(): void {
+    this.asking = [];
+    // This has no effect on a receiver that was just served, because its promise is settled.
+    for (const one of this.late) this.giveUp(one);
+    this.late.clear();
+  }
+
+  private wanted(): { max: number; visibilityMs: number | undefined; waiters: Waiting[] } {
+    const [first] = this.waiting;
+    const waiters: Waiting[] = [];
+    let max = 0;
+    for (const one of this.waiting) {
+      if (one.visibilityMs !== first?.visibilityMs) continue;
+      if (one.worker?.subscription !== first?.worker?.subscription || one.worker?.epoch !== first?.worker?.epoch)
+        continue;
+      if (waiters.length === MAX_SERVED || (max > 0 && max + one.max > limits.maxReceiveMessages)) break;
+      waiters.push(one);
+      max += one.max;
+    }
+    return { max, visibilityMs: first?.visibilityMs, waiters };
+  }
+
+  private spread(deliveries: readonly Delivery[], waiters: readonly Waiting[]): void {
+    let given = 0;
+    for (const one of waiters) {
+      if (given >= deliveries.length) return;
+      this.hand(one, deliveries.slice(given, given + one.max));
+      given += one.max;
+    }
+  }
+
+  /** Requeues the deliveries if the receiver has just left. */
+  private hand(one: Waiting, deliveries: readonly Delivery[]): void {
+    if (this.waiting.delete(one)) one.end(deliveries);
+    else this.store.giveBack(deliveries);
+  }
+
+  private lookIn(ms: number | undefined): void {
+    if (ms === undefined) return;
+    const atMs = performance.now() + ms;
+    if (atMs >= this.timerAtMs) return;
+    this.stopTimer();
+    this.timerAtMs = atMs;
+    this.timer = setTimeout(() => {
+      this.timerAtMs = Number.POSITIVE_INFINITY;
+      this.poll();
+    }, ms + 1);
+  }
+
+  private stopTimer(): void {
+    clearTimeout(this.timer);
+    this.timerAtMs = Number.POSITIVE_INFINITY;
+  }
+}

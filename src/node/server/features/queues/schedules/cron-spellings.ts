@@ -1,0 +1,103 @@
+/**
+ * Translates the cron spellings of BullMQ (cron-parser) and Kubernetes (robfig/cron) into those of croner.
+ *
+ * Every release fires a stored expression with croner, so the translation happens once, when a schedule is set. It
+ * changes only what croner refuses: an expression that was valid keeps its text and its times. What is invalid
+ * everywhere passes through, and croner names its fault.
+ */
+import { hash64 } from "../../../../../core/ring/hash64.ts";
+
+interface Field {
+  readonly name: "second" | "minute" | "hour" | "day" | "month" | "weekday";
+  readonly min: number;
+  readonly max: number;
+  /** The names of its values, from `min` on. */
+  readonly words?: readonly string[];
+}
+
+const MONTHS = ["jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec"];
+const FIELDS: readonly Field[] = [
+  { name: "second", min: 0, max: 59 },
+  { name: "minute", min: 0, max: 59 },
+  { name: "hour", min: 0, max: 23 },
+  { name: "day", min: 1, max: 31 },
+  { name: "month", min: 1, max: 12, words: MONTHS },
+  { name: "weekday", min: 0, max: 6, words: ["sun", "mon", "tue", "wed", "thu", "fri", "sat"] },
+];
+/** The second number of Sunday. Kubernetes lacks it. */
+const LATE_SUNDAY = 7;
+const DAYS_IN_EVERY_MONTH = 28;
+
+const NICKNAMES: ReadonlyMap<string, string> = new Map([
+  ["@secondly", "* * * * * *"],
+  ["@minutely", "* * * * *"],
+  ["@weekdays", "0 0 * * 1-5"],
+  ["@weekends", "0 0 * * 0,6"],
+]);
+
+/**
+ * @param cron a nickname, or five or six fields
+ * @param seed decides the values of `H`
+ * @throws with the cause if it cannot be translated
+ */
+export function storedSpelling(cron: string, seed: string): string {
+  const texts = cron.trim().split(/\s+/);
+  if (texts.length === 1) return NICKNAMES.get(cron.trim().toLowerCase()) ?? cron;
+  const translated = FIELDS.slice(-texts.length).map((field, at) => {
+    const items = (texts[at] ?? "").split(",").filter((item) => item !== "");
+    if (items.length === 0) throw new Error(`the ${field.name} field is empty`);
+    return items.map((item) => withPlainStep(withoutHash(item, field, seed), field)).join(",");
+  });
+  return translated.join(" ") === texts.join(" ") ? cron : translated.join(" ");
+}
+
+/** `H`, `H/15` and `H(0-29)` stand for an arbitrary value or offset, which spreads the load of many schedules. */
+function withoutHash(item: string, field: Field, seed: string): string {
+  const match = /^H(?:\((\d+)-(\d+)\))?(?:\/(\d+))?$/.exec(item);
+  if (match === null) return item;
+  const [, low, high, step] = match;
+  const defaultMax = field.name === "day" && step === undefined ? DAYS_IN_EVERY_MONTH : field.max;
+  const [from, to] = [Number(low ?? field.min), Number(high ?? defaultMax)];
+  if (!isRange(from, to, field)) throw new Error(`${item} needs a rising range within ${field.min}-${field.max}`);
+  const choices = Math.min(to - from + 1, Number(step ?? Infinity));
+  if (choices === 0) throw new Error(`${item} needs a step of at least 1`);
+  const first = from + (hash64(`${seed} ${field.name}`) % choices);
+  return step === undefined ? String(first) : `${first}-${to}/${step}`;
+}
+
+/** Gives a step such as `0/5` the end of its range, and drops a step that exceeds its field. */
+function withPlainStep(item: string, field: Field): string {
+  const [, start = "", end, stepText] = /^([*?]|\w+)(?:-(\w+))?\/(\d+)$/.exec(item) ?? [];
+  if (stepText === undefined) return item;
+  const step = Number(stepText);
+  const isWildcard = (start === "*" || start === "?") && end === undefined;
+  const from = isWildcard ? field.min : valueOf(start, field);
+  const to = end === undefined ? Math.max(from, field.max) : valueOf(end, field);
+  if (!isRange(from, to, field)) {
+    if (end === undefined) throw new Error(`${item} needs a start within ${field.min}-${field.max}`);
+    // It may be valid: croner reads the end of `mon-sun` as 7.
+    return item;
+  }
+  if (step > field.max - field.min + 1) return String(from);
+  if (isWildcard || end !== undefined) return item;
+  if (from === LATE_SUNDAY && field.name === "weekday") return start;
+  if (field.name === "weekday" && from > 0 && (LATE_SUNDAY - from) % step === 0) {
+    throw new Error(
+      `${item} includes Sunday in BullMQ, but not in Kubernetes. Write ${from}-6/${step} without it, or ${from}-7/${step} with it`,
+    );
+  }
+  // Only `*` follows the clock when daylight saving time repeats an hour.
+  if (field.name === "hour" && from === 0 && step === 1) return "*";
+  return `${start}-${field.max}/${stepText}`;
+}
+
+/** @returns NaN if the text is neither a number nor a name */
+function valueOf(text: string, { min, words = [] }: Field): number {
+  if (/^\d+$/.test(text)) return Number(text);
+  const index = words.indexOf(text.toLowerCase());
+  return index < 0 ? Number.NaN : min + index;
+}
+
+function isRange(from: number, to: number, { name, min, max }: Field): boolean {
+  return min <= from && from <= to && to <= (name === "weekday" ? LATE_SUNDAY : max);
+}

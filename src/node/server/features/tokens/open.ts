@@ -1,0 +1,19 @@
+import { capability } from "../../../../core/kernel/feature-level.ts";
+import { clusterLevel } from "../../plumbing/groups/level-gate.ts";
+import type { NodeContext, Subsystem } from "../../plumbing/subsystem/subsystem.ts";
+import { accessMetrics } from "./metrics.ts";
+import { tokenOperations } from "./operations.ts";
+
+/** Bounds how long a wait or a connection outlives its token. */
+const TICK_MS = 100;
+
+/** Bearer tokens. */
+export function openAccess(context: NodeContext): Subsystem {
+  const { gate } = context;
+  return {
+    handlers: (register) => tokenOperations(register, gate?.store, clusterLevel(context, capability.fullBackups)),
+    metrics: gate && accessMetrics(gate),
+    tick: gate && (() => gate.tick()),
+    tickMs: TICK_MS,
+  };
+}

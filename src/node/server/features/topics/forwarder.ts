@@ -1,0 +1,253 @@
+import type { Logger } from "../../../../core/kernel/logger.ts";
+import { messageOf } from "../../../../core/kernel/thrown.ts";
+import { contentsOf, countAdmitted } from "../../../../core/queue/bounds.ts";
+import { advanceSubscriptions, deliverEvents } from "../../../../core/queue/topics.ts";
+import type { StoredEvent } from "../../../../core/topics/fields.ts";
+import { closedInboxes } from "../../../../core/topics/inboxes.ts";
+import {
+  findSubscription,
+  isFinished,
+  nextDelivery,
+  type Subscription,
+  subscriptionsOf,
+} from "../../../../core/topics/subscriptions.ts";
+import type { NodeClock } from "../../../io/clocks.ts";
+import { queryShard, submit } from "../queues/embedded/shard-client.ts";
+import type { TopicShard, TopicShards } from "./topic-shards.ts";
+
+/** The deliveries under way to one shard. Each shard has its own, so that one that is down holds up no other. */
+const MAX_DELIVERIES = 8;
+/** Cursors advance this long after a delivery, so that one log entry records many. */
+const RECORD_MS = 50;
+/** The pause for a queue that is full or unreachable doubles within this range. */
+const MIN_PAUSE_MS = 20;
+const MAX_PAUSE_MS = 1_000;
+/** The subscriptions of deleted queues that a shard ends at once. */
+const MAX_ENDINGS = 100;
+const WARN_EVERY_MS = 60_000;
+
+export interface ForwarderDependencies {
+  readonly shards: TopicShards;
+  readonly clock: NodeClock;
+  readonly log: Logger;
+  readonly termOf: (shard: TopicShard) => number;
+  /** Whether the nodes have memory and disk space for further messages. */
+  readonly hasRoom: () => boolean;
+}
+
+/** The leader's progress with one subscription. It is not replicated, so a new leader continues from the cursor. */
+interface Feed {
+  readonly topic: string;
+  readonly queue: string;
+  readonly inbox: number;
+  /** The queue has all its events up to this position. */
+  sent: number;
+  /** Whether a step is waiting, running or pausing. */
+  isBusy: boolean;
+  /** The queue has refused events, so ask it for room before sending more. Even refused events take space in its log. */
+  wasFull: boolean;
+  pauseMs: number;
+}
+
+interface TopicFeeds {
+  readonly byQueue: Map<string, Feed>;
+  isRecording: boolean;
+}
+
+/** The feeds that deliver to one shard. They take turns. */
+interface Lane {
+  readonly waiting: Set<Feed>;
+  running: number;
+}
+
+/** Copies events into the subscribed queues, for the topics whose shards this node leads (rule E4). */
+export class Forwarder {
+  private readonly topics = new Map<string, TopicFeeds>();
+  private readonly lanes = new Map<TopicShard, Lane>();
+  private readonly woken = new Set<string>();
+  /** The term in which this node last looked at all subscriptions of a shard. */
+  private readonly scannedTerms = new Map<TopicShard, number>();
+  private readonly ending = new Set<TopicShard>();
+  private warnedAtMs = -Infinity;
+  private isClosed = false;
+
+  constructor(private readonly deps: ForwarderDependencies) {}
+
+  /** Call after an entry has changed the topic. The work starts after the engine's turn. */
+  wake(shard: TopicShard, topic: string): void {
+    if (shard.machine.topics.tables.subscriptions.size === 0 || !shard.leads()) return;
+    if (this.woken.size === 0) this.deps.clock.defer(this.startWoken);
+    this.woken.add(topic);
+  }
+
+  /** Takes over the subscriptions of a shard that this node has begun to lead, and ends those of deleted queues. */
+  tick(): void {
+    for (const shard of this.deps.shards.all) {
+      const { topics } = shard.machine;
+      if (topics.store.lastSerial === 0 && topics.tables.inboxes.size === 0) continue;
+      if (!shard.leads()) continue;
+      void this.endClosed(shard);
+      const term = this.deps.termOf(shard);
+      if (this.scannedTerms.get(shard) === term) continue;
+      this.scannedTerms.set(shard, term);
+      const subscribed = topics.tables.topics.range({ scope: 0, list: "subscribed" }, { limit: Infinity });
+      for (const { id } of subscribed) this.wake(shard, id);
+    }
+  }
+
+  close(): void {
+    this.isClosed = true;
+  }
+
+  private readonly startWoken = (): void => {
+    const woken = [...this.woken];
+    this.woken.clear();
+    for (const topic of woken) {
+      for (const subscription of this.subscriptionsToServe(topic)) this.start(topic, subscription);
+    }
+  };
+
+  private subscriptionsToServe(topic: string): Subscription[] {
+    const shard = this.deps.shards.of(topic);
+    const head = this.isClosed || !shard.leads() ? undefined : shard.machine.topics.find(topic);
+    if (head === undefined) return [];
+    return subscriptionsOf(shard.machine.topics, head).filter((each) => each.cursor < head.last || isFinished(each));
+  }
+
+  private start(topic: string, { queue, inbox }: Subscription): void {
+    const feeds = this.topics.get(topic) ?? { byQueue: new Map(), isRecording: false };
+    this.topics.set(topic, feeds);
+    let feed: Feed | undefined = feeds.byQueue.get(queue);
+    if (feed?.inbox !== inbox) {
+      feed = { topic, queue, inbox, sent: 0, isBusy: false, wasFull: false, pauseMs: 0 };
+      feeds.byQueue.set(queue, feed);
+    }
+    if (!feed.isBusy) this.enqueue(feed);
+  }
+
+  private enqueue(feed: Feed): void {
+    const target = this.deps.shards.of(feed.queue);
+    const lane = this.lanes.get(target) ?? { waiting: new Set(), running: 0 };
+    this.lanes.set(target, lane);
+    feed.isBusy = true;
+    lane.waiting.add(feed);
+    if (lane.running < MAX_DELIVERIES) void this.serve(lane);
+  }
+
+  private async serve(lane: Lane): Promise<void> {
+    lane.running++;
+    // The loop also visits the feeds that are added meanwhile.
+    for (const feed of lane.waiting) {
+      lane.waiting.delete(feed);
+      const next = await this.step(feed).catch((error: unknown) => this.failed(feed, error));
+      if (next === "again") lane.waiting.add(feed);
+      if (next === "pause") this.deps.clock.after(feed.pauseMs, () => this.enqueue(feed));
+      this.recordSoon(feed.topic);
+    }
+    lane.running--;
+  }
+
+  /** Takes the subscription's next step. It clears `isBusy` in the same turn in which it finds no work. */
+  private async step(feed: Feed): Promise<"again" | "pause" | "rest"> {
+    const { shards, clock } = this.deps;
+    const shard = shards.of(feed.topic);
+    const { topics } = shard.machine;
+    const head = this.isClosed || !shard.leads() ? undefined : topics.find(feed.topic);
+    const found = head && findSubscription(topics, head, feed.queue);
+    const subscription = found?.inbox === feed.inbox ? found : undefined;
+    if (subscription !== undefined && isFinished(subscription)) {
+      await shards.removeFinished(feed, subscription.version);
+      return "again";
+    }
+    const due = head && subscription && nextDelivery(topics, head, subscription, feed.sent);
+    if (due === undefined) {
+      feed.isBusy = false;
+      return "rest";
+    }
+    if (due.events.length > 0) return this.deliver(feed, due.events, due.next);
+    feed.sent = due.next;
+    // A long run of events that the filter skips must not block the loop (rule D10).
+    await new Promise<void>((resolve) => clock.defer(resolve));
+    return "again";
+  }
+
+  /** @param through the last position that was examined for these events */
+  private async deliver(feed: Feed, due: readonly StoredEvent[], through: number): Promise<"again" | "pause"> {
+    const { shards, clock, log } = this.deps;
+    const { topic, queue } = feed;
+    const events = feed.wasFull || !this.deps.hasRoom() ? due.slice(0, await this.roomFor(queue, due)) : due;
+    if (events.length === 0) return paused(feed);
+    const delivery = { topic, queue, inbox: feed.inbox, wallMs: clock.wallMs(), events };
+    const { state, mark, version } = await submit(shards.of(queue), deliverEvents, delivery);
+    if (state === "closed") await shards.removeClosed(feed, version);
+    else if (state === "missing") {
+      // The usual cause is that the subscription has just ended, which only a current read can rule out.
+      const { subscriptions } = await queryShard(shards.of(topic), { type: "topic", topic }, "topic");
+      if (!subscriptions.some((each) => each.queue === queue)) return "again";
+      log.warn({ topic, queue }, "the queue's shard has lost a subscription, which continues with the kept events");
+      await shards.subscribe(feed, undefined);
+    } else {
+      feed.wasFull = mark < (due.at(-1)?.position ?? 0);
+      feed.sent = feed.wasFull ? Math.max(feed.sent, mark) : through;
+      feed.pauseMs = 0;
+    }
+    return "again";
+  }
+
+  /** How many of the events the queue takes now. Without room, a queue gets more only when it has run dry (rule D12). */
+  private async roomFor(queue: string, events: readonly StoredEvent[]): Promise<number> {
+    const [view] = (await queryShard(this.deps.shards.of(queue), { type: "queue", queue }, "queues")).queues;
+    if (view === undefined || (view.ready > 0 && !this.deps.hasRoom())) return 0;
+    return countAdmitted(view.bounds, contentsOf(view), events);
+  }
+
+  private failed(feed: Feed, error: unknown): "pause" {
+    const { clock, log } = this.deps;
+    // An election fails a step or two, which is no news.
+    if (feed.pauseMs === MAX_PAUSE_MS && clock.monotonicMs() >= this.warnedAtMs + WARN_EVERY_MS) {
+      this.warnedAtMs = clock.monotonicMs();
+      const fields = { topic: feed.topic, queue: feed.queue, error: messageOf(error) };
+      log.warn(fields, "events cannot be copied into a subscribed queue; the topic keeps them");
+    }
+    return paused(feed);
+  }
+
+  private recordSoon(topic: string): void {
+    const feeds = this.topics.get(topic);
+    if (feeds === undefined || feeds.isRecording || this.isClosed) return;
+    feeds.isRecording = true;
+    this.deps.clock.after(RECORD_MS, () => void this.record(topic, feeds));
+  }
+
+  /** Advances the topic's cursors to what the feeds have sent, and forgets the feeds that have nothing left to do. */
+  private async record(topic: string, feeds: TopicFeeds): Promise<void> {
+    const cursors = this.subscriptionsToServe(topic).flatMap(({ queue, inbox, cursor }) => {
+      const feed = feeds.byQueue.get(queue);
+      return feed?.inbox === inbox && feed.sent > cursor ? { queue, through: feed.sent } : [];
+    });
+    if (cursors.length > 0) {
+      // After a failure, the next round finds the same cursors.
+      await submit(this.deps.shards.of(topic), advanceSubscriptions, { topic, cursors }).catch(() => {});
+      feeds.isRecording = false;
+      return this.recordSoon(topic);
+    }
+    feeds.isRecording = false;
+    for (const [queue, { isBusy }] of feeds.byQueue) if (!isBusy) feeds.byQueue.delete(queue);
+    if (feeds.byQueue.size === 0) this.topics.delete(topic);
+  }
+
+  /** A topic without new events would otherwise never learn that a subscribed queue was deleted. */
+  private async endClosed(shard: TopicShard): Promise<void> {
+    const closed = this.ending.has(shard) ? [] : closedInboxes(shard.machine.topics, MAX_ENDINGS);
+    if (closed.length === 0) return;
+    this.ending.add(shard);
+    // After a failure, the next tick finds the same inboxes.
+    await Promise.allSettled(closed.map((inbox) => this.deps.shards.removeClosed(inbox, inbox.version)));
+    this.ending.delete(shard);
+  }
+}
+
+function paused(feed: Feed): "pause" {
+  feed.pauseMs = Math.min(MAX_PAUSE_MS, Math.max(MIN_PAUSE_MS, 2 * feed.pauseMs));
+  return "pause";
+}

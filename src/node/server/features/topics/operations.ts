@@ -1,0 +1,164 @@
+import { ApiError } from "../../../../api/errors.ts";
+import { type JsonBytes, JsonText } from "../../../../api/json-text.ts";
+import { shownName } from "../../../../api/names.ts";
+import * as api from "../../../../api/topics.ts";
+import { capability } from "../../../../core/kernel/feature-level.ts";
+import { limits } from "../../../../core/kernel/limits.ts";
+import { configureTopic, publishEvents, unsubscribeQueue } from "../../../../core/queue/topics.ts";
+import type { RequestId } from "../../../../core/queue/types.ts";
+import { ageMs } from "../../../../core/queue/views.ts";
+import type { Backlog, TopicView } from "../../../../core/topics/fields.ts";
+import type { Register, RunContext } from "../../plumbing/handlers/handler.ts";
+import { queryShard, reachLevel, submit } from "../queues/embedded/shard-client.ts";
+import { changeOptions } from "../queues/operations/store.ts";
+import type { TopicCounters } from "./metrics.ts";
+import type { TopicReader } from "./reader.ts";
+import type { TopicShards } from "./topic-shards.ts";
+
+export interface TopicDependencies {
+  /** @throws {ApiError} if this cluster cannot have topics */
+  readonly shards: () => TopicShards;
+  readonly reader: TopicReader;
+  readonly counters: TopicCounters;
+  /** Throws if the nodes have no memory or disk space for further events. */
+  readonly admit: () => void;
+  readonly wallMs: () => number;
+}
+
+interface EventInput {
+  readonly data: JsonText;
+  readonly key?: string | undefined;
+}
+
+interface ChangeInput {
+  readonly topic: string;
+  readonly request_id?: RequestId | undefined;
+}
+
+export function eventOperations(
+  register: Register,
+  { shards, reader, counters, admit, wallMs }: TopicDependencies,
+): void {
+  /** @returns the first event's position */
+  const publish = async (input: ChangeInput, given: readonly EventInput[], context: RunContext): Promise<number> => {
+    const { topic } = input;
+    const shard = shards().of(topic);
+    const events = given.map(({ data, key = "" }) => ({ key, body: checkedSize(data.bytes) }));
+    const { requestId, ...options } = changeOptions(input.request_id, context);
+    admit();
+    const { count: position } = await submit(
+      shard,
+      publishEvents,
+      { topic, wallMs: wallMs(), events },
+      options,
+      requestId,
+    );
+    counters.published += events.length;
+    return position;
+  };
+
+  register(api.publishEvent, async (input, context) => ({
+    topic: input.topic,
+    position: await publish(input, [input], context),
+  }));
+
+  register(api.publishEventBatch, async (input, context) => {
+    const first = await publish(input, input.events, context);
+    return { topic: input.topic, positions: input.events.map((_, index) => first + index) };
+  });
+
+  register(api.readTopic, async ({ topic, after, key, limit, wait }, context) => {
+    shards();
+    const start =
+      typeof after === "number"
+        ? ({ from: "position", after } as const)
+        : ({ from: after ?? "now", after: 0 } as const);
+    const page = await reader.read(
+      { topic, ...start, keys: key.split(","), limit },
+      wait,
+      wait > 0 ? context.signal : undefined,
+    );
+    counters.read += page.events.length;
+    if (page.hasGap) counters.gaps += 1;
+    const events = page.events.map((event) => ({
+      position: event.position,
+      key: event.key || undefined,
+      published_at_ms: event.publishedAtMs,
+      // The cast is safe: only `publish` stores events, and it takes only validated JSON.
+      data: new JsonText(event.body as JsonBytes),
+    }));
+    return { topic, events, next: page.next, gap: page.hasGap, more: !page.isLast };
+  });
+}
+
+export function topicOperations(register: Register, { shards, wallMs }: TopicDependencies): void {
+  const describe = async (topic: string) => {
+    const shard = shards().of(topic);
+    await reachLevel(shard, capability.topics);
+    return queryShard(shard, { type: "topic", topic }, "topic");
+  };
+
+  register(api.subscribeToTopic, async ({ topic, queue, keys, request_id }, context) => {
+    await shards().subscribe({ topic, queue }, keys, changeOptions(request_id, context));
+    return { status: "subscribed" as const, topic, queue, keys };
+  });
+
+  register(api.unsubscribeFromTopic, async ({ topic, queue, drop_backlog: dropsBacklog, request_id }, context) => {
+    const { requestId, ...options } = changeOptions(request_id, context);
+    const { count } = await submit(
+      shards().of(topic),
+      unsubscribeQueue,
+      { topic, queue, dropsBacklog },
+      options,
+      requestId,
+    );
+    if (count > 0) return { status: "unsubscribed" as const, topic, queue };
+    const message = `Queue ${shownName(queue)} is not subscribed to topic ${shownName(topic)}.`;
+    throw new ApiError("not_found", { message, details: { topic, queue } });
+  });
+
+  register(api.configureTopic, async ({ topic, retention: retentionMs, max_bytes: maxBytes, request_id }, context) => {
+    const { requestId, ...options } = changeOptions(request_id, context);
+    const changes = { topic, retentionMs, maxBytes };
+    const { settings } = await submit(shards().of(topic), configureTopic, changes, options, requestId);
+    return { topic, retention_ms: settings.retentionMs, max_bytes: settings.maxBytes };
+  });
+
+  register(api.topicStatistics, async ({ topic }) => {
+    const { view, subscriptions } = await describe(topic);
+    const nowMs = wallMs();
+    return {
+      ...topicFigures(view, nowMs),
+      subscriptions: subscriptions.map(({ queue, keys, isEnding, backlog }) => ({
+        queue,
+        keys,
+        ending: isEnding,
+        ...backlogFigures(backlog, nowMs),
+      })),
+    };
+  });
+
+  register(api.listTopics, async ({ prefix, after, limit, subscribed, largest }) => {
+    const views = await shards().list({ prefix, after, limit: limit + 1, isSubscribed: subscribed, isBySize: largest });
+    const nowMs = wallMs();
+    const topics = views
+      .slice(0, limit)
+      .map((view) => ({ ...topicFigures(view, nowMs), subscription_count: view.subscriptions }));
+    return { topics, next: views.length > limit && !largest ? topics.at(-1)?.topic : undefined };
+  });
+}
+
+function checkedSize(body: JsonBytes): JsonBytes {
+  if (body.length <= limits.maxEventBytes) return body;
+  const message = `An event has ${body.length} bytes: the limit is ${limits.maxEventBytes}. Store the data elsewhere, and publish its id.`;
+  throw new ApiError("too_large", { message, details: { max_bytes: limits.maxEventBytes } });
+}
+
+function topicFigures({ topic, settings, events, bytes, published, backlog }: TopicView, nowMs: number) {
+  const { retentionMs: retention_ms, maxBytes: max_bytes } = settings;
+  return { topic, retention_ms, max_bytes, events, bytes, published, ...backlogFigures(backlog, nowMs) };
+}
+
+function backlogFigures({ events, bytes, oldestAtMs }: Backlog, nowMs: number) {
+  return { backlog_events: events, backlog_bytes: bytes, backlog_age_ms: ageMs(oldestAtMs, nowMs) ?? 0 };
+}

@@ -1,0 +1,110 @@
+import { ApiError } from "../../../../api/errors.ts";
+import { capability } from "../../../../core/kernel/feature-level.ts";
+import type { CancelSignal } from "../../../../core/kernel/interrupt.ts";
+import { setClock } from "../../../../core/queue/wall-clock.ts";
+import type { EventPage } from "../../../../core/topics/fields.ts";
+import { readEvents, type ReadRequest } from "../../../../core/topics/read.ts";
+import type { NodeClock } from "../../../io/clocks.ts";
+import { Observers } from "../../plumbing/groups/observers.ts";
+import { queryShard, reachLevel, submit } from "../queues/embedded/shard-client.ts";
+import type { TopicShard, TopicShards } from "./topic-shards.ts";
+
+/** A node without a replica applies no entry that could wake a read, so it asks the leader this often. */
+const POLL_MS = 100;
+/** A quiet read confirms this often that its node is current. Otherwise a cut-off node would keep its listeners. */
+const CONFIRM_MS = 2_000;
+
+/** Serves the reads of topics. The entries that this node applies wake those that wait. */
+export class TopicReader {
+  private isClosed = false;
+  private readonly watched = new Map<string, { revision: number; readonly listener: () => void }>();
+  private readonly observers: Observers;
+
+  constructor(
+    private readonly shards: TopicShards,
+    private readonly clock: NodeClock,
+  ) {
+    const observe = (topic: string, listener: () => void): (() => void) => {
+      this.watched.set(topic, { revision: 0, listener });
+      return () => void this.watched.delete(topic);
+    };
+    this.observers = new Observers({ revision: (topic) => this.revisionOf(topic), observe }, clock);
+  }
+
+  get waitingCount(): number {
+    return this.observers.count;
+  }
+
+  changed(topic: string): void {
+    const watch = this.watched.get(topic);
+    if (watch === undefined) return;
+    watch.revision++;
+    watch.listener();
+  }
+
+  /** Reads until it has an event or a gap, or the wait is over. @throws {QueueError} */
+  async read(request: ReadRequest, waitMs: number, signal: CancelSignal | undefined): Promise<EventPage> {
+    const { topic } = request;
+    const shard = this.shards.of(topic);
+    const untilMs = this.clock.monotonicMs() + waitMs;
+    const isContinued = waitMs > 0 && request.from === "position";
+    let page = (isContinued ? readLocally(shard, request) : undefined) ?? (await this.readCurrent(shard, request));
+    let confirmAtMs = this.clock.monotonicMs() + CONFIRM_MS;
+    while (page.events.length === 0 && !page.hasGap && !this.isClosed && this.clock.monotonicMs() < untilMs) {
+      const rest = { ...request, from: "position", after: page.next } as const;
+      // An event may have been applied since the page was read, and before any observer could be woken by it.
+      const isBehind =
+        !page.isLast || (!shard.isElsewhere() && (shard.machine.topics.find(topic)?.last ?? 0) > page.next);
+      if (isBehind) await new Promise<void>((resolve) => this.clock.defer(resolve));
+      else {
+        const endMs = Math.min(
+          untilMs,
+          confirmAtMs,
+          shard.isElsewhere() ? this.clock.monotonicMs() + POLL_MS : Infinity,
+        );
+        const restMs = Math.ceil(endMs - this.clock.monotonicMs());
+        await this.observers.wait(topic, { after: this.revisionOf(topic), waitMs: restMs, signal });
+      }
+      if (this.isClosed) break;
+      const isUnconfirmed = this.clock.monotonicMs() >= Math.min(confirmAtMs, untilMs);
+      page = (isUnconfirmed ? undefined : readLocally(shard, rest)) ?? (await this.readCurrent(shard, rest));
+      if (isUnconfirmed) confirmAtMs = this.clock.monotonicMs() + CONFIRM_MS;
+    }
+    return page;
+  }
+
+  /** Ends all waits. */
+  close(): void {
+    this.isClosed = true;
+    this.observers.close();
+  }
+
+  /** The page covers every event that was confirmed before the call (rule R4). */
+  private async readCurrent(shard: TopicShard, request: ReadRequest): Promise<EventPage> {
+    await reachLevel(shard, capability.topics);
+    for (;;) {
+      const { page } = await queryShard(shard, { type: "events", ...request }, "events");
+      if (page !== undefined) return page;
+      await submit(shard, setClock, { wallMs: this.clock.wallMs() }).catch(asReadError);
+    }
+  }
+
+  private revisionOf(topic: string): number {
+    return this.watched.get(topic)?.revision ?? 0;
+  }
+}
+
+/**
+ * A replica's events are committed, so one that has reached the listener's position can continue from there without a
+ * read barrier. @returns undefined if this node has no such replica
+ */
+function readLocally(shard: TopicShard, request: ReadRequest): EventPage | undefined {
+  const { topics } = shard.machine;
+  const isBehind = topics.isInterrupted || topics.lastPosition < request.after;
+  return shard.isElsewhere() || isBehind ? undefined : readEvents(topics, request);
+}
+
+/** A read has no effect that its client must know of. */
+function asReadError(error: unknown): never {
+  throw (error as { readonly code?: string }).code === "outcome_unknown" ? new ApiError("no_leader") : error;
+}

@@ -1,0 +1,83 @@
+import { ApiError } from "../../../../api/errors.ts";
+import { capability } from "../../../../core/kernel/feature-level.ts";
+import { forgetSubscription, openInbox, removeInbox, subscribeQueue } from "../../../../core/queue/topics.ts";
+import { shardOf } from "../../../../core/ring/shard-of.ts";
+import type { TopicView } from "../../../../core/topics/fields.ts";
+import type { Inbox } from "../../../../core/topics/inboxes.ts";
+import type { SubscriptionKey } from "../../../../core/topics/subscriptions.ts";
+import { firstListed, type TopicListing } from "../../../../core/topics/views.ts";
+import type { ChangeOptions } from "../queues/backend.ts";
+import { queryShard, reachLevel, submit } from "../queues/embedded/shard-client.ts";
+import type { QueueSubsystem } from "../queues/open.ts";
+
+export type TopicShard = QueueSubsystem["shards"][number];
+
+/** The steps of topics that span several shards. `src/core/topics/subscriptions.ts` explains the protocol. */
+export class TopicShards {
+  constructor(
+    readonly all: readonly TopicShard[],
+    private readonly wallMs: () => number,
+  ) {}
+
+  /** The shard of a topic or of a queue. */
+  of(name: string): TopicShard {
+    const shard = this.all[shardOf(name, this.all.length)];
+    if (shard !== undefined) return shard;
+    throw new ApiError("store_unavailable", { message: "This cluster has no shards: create a new one to use topics." });
+  }
+
+  async list(listing: TopicListing): Promise<TopicView[]> {
+    const answers = this.all.map(async (shard) => {
+      await reachLevel(shard, capability.topics);
+      return (await queryShard(shard, { type: "topics", ...listing }, "topics")).topics;
+    });
+    return firstListed((await Promise.all(answers)).flat(), listing);
+  }
+
+  /** @param keys undefined gives an existing subscription a new inbox, and keeps its filter */
+  async subscribe(
+    key: SubscriptionKey,
+    keys: readonly string[] | undefined,
+    options: ChangeOptions = {},
+  ): Promise<void> {
+    const { topic, queue } = key;
+    const { requestId, ...submitOptions } = options;
+    await reachLevel(this.of(topic), capability.topics);
+    const { id, version } = await this.openInbox(key);
+    try {
+      await submit(
+        this.of(topic),
+        subscribeQueue,
+        { topic, queue, inbox: id, version, keys },
+        submitOptions,
+        requestId,
+      );
+    } catch (error) {
+      const isUnused = error instanceof ApiError && error.code === "limit" && id === version;
+      // A failure only leaves an inbox that the next subscribe reuses, or the queue's deletion removes.
+      if (isUnused) await submit(this.of(queue), removeInbox, { topic, queue, version }).catch(() => {});
+      throw error;
+    }
+  }
+
+  /** Removes both halves of a subscription that needs no further event. The half that shows the task goes last. */
+  async removeFinished({ topic, queue }: SubscriptionKey, version: number): Promise<void> {
+    await submit(this.of(queue), removeInbox, { topic, queue, version });
+    await submit(this.of(topic), forgetSubscription, { topic, queue, version, isQueueDeleted: false });
+  }
+
+  /** Like {@link removeFinished}, for a subscription whose queue was deleted. */
+  async removeClosed({ topic, queue }: SubscriptionKey, version: number): Promise<void> {
+    await submit(this.of(topic), forgetSubscription, { topic, queue, version, isQueueDeleted: true });
+    await submit(this.of(queue), removeInbox, { topic, queue, version });
+  }
+
+  /** First ends a subscription from before the queue's deletion. Otherwise the new queue would get its backlog. */
+  private async openInbox({ topic, queue }: SubscriptionKey): Promise<Inbox> {
+    for (;;) {
+      const inbox = await submit(this.of(queue), openInbox, { topic, queue, wallMs: this.wallMs() });
+      if (inbox.state === "open") return inbox;
+      await this.removeClosed({ topic, queue }, inbox.version);
+    }
+  }
+}

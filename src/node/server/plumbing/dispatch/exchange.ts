@@ -1,0 +1,69 @@
+import type { ApiError } from "../../../../api/errors.ts";
+import type { Operation } from "../../../../api/operation.ts";
+import type { Sender } from "../../../../core/kernel/interrupt.ts";
+import type { TransportLoad } from "../../../admission.ts";
+import type { RouteStatistics } from "../telemetry/http-statistics.ts";
+import type { Attributes } from "../telemetry/tracing/trace.ts";
+import type { Stalls } from "./stalls.ts";
+import type { Requester, Run, RunContext, TokenProof } from "../handlers/handler.ts";
+import type { RawInput } from "./validate.ts";
+
+/** An operation as one transport offers it. */
+export interface Endpoint {
+  readonly operation: Operation;
+  readonly statistics: RouteStatistics;
+  /** The attributes of its spans. */
+  readonly attributes: Attributes;
+}
+
+/**
+ * One request and its reply, as a transport presents them to the dispatcher. The dispatcher calls the methods in the
+ * order of this list, and any of them may refuse the request by throwing an `ApiError`. The same object is the handler's
+ * context, so a request needs no other allocation.
+ */
+export interface Exchange<Reply extends { readonly status: number }> extends RunContext, TransportLoad {
+  readonly endpoint: Endpoint;
+  /** When the request arrived, by `performance.now()`. */
+  readonly startMs: number;
+  /** Names the request in the node's log. It never contains the client's input. */
+  readonly label: string;
+  readonly traceparent: unknown;
+  readonly tracestate: unknown;
+  readonly token: string | undefined;
+  /** Takes the place of `token`. */
+  readonly proof?: TokenProof | undefined;
+  readonly hasTls: boolean;
+  /** The client's IP address. Absent if the transport authenticates once for all requests, and sets `requester`. */
+  address?(): string | undefined;
+  requester: Requester | undefined;
+  /** Whether the client has stopped waiting for the reply. */
+  readonly isAbandoned: boolean;
+  /** The duration is not latency. The dispatcher sets this for a long poll, and `onWaiting` for a request that queues. */
+  isWaiting: boolean;
+  /** The transport knows that the request may have been sent before the node's last stall ended. */
+  readonly isOld?: boolean;
+  /** The dispatcher sets it. */
+  sender?: Sender | undefined;
+  /** A fast path serves the request, and it gets no span. `read` may still withdraw this. */
+  readonly isShortcut?: boolean;
+  /** The input, if the transport has already proven it valid by the end of `read`. */
+  readonly validInput?: unknown;
+  /** Answers in place of the operation's handler, with a reply that only this transport can build. */
+  readonly handler?: Run | undefined;
+
+  /** The transport's checks that precede the token's. */
+  screen?(): void;
+  /** The transport's checks that follow the token's, and precede the node's limit on requests. */
+  check(): void;
+  /** Collects the fields of the input. */
+  read(): RawInput | Promise<RawInput>;
+  /** What the request must wait for, so that the node learns whether its client has given up (rule Q5). */
+  hold?(stalls: Stalls, overwrites: boolean): Promise<void> | undefined;
+  /** Passes the valid input to `run`, which authorizes and executes it. @returns the output, or a promise of it */
+  execute(input: unknown, run: Run): unknown;
+  succeed(output: unknown): Reply;
+  /** Must not throw. */
+  fail(error: ApiError, traceId: string | undefined): Reply;
+  /** Returns the memory that the request took from the node's intake. Must not throw. */
+  end(): void;
+}

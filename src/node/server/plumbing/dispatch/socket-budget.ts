@@ -1,0 +1,77 @@
+import type { Logger } from "../../../../core/kernel/logger.ts";
+import { descriptorsShort, type Refusal } from "../../../admission.ts";
+import { nodeLimits } from "../../../limits.ts";
+
+/** A shortage lasts until nothing has been refused for this long, so that the log has one line for it. */
+const QUIET_MS = 30_000;
+const RECOUNT_MS = 100;
+/** Most remembered sockets have closed long ago, and `ulimit -n` can be a billion. */
+const MAX_KNOWN_SOCKETS = 16_384;
+
+/**
+ * Keeps file descriptors for the node's files, its peers and short requests, such as health checks. The runtime accepts
+ * every socket, so the node can only refuse those that would stay: first HTTP requests that wait, and then WebSockets.
+ */
+export class SocketBudget {
+  private readonly maxForWaits: number;
+  private readonly maxForConnections: number;
+  /** The sockets on which a request has waited, the least recent first. The runtime does not report closed ones. */
+  private readonly known = new Set<string>();
+  private refusedAtMs = Number.NEGATIVE_INFINITY;
+  private open = 0;
+  private countedAtMs = Number.NEGATIVE_INFINITY;
+
+  /**
+   * @param limit the most descriptors that the process may have
+   * @param countOpen how many it has, or 0 if the system does not tell. Only this count includes idle sockets
+   */
+  constructor(
+    readonly limit: number,
+    private readonly countOpen: () => number,
+    private readonly nodeId: string,
+    private readonly log: Logger,
+  ) {
+    const spare = Math.min(nodeLimits.spareDescriptors, limit / 4);
+    this.maxForWaits = limit - spare;
+    this.maxForConnections = limit - spare / 2;
+  }
+
+  get isShort(): boolean {
+    return performance.now() - this.refusedAtMs < QUIET_MS;
+  }
+
+  /**
+   * A client that has waited on this socket before may go on, because it has its descriptor already.
+   *
+   * @param held the waiting requests and the WebSockets
+   * @param socket the client's address and port
+   */
+  refusalOfWait(held: number, socket: string): Refusal | undefined {
+    const { known } = this;
+    if (!known.delete(socket) && this.inUse(held) >= this.maxForWaits) return this.refusal();
+    known.add(socket);
+    if (known.size > MAX_KNOWN_SOCKETS) known.delete(known.values().next().value as string);
+    return undefined;
+  }
+
+  refusalOfConnection(held: number): Refusal | undefined {
+    return this.inUse(held) >= this.maxForConnections ? this.refusal() : undefined;
+  }
+
+  private inUse(held: number): number {
+    const nowMs = performance.now();
+    if (nowMs - this.countedAtMs >= RECOUNT_MS) {
+      this.countedAtMs = nowMs;
+      this.open = this.countOpen();
+    }
+    return Math.max(held, this.open);
+  }
+
+  private refusal(): Refusal {
+    const { limit, nodeId } = this;
+    const cause = `clients hold most of its ${limit} file descriptors`;
+    if (!this.isShort) this.log.warn({ limit }, `this node refuses new waits, because ${cause}: raise \`ulimit -n\``);
+    this.refusedAtMs = performance.now();
+    return descriptorsShort(nodeId, limit);
+  }
+}

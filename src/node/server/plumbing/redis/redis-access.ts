@@ -1,0 +1,137 @@
+/** Reads what a node needs before it connects to Redis: its client certificate, and which deployment is its own. */
+import { join } from "node:path";
+import { z } from "zod";
+import { RedisIdentity } from "../../../../api/cluster.ts";
+import type { Logger } from "../../../../core/kernel/logger.ts";
+import { readFileIfThere, writeFileDurably } from "../../../io/disk/durable-file.ts";
+import type { ClientCertificate, RedisAddress } from "../../../io/redis/address.ts";
+import { type DeploymentMemory, type KnownDeployment, NO_DEPLOYMENT } from "../../../io/redis/deployment.ts";
+import { type HostPort, isSameAddress } from "../../../../api/text/addresses.ts";
+import { ExistingCluster } from "../groups/join-cluster.ts";
+import type { BaseConfiguration } from "../base/configuration.ts";
+import { joinCredentials } from "../outgoing/credentials.ts";
+import { parseRedisUrl } from "./redis-url.ts";
+import { identityView } from "./redis-health.ts";
+import { FollowedFiles } from "../tls/followed-files.ts";
+import { readOutsideCertificate } from "../tls/outside-certificate.ts";
+
+const FILE = "redis.json";
+const Stored = RedisIdentity.extend({ version: z.literal(1), url: z.string(), epoch: z.int().optional() });
+
+export interface RedisAccess {
+  readonly address: RedisAddress;
+  readonly memory: DeploymentMemory;
+}
+
+/**
+ * @param isReadOnly nothing is written to the data directory or to Redis
+ * @returns undefined if neither the queues nor the cache use Redis
+ * @throws {StartError} if the certificate is unusable
+ */
+export async function openRedisAccess(
+  configuration: BaseConfiguration,
+  log: Logger,
+  isReadOnly: boolean,
+): Promise<RedisAccess | undefined> {
+  const { redis, cache, dataDirectory } = configuration;
+  const given = redis ?? (cache?.behind?.type === "redis" ? cache.behind.address : undefined);
+  if (given === undefined) return undefined;
+  const files = given.certificateFiles;
+  const address = files === undefined ? given : { ...given, certificate: followCertificate(files, log) };
+  const path = join(dataDirectory, FILE);
+  const known = readKnown(path, address, log) ?? (await queryCluster(configuration, log));
+  return { address, memory: isReadOnly ? { known, isReadOnly } : new StoredMemory(path, address.shown, known, log) };
+}
+
+function toKnownDeployment({ mark, shards }: z.output<typeof RedisIdentity>): KnownDeployment {
+  return {
+    markId: mark,
+    shards: shards.map((servers) => servers.map(({ host, port, node_id: nodeId }) => ({ host, port, nodeId }))),
+  };
+}
+
+function followCertificate(files: NonNullable<RedisAddress["certificateFiles"]>, log: Logger): () => ClientCertificate {
+  const read = (): ClientCertificate => readOutsideCertificate(files, Date.now(), "redis").pem;
+  const followed = new FollowedFiles("--redis-cert", [files.cert, files.key], read);
+  return () => {
+    followed.refresh({ log });
+    return followed.latest;
+  };
+}
+
+/** @returns undefined if the node has no usable record */
+function readKnown(path: string, address: RedisAddress, log: Logger): KnownDeployment | undefined {
+  try {
+    const text = readFileIfThere(path);
+    if (text === undefined) return undefined;
+    const stored = Stored.parse(JSON.parse(text));
+    const former = parseRedisUrl(stored.url);
+    if (former !== undefined && namesSameDeployment(former, address))
+      return { ...toKnownDeployment(stored), epoch: stored.epoch };
+    log.info({ former: stored.url, redis: address.shown }, "--redis names other servers now, so this node moves there");
+    return NO_DEPLOYMENT;
+  } catch {
+    log.warn({}, `${path} is unreadable, so this node cannot check that Redis is the one that it has used`);
+    return undefined;
+  }
+}
+
+/** Whether two URLs name the same deployment. They must agree in topology and database, and share a server. */
+function namesSameDeployment(former: RedisAddress, present: RedisAddress): boolean {
+  const kindOf = ({ topology, options }: RedisAddress): string =>
+    JSON.stringify([topology?.type, topology?.type === "sentinel" && topology.masterName, options.db]);
+  const seedsOf = ({ topology, options }: RedisAddress): readonly HostPort[] => topology?.seeds ?? [options];
+  const isShared = (seed: HostPort): boolean => seedsOf(present).some((other) => isSameAddress(seed, other));
+  return kindOf(former) === kindOf(present) && seedsOf(former).some(isShared);
+}
+
+/** A node that joins takes over the deployment of the cluster, whatever its own URL leads to. */
+async function queryCluster(configuration: BaseConfiguration, log: Logger): Promise<KnownDeployment> {
+  if (configuration.join === undefined) return NO_DEPLOYMENT;
+  const cluster = new ExistingCluster(configuration.join.split(","), log, undefined, () =>
+    joinCredentials(configuration),
+  );
+  const identity = (await cluster.detailsIfReachable())?.redis_identity;
+  return identity === undefined ? NO_DEPLOYMENT : toKnownDeployment(identity);
+}
+
+/** Keeps a node's knowledge of its deployment in the data directory. */
+class StoredMemory implements DeploymentMemory {
+  readonly isReadOnly = false;
+  private written: string | undefined;
+  private hasWarned = false;
+
+  constructor(
+    private readonly path: string,
+    private readonly url: string,
+    private latest: KnownDeployment,
+    private readonly log: Logger,
+  ) {
+    this.known = latest;
+  }
+
+  get known(): KnownDeployment {
+    return this.latest;
+  }
+
+  set known(known: KnownDeployment) {
+    this.latest = known;
+    // A start with a mistyped URL reaches no Redis, and must not erase the record.
+    if (known.markId === undefined && known.shards.length === 0) return;
+    // Servers list their replicas in different orders, which is no reason to write.
+    const shards = known.shards.map((servers) => [...servers.slice(0, 1), ...servers.slice(1).toSorted(byAddress)]);
+    const text = `${JSON.stringify({ version: 1, url: this.url, epoch: known.epoch, ...identityView({ ...known, shards }) })}\n`;
+    if (text === this.written) return;
+    try {
+      writeFileDurably(this.path, text);
+      this.written = text;
+    } catch (error) {
+      if (!this.hasWarned) this.log.warn({ error: String(error) }, `cannot record this node's Redis in ${this.path}`);
+      this.hasWarned = true;
+    }
+  }
+}
+
+function byAddress(one: HostPort, other: HostPort): number {
+  return one.host.localeCompare(other.host) || one.port - other.port;
+}

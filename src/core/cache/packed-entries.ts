@@ -6,7 +6,9 @@ import { PackedMap } from "./packed-map.ts";
 export interface Packing<Item> {
   /** Whether the item can be packed now. */
   isIdle(item: Item): boolean;
-  /** Whether the item will stay busy for long. It is not considered again until {@link PackedEntries.get} returns it. */
+  /**
+   * Whether the item will stay busy for long. It is not considered again until {@link PackedEntries.get} returns it.
+   */
   isPinned?(item: Item): boolean;
   /** The object must not be used afterwards. @returns the record's tag: see {@link PackedMap.tagAt} */
   pack(item: Item, writer: ByteWriter): number;

@@ -268,7 +268,10 @@ export class TrackingTable {
     this.due.clear();
   }
 
-  /** Begins and ends the recalls that are due, ends leases, bars slow clients, and marks the polls that have waited long enough. */
+  /**
+   * Begins and ends the recalls that are due, ends leases, bars slow clients, and marks the polls that have waited long
+   * enough.
+   */
   tick(): void {
     const { nowMs, leaseMs } = this;
     this.recallEarly();

@@ -109,7 +109,9 @@ export class ControlMachine extends ReplicatedMachine<ControlTypes, ControlState
     return raiseGeneration(this.state, wallMs, earlier);
   }
 
-  /** Counts the backup that is being restored as the last one. Like {@link raiseGeneration}, it needs a new snapshot. */
+  /**
+   * Counts the backup that is being restored as the last one. Like {@link raiseGeneration}, it needs a new snapshot.
+   */
   noteRestoredBackup(takenAtMs: number): void {
     if (supports(this.featureLevel, capability.fullBackups)) this.state.lastBackupAtMs = Math.floor(takenAtMs);
   }

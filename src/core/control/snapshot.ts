@@ -12,9 +12,9 @@ import { keyClaims } from "./key-claims.ts";
 import type { ControlState, ControlTypes } from "./state.ts";
 
 /**
- * Format 2 adds the access table; without `capability.clockIds`, a cluster that has never had a token writes format 1. Format 3
- * adds two counters, and a flag for the access table. Format 4 adds the time of the last backup, and format 5 the
- * claims of ledger keys.
+ * Format 2 adds the access table; without `capability.clockIds`, a cluster that has never had a token writes format 1.
+ * Format 3 adds two counters, and a flag for the access table. Format 4 adds the time of the last backup, and format 5
+ * the claims of ledger keys.
  */
 export const CONTROL_SNAPSHOT: SnapshotFormat = { magic: "MUFLOCKS", format: 5, oldest: 1, of: "the lock machine" };
 

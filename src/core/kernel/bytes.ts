@@ -126,7 +126,9 @@ export class ByteWriter {
     this.length = writeUtf8(this.bytes, this.length, value);
   }
 
-  /** Writes text whose length takes one byte, in one pass. @returns false if it is not ASCII, and has written nothing */
+  /**
+   * Writes text whose length takes one byte, in one pass. @returns false if it is not ASCII, and has written nothing
+   */
   private shortAscii(value: string): boolean {
     this.reserve(1 + value.length);
     const { bytes, length } = this;

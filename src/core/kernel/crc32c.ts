@@ -83,9 +83,9 @@ function sliced(bytes: Uint8Array, start: number, end: number, register: number)
 }
 
 /**
- * Does what {@link sliced} does, faster (Russell, "Chorba", 2024). The CRC's polynomial divides
- * y²⁰⁹ + y¹⁴⁴ + y⁵⁴ + y³⁹ + y¹⁴ + 1, where y is x³². A long division by that multiple needs only XORs of whole words, and
- * leaves a short remainder that has the same CRC as the input.
+ * Does what {@link sliced} does, faster (Russell, "Chorba", 2024). The CRC's polynomial divides y²⁰⁹ + y¹⁴⁴ + y⁵⁴ + y³⁹
+ * + y¹⁴ + 1, where y is x³². A long division by that multiple needs only XORs of whole words, and leaves a short
+ * remainder that has the same CRC as the input.
  */
 function folded(bytes: Uint8Array, start: number, end: number, register: number): number {
   assert(start >= 0 && end <= bytes.length, "the range of a checksum must lie within its bytes");

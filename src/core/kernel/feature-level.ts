@@ -11,7 +11,8 @@ export const FEATURE_LEVEL = 17;
 
 /**
  * The feature level from which each capability exists. Level 1 has locks, semaphores, sessions and fences. Other code
- * names the capability that it needs, and never a number or a release. All capabilities of a new release share one level.
+ * names the capability that it needs, and never a number or a release. All capabilities of a new release share one
+ * level.
  */
 export const capability = {
   // Release 0.1.0
@@ -53,7 +54,9 @@ export const capability = {
   cacheFills: 7,
 
   // Release 0.3.0
-  /** Message numbers and a new cluster's other numbers start from the clock, and the control group records a restore. */
+  /**
+   * Message numbers and a new cluster's other numbers start from the clock, and the control group records a restore.
+   */
   clockIds: 8,
   /** Validators log their newest certificate, and announce whether they sign. */
   signingReports: 8,
@@ -199,7 +202,9 @@ export function decodeFeatureLevel(payload: Uint8Array): number {
   return level;
 }
 
-/** Payload of the one `time` entry that tells a new cluster's control group the wall time. Needs `capability.clockIds`. */
+/**
+ * Payload of the one `time` entry that tells a new cluster's control group the wall time. Needs `capability.clockIds`.
+ */
 export function encodeWallTime(wallMs: number): Uint8Array {
   const writer = new ByteWriter(8);
   writer.varint(Math.max(0, Math.floor(wallMs)));

@@ -1,5 +1,6 @@
 /**
- * The limits of the core, and those that nodes and clients share. The node and the library each have a `limits.ts` for their own.
+ * The limits of the core, and those that nodes and clients share. The node and the library each have a `limits.ts` for
+ * their own.
  *
  * Limits used by state machines must be equal on all nodes, so changing one needs a feature level (rule R7).
  */

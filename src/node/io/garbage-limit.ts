@@ -116,8 +116,8 @@ export class BackgroundCollector implements Collector {
    * Bun 1.4.5 has no call that starts a full collection in the background. So this makes the heap look large enough for
    * the runtime to choose one. A resizable buffer takes only addresses until it is written to.
    *
-   * The buffers can go once test/unit/node/io/garbage-limit.test.ts passes with only `Bun.gc(false)`, or another call that
-   * does not block, in this method.
+   * The buffers can go once test/unit/node/io/garbage-limit.test.ts passes with only `Bun.gc(false)`, or another call
+   * that does not block, in this method.
    */
   collectAll(): void {
     // While a collection is running, the `edenGC` in `startCollection` would block until it ends.

@@ -1,4 +1,6 @@
-/** Windows' counterpart of a process group. It is apart from platform.ts, which `mufakat/testing` also loads under Node. */
+/**
+ * Windows' counterpart of a process group. It is apart from platform.ts, which `mufakat/testing` also loads under Node.
+ */
 import { dlopen, FFIType } from "bun:ffi";
 import { signalIfPossible } from "./platform.ts";
 
@@ -23,8 +25,8 @@ const KILL_POLL_MS = 10;
 /**
  * Tracks all processes that descend from this one from now on.
  *
- * This process joins a Windows job object, which its descendants inherit. Adding only a child would miss what that child
- * has started in the meantime, and `taskkill /T` misses a process whose parent has exited.
+ * This process joins a Windows job object, which its descendants inherit. Adding only a child would miss what that
+ * child has started in the meantime, and `taskkill /T` misses a process whose parent has exited.
  *
  * @throws if Windows refuses the job object
  */

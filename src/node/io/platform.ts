@@ -98,7 +98,9 @@ export function signalIfPossible(target: number, signal: NodeJS.Signals | 0): Si
   }
 }
 
-/** The most file descriptors that this process may have. Undefined if there is no limit, or the system does not tell. */
+/**
+ * The most file descriptors that this process may have. Undefined if there is no limit, or the system does not tell.
+ */
 export function descriptorLimit(): number | undefined {
   if (!isLinux || !existsSync("/proc/self/limits")) return undefined;
   const [, soft] = /^Max open files +(\d+)/m.exec(readFileSync("/proc/self/limits", "utf8")) ?? [];

@@ -222,8 +222,9 @@ function openIdentity(path: string, options: DataDirectoryOptions): DirectoryIde
 }
 
 /**
- * Whether one of several initial members created the directory, and has not exchanged a frame with any peer. Such a directory
- * holds no vote and no entry (rule M1). A missing `peers.json` alone would not prove that, because it can get lost.
+ * Whether one of several initial members created the directory, and has not exchanged a frame with any peer. Such a
+ * directory holds no vote and no entry (rule M1). A missing `peers.json` alone would not prove that, because it can get
+ * lost.
  */
 export function isUnused(path: string): boolean {
   const mark = join(path, UNUSED_MARK);
@@ -296,7 +297,9 @@ export function inspectDataDirectory(dataDirectory: string, wanted: WantedIdenti
   }
 }
 
-/** Returns the path or its closest ancestor that exists. On Windows even the root may be missing, and is then returned. */
+/**
+ * Returns the path or its closest ancestor that exists. On Windows even the root may be missing, and is then returned.
+ */
 function nearestExisting(path: string): string {
   return existsSync(path) || path === dirname(path) ? path : nearestExisting(dirname(path));
 }

@@ -4,8 +4,8 @@ import type { SnapshotFiles } from "../../../core/wal/snapshot-files.ts";
 import { FileDescriptors } from "./file-descriptors.ts";
 
 /**
- * Read-only access to a directory of segments or snapshots. Unlike `FileVolume`, it does not delete the unfinished files
- * of a crash or of another thread.
+ * Read-only access to a directory of segments or snapshots. Unlike `FileVolume`, it does not delete the unfinished
+ * files of a crash or of another thread.
  */
 export class DirectoryReads implements Pick<SnapshotFiles, "list" | "size" | "read" | "remove"> {
   private readonly descriptors: FileDescriptors;

@@ -5,9 +5,9 @@ import { assert } from "../../../core/kernel/assert.ts";
 import { errorCode } from "../../../core/kernel/thrown.ts";
 
 /**
- * The open file descriptors of one directory, by file name. Client connections can exhaust the process's descriptors, but
- * the log must still be able to open files. One descriptor is kept in reserve. Once that is used, the oldest file is
- * closed and later reopened on demand.
+ * The open file descriptors of one directory, by file name. Client connections can exhaust the process's descriptors,
+ * but the log must still be able to open files. One descriptor is kept in reserve. Once that is used, the oldest file
+ * is closed and later reopened on demand.
  *
  * Otherwise EMFILE would stop the node when the log needs its next segment. Its clients would move to the next node,
  * and stop that one too.

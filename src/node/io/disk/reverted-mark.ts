@@ -22,7 +22,9 @@ export function revertedFailure({ identity }: Directory): StartError {
   return new StartError(`${describeReverted(identity.nodeId)}.`);
 }
 
-/** Durable on return. The mark names the incarnation, so it does not apply to a cluster that is recovered in this place. */
+/**
+ * Durable on return. The mark names the incarnation, so it does not apply to a cluster that is recovered in this place.
+ */
 export function markReverted({ path, identity }: Directory): void {
   writeFileDurably(join(path, REVERTED_MARK), `${identity.incarnation}\n`);
 }

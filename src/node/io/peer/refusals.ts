@@ -19,7 +19,9 @@ interface Pause {
   unlogged: number;
 }
 
-/** Counts every refusal, and logs those of one reason and source with a back-off, since a refused peer keeps dialing. */
+/**
+ * Counts every refusal, and logs those of one reason and source with a back-off, since a refused peer keeps dialing.
+ */
 export class RefusalLog {
   private readonly pauses = new Map<string, Pause>();
 

@@ -2,6 +2,7 @@ import { nodeLimits } from "../../limits.ts";
 
 interface Handshake {
   readonly source: string;
+  /** Whether the connection has sent any bytes. */
   readonly hasSigned: boolean;
 }
 

@@ -41,8 +41,8 @@ export function acceptTls(
 }
 
 /**
- * Whether a connection's first bytes open a TLS handshake; undefined if there are too few. A plain hello starts with its
- * length, whose first two bytes can look like TLS but whose third byte is zero.
+ * Whether a connection's first bytes open a TLS handshake; undefined if there are too few. A plain hello starts with
+ * its length, whose first two bytes can look like TLS but whose third byte is zero.
  */
 export function startsTls([type, major = 3, minor]: Uint8Array): boolean | undefined {
   if (type !== 22 || major !== 3) return false;

@@ -69,8 +69,8 @@ export const TIMINGS: RedisTimings = {
 export type RedisArgument = string | number | Buffer;
 
 /**
- * What a command does. `read`: it is safe to repeat, so a lost reply is a definite failure. `change`: a lost reply means
- * `outcome_unknown`. `kept`: a change that also waits for the replicas of `--redis-wait`.
+ * What a command does. `read`: it is safe to repeat, so a lost reply is a definite failure. `change`: a lost reply
+ * means `outcome_unknown`. `kept`: a change that also waits for the replicas of `--redis-wait`.
  */
 export type Effect = "read" | "change" | "kept";
 

@@ -55,8 +55,8 @@ export function isKnownServer(known: KnownDeployment, server: HostPort): boolean
 }
 
 /**
- * Whether a Cluster has nodes of most known shards. This needs no mark, whose shard may be down. One node in common is not
- * enough, because a server keeps its id when it is removed and added to another Cluster.
+ * Whether a Cluster has nodes of most known shards. This needs no mark, whose shard may be down. One node in common is
+ * not enough, because a server keeps its id when it is removed and added to another Cluster.
  */
 export function hasKnownNodes(known: KnownDeployment, shards: readonly RedisShard[]): boolean {
   const ids = new Set(shards.flatMap(serversOf).flatMap(({ nodeId }) => nodeId ?? []));

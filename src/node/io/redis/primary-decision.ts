@@ -83,7 +83,10 @@ export function namesKnownServer({ shards }: Answer, known: KnownDeployment): bo
   return shards.some(({ primary }) => isKnownServer(known, primary));
 }
 
-/** The best answer first. The order does not depend on the node, so all nodes that get the same answers use the same primary. */
+/**
+ * The best answer first. The order does not depend on the node, so all nodes that get the same answers use the same
+ * primary.
+ */
 function ranked(answers: readonly Answer[]): Answer[] {
   const votesFor = ({ primary }: Answer): number => answers.filter((answer) => answer.primary === primary).length;
   return answers.toSorted(

@@ -86,8 +86,8 @@ export class RedisRouter {
   /** The connection to each slot's primary. Without a Cluster, every key has slot 0. */
   private readonly owners: (RedisConnection | undefined)[];
   /**
-   * Connections to the targets of MOVED and ASK redirections since the last layout. The next layout may not list those
-   * servers yet, and must not close these connections.
+   * Connections to the targets of MOVED and ASK redirections since the last layout. They stay open through the next
+   * layout, which may not list those servers yet.
    */
   private readonly named = new Set<RedisConnection>();
   private readonly createdAtMs = performance.now();
@@ -159,7 +159,7 @@ export class RedisRouter {
   /**
    * Registers a listener for changes in the state of the connections. `isBack` is true if keys are available again
    * after an outage. Another server may then serve them, and it may lack the latest writes. A slot migration does not
-   * call the listener, because the slot's keys move with it.
+   * count as a change, because the slot's keys move with it.
    */
   onChange(listener: (isBack: boolean) => void): void {
     this.listeners.push(listener);

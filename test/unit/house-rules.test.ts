@@ -101,6 +101,31 @@ const shared: Record<string, readonly string[]> = {
   "src/node/limits.ts": ["engine", "io", "server", "settings", "routes", "cli", "sim", "testing"],
 };
 
+/** The folders of the server's plumbing, the lowest first. Each may import those before it. */
+const PLUMBING = [
+  ...["base", "tls", "telemetry", "outgoing", "http", "groups", "handlers", "access", "subsystem"],
+  ...["memory", "disk", "redis", "search", "snapshots", "dispatch"],
+];
+/** A feature of the server may import all plumbing, and only these other features. The assembly may import everything. */
+const FEATURES: Readonly<Record<string, readonly string[]>> = {
+  cluster: [],
+  tokens: [],
+  locks: [],
+  queues: [],
+  jobs: ["queues"],
+  topics: ["queues"],
+  push: ["queues"],
+  sqs: ["queues"],
+  cache: [],
+  "rate-limits": [],
+  ledger: [],
+  audit: ["ledger"],
+  backup: ["ledger", "audit"],
+  metrics: [],
+  monitor: ["cache", "ledger"],
+  pages: [],
+};
+
 /** `src/core/raft/log.ts` → `raft`; `src/main.ts` → `main`; `routes/app.ts` → `routes`. */
 function partOf(path: string): string {
   if (path.startsWith("src/api/text/")) return "text";
@@ -138,6 +163,32 @@ function filesInLoops(files: readonly SourceFile[], isChecked: (path: string) =>
   });
 }
 
+/** Whether a file of the server may import another. A file in an unlisted folder may import nothing, not even its siblings. */
+function mayImportInServer(path: string, target: string): boolean {
+  const [layer, folder = ""] = path.split("/").slice(3);
+  const [targetLayer, targetFolder = ""] = target.split("/").slice(3);
+  if (layer === "assembly") return true;
+  if (layer === "plumbing") {
+    return targetLayer === layer && PLUMBING.slice(0, PLUMBING.indexOf(folder) + 1).includes(targetFolder);
+  }
+  const features = layer === "features" ? FEATURES[folder] : undefined;
+  if (features === undefined) return false;
+  return targetLayer === "plumbing" || (targetLayer === layer && [folder, ...features].includes(targetFolder));
+}
+
+function wrongInServer(files: readonly SourceFile[]): string[] {
+  const isInServer = (path: string): boolean => path.startsWith("src/node/server/");
+  return files
+    .filter(({ path }) => isInServer(path))
+    .flatMap((file) =>
+      importsOf(file)
+        .filter((target) => target.startsWith("."))
+        .map((target) => normalize(join(dirname(file.path), target)))
+        .filter((target) => isInServer(target) && !mayImportInServer(file.path, target))
+        .map((target) => `${file.path} → ${target}`),
+    );
+}
+
 const sources = sourceFiles("src", "routes");
 const everything = sourceFiles("src", "routes", "test", "bench", "deploy");
 
@@ -157,8 +208,23 @@ describe("the direction of imports", () => {
     expect(wrongDirections([wrong, right])).toEqual(["src/core/raft/log.ts → src/node/engine/ports.ts"]);
   });
 
+  test("runs from the server's assembly to its features to its plumbing, also for types", () => {
+    expect(wrongInServer(sources)).toEqual([]);
+  });
+
+  test.each([
+    ["plumbing/groups/a.ts", "../../features/locks/b.ts"],
+    ["plumbing/tls/a.ts", "../groups/b.ts"],
+    ["features/queues/a.ts", "../jobs/b.ts"],
+    ["features/locks/a.ts", "../../assembly/b.ts"],
+    ["features/unlisted/a.ts", "./b.ts"],
+  ])("check detects that %s imports a type of %s", (path, target) => {
+    const file = { path: `src/node/server/${path}`, text: `import type { B } from "${target}";\n` };
+    expect(wrongInServer([file])).toHaveLength(1);
+  });
+
   test("leads through no loop in access control, the dispatcher or the operations", () => {
-    const checked = /^src\/node\/server\/(access\/|dispatch\/|.*operations(\.ts$|\/))/;
+    const checked = /^src\/node\/server\/(plumbing\/(access|dispatch|handlers)\/|.*operations(\.ts$|\/))/;
     expect(sources.filter(({ path }) => checked.test(path)).length).toBeGreaterThan(30);
     expect(filesInLoops(sources, (path) => checked.test(path))).toEqual([]);
   });

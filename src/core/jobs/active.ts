@@ -15,12 +15,13 @@ import { beyond, counted, type JobResult, type RefusalReason, refuse, type Resul
 import { withoutStart } from "./windows.ts";
 import { planExpiry } from "./expiry.ts";
 
-// What the holder of a lock does with its job, and what happens if the lock ends first (rule J2).
+// The commands with which a worker renews, finishes or returns a job that it has locked, and the recovery of jobs whose
+// locks have expired (rule J2).
 
 /** BullMQ's token for a caller that holds no lock. */
 const ANY_TOKEN = "0";
 
-/** Why the token's holder may not move the job. */
+/** Returns the reason why this token may not change the job's state, or undefined if it may. */
 export function lockFault(queue: Queue, job: Job, token: string): RefusalReason | undefined {
   if (token === ANY_TOKEN) return job.list === "active" ? undefined : "wrongState";
   if (!isLocked(queue, job)) return "missingLock";
@@ -89,7 +90,10 @@ function isDrained(queue: Queue, claimed: ResultOf<"claimed"> | undefined): bool
   return !queue.has("active") && !queue.has("waiting") && !queue.has("prioritized");
 }
 
-/** Failing must always be possible, so a long reason is cut. A stack is JSON, so a long one is left out. */
+/**
+ * Failing a job must always succeed, so an oversized reason is truncated. An oversized stack trace is dropped instead,
+ * because it is JSON and truncating would corrupt it.
+ */
 function failureChanges(
   queue: Queue,
   job: Job,
@@ -133,7 +137,7 @@ export function giveBack(queue: Queue, job: Job, { token }: CommandOf<"giveBack"
 export function unclaim(queue: Queue, { locks }: CommandOf<"unclaim">): JobResult {
   const ids: string[] = [];
   for (const lock of locks.toReversed()) {
-    // A job that never ran has not stalled, even if its lock has ended.
+    // Accept the token even if its lock has expired: the job never ran, so it must not count as stalled.
     const job = queue.table.claimsFairly ? queue.job(lock.id) : held(queue, lock);
     if (job?.head.token !== lock.token) {
       ids.unshift(lock.id);
@@ -191,7 +195,8 @@ export function cancel(queue: Queue, job: Job, { reason }: CommandOf<"cancel">):
   const { token } = job.head;
   if (token === undefined) return counted(0);
   assert(job.list === "active", "only an active job may be marked as cancelled");
-  // Workers ask for numbers above the last that they saw. Event numbers rise even across a restore, unlike serials.
+  // Workers poll for cancellations numbered above the last one they saw. The number comes from the event counter, which
+  // keeps rising across a restore from backup. The serial counter does not.
   const score = queue.tables.events.nextNumber();
   queue.tables.cancellations.put({ scope: queue.scope, id: job.id, list: "all", score, head: { token, reason } });
   return counted(1);

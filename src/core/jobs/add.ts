@@ -24,7 +24,8 @@ export function add(queues: Queues, { jobs, wallMs }: CommandOf<"add">): JobResu
   if (refusal !== undefined) return refusal;
 
   const results: Added[] = [];
-  // A parent may have got only children that had already completed. It is released once all of them are attached.
+  // If all of a parent's children are existing jobs that have already completed, no later finish will release it. So
+  // check each parent once all of its children are attached.
   const parents = new Map<string, { from: Queue; key: JobKey; isWhole: boolean }>();
   for (const job of jobs) {
     const from = queues.open(job.queue);
@@ -41,7 +42,10 @@ export function add(queues: Queues, { jobs, wallMs }: CommandOf<"add">): JobResu
   return { type: "added", jobs: results };
 }
 
-/** Whether the job would make the queue longer. A duplicate at most replaces or succeeds the job that stands for it. */
+/**
+ * Whether adding the job would make the queue longer. A duplicate does not: at most it replaces the existing job, or is
+ * added after that job has finished.
+ */
 function isNew(queue: Queue, { id, deduplication }: NewJob): boolean {
   if (id !== "" && queue.job(id) !== undefined) return false;
   const held = deduplication && findDeduplication(queue, deduplication.id);
@@ -72,7 +76,7 @@ function checkLimits(queues: Queues, jobs: readonly NewJob[]): JobResult | undef
   return table.lacksRoom({ jobs: jobs.length, records, bytes });
 }
 
-/** The most rows that a job adds beside its own. */
+/** An upper bound on the rows that adding the job creates, apart from the job's own row. */
 export function countRecords({ parent, group, deduplication }: NewJob): number {
   return Number(parent !== undefined) + Number(group !== undefined) + Number(deduplication !== undefined);
 }
@@ -96,12 +100,12 @@ export function addOne(queue: Queue, job: NewJob): Added {
   return { type: "job", id: standIn ?? id };
 }
 
-/** Every job uses up a number, as in BullMQ, even if it has an id of its own. */
+/** Advances the counter of automatic job ids. As in BullMQ, a job with a custom id advances it too. */
 export function countId(queue: Queue): void {
   queue.change({ lastId: (queue.head.lastId || queue.table.deps.jobIdFloor) + 1 });
 }
 
-/** An id that exists adds nothing (rule J1), but its job may get a parent. */
+/** Adding an id that already exists creates no job (rule J1), but it can attach the existing job to a parent. */
 function addDuplicate(queue: Queue, existing: Job, job: NewJob): Added {
   const parent = locate(queue, job.parent);
   if (parent !== undefined && job.parent !== undefined) {

@@ -240,12 +240,12 @@ function page<Head, List extends string, Item>(
   return { items, total, next: items.length < count ? first + items.length : undefined };
 }
 
-/** A job that does not exist has the empty scope 0. */
+/** Returns scope 0 for a job that does not exist. That scope has no logs or children, so they read as empty. */
 function scopeOfJob(queue: Queue, id: string): number {
   return queue.job(id)?.head.serial ?? 0;
 }
 
-/** The whole characters in the first `maxReasonBytes`, or nothing if they are not UTF-8. */
+/** Decodes the first `maxReasonBytes`, without splitting a character. Returns "" if they are not valid UTF-8. */
 function startOfText(bytes: Uint8Array = new Uint8Array()): string {
   let end = Math.min(bytes.length, limits.maxReasonBytes);
   while (end > 0 && ((bytes[end] ?? 0) & 0xc0) === 0x80) end -= 1;

@@ -7,7 +7,7 @@ import type { Queue } from "./queue.ts";
 import { type Job, jobBody } from "./records.ts";
 import { beyond, counted, type JobResult, refuse } from "./results.ts";
 
-// What any client can do to one job, without its lock.
+// The commands that change a single job and do not require its lock.
 
 export function setData(queue: Queue, job: Job, { data }: CommandOf<"setData">): JobResult {
   const old = decode(jobBody, queue.tables.jobs.body(job));
@@ -29,13 +29,19 @@ export function setProgress(queue: Queue, job: Job, { progress }: CommandOf<"set
   return counted(0);
 }
 
-/** A running job may use the reserve. Otherwise it would fail on a full shard only because it reports. */
+/**
+ * Allows growth a little beyond the shard's limits. Otherwise a running job would fail on a full shard just because it
+ * reports progress or updates its data.
+ */
 function lacksRoomToGrow(queue: Queue, old: Uint8Array | undefined, value: Uint8Array): JobResult | undefined {
   const bytes = value.length - (old?.length ?? 0);
   return bytes > 0 ? queue.table.lacksRoom({ bytes }, true) : undefined;
 }
 
-/** Cuts a log that is far longer than `keep` in steps, before it runs the command (rule J5). */
+/**
+ * If the job's log is far longer than `keep`, deletes one batch of old rows and returns undefined, so that the sender
+ * repeats the command. The command itself runs once the excess fits in one step (rule J5).
+ */
 export function logInSteps(queue: Queue, job: Job, command: CommandOf<"log">): JobResult | undefined {
   const { table, tables, limits } = queue;
   const own = { scope: job.head.serial };
@@ -97,7 +103,7 @@ export function retry(queue: Queue, job: Job, command: Omit<CommandOf<"retry">, 
   return counted(0);
 }
 
-/** What a finished job loses when it is retried. */
+/** The changes that clear a finished job's outcome when it is retried. */
 export function unfinished({ list }: Job): Changes {
   const outcome = list === "failed" ? { failedReason: undefined } : { returnValue: undefined };
   return { ...outcome, processedOn: undefined, finishedOn: undefined };

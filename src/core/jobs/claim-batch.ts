@@ -38,15 +38,19 @@ function countWorkers({ scope, nowMs, table, tables, siblings }: Queue): number 
   return listed.filter(({ head }) => isWorkerName(siblings.prefix, head)).length;
 }
 
-/** How many jobs all workers together can start now. Under a limit, a batch of the whole backlog would be all of them. */
+/**
+ * How many jobs all workers together can start now. Under a rate or concurrency limit, dividing the whole backlog
+ * instead would let one worker's batch use up the entire limit.
+ */
 function jobsToDivide(queue: Queue, { terms, seen }: CommandOf<"claimBatch">, waiting: number): number {
   const { scope, nowMs, head, tables } = queue;
-  // A group's limits may allow no more than its first job.
+  // Count one job for each ready group, because the group's limits may allow no more than that.
   const startable = countWaiting(queue, GROUPED - 1) + tables.groups.count({ scope, list: "ready", maxScore: nowMs });
   const max = head.rateMax ?? terms.limiter?.max ?? Infinity;
   const leftOfRate = max - (head.window.endsMs > nowMs ? head.window.count : 0);
   const allowed = Math.min(leftOfRate, (head.concurrency ?? Infinity) - queue.count("active"));
-  // Counting the jobs that others have taken since the worker was woken gives the last worker as many as the first.
+  // Add back the jobs that other workers have claimed since this one was woken. Otherwise each later worker would
+  // divide a smaller number, and get a smaller batch.
   const taken = Math.max(0, seen - waiting);
   return Math.min(startable < waiting ? startable : waiting + taken, allowed + taken);
 }

@@ -15,7 +15,7 @@ export function claimJobs(queue: Queue, claim: Claim, wallMs: number): ResultOf<
   return startJobs(queue, claim, wallMs, false);
 }
 
-/** Takes the jobs without a priority first, then the prioritized ones. `groups.ts` decides when a group has its turn. */
+/** Takes jobs without a priority first, then prioritized ones. `groups.ts` decides when a group has its turn. */
 export function startJobs(
   queue: Queue,
   claim: ClaimTerms & { readonly tokens: Iterable<string> },
@@ -45,18 +45,26 @@ export function startJobs(
   return { type: "claimed", jobs, limitedMs: limitedMs(queue.head.window, max, nowMs), nextDueMs };
 }
 
-/** Whether a batch may go on with this job, which its worker has not fetched yet and might return. */
+/**
+ * Whether the job may join a batch after `previous`. The worker has not asked for the later jobs of a batch yet, so
+ * they must be safe to return with `unclaim`.
+ */
 function mayFollow(job: Job, previous: JobView | undefined): boolean {
   if (previous === undefined) return true;
-  // After a scheduler's job, a Worker awaits a commit for the next iteration before it fetches again.
+  // After a scheduler's job, a Worker waits for the next iteration to commit before it fetches again, so the rest of
+  // the batch would sit idle.
   if (previous.scheduler !== undefined) return false;
-  // A job that has stalled may have crashed its worker. A second crash would fail all jobs of its batch.
+  // A job that has stalled may have crashed its worker, so it is claimed alone. Another crash would stall, and so could
+  // fail, every job in its batch.
   if (previous.stalls > 0 || job.head.stalls > 0) return false;
-  // After `retryJobs`, a job waits ahead of its priority, and `unclaim` could not put it back there.
+  // `retryJobs` puts prioritized jobs in the `waiting` list, and `unclaim` could not put such a job back there.
   return job.list === "prioritized" || job.head.priority === 0;
 }
 
-/** The queue's duration overrides the worker's, as in BullMQ 6.9. Lower levels follow 6.7, where the worker's won. */
+/**
+ * The length of the rate limit's window. The queue's setting overrides the worker's, as in BullMQ 6.9. Without
+ * `capability.jobMaintenance` the worker's setting wins, as in BullMQ 6.7.
+ */
 function windowMs({ head, table }: Queue, { limiter }: ClaimTerms): number {
   return (table.runsMaintenance ? (head.rateMs ?? limiter?.durationMs) : (limiter?.durationMs ?? head.rateMs)) ?? 0;
 }
@@ -84,7 +92,10 @@ export function mayStart(queue: Queue): boolean {
   return !queue.head.isPaused && !queue.isMaxed;
 }
 
-/** Only the sender's time decides what is due, and the table does not remember it (rule T3). */
+/**
+ * Moves the delayed jobs that are due to the waiting lists. Only the sender's wall time decides what is due. The table
+ * does not store that time, so a sender with a wrong clock affects only its own command (rule T3).
+ */
 export function promoteDue(queue: Queue, wallMs: number): void {
   for (const isSpent = queue.table.budget(); !isSpent();) {
     const job = queue.first("delayed", wallMs);

@@ -36,10 +36,11 @@ import {
 import { jobPlace } from "./search-fields.ts";
 import { isDrop, relatedQueues, transferStep } from "./transfer-fields.ts";
 
-// What a client can do to the job queues of one prefix, which travels beside the command. `wallMs` is the sender's
-// time of day. Each comment names the command's result; any command may return `refused` or `limit` instead.
+// The commands on job queues. Each applies to the queues of one BullMQ key prefix, which is sent alongside the command.
+// `wallMs` is the sender's time of day. In the comments below, "→" names the type of the command's result. Any command
+// may return `refused` or `limit` instead.
 
-/** The feature level that the commands and queries need from a code on, the latest first. */
+/** A command or query needs the feature level of the first entry whose `firstCode` is at or below its own code. */
 const LEVELS = [
   { firstCode: 96, level: capability.jobApi },
   { firstCode: 64, level: capability.fairClaims },
@@ -65,7 +66,7 @@ const locks = list(struct(lockFields), 0, MAX);
 /** `setMeta` must not set `paused`. Otherwise a writer could pause a queue without an entry in the audit log. */
 const metaName = checked(name, (field) => field !== "paused", "only the command `pause` changes the field `paused`");
 
-/** What a failed attempt leaves on its job. */
+/** The fields that a failed attempt stores on its job. */
 const failureFields = { failedReason: optional(blob), stacktrace: optional(blob) };
 
 /** The next job of a scheduler. The table chooses its id and delay, which `options` therefore cannot hold. */
@@ -96,7 +97,8 @@ export const jobCommand = union([
 
   // → `claimed`. Promotes the jobs that are due, then takes jobs.
   onQueue(1, "claim", { wallMs: ms, claim }),
-  // → `share`. As `claim`, for a worker's share of the waiting jobs. Their tokens are the stem and rising numbers.
+  // → `batch`. Like `claim`, but takes this worker's fraction of the waiting jobs. Each job's token is `tokenStem`
+  // followed by a number that counts up from `firstToken`.
   onQueue(64, "claimBatch", {
     wallMs: ms,
     terms: claimTerms,
@@ -104,7 +106,7 @@ export const jobCommand = union([
     firstToken: upTo(2 ** 50),
     /** The most jobs that the worker can start. */
     slots: between(1, MAX),
-    /** The `jobs` of the answer `backlog` that has woken the worker, or 0. */
+    /** The job count in the `backlog` answer that woke the worker, or 0. */
     seen: varint,
   }),
   // → `ids` of the jobs whose locks were lost.
@@ -119,7 +121,7 @@ export const jobCommand = union([
     stacktrace: optional(blob),
     /** The job's `attempts` option, for the event `retries-exhausted`. */
     attempts: varint,
-    /** How many jobs stay in `state`, and for how long. A count of 0 removes only this job. */
+    /** Retention: how many finished jobs to keep in `state`, and for how long. A count of 0 removes only this job. */
     keepCount: optional(varint),
     keepMs: optional(ms),
     /** The most jobs that `keepMs` removes now. */
@@ -141,11 +143,13 @@ export const jobCommand = union([
   onQueue(5, "requeue", { ...lockFields, ...failureFields, wallMs: ms, lifo: flag }),
   // → `count`: the ms left of the rate limit's window. moveJobFromActiveToWait: the job goes to the front.
   onQueue(6, "giveBack", lockFields),
-  // → `ids` of the jobs whose locks were lost. The others never ran: they go to the front in this order, uncounted.
+  // → `ids` of the jobs whose locks were lost. Returns claimed jobs that never ran. They go to the front in the given
+  // order, and the claim counts as no attempt and against no rate limit.
   onQueue(7, "unclaim", { locks }),
   // → `count` 1 if the active job now waits, or 0 if it has no unprocessed child, or `child` is not one.
   onQueue(8, "awaitChildren", { ...lockFields, wallMs: ms, child: optional(jobKey) }),
-  // → `ids` of the active jobs without a lock, which now wait again. Does nothing twice within `intervalMs`.
+  // → `ids` of the active jobs whose locks have expired, which wait again. Once it has found them all, repeats do
+  // nothing for `intervalMs`.
   onQueue(9, "recoverStalled", { maxStalls: varint, intervalMs: ms }),
 
   // → `count` 0, for these five.
@@ -158,7 +162,8 @@ export const jobCommand = union([
   onQueue(15, "log", { id, row: optional(blob), keep: optional(varint) }),
   // → `count` 0. The finished job waits again.
   onQueue(16, "retry", { id, state: finishedState, lifo: flag, resetsMade: flag, resetsStarted: flag }),
-  // → `count` 1 if the job is active and now marked for its holder (see the query `cancellations`), or 0.
+  // → `count` 1 if the job is active, or 0. Marks it as cancelled, which its worker learns by the query
+  // `cancellations`.
   onQueue(17, "cancel", { id, reason: text(0, limits.maxReasonBytes) }),
   // → `ids`, always empty, with `more` for a large tree. Refused as `locked` if it would remove a locked job.
   onQueue(18, "remove", { id, what: oneOf(["job", "tree", "unprocessedChildren"]) }),
@@ -166,7 +171,8 @@ export const jobCommand = union([
   onQueue(19, "detach", { id, parent: jobKey }),
 
   // → `swept`. One step through the jobs that were in `state` at the first step, and are not newer than `untilMs`.
-  // `clean` and `drain` remove them, and `clean` emits an event at the end. `retry` makes finished or delayed jobs wait.
+  // `clean` and `drain` remove them, and `clean` emits an event at the end. `retry` makes finished or delayed jobs
+  // wait.
   onQueue(20, "sweep", {
     action: oneOf(["clean", "drain", "retry"]),
     state: jobState,
@@ -184,15 +190,17 @@ export const jobCommand = union([
   // → `count` of the fields that were added or removed. A field without a value is removed. The table itself obeys
   // `concurrency`, `max`, `duration` and `opts.maxLenEvents`.
   onQueue(23, "setMeta", { fields: list(struct({ name: metaName, value: optional(id) }), 0, limits.maxJobMetaFields) }),
-  // → `count` 1 if a window was open, or 0. No limited worker gets a job for `forMs`; 0 ends the window.
+  // → `count` 1 if a rate limit's window was open, or 0. No rate-limited worker gets a job for `forMs`. A `forMs` of 0
+  // ends the window.
   onQueue(24, "throttle", { forMs: ms }),
   // → `count` 1 if the deduplication id was forgotten, or 0. With `jobId`, only if that job holds it.
   onQueue(25, "forgetDeduplication", { id, jobId: optional(id) }),
-  // → `count`: the event's number. `fields` are names and values in turn.
+  // → `count`: the event's number. `fields` alternates names and values.
   onQueue(26, "publishEvent", { fields: list(string, 0, 2 * MAX), keep: varint }),
   // → `count` of the events that were removed. The sender repeats it until that is 0.
   onQueue(27, "trimEvents", { keep: varint }),
-  // → `count` 0. The query `clients` lists `name` for the next `forMs`; 0 ends that. `id` is the client's own.
+  // → `count` 0. Registers a worker or listener, so that the query `clients` lists its `name` for the next `forMs`. A
+  // `forMs` of 0 unregisters it. The client chooses its own `id`.
   onQueue(28, "announce", { id, name: id, forMs: ms }),
 
   // → `scheduled`. Creates or replaces a scheduler and its next job.
@@ -204,7 +212,8 @@ export const jobCommand = union([
 
   // → `count`. One step of moving a job or a scheduler into or out of this queue.
   onQueue(48, "transfer", { step: transferStep }),
-  // → `count`. Changes nothing. A move sends it first, so that a lacking role or level stops it before any change.
+  // → `count`. Changes nothing. `moveJobs` sends it first, so that a missing role or feature level stops the move
+  // before any change.
   onQueue(49, "beginMove", {}),
 ]);
 
@@ -222,7 +231,7 @@ export function queuesOf(command: JobCommand): string[] {
 
 type Types = ReadonlySet<JobCommand["type"]>;
 
-/** The commands that an operator gives, and the audit log records. The others are an application's everyday acts. */
+/** The administrative commands, which the audit log records. The others are an application's normal traffic. */
 export const OPERATOR_COMMANDS: Types = new Set([
   "sweep",
   "actOnMatches",
@@ -233,8 +242,9 @@ export const OPERATOR_COMMANDS: Types = new Set([
 ]);
 
 /**
- * Whether a request with these commands could undo a later one (rule Q5). The commands that end or renew a job's lock
- * cannot, because its token guards them. The shard drops them only if they share a late request with a command that can.
+ * Whether a request with these commands could overwrite a newer write if it were applied late, after its client has
+ * timed out and written again (rule Q5). The commands that end or renew a job's lock cannot, because the lock's token
+ * guards them. The shard drops those only if they are in the same late request as a command that can.
  */
 export function mayOverwrite(commands: readonly JobCommand[]): boolean {
   return commands.some(({ type }) => OVERWRITING.has(type));

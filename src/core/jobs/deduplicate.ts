@@ -14,7 +14,7 @@ export function findDeduplication(queue: Queue, id: string): { jobId: string; en
 /**
  * Applies the option `deduplication` of a job that is about to be added as `jobId`.
  *
- * @returns the id of the job that stands for it, or undefined if it is to be added
+ * @returns the id of the existing job that it duplicates, or undefined if the caller must add the job
  */
 export function deduplicate(queue: Queue, job: NewJob, jobId: string, rule: Deduplication): string | undefined {
   const held = findDeduplication(queue, rule.id);
@@ -53,7 +53,11 @@ function hold(queue: Queue, rule: Deduplication, jobId: string, endsMs = queue.n
   queue.tables.deduplications.put({ scope: queue.scope, id: rule.id, list: "all", score, head: jobId });
 }
 
-/** Frees the deduplication id of a job that has finished. @returns the job that was kept back while it ran */
+/**
+ * Frees the deduplication id of a job that has finished.
+ *
+ * @returns the duplicate that `keepLastIfActive` saved while the job ran, which the caller must add
+ */
 export function passDeduplication(queue: Queue, job: Job): NewJob | undefined {
   const id = job.head.deduplicationId;
   if (id === undefined) return undefined;

@@ -16,8 +16,8 @@ const jobId = string;
 const prev = oneOf([undefined, "wait", ...JOB_STATES]);
 
 /**
- * An event with BullMQ's own names for its fields, so the entries that are not undefined make a stream entry. Only
- * `custom` differs: its `fields` are the entry, as names and values in turn.
+ * An event's fields have BullMQ's names, so those that are not undefined form the entry of BullMQ's event stream. Only
+ * `custom` differs: its `fields` are the entry, as alternating names and values.
  */
 export const jobEvent = union(
   [

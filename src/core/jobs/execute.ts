@@ -85,9 +85,11 @@ const handlers: { readonly [Type in Exclude<JobCommand["type"], "add">]: Handler
 };
 
 /**
- * Applies a command at the host's lease time. It never throws for a command that `jobCommand` can decode (rule J4).
+ * Applies a command at the current entry's lease time. It never throws for a command that `jobCommand` can decode
+ * (rule J4).
  *
- * @returns undefined if work that comes first has used up the entry. The sender then repeats the command (rule J5).
+ * @returns undefined if the entry's work budget went to something that must finish first, such as adding a large flow.
+ * The sender then repeats the command (rule J5).
  */
 export function execute(table: JobTable, prefix: string, command: JobCommand): JobResult | undefined {
   if (addFlowStep(table)) return undefined;

@@ -1,6 +1,7 @@
 /**
- * As in BullMQ, finished jobs expire only when another job finishes. A queue at its bound gets no further job, so the
- * shard goes on with the retention of the last finish until the queue has room again (rule J10).
+ * As in BullMQ, finished jobs normally expire only when another job finishes. A queue at its size limit accepts no new
+ * job, so it could stay full indefinitely. This schedules a maintenance task that keeps applying the last finish's
+ * `keepMs` until the queue has room again (rule J10).
  */
 import type { CommandOf } from "./commands.ts";
 import { type Queue, Queues } from "./queue.ts";

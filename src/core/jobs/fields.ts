@@ -21,7 +21,7 @@ import {
 
 // The parts that job commands, queries and answers share. A `blob` is UTF-8 that the table never reads.
 
-/** Some 35,000 years. Sums of a few times and durations therefore stay exact. */
+/** About 35,000 years. The cap keeps sums of a few times and durations within the safe integers. */
 export const MAX_MS = 2 ** 50;
 
 /** A wall time or a duration. */
@@ -89,7 +89,7 @@ export type RateLimit = ValueOf<typeof rateLimit>;
 export const groupLimits = struct({ concurrency: optional(positive), rate: optional(rateLimit) });
 export type GroupLimits = ValueOf<typeof groupLimits>;
 
-/** `limits` take the place of the worker's for this group, from this job on and while the group has jobs. */
+/** `limits` override the worker's group limits for this group, from this job on and while the group has jobs. */
 export const jobGroup = struct({ id: text(1, limits.maxGroupKeyBytes), limits: optional(groupLimits) });
 
 export const newJob = struct({
@@ -104,7 +104,7 @@ export const newJob = struct({
   delayMs: ms,
   priority,
   lifo: flag,
-  /** The job starts as `waiting-children`. Its delay then counts from its release. */
+  /** The job starts as `waiting-children`. Its delay then counts from when it stops waiting for them. */
   waitsForChildren: flag,
   parent: optional(parentLink),
   group: optional(jobGroup),
@@ -163,7 +163,7 @@ export const jobView = struct({
 });
 export type JobView = ValueOf<typeof jobView>;
 
-/** Where a sweep goes on. The sender passes it back unchanged. */
+/** Where the next step of a sweep resumes. The sender passes it back unchanged. */
 export const sweepCursor = struct({ key: varint, order: signed, lastOrder: varint, count: upTo(MAX_MS) });
 export type SweepCursor = ValueOf<typeof sweepCursor>;
 
@@ -172,7 +172,7 @@ export const schedulerFields = {
   /** The name of its jobs. */
   name: string,
   data: blob,
-  /** Whatever else the adapter wants back: pattern, time zone, limit, end and the template's options. */
+  /** Opaque data that the BullMQ adapter reads back: pattern, time zone, limit, end and the template's options. */
   details: blob,
   /** If it is set, the table computes each due time. Otherwise the sender does. */
   everyMs: optional(between(1, MAX_MS)),

@@ -4,8 +4,8 @@ import { type Changes, delay, line, update } from "./moves.ts";
 import type { Queue } from "./queue.ts";
 import type { Job } from "./records.ts";
 
-// What a child does to its parent (rule J3). A child names its parent, and the parent has a link to each child. Either
-// may be removed before the other, and its id may then be used again, so only the two together make a dependency.
+// How a child job affects its parent (rule J3). A child stores its parent's key, and the parent has a link row for each
+// child. Either job may be removed first and its id reused, so a dependency exists only if both references agree.
 
 export interface Located {
   readonly queue: Queue;
@@ -25,7 +25,7 @@ export function isSame(a: JobKey | undefined, b: JobKey): boolean {
   return a?.queue === b.queue && a.id === b.id;
 }
 
-/** The id of a link. The name of a queue has no colon. */
+/** The id of the link row for a job. Queue names contain no colon, so the first colon is the separator. */
 export function linkId({ queue, id }: JobKey): string {
   return `${queue}:${id}`;
 }
@@ -58,7 +58,7 @@ export function isReleasable({ queue, job }: Located): boolean {
   return job.list === "waiting-children" && !hasChildren(queue, job, "unprocessed");
 }
 
-/** Lets a parent run, after its own delay. */
+/** Stops a parent from waiting for its children. It becomes `delayed` if it has a delay, and otherwise can run. */
 export function release({ queue, job }: Located, wallMs: number, changes?: Changes): void {
   assert(job.list === "waiting-children" || job.list === "delayed", "only a parent that is held back may be released");
   const delayMs = changes?.delayMs ?? job.head.delayMs;
@@ -81,7 +81,10 @@ export function tellParent(queue: Queue, job: Job, state: FinishedState, value: 
   if (effect === "continue" ? parent.job.list === "waiting-children" : isReleasable(parent)) release(parent, wallMs);
 }
 
-/** Only marks the parent. The worker that takes it fails it, so one entry never fails a whole chain of ancestors. */
+/**
+ * Only marks the parent with a deferred failure. The worker that claims it then fails it, so a single log entry never
+ * has to fail a whole chain of ancestors.
+ */
 function failParent(parent: Located, deferredFailure: string, wallMs: number): void {
   const { list } = parent.job;
   if (list === "waiting-children") release(parent, wallMs, { deferredFailure });

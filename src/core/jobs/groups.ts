@@ -4,11 +4,13 @@ import { NO_WINDOW, type Queue } from "./queue.ts";
 import { FOREVER, type GroupHead, type Job } from "./records.ts";
 import { limitedMs, withoutStart, withStart } from "./windows.ts";
 
-// Groups (rule J6). A group has a line of waiting jobs, and stands in one of three lists:
-// - `ready`, by the lease time from which it may deliver. It goes to the back after each job, which is the round-robin.
-// - `full`, until one of its active jobs ends.
-// - `idle` if its line is empty, until it has no active job and its window has ended.
-// A worker sends its limits with each claim, so only a claim can find that a group is full or limited.
+// Groups of jobs, served round-robin (rule J6). A group's *line* holds its waiting jobs in order. The group itself is
+// in one of three lists:
+// - `ready`, sorted by the lease time from which it may start a job. It goes to the back after each job.
+// - `full` if it has reached its concurrency limit, until one of its active jobs ends.
+// - `idle` if its line is empty. The row is kept until the group has no active job and its rate limit's window has
+//   ended.
+// A worker sends the limits with each claim, so only a claim can detect that a group is full or rate-limited.
 
 /** Notes that a job of a group has entered its state (`+1`) or has left it (`-1`). */
 export function noteInGroup(queue: Queue, job: Placed, change: 1 | -1, front = false): void {
@@ -42,12 +44,13 @@ export function noteInGroup(queue: Queue, job: Placed, change: 1 | -1, front = f
 type Placed = Pick<Job, "id" | "list" | "head">;
 
 /**
- * The row for the jobs without a group. No group has this id, and no line has this scope. At level 14 it takes turns in
- * `ready`. From level 15 on it is `idle`, and `active` counts their streak.
+ * A placeholder group that represents the jobs without a group. No real group has this id or this serial. With
+ * `capability.fairClaims`, its row is in `idle`, and `active` holds the *streak*: how many ungrouped jobs have started
+ * in a row. With only `capability.jobMaintenance`, it takes turns in `ready` like a real group.
  */
 export const UNGROUPED = { id: "", head: { serial: 0, active: 0, window: NO_WINDOW } } as const;
 
-/** While a group may deliver, this many jobs without a group start in a row. The groups thus get one start in ten. */
+/** The most ungrouped jobs that start in a row while a group is ready. Groups thus get at least one start in ten. */
 const MAX_STREAK = 9;
 
 /** @param ungrouped the first of the jobs without a group, which have precedence */
@@ -76,7 +79,7 @@ export function nextInTurn(
   return ungrouped;
 }
 
-/** The score of the group whose turn is next, if any may deliver. */
+/** The score of the group whose turn is next, or undefined if no group may start a job now. */
 function firstTurnMs({ scope, nowMs, tables }: Queue): number | undefined {
   return tables.groups.firstScore({ scope, list: "ready", maxScore: nowMs });
 }
@@ -90,7 +93,7 @@ function setStreak({ scope, tables: { groups } }: Queue, active: number): void {
   else groups.put({ scope, id: UNGROUPED.id, list: "idle", score: FOREVER, head: { ...UNGROUPED.head, active } });
 }
 
-/** The next job of the first group that may deliver. It stops at {@link UNGROUPED}, whose line is empty. */
+/** The next job of the first group within its limits. Returns undefined if {@link UNGROUPED} has its turn first. */
 function nextInGroups(queue: Queue, defaults: GroupLimits | undefined, isSpent: () => boolean): Job | undefined {
   const { scope, nowMs } = queue;
   const { groups, lines } = queue.tables;
@@ -123,7 +126,7 @@ export function countStart(queue: Queue, job: Job, defaults: GroupLimits | undef
   tables.groups.put({ scope, id: group.id, list: "ready", score: nowMs, head: { ...group.head, window } });
 }
 
-/** Takes back the start of an active job. */
+/** Undoes {@link countStart} in the group's rate limit, for a claimed job that is returned without having run. */
 export function uncountStart(queue: Queue, job: Job): void {
   const { scope, nowMs, tables } = queue;
   const group = job.head.group && tables.groups.get(scope, job.head.group.id);
@@ -132,7 +135,7 @@ export function uncountStart(queue: Queue, job: Job): void {
   if (group.list === "ready" && group.score > nowMs) tables.groups.move(group, "ready", nowMs);
 }
 
-/** Takes back the turn of a job that waits again without having run, so that it is the next to start. */
+/** Rewinds the round-robin for a claimed job that is returned without having run, so that it starts next. */
 export function returnTurn(queue: Queue, job: Job, hasUngrouped: boolean): void {
   const { scope, nowMs, table, tables } = queue;
   if (!table.claimsFairly) return;

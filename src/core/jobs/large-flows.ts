@@ -12,8 +12,9 @@ import type { TaskOf } from "./records.ts";
 import { beyond, BOUND_LIMIT, counted, type JobResult, jobResult, refuse } from "./results.ts";
 import type { JobTable } from "./table.ts";
 
-// A flow that exceeds one command (rule J9). Its parts are stored apart from the jobs, and the last one commits it. The shard
-// then adds one part in each entry, and other job commands wait until it is done. So no command meets half a flow.
+// Adds a flow that is too large for one command, atomically (rule J9). The client stages it in parts, which are stored
+// outside the job queues, and the last part commits it. The shard then adds one part in each log entry. Other job
+// commands wait until all parts are added, so no command sees half a flow.
 
 type Flow = TaskOf<"flow">;
 
@@ -96,7 +97,7 @@ function noteQueuesAndParents(queue: Queue, { scope }: Flow, jobs: readonly NewJ
   return undefined;
 }
 
-/** Does one entry's work on the committed flow. @returns false if there is none */
+/** Runs one step of adding the committed flow. @returns false if no flow is being added */
 export function addFlowStep(table: JobTable): boolean {
   const { tasks, flowParts, flowNotes } = table.tables;
   const row = tasks.size === 0 ? undefined : tasks.first({ scope: 0, list: "urgent" });
@@ -124,7 +125,11 @@ export function addFlowStep(table: JobTable): boolean {
   return true;
 }
 
-/** Releases the parents that have only got children that had already completed. @returns whether it has seen all */
+/**
+ * Releases the parents whose children had all completed before the flow was added, up to one entry's work budget.
+ *
+ * @returns whether all parents have been checked
+ */
 function releaseParents(queues: Queues, { scope, wallMs }: Flow): boolean {
   const { table } = queues;
   for (const isSpent = table.budget(); !isSpent(); table.work++) {

@@ -6,7 +6,7 @@ import { CHILD_KINDS, childKind, id, JOB_STATES, jobState, ms, signed } from "./
 export const listSubject = union([
   variant({ type: "jobs", code: 0, fields: { states: list(jobState, 0, JOB_STATES.length) } }),
   variant({ type: "logs", code: 1, fields: { id } }),
-  // The lists begin behind the child whose `sequence` is `after`.
+  // The lists start after the child whose `sequence` is `after`.
   variant({ type: "children", code: 2, fields: { id, kinds: list(childKind, 0, CHILD_KINDS.length), after: ms } }),
   variant({ type: "schedulers", code: 3, fields: {} }),
 ]);
@@ -18,14 +18,14 @@ const place = struct({ score: varint, sequence: signed });
 const span = struct({ first: optional(place), last: optional(place) });
 export type Span = ValueOf<typeof span>;
 
-/** Where a listing goes on. The sender passes it back unchanged. */
+/** Where the next page of a listing resumes. The sender passes it back unchanged. */
 export const listCursor = struct({
   /** One for each list, unless nothing of that list is wanted. */
   spans: list(optional(span), 0, JOB_STATES.length),
-  /** The index of the list that is being read. After the last list, the listing catches up. */
+  /** The index of the list that is being read. Past the last list, the listing is in its catch-up phase. */
   list: varint,
   next: optional(place),
-  /** Rows that took their places after this arrival are left to the catching up. */
+  /** Rows inserted or moved after the table's arrival counter had this value are read in the catch-up phase. */
   arrival: varint,
   /** Jobs with a higher serial were added after the listing began. */
   serial: varint,

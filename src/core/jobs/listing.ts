@@ -5,11 +5,14 @@ import { noteBytes, type Queue } from "./queue.ts";
 import type { JobHead } from "./records.ts";
 import type { Range, Row, Rows } from "./store/rows.ts";
 
-// A listing that may take several answers (rule J8). The first answer turns ranks into places, which do not shift when
-// other rows come and go. The listing reads the rows that have kept their places since, and then catches up with the
-// others in the order of their arrival. A row that moves again arrives later, so it cannot get behind the cursor.
+// A paginated listing that misses no row, even if rows move between its pages (rule J8).
+//
+// The first page converts the requested ranks into places (score and sequence), which do not shift when other rows are
+// added or removed. The listing then has two phases. It first reads the rows that have not moved since it began. Then
+// it *catches up*: it reads the rows that have moved, in the order of their moves. A row that moves again goes to the
+// end of that order, so the cursor cannot skip it.
 
-/** An answer that catches up reads this many times more rows than a command moves, so that it gains on the writers. */
+/** A catch-up page reads this many times more rows than one command can move, so that it outpaces the writers. */
 const CATCH_UP_FACTOR = 8;
 
 interface Source {
@@ -34,7 +37,7 @@ export function readList(queue: Queue, query: QueryOf<"list">): AnswerOf<"list">
 
 function findSource(queue: Queue, subject: ListSubject): Source {
   const { tables } = queue;
-  // A job that does not exist has the empty scope 0.
+  // A job that does not exist gets scope 0, which has no logs or children.
   const scope = "id" in subject ? (queue.job(subject.id)?.head.serial ?? 0) : queue.scope;
   switch (subject.type) {
     case "jobs":
@@ -60,7 +63,7 @@ function findSpan(rows: Source["rows"], range: Range, { start, end, ascending }:
   return { first: first > 0 ? placeAt(first) : undefined, last: last < total - 1 ? placeAt(last) : undefined };
 }
 
-/** One answer. Its two readers return the next cursor, or undefined at the end of the listing. */
+/** Builds one answer. `readSettled` and `catchUp` return the next cursor, or undefined at the end of the listing. */
 class ListingPage {
   readonly items: ListItem[] = [];
   private bytes = 0;

@@ -52,20 +52,20 @@ interface Entrance {
   readonly ignoresPriority?: boolean;
 }
 
-/** Makes a job wait, without an event. */
+/** Puts a job in `waiting` or `prioritized`, without emitting an event. */
 export function line(queue: Queue, job: Job | Unplaced, entrance: Entrance, changes?: Changes): void {
   const priority = entrance.ignoresPriority ? 0 : (changes?.priority ?? job.head.priority);
   const score = priority + (job.head.group === undefined ? 0 : GROUPED);
   place(queue, job, { list: priority > 0 ? "prioritized" : "waiting", score, front: entrance.front }, changes);
 }
 
-/** Makes a job wait. */
+/** Puts a job in `waiting` or `prioritized`, and emits the event `waiting`. */
 export function enqueue(queue: Queue, job: Job | Unplaced, entrance: Entrance, changes?: Changes): void {
   line(queue, job, entrance, changes);
   queue.emit({ event: "waiting", jobId: job.id, prev: job.list });
 }
 
-/** The option `lifo` puts a job at the front. BullMQ ignores it if the job has a priority. */
+/** The option `lifo` puts a job at the front. BullMQ ignores the option if the job has a priority. */
 export function byOption(job: Job | Unplaced, lifo: boolean): Entrance {
   return { front: lifo && job.head.priority === 0 };
 }
@@ -75,13 +75,13 @@ export function delay(queue: Queue, job: Job | Unplaced, fromMs: number, delayMs
   queue.emit({ event: "delayed", jobId: job.id, delay: fromMs + delayMs });
 }
 
-/** Changes a job that keeps its place. */
+/** Changes a job's fields without changing its state or its position in the list. */
 export function update(queue: Queue, job: Job, changes: Changes): void {
   assertCurrent(queue, job);
   queue.tables.jobs.update(job, { ...job.head, ...changes });
 }
 
-/** Deletes a job with its logs and its links to children. `remove.ts` also tells its parent. */
+/** Deletes a job with its logs and its links to children. It does not update the job's parent; `remove.ts` does. */
 export function erase(queue: Queue, job: Job): void {
   const { table, tables, siblings } = queue;
   leave(queue, job);

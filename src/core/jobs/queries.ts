@@ -57,7 +57,7 @@ export const jobQuery = union([
   onQueue(1, "failures", { limit: upTo(MAX) }),
   // With `dueBeforeMs`, `delayed` counts only the jobs that are due before it.
   onQueue(2, "counts", { dueBeforeMs: optional(ms), priorities: list(priority, 0, MAX) }),
-  // `max` is the limit to judge the window by, in place of the queue's.
+  // `max`, if given, replaces the queue's rate limit in computing `limitedMs`.
   onQueue(3, "settings", { max: optional(varint) }),
   onQueue(4, "jobs", { ids: list(id, 0, MAX) }),
   onQueue(5, "state", { id }),
@@ -72,11 +72,11 @@ export const jobQuery = union([
   onQueue(10, "schedulers", { id: optional(id), ...rangeFields }),
   onQueue(11, "metrics", { state: finishedState }),
   onQueue(12, "clients", {}),
-  // What a move needs to know about jobs, and about a scheduler.
+  // What `moveJobs` needs to copy these jobs, and this scheduler, to another store.
   onQueue(48, "export", { ids: list(id, 0, MAX), scheduler: id }),
   // With `id`, the list has only that client.
   onQueue(33, "clientEntries", { id: optional(id) }),
-  // One step, which ends at the latest with `limit` matches. The answer has the list that `wanted` names.
+  // One step of a search, with at most `limit` matches. The answer fills only the list that `wanted` names.
   onQueue(96, "search", {
     filter: jobFilter,
     wanted: oneOf(["jobs", "places", "groups"]),
@@ -86,20 +86,22 @@ export const jobQuery = union([
   }),
   // One job, with the number of the queue's latest event.
   onQueue(97, "job", { id }),
-  // What a node needs to end the attempt that holds this token.
+  // For the JSON API: the job, if this token holds its lock. The node needs its options to complete or fail it.
   onQueue(98, "attempt", { id, token: id }),
-  // What a node does on behalf of a worker that polls it. `client` is the id of the worker's entry.
+  // For the JSON API: when the node must next recover stalled jobs, and renew a polling worker's registration. `client`
+  // is the id of that registration.
   onQueue(99, "upkeep", { client: id }),
 
-  // A client can wait for the next four: see `isEmpty`.
-  // Whether a claim at `wallMs` would find something to do, apart from the rate limit, which the claim reports.
+  // The next four queries can be long-polled: see `isEmpty`.
+  //
+  // Whether a claim at `wallMs` would find something to do. It ignores the rate limit, which the claim itself reports.
   // `knownDueMs` is the `nextDueMs` that the worker already waits for, or 0.
   onQueue(13, "work", { wallMs: ms, knownDueMs: varint }),
-  // As `work`, for a worker that claims shares.
+  // Like `work`, for a worker that uses `claimBatch`.
   onQueue(64, "backlog", { wallMs: ms }),
   // The events with numbers above `after`. Without it, the answer only has `last`.
   onQueue(14, "events", { after: optional(varint) }),
-  // The active jobs that were cancelled with a number above `after`. Begin with 0.
+  // The cancellations of active jobs, numbered above `after`. The first query passes 0.
   onQueue(15, "cancellations", { after: varint }),
 ]);
 
@@ -161,7 +163,10 @@ export const jobAnswer = union([
   answer(3, "settings", {
     meta: list(struct({ name: string, value: string })),
     isMaxed: flag,
-    /** getRateLimitTtl: the ms left of a window that is used up, or 0. Without any `max`, of any window, or −2. */
+    /**
+     * BullMQ's getRateLimitTtl. With a `max`, it is the ms left in the window if the limit is reached, or 0. Without
+     * one, it is the ms left in any open window, or −2.
+     */
     limitedMs: signed,
   }),
   // In the order of `ids`. If the list is shorter, ask again for the rest.
@@ -172,7 +177,7 @@ export const jobAnswer = union([
   answer(7, "logs", { rows: list(blob), ...pageFields }),
   // `value` is the return value of a processed child, or the reason of an ignored one.
   answer(8, "children", { children: list(struct({ key: jobKey, value: optional(blob) })), ...pageFields }),
-  // With a cursor, the sender asks again with it. A later item replaces an earlier one with its id.
+  // If `cursor` is set, the sender repeats the query with it. A later item replaces an earlier one with the same id.
   answer(32, "list", { items: list(listItem), totals: list(varint), cursor: optional(listCursor) }),
   answer(9, "deduplication", { jobId: optional(string) }),
   answer(10, "schedulers", { schedulers: list(scheduler), ...pageFields }),
@@ -184,10 +189,10 @@ export const jobAnswer = union([
   answer(13, "work", { isReady: flag, nextDueMs: varint, isSooner: flag }),
   // `jobs` counts those that wait or are due, even if a pause or a limit holds them back.
   answer(64, "backlog", { isReady: flag, nextDueMs: varint, jobs: varint }),
-  // The numbers rise with gaps. `last` is the next `after`.
+  // Event numbers increase but are not consecutive. Pass `last` as the next query's `after`.
   answer(14, "events", { events: list(struct({ number: varint, event: jobEvent })), last: varint }),
   answer(15, "cancellations", { jobs: list(struct({ id, token: id, reason: string })), last: varint }),
-  // The list is as in `jobs`. `latestJobId` is set if the scheduler exists.
+  // `jobs` is ordered and truncated as in the answer `jobs`. `latestJobId` is set if the scheduler exists.
   answer(48, "export", { jobs: list(optional(exportedJob)), lastId: varint, latestJobId: optional(string) }),
   // `spared` counts the `places` that cannot be removed. With a cursor, the sender asks again with it.
   answer(96, "search", {
@@ -202,7 +207,8 @@ export const jobAnswer = union([
   answer(97, "job", { job: optional(foundJob), lastEvent: varint }),
   // The job's data is left out. `cancellation` is the reason of a pending one.
   answer(98, "attempt", { job: optional(jobView), cancellation: optional(string) }),
-  // `stallsInMs` is the time until `recoverStalled` would find a job, and `listedMs` what is left of the entry.
+  // `stallsInMs` is the time until `recoverStalled` would find a job. `listedMs` is the time until the worker's
+  // registration expires.
   answer(99, "upkeep", { stallsInMs: optional(varint), listedMs: varint }),
 ]);
 
@@ -211,7 +217,10 @@ export type JobAnswer = ValueOf<typeof jobAnswer>;
 export type QueryOf<Type extends JobQuery["type"]> = Extract<JobQuery, { type: Type }>;
 export type AnswerOf<Type extends JobAnswer["type"]> = Extract<JobAnswer, { type: Type }>;
 
-/** Whether a client that waits goes on waiting. Only an entry that touches the queue can change that. */
+/**
+ * Whether the answer has nothing new, so that a long poll keeps waiting. Only a log entry that touches the queue can
+ * change that.
+ */
 export function isEmpty(given: JobAnswer): boolean {
   if (given.type === "work") return !given.isReady && !given.isSooner;
   if (given.type === "backlog") return !given.isReady;

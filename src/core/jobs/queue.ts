@@ -7,14 +7,14 @@ import type { JobLimits, JobTable, Tables } from "./table.ts";
 
 /** BullMQ's default for `opts.maxLenEvents`. */
 const DEFAULT_EVENTS = 10_000;
-/** Redis trims only whole blocks of 100 events, and listeners rely on that under a smaller bound. */
+/** Redis trims only whole blocks of 100 events, so BullMQ's listeners rely on that many even under a lower limit. */
 const MIN_EVENTS = 100;
 /** Reading or writing this many bytes counts as much work as a job. */
 const BYTES_PER_WORK = 4096;
 
 export const NO_WINDOW: Window = { openedMs: 0, endsMs: 0, count: 0 };
 
-/** No row but a queue's own is ever in scope 0, so a queue that does not exist appears empty. */
+/** The head of a queue that does not exist. Its scope is 0, which holds no jobs, so the queue appears empty. */
 const MISSING: QueueHead = {
   serial: 0,
   lastId: 0,
@@ -91,7 +91,7 @@ export class Queue {
     return this.head.serial;
   }
 
-  /** The scope of the listed workers and listeners, which outlive their queue. */
+  /** The scope of the registered workers and listeners. They stay registered after their queue is deleted. */
   get clientScope(): number {
     return this.scope || (this.table.task("litter", this.clientsTaskId)?.scope ?? 0);
   }
@@ -163,7 +163,9 @@ export class Queue {
     return job;
   }
 
-  /** Counts the reading or writing of a value. A short command can make the table copy a long one. */
+  /**
+   * Charges the bytes to the entry's work budget, because even a small command can make the table copy a large value.
+   */
   countWork(bytes: number): void {
     this.table.work += 1 + Math.floor(bytes / BYTES_PER_WORK);
   }
@@ -182,7 +184,10 @@ export class Queue {
     return this.exists ? this.tables.events.append(this.scope, event, Math.max(keep, MIN_EVENTS)) : 0;
   }
 
-  /** Deletes some expired deduplication ids, idle groups and clients. No timer does that, so readers ignore the rest. */
+  /**
+   * Deletes one batch each of expired deduplication ids, idle groups and clients. No timer deletes them, so expired
+   * rows can remain, and readers must check the expiry themselves.
+   */
   deleteExpired(): void {
     const { scope, nowMs: maxScore, table } = this;
     const limit = this.limits.maxJobsPerStep;

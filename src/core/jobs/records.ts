@@ -33,7 +33,10 @@ const firstQueueHead = struct({
 const laterTotals = struct({ added: varint, retried: varint });
 export type QueueHead = ValueOf<typeof firstQueueHead> & ValueOf<typeof laterTotals>;
 
-/** A head ends its row's value. Totals of 0 are left out, so that a row below their level has the released format. */
+/**
+ * The head is the last part of a row's value, so trailing fields can be optional. Totals of 0 are omitted, which keeps
+ * the format that older releases wrote as long as the shard lacks `capability.history`.
+ */
 export const queueHead: Field<QueueHead> = {
   write(writer, head) {
     firstQueueHead.write(writer, head);
@@ -94,9 +97,9 @@ export const schedulerHead = struct({
 
 export const metricsHead = struct({ count: varint, previousMs: varint, previousCount: varint });
 
-/** Work that outlasts the command that began it. */
+/** Work that the shard continues by itself, in later log entries than the command that began it. */
 export const maintenanceTask = union([
-  // Rows whose job, queue or flow is gone.
+  // Deletes the rows of a scope whose job, queue or flow is gone.
   variant({ type: "litter", code: 0, fields: { scope: varint } }),
   // A flow that is sent in parts. `scope` has its parts and notes, and the last four fields count what has arrived.
   variant({
@@ -113,7 +116,7 @@ export const maintenanceTask = union([
       bytes: varint,
     },
   }),
-  // The removal of the descendants of `root` has stopped `at` the job with this `serial`.
+  // The bookmark of a tree removal under `root`. It resumes at the job `at`, if that job still has this `serial`.
   variant({
     type: "removal",
     code: 2,
@@ -127,9 +130,11 @@ export const maintenanceTask = union([
       minSequence: varint,
     },
   }),
-  // No lock has ended since `sinceMs`, because of large flows. The latest of them was committed at `committedMs`.
+  // The locks' grace period (`lock-grace.ts`), which began at `sinceMs`. The latest large flow was committed at
+  // `committedMs`.
   variant({ type: "grace", code: 3, fields: { sinceMs: varint, committedMs: varint } }),
-  // A queue at its bound keeps finished jobs for `keepMs`. The wall time was `wallMs` at the lease time `atMs`. Needs `capability.jobBounds`.
+  // Removes a full queue's finished jobs once they are older than `keepMs` (`expiry.ts`). The wall time was `wallMs` at
+  // the lease time `atMs`. Needs `capability.jobBounds`.
   variant({
     type: "expiry",
     code: 4,

@@ -54,7 +54,10 @@ export function retain(queue: Queue, { state, wallMs, keepMs, keepLimit, keepCou
     for (let left = queue.count(state) - keepCount; left > 0 && drop(queue.first(state));) left -= 1;
 }
 
-/** Whether a job is the one that its scheduler waits for. The scheduler would end without it. */
+/**
+ * Whether the job is its scheduler's next iteration. Removing it would stop the scheduler, since only the worker that
+ * takes it adds the iteration after it.
+ */
 export function isSchedulersNext(queue: Queue, { id, head }: Job): boolean {
   return head.scheduler !== undefined && queue.tables.schedulers.get(queue.scope, head.scheduler)?.head.jobId === id;
 }
@@ -73,7 +76,7 @@ export function removalFault(queue: Queue, job: Job): RefusalReason | undefined 
   return isLocked(queue, job) ? "locked" : undefined;
 }
 
-/** With `capability.jobMaintenance`, it removes only single jobs, and `tree-removal.ts` removes descendants. */
+/** With `capability.jobMaintenance`, this handles only single jobs, and `tree-removal.ts` removes descendants. */
 export function remove(queue: Queue, { id, what }: CommandOf<"remove">): JobResult {
   const job = queue.job(id);
   if (job === undefined) return { type: "ids", ids: [], more: false };
@@ -89,7 +92,7 @@ export function remove(queue: Queue, { id, what }: CommandOf<"remove">): JobResu
   return { type: "ids", ids: [], more: plan.more };
 }
 
-/** It reads the job again, because the removal of its children may have moved it. */
+/** Takes a key and reads the job again, because the removal of its children may have moved it. */
 export function removeOne(from: Queue, key: JobKey): void {
   const found = locate(from, key);
   if (found === undefined) return;
@@ -109,11 +112,12 @@ export interface Link {
 }
 
 /**
- * Lists the descendants that one entry removes, each before its parent, so that the next entry finds the rest (rule
- * J5). A parent's unprocessed children come last: it would be released with the last of them.
+ * Lists the descendants that one log entry removes. Children come before their parent, so the next entry can still
+ * reach the rest from the root (rule J5). A parent's unprocessed children come last, because removing the last of them
+ * releases the parent.
  *
- * @param isWhole if not, it lists only unprocessed children, and passes over the locked and the failed ones
- * @returns undefined if it meets a locked job that it may not pass over
+ * @param isWhole if false, lists only unprocessed children, and skips the locked and the failed ones
+ * @returns undefined if it finds a locked job that it may not skip
  */
 function planRemoval(root: Located, isWhole: boolean): { links: Link[]; more: boolean } | undefined {
   const { tables, limits } = root.queue;
@@ -123,7 +127,8 @@ function planRemoval(root: Located, isWhole: boolean): { links: Link[]; more: bo
   for (let step = path.at(-1); step !== undefined; step = path.at(-1)) {
     const { parent } = step;
     const [row] = tables.children.range({ scope: parent.job.head.serial, list }, { offset: step.offset++, limit: 1 });
-    // A parent whose children are all listed goes with them, unless the chain of such parents is too long.
+    // A parent whose children are all listed is removed in the same step, so the limit is doubled for it. Only a very
+    // long chain of such parents reaches that limit.
     if (links.length >= (row === undefined ? 2 : 1) * limits.maxJobsPerStep) return { links, more: true };
     if (row === undefined) {
       if (step.link !== undefined) links.push(step.link);

@@ -40,7 +40,10 @@ const jobLimit = oneOf([
 ]);
 export type JobLimit = ValueOf<typeof jobLimit>;
 
-/** How a job queue at its bound refuses. Released clients could not decode a limit of its own. */
+/**
+ * The limit that a job queue reports when it reaches its own size limit. It reuses the name of the shard's limit,
+ * because released clients could not decode a new name.
+ */
 export const BOUND_LIMIT: JobLimit = "maxKeptJobBytes";
 
 const refused = variant({ type: "refused", code: 0, fields: { reason: refusalReason } });
@@ -52,7 +55,7 @@ export const jobResult = union([
   variant({ type: "count", code: 2, fields: { count: varint } }),
   // With `more`, the sender repeats the command.
   variant({ type: "ids", code: 3, fields: { ids: list(string), more: flag } }),
-  // For each job: its id, the id of the job that it duplicates, or why its parent cannot have it.
+  // For each job: its id, the id of the job that it duplicates, or why it could not be attached to its parent.
   variant({
     type: "added",
     code: 4,
@@ -81,7 +84,7 @@ export const jobResult = union([
       limitedMs: varint,
       /** Another claim would find something to do, apart from the rate limit. */
       hasMore: flag,
-      /** The queue lists other workers, for which the claim has left jobs. */
+      /** Other workers are registered on the queue, so the claim took only this worker's fraction of the jobs. */
       isDivided: flag,
     },
   }),

@@ -7,9 +7,10 @@ import type { Job } from "./records.ts";
 import { discard } from "./remove.ts";
 import { beyond, BOUND_LIMIT, counted, type JobResult, refuse } from "./results.ts";
 
-// A scheduler has one next job. The worker that takes it asks for the one after it, so nothing here has a timer.
+// A scheduler has one pending job at a time. The worker that claims that job sends `advanceScheduler` to add the
+// following one, so schedulers need no timer.
 
-/** How many later times a new job tries if its id is taken. */
+/** A scheduled job's id contains its due time. If that id is taken, this many later times are tried. */
 const MAX_SLOTS = 32;
 
 type Iteration = CommandOf<"setScheduler"> | CommandOf<"advanceScheduler">;
@@ -23,7 +24,8 @@ export function setScheduler(queue: Queue, command: CommandOf<"setScheduler">): 
   if (old === undefined && schedulers.count({ scope: queue.scope }) >= queue.limits.maxJobSchedulers) {
     return beyond("maxJobSchedulers");
   }
-  // Applications set their schedulers at each start, which a full shard must not prevent.
+  // Only a new scheduler is refused: applications set their schedulers again at each start, which must work even when
+  // the queue or shard is full.
   if (old === undefined && queue.isFull) return beyond(BOUND_LIMIT);
   const refusal = queue.table.lacksRoom({ jobs: 1, records: 1, bytes: 2 * bytes }, old !== undefined);
   if (refusal !== undefined) return refusal;
@@ -43,7 +45,8 @@ export function setScheduler(queue: Queue, command: CommandOf<"setScheduler">): 
     if (everyMs === undefined && replaced === undefined) return refuse("schedulerCollision");
     if (tries > MAX_SLOTS) return refuse("schedulerSlotsBusy");
     if (everyMs !== undefined) nextMs = Math.min(nextMs + everyMs, MAX_MS);
-    // A pattern's instant is taken if its job was promoted. Redis overwrites that job. Here the new one gets another id.
+    // With a cron pattern, the id is taken if the job for that time was promoted early. BullMQ on Redis overwrites that
+    // job, but here the new job gets a different id.
     jobId = iterationId(id, everyMs === undefined ? nextMs + tries : nextMs);
   }
 
@@ -66,7 +69,7 @@ function iterationId(scheduler: string, dueMs: number): string {
   return `repeat:${scheduler}:${dueMs}`;
 }
 
-/** BullMQ leaves the waiting job of a paused queue beside the new one, and its tests insist on that. */
+/** In a paused queue, BullMQ keeps the scheduler's old waiting job as well as the new one, and its tests check that. */
 function isReplaceable(queue: Queue, { list }: Job): boolean {
   return list === "delayed" || list === "prioritized" || (list === "waiting" && !queue.head.isPaused);
 }

@@ -19,11 +19,14 @@ const position = union([
     code: 0,
     fields: { index: upTo(JOB_STATES.length), next: optional(struct({ score: varint, sequence: signed })) },
   }),
-  // The pages up to `after` are done. So are the jobs up to `serial` in the page `partial`, where 0 is the open page.
+  // A forward scan by page. The pages with ids up to `after` are done, and so are the jobs with serials up to `serial`
+  // in the page `partial`. Page id 0 means the open page.
   variant({ type: "page", code: 1, fields: { after: varint, partial: varint, serial: varint } }),
-  // `newest` was the latest sealed page at the first step. The page `current` is next, where 0 is the one that was open
-  // then, and its jobs from `serial` on are done. `rest` counts its other matches, and `left` the sealed pages that were
-  // still to be read.
+  // A backward scan by page.
+  // - `newest` is the latest page that was sealed at the first step.
+  // - `current` is the page to read next, where 0 means the page that was open at the first step. Its jobs with serials
+  //   from `serial` on are done, and `rest` counts its remaining matches.
+  // - `left` counts the sealed pages still to be read. If the next step finds fewer, one was compacted: `hasLostPage`.
   variant({
     type: "pageBack",
     code: 2,
@@ -40,7 +43,7 @@ const position = union([
 ]);
 export type SearchPosition = ValueOf<typeof position>;
 
-/** Where a search goes on, on any replica. `arrival` is the table's `sequence` at the first step. */
+/** Where a search resumes, valid on any replica. `arrival` is the table's `sequence` at the first step. */
 export const searchCursor = struct({ arrival: varint, position });
 export type SearchCursor = ValueOf<typeof searchCursor>;
 
@@ -48,7 +51,7 @@ export type SearchCursor = ValueOf<typeof searchCursor>;
 export const foundJob = struct({ view: jobView, score: varint });
 export type FoundJob = ValueOf<typeof foundJob>;
 
-/** The times are those of the jobs that have failed for good. */
+/** `firstMs` and `lastMs` cover only the jobs in the state `failed`, not those that will be retried. */
 export const failureGroup = struct({
   error: string,
   count: varint,

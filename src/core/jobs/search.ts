@@ -2,13 +2,13 @@
  * One step of a search (rule J11). It reads the jobs in one of two orders:
  *
  * - By list, if the filter needs only the jobs' heads. That is the order in which people expect a listing.
- * - By page, if it reads their names or data. Delays and priorities scatter a list over the pages, so that list order
- *   would load a page for each job. A job keeps its page when its state changes, and a compaction moves it to a later
- *   page. So this order may repeat a job, but misses none.
+ * - By storage page, if the filter needs their names or data. Delays and priorities scatter a list over the pages, so
+ *   list order would load a page for each job. A job keeps its page when its state changes, and a compaction only moves
+ *   it to a later page. So this order may repeat a job, but misses none.
  *
- * To find the newest first, it reads the pages backwards. A compaction then moves jobs to where the search has already
- * been. So if a page has gone before its turn, the search ends with a forward pass over the pages that are newer than
- * its start.
+ * To find the newest jobs first, it reads the pages backwards. A compaction can then move jobs into pages that the
+ * search has already passed. So if a page disappears before it is read, the search ends with a forward pass over the
+ * pages written since it began.
  */
 import { limits } from "../kernel/limits.ts";
 import { decode } from "../machine/variants.ts";
@@ -32,7 +32,9 @@ class SearchStep {
   private readonly matcher: Matcher;
   private readonly readsBody: boolean;
   private readonly arrival: number;
-  /** Jobs that took their place after this arrival are left out. Otherwise a retried job could match again. */
+  /**
+   * Jobs added or moved after this arrival are skipped. Otherwise a job that a bulk action retried could match again.
+   */
   private readonly latestArrival: number;
   private readonly jobs: FoundJob[] = [];
   private readonly places: JobPlace[] = [];
@@ -90,7 +92,7 @@ class SearchStep {
     };
   }
 
-  /** The job whose id is the condition `anywhere` comes first. The scan leaves it out. */
+  /** If the search text `anywhere` is a job's id, that job is the first result. The scan then skips it. */
   private takeJobWithId(id: string | undefined): void {
     const job = id === undefined ? undefined : this.queue.job(id);
     if (job !== undefined && this.query.filter.states.includes(job.list) && this.matches(job)) this.take(job);
@@ -121,7 +123,7 @@ class SearchStep {
     for (const { id, rows, count } of this.matchesByPage([...later, 0])) {
       const doneSerial = id === from.partial ? from.serial : 0;
       if (doneSerial === 0) this.scanned += count;
-      // Offsets in the open page can change between two steps, and serials cannot.
+      // Resume by serial, because a job's offset in the open page can change between two steps.
       const left = rows.filter((job) => job.head.serial > doneSerial).sort((a, b) => a.head.serial - b.head.serial);
       for (const job of left) {
         if (this.isFull) return { type: "page", after, partial: id, serial: job.head.serial - 1 };
@@ -146,7 +148,7 @@ class SearchStep {
       return { type: "pageBack", newest, current, serial, rest, left: pagesUpTo(current).length, hasLostPage };
     };
     const ownIds = from.current === 0 ? [wasOpen, ...sealed] : sealed;
-    /** Until the step has seen them, it must assume that these matches have moved. */
+    /** Matches that the last step left unread in its page. Unless they are found again, a compaction has moved them. */
     let missing = from.rest;
     for (const { id, rows, count } of this.matchesByPage(ownIds)) {
       const current = id === wasOpen ? 0 : id;
@@ -206,7 +208,7 @@ class SearchStep {
     const { name, data } = decode(jobBody, body);
     if (name !== (this.query.filter.name ?? name) || !matcher.matchesData(data)) return false;
     if (isNamed || matcher.occursInData(data) || matcher.occursInName(name)) return true;
-    // A completed job has overcome its error.
+    // A completed job may still carry the error of an earlier attempt, which must not match.
     const reason = state === "completed" ? undefined : job().head.failedReason;
     return matcher.occursInReason(reason && textOf(reason));
   };

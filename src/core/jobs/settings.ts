@@ -5,11 +5,12 @@ import { MAX_MS } from "./fields.ts";
 import { NO_WINDOW, type Queue } from "./queue.ts";
 import { beyond, counted, type JobResult } from "./results.ts";
 
-// The commands that concern a queue and none of its jobs. `execute` has checked that a missing queue fits.
+// The commands on a queue itself, as opposed to its jobs. For those that create a missing queue, `execute` has already
+// checked `maxJobQueues`.
 
 export function setMeta(queue: Queue, { fields }: Pick<CommandOf<"setMeta">, "fields">): JobResult {
   const { meta } = queue.tables;
-  // A queue can always be paused, because only a paused queue can be obliterated.
+  // `paused` is exempt from the limit on fields, because a queue must be paused before it can be obliterated.
   const added = fields.filter(
     ({ name, value }) => value !== undefined && name !== "paused" && !meta.get(queue.scope, name),
   );

@@ -1,4 +1,4 @@
-/** The figures of whole job queues. */
+/** Summaries and statistics of job queues. */
 import { limits } from "../kernel/limits.ts";
 import { JOB_STATES, type JobState, splitQueueKey } from "./fields.ts";
 import { GROUPED } from "./moves.ts";

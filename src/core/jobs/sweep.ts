@@ -8,7 +8,7 @@ import type { Job } from "./records.ts";
 import { discard, isSchedulersNext, removalFault, removeOne } from "./remove.ts";
 import { counted, type JobResult, refuse } from "./results.ts";
 
-// The commands for many jobs. Each does one entry's work and tells its sender to go on (rule J5).
+// Bulk commands. Each does at most one log entry's work, and its result tells the sender whether to continue (rule J5).
 
 const BEFORE_ALL = -(2 ** 52);
 
@@ -27,7 +27,7 @@ export function sweep(queue: Queue, command: CommandOf<"sweep">): JobResult {
       return { type: "swept", ids, cursor: { key, order, lastOrder, count: Math.min(before + ids.length, MAX_MS) } };
     const job = queue.visit(jobs.first({ scope: queue.scope, list, minScore: key, minSequence: order, maxScore }));
     if (job === undefined) break;
-    // Jobs of one score are sorted by arrival, so the first job that is newer than the sweep ends that score.
+    // Jobs with equal scores are sorted by arrival, so after one that arrived during the sweep, skip to the next score.
     // Otherwise a sweep could follow a busy producer indefinitely.
     const isNewer = job.sequence > lastOrder;
     key = isNewer ? job.score + 1 : job.score;
@@ -76,7 +76,7 @@ export function actOnMatches(queue: Queue, { action, places }: CommandOf<"actOnM
   return counted(count);
 }
 
-/** Parents come last, so that those with children in this queue go with them. */
+/** Waiting parents come last, because removing their last child in this queue removes them too. */
 const OBLITERATION_ORDER = [...JOB_STATES.filter((state) => state !== "waiting-children"), "waiting-children"] as const;
 
 export function obliterate(queue: Queue, { force }: CommandOf<"obliterate">): JobResult {

@@ -1,3 +1,35 @@
+/*
+ * The job table: the part of a shard's state machine that stores BullMQ's job queues. It does what BullMQ's Lua scripts
+ * do in Redis. See docs/internals/jobs.md for the design, and rules J1–J13 for the invariants.
+ *
+ * Changes are commands (`commands.ts`), which `execute.ts` applies on every replica. Reads are queries (`queries.ts`),
+ * which `answer.ts` serves. In a job's usual life, `add.ts` stores it, `claim.ts` locks it for a worker, and
+ * `active.ts` finishes it, or recovers it if the lock expires. Every change of state goes through `moves.ts`. Handlers
+ * reach the rows through a `Queue` (`queue.ts`), which lives for one command or query. This file declares the tables,
+ * `records.ts` defines their rows, and `store/` keeps them in pages.
+ *
+ * Storage terms:
+ * - A *row* is identified by a *scope* and an id. The scope is the number of the row's owner, such as a queue or a job.
+ *   Each owner takes its number, its *serial*, from one counter. Scope 0 holds the rows without an owner.
+ * - A row is in one *list* of its scope, sorted by *score* and then by *sequence*. The table's *arrival* counter rises
+ *   whenever a row is inserted or moved, and the row's sequence is that count, negated if it went to the front. List,
+ *   score and sequence together are the row's *place*.
+ * - A row's *head* has its small fields that change often. Its *body* has the large data that rarely changes.
+ *
+ * Job terms:
+ * - A *claim* takes waiting jobs and locks each with a worker's *token*. A job *stalls* if its lock expires.
+ * - A *flow* is a tree of jobs in which parents wait for their children. A parent has a *link* row for each child, and
+ *   is *released* when it stops waiting for them (`flows.ts`, `large-flows.ts`).
+ * - A *group* is a set of a queue's jobs with its own limits. Groups are served round-robin (`groups.ts`).
+ * - A *window* is the fixed window of a rate limit (`windows.ts`).
+ * - A queue's *bound* is its size limit in bytes (rule J10).
+ * - *Lease time* (`nowMs`) is the replicated clock, which times locks and rate limits. *Wall time* (`wallMs`) is the
+ *   time of day on the command's sender, which times delays.
+ *
+ * One log entry may do only a bounded amount of work, its *budget* (rule J5). Longer work is split into *steps*: either
+ * the sender repeats its command, or the shard stores a *maintenance task* and continues by itself (`maintenance.ts`).
+ */
+
 import { assert } from "../kernel/assert.ts";
 import { capability, supports } from "../kernel/feature-level.ts";
 import type { limits } from "../kernel/limits.ts";
@@ -47,11 +79,11 @@ function declareTables(store: JobStore) {
     meta: store.table(string, ["all"]),
     /** A job's list is its state. `moves.ts` says what its score is. */
     jobs: store.table(jobHead, JOB_STATES).weighScopes(),
-    /** In the scope of a job. The body is the row. */
+    /** In the scope of a job. The body is the text of one log line. */
     logs: store.table(noHead, ["all"]),
     /** In the scope of a parent, by `QUEUE:ID`. The body is the child's return value or reason. */
     children: store.table(noHead, CHILD_KINDS),
-    /** The head is the id of the job that holds the deduplication id, and the score is when that ends. */
+    /** By deduplication id. The head is the id of the job that holds it, and the score is its expiry in lease time. */
     deduplications: store.table(string, ["all"]),
     /** By deduplication id: the job that is added when the active one finishes. */
     successors: store.table(newJob, ["all"]),
@@ -63,12 +95,15 @@ function declareTables(store: JobStore) {
     lines: store.table(noHead, ["all"]),
     /** By the id of an active job. The score is the cancellation's number. */
     cancellations: store.table(struct({ token: string, reason: string }), ["all"]),
-    /** By finished state. The body has the points. */
+    /** One row for `completed` and one for `failed`. The body has the number of finished jobs in each minute. */
     metrics: store.table(metricsHead, ["all"]),
-    /** The head is the client's name, and the score is when it leaves the list. */
+    /** Connected workers and event listeners. The head is the client's name, and the score is the row's expiry. */
     clients: store.table(string, ["all"]),
     events: store.events(jobEvent),
-    /** In scope 0. An urgent maintenance task comes before every command. The score is the lease time at which it is due. */
+    /**
+     * In scope 0. An `urgent` maintenance task must finish before any command runs. The score is the lease time at
+     * which the task is due.
+     */
     tasks: store.table(maintenanceTask, ["urgent", "timed"], capability.jobMaintenance),
     /** In the scope of a flow, by index. The body has the part's jobs, and then the result of adding them. */
     flowParts: store.table(noHead, ["jobs", "result"], capability.jobMaintenance),
@@ -88,7 +123,7 @@ export class JobTable {
   readonly tables: Tables;
   /** Grows with each job that a command visits. It is not part of the state: only differences have a meaning. */
   work = 0;
-  /** The `PREFIX:QUEUE` of each queue that a command may have changed. The host clears it. */
+  /** The `PREFIX:QUEUE` of each queue that a command may have changed. The table's owner reads and clears the set. */
   readonly touched = new Set<string>();
 
   constructor(readonly deps: JobTableDependencies) {
@@ -96,12 +131,12 @@ export class JobTable {
     this.tables = declareTables(this.store);
   }
 
-  /** Below this level, every command must do exactly what it did in 0.3.0 (rule R7). */
+  /** While this is false, every command must do exactly what it did in release 0.3.0 (rule R7). */
   get runsMaintenance(): boolean {
     return supports(this.deps.featureLevel, capability.jobMaintenance);
   }
 
-  /** Below this level, every command must do exactly what it did in 0.4.0. */
+  /** While this is false, every command must do exactly what it did in release 0.4.0. */
   get claimsFairly(): boolean {
     return supports(this.deps.featureLevel, capability.fairClaims);
   }
@@ -128,7 +163,10 @@ export class JobTable {
     this.scheduleTask(`litter:${scope}`, { type: "litter", scope }, 0);
   }
 
-  /** The largest share that the shard uses of its limits on jobs, records and bytes, or a job queue of its bound. */
+  /**
+   * How full the table is: the highest used fraction of the shard's limits on jobs, records and bytes, and of any job
+   * queue's size limit.
+   */
   get fill(): number {
     const { maxJobs, maxJobRecords, maxKeptJobBytes } = this.deps.limits;
     const { jobs } = this.tables;
@@ -143,8 +181,8 @@ export class JobTable {
 
   /**
    * Prepares the state of a backup for a new cluster: job ids and event numbers continue above `number`. Otherwise a
-   * listener would miss events, and would take a new job's result for that of a lost one. The old events are dropped,
-   * because a ring's numbers have no jumps.
+   * listener would miss events, and would mistake a new job's result for that of a lost job with the same id. The old
+   * events are dropped, because differences between event numbers measure bytes, so the numbers must not jump.
    */
   skipNumbersTo(number: number): void {
     const { queues, events } = this.tables;

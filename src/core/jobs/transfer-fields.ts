@@ -5,7 +5,7 @@ import { childKind, id, jobGroup, jobKey, jobView, MAX_MS, ms, newJob, scheduler
 
 // The parts of the command `transfer` and the query `export`, with which `moveJobs` copies jobs between stores.
 
-/** A view has no bounds of its own, because the table otherwise only writes views. */
+/** `jobView` checks no limits, because it is normally only output. Here it is a client's input, so it needs checks. */
 const arrivingJob = checked(
   jobView,
   (job) =>

@@ -9,8 +9,9 @@ import { type Link, releaseOrphaned, remove, removalFault, removeOne } from "./r
 import { type JobResult, refuse } from "./results.ts";
 import type { JobTable } from "./table.ts";
 
-// Removes a job's descendants, each before its parent (rule J5). A step visits a bounded number of jobs, and leaves a
-// bookmark at the job where it stopped. The next step needs no more than that, because each job names its parent.
+// Removes a job's descendants, children before their parent (rule J5). One step walks a bounded number of jobs, and
+// stores a *bookmark* at the job where it stopped. The next step resumes there, and needs no saved stack because each
+// job names its parent.
 
 type Bookmark = TaskOf<"removal">;
 
@@ -18,9 +19,9 @@ type Bookmark = TaskOf<"removal">;
 interface Visit {
   readonly at: Located;
   readonly depth: number;
-  /** The links with a lower sequence were passed in earlier steps. */
+  /** Earlier steps have already visited the links with a lower sequence. */
   readonly minSequence: number;
-  /** The link by which the walk came up to this job. */
+  /** The id of the link to the child from which the walk returned to this job, so that it is not visited again. */
   readonly passed?: string;
   offset: number;
 }
@@ -31,7 +32,10 @@ export function removeTree(queue: Queue, command: CommandOf<"remove">): JobResul
   return step({ queue, job }, command.what === "tree", queue.limits.maxJobStepGapMs);
 }
 
-/** Takes over from a sender that has given up. Otherwise the bookmarked job could wait without any child. */
+/**
+ * Continues a removal whose sender has stopped repeating the command. Otherwise the bookmarked job could stay in
+ * `waiting-children` with no children left.
+ */
 export function resumeRemoval(table: JobTable, id: string, bookmark: Bookmark): void {
   const queues = new Queues(table, bookmark.prefix, table.deps.nowMs);
   const queue = queues.open(bookmark.root.queue);
@@ -44,7 +48,7 @@ export function resumeRemoval(table: JobTable, id: string, bookmark: Bookmark): 
   queues.save();
 }
 
-/** @param waitMs how long the shard leaves the next step to the sender */
+/** @param waitMs how long the shard waits for the sender's next step before it continues by itself */
 function step(root: Located, isWhole: boolean, waitMs: number): JobResult {
   const { queue, job } = root;
   const id = bookmarkId(root, isWhole);
@@ -90,11 +94,14 @@ function toKey({ queue, job }: Located): JobKey {
   return { queue: queue.name, id: job.id };
 }
 
-/** Lists what one step removes. It changes nothing, so a small tree with a locked job stays whole. */
+/**
+ * Lists what one step will remove, without changing anything. If it finds a locked job in a tree that fits in one step,
+ * the removal is thus refused before any job is deleted.
+ */
 class Walk {
   readonly links: Link[] = [];
 
-  /** @param isWhole if not, it reads only unprocessed children, and passes over the locked and the failed ones */
+  /** @param isWhole if false, reads only unprocessed children, and skips the locked and the failed ones */
   constructor(
     private readonly root: Located,
     private readonly isWhole: boolean,
@@ -116,7 +123,7 @@ class Walk {
         { offset: visit.offset++, limit: 1 },
       );
       if (row === undefined && this.isRoot(at)) return undefined;
-      // A whole removal leaves no link behind, so it goes on with the first.
+      // Removing a whole tree deletes every visited link, so the next step starts at the first remaining one.
       if (isSpent()) return { ...visit, minSequence: isWhole ? 0 : (row?.sequence ?? tables.children.sequence + 1) };
       if (row === undefined) {
         const above = ancestors.pop() ?? this.ascend(visit);
@@ -137,7 +144,7 @@ class Walk {
     }
   }
 
-  /** The walk also returns here if the tree has changed around its bookmark. */
+  /** The walk also restarts at the root if the tree has changed so that its bookmark is no longer valid. */
   private start(): Visit {
     return { at: this.root, depth: 0, minSequence: 0, offset: 0 };
   }

@@ -12,7 +12,7 @@ export function withStart(window: Window, durationMs: number, nowMs: number): Wi
   return { ...window, count: Math.min(window.count + 1, Number.MAX_SAFE_INTEGER) };
 }
 
-/** Takes back a start, unless an earlier window counted it. */
+/** Undoes `withStart` for a job that never ran, unless the job was counted in an earlier window. */
 export function withoutStart(window: Window, startedMs: number): Window {
   return startedMs < window.openedMs ? window : { ...window, count: Math.max(0, window.count - 1) };
 }

@@ -4,9 +4,9 @@
 const SEGMENT_BITS = 10;
 const SEGMENT_MASK = (1 << SEGMENT_BITS) - 1;
 
-/** It reads as zero where it was not written. */
+/** An index that was never written reads as zero. */
 export class IntColumn {
-  /** Whether a frozen copy has the segment too, so that a write must replace it first. */
+  /** For each segment, whether a frozen copy shares it, so that a write must copy it first. */
   private readonly isShared: boolean[] = [];
 
   constructor(private readonly segments: Int32Array[] = []) {}
@@ -30,7 +30,7 @@ export class IntColumn {
     (segments[number] as Int32Array)[index & SEGMENT_MASK] = value;
   }
 
-  /** A copy that later writes do not reach. It copies no segment. */
+  /** Returns a copy-on-write snapshot of the column. No segment is copied until it is written. */
   freeze(): Pick<IntColumn, "get"> {
     this.isShared.fill(true);
     return new IntColumn(this.segments.slice());

@@ -8,7 +8,7 @@ export interface StoreDependencies {
   readonly featureLevel: number;
   /** The id of the newest page. */
   readonly pageCounter: number;
-  /** Takes the pages that a snapshot brings. */
+  /** Receives the pages that are read from a snapshot. */
   readonly pages: { put(id: number, content: Uint8Array): void };
   /** Stores a page under an id that was never used before. */
   store(content: Uint8Array): number;

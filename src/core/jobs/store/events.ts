@@ -10,11 +10,11 @@ import { type Range, Rows } from "./rows.ts";
 
 /** The most events that one append drops. A ring whose bound was lowered shrinks over several appends. */
 const MAX_DROPS = 128;
-/** A ring may exceed its count by this share, so that it drops many events at a time. */
+/** A ring may exceed its maximum count by this fraction, so that events are dropped in batches. */
 const SLACK = 1 / 128;
 const scratch = new ByteWriter();
 
-/** What the rows say about a ring that is not empty: its count, and the numbers of its ends. */
+/** The number of events in a non-empty ring, and the numbers of its oldest and newest event. */
 interface Extent {
   count: number;
   readonly first: number;
@@ -27,8 +27,9 @@ export interface Numbered<Event> {
 }
 
 /**
- * A ring of events for each scope. An event's number is that of the one before it plus its own size, so the difference
- * of two numbers is the bytes between them. An empty ring continues above every number that any ring has used.
+ * A bounded log of events, or *ring*, for each scope. An event's number is the previous event's number plus its own
+ * size, so the difference of two numbers is the bytes between them. The first event of an empty ring is numbered above
+ * every number that any ring has used.
  */
 export class Events<Event> {
   /** No event has a higher number. */
@@ -85,12 +86,12 @@ export class Events<Event> {
     return number;
   }
 
-  /** A number of at least `least` that is above every earlier one. An empty ring continues above it. */
+  /** Returns a new number that is at least `least` and above every earlier one. Empty rings continue above it. */
   nextNumber(least = 0): number {
     return (this.total = Math.max(this.total + 1, least));
   }
 
-  /** @param maxBytes bounds the events behind the first */
+  /** @param maxBytes limits the size of the events after the first, which is returned whatever its size */
   after(scope: number, number: number, limit: number, maxBytes = Infinity): Numbered<Event>[] {
     const minScore = this.rows.firstScore({ scope, list: "ring", minScore: number + 1 });
     if (minScore === undefined) return [];

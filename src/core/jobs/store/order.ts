@@ -16,8 +16,9 @@ export interface FrozenOrder extends Record<"lines" | "scores" | "sequences", Pi
 }
 
 /**
- * The slots of a table, sorted by line, score and sequence. A *line* is one list of one scope, so a list costs nothing
- * but its rows. The slots lie in chunks of known sizes, and no result depends on where the chunks split.
+ * The sorted index of a table: its slots, ordered by line, score and sequence. A *line* is a number that identifies one
+ * list of one scope. All lists share this index, so a list has no overhead of its own. The slots are stored in chunks,
+ * and no result depends on where the chunks split.
  */
 export class Order {
   readonly lines = new FloatColumn();
@@ -27,7 +28,7 @@ export class Order {
   private readonly chunks = [new Int32Array(CHUNK_SLOTS)];
   /** The sizes of the chunks. They share one array, so that counting a million rows takes a few microseconds. */
   private readonly sizes = [0];
-  /** Whether a frozen order has the chunk too, so that a change must replace it first. */
+  /** For each chunk, whether a frozen order shares it, so that a change must copy it first. */
   private readonly isShared = [false];
 
   /** The place of the first slot whose key is not less than this one. */
@@ -154,7 +155,7 @@ export class Order {
     }
   }
 
-  /** Later changes do not reach the result. It copies no chunk and no segment. */
+  /** Returns a copy-on-write snapshot of the order. No chunk or segment is copied until it is written. */
   freeze(): FrozenOrder {
     this.isShared.fill(true);
     return {

@@ -11,28 +11,31 @@ import { type Cursor, Order } from "./order.ts";
 import { type Slot, RowSlots } from "./slots.ts";
 import { Values } from "./values.ts";
 
-/** A line is a scope times this, plus the index of a list. */
+/** A *line* identifies one list of one scope, as `scope * MAX_LISTS + index of the list`. */
 const MAX_LISTS = 16;
-/** Heads are read in any order, so their pages are this much smaller than those of bodies. */
+/** The size of a page of heads, as a fraction of a page of bodies. It is small because heads are read at random. */
 const HEAD_PAGE_FRACTION = 1 / 8;
 /**
- * A scan by page first locates this many rows at most, so that a small queue in a large shard loads only its own pages.
- * It does so in each step, which would take quadratic time without a limit.
+ * If a scan by page covers at most this many rows, it first looks up which pages hold them, so that a small queue in a
+ * large shard loads only its own pages. Every step repeats that lookup, which would take quadratic time without a
+ * limit.
  */
 const MAX_LOCATED_ROWS = 20_000;
 const scratch = new ByteWriter();
 
-/** What a row is found by. */
+/** A row's primary key. */
 export interface RowKey {
   readonly scope: number;
   readonly id: string;
 }
 
-/** A copy of a row. Later changes of the table do not reach it. */
+/** A copy of a row. It does not reflect later changes to the table. */
 export interface Row<Head, List extends string = string> extends RowKey {
   readonly list: List;
   readonly score: number;
-  /** Counts the arrivals in the table's lists. It is negative for a row that went to the front. */
+  /**
+   * The table's arrival counter when the row was last inserted or moved. It is negated if the row went to the front.
+   */
   readonly sequence: number;
   readonly head: Head;
 }
@@ -74,17 +77,17 @@ export interface Slice {
  * Ids, heads and bodies lie in pages. Memory holds about 70 bytes of numbers for each row, and no object.
  */
 export class Rows<Head, List extends string = string> {
-  /** The latest arrival. */
+  /** The arrival counter, which rises each time a row is inserted or moved. */
   sequence = 0;
   private readonly slots = new RowSlots();
   private readonly order = new Order();
-  /** Each is the row's id and then its head. */
+  /** Each value is a row's id followed by its head. */
   private readonly heads: Values;
   private readonly bodies: Values;
   /** The row that was read last, or 0. It is usually the next to change. */
   private recentSlot: Slot = 0;
   private recentId = "";
-  /** Follows from the rows, so no snapshot has it. Undefined unless {@link weighScopes} was called. */
+  /** Bytes by scope. Derived from the rows, so not in snapshots. Undefined unless {@link weighScopes} was called. */
   private scopeBytes: Map<number, number> | undefined;
 
   constructor(
@@ -106,7 +109,7 @@ export class Rows<Head, List extends string = string> {
     return this.heads.bytes + this.bodies.bytes;
   }
 
-  /** Makes an empty table keep the size of each scope. */
+  /** Turns on tracking of each scope's size in bytes. Call it while the table is empty. */
   weighScopes(): this {
     this.scopeBytes = new Map();
     return this;
@@ -209,7 +212,7 @@ export class Rows<Head, List extends string = string> {
     return this.range(range, { limit: 1, reverse: true })[0];
   }
 
-  /** The first rows of a range that have kept their places since the table's `sequence` was `arrival`. */
+  /** The first `limit` rows of a range that have not been inserted or moved since `sequence` was `arrival`. */
   *arrivedBy(range: Range<List>, arrival: number, limit: number, reverse: boolean): Generator<Row<Head, List>> {
     const slots: Slot[] = [];
     this.order.scan(this.startOf(range), this.endOf(range), reverse, (slot) => {
@@ -219,7 +222,7 @@ export class Rows<Head, List extends string = string> {
     for (const slot of slots) yield this.rowAt(slot);
   }
 
-  /** The first rows that took their places after `arrival`, in that order. It scans the ranges in memory. */
+  /** The first `limit` rows inserted or moved after `arrival`, in order of arrival. It scans the ranges in memory. */
   *arrivedAfter(ranges: readonly Range<List>[], arrival: number, limit: number): Generator<Row<Head, List>> {
     const slots: Slot[] = [];
     let latest = Infinity;
@@ -244,7 +247,7 @@ export class Rows<Head, List extends string = string> {
   }
 
   /**
-   * The rows of some lists that pass `accept`, a page of bodies at a time. `count` is the number of rows that were tried.
+   * The rows of some lists that pass `accept`, one page of bodies at a time. `count` is the number of rows examined.
    *
    * @param accept gets a function for the row, because reading its head may load another page
    */
@@ -271,7 +274,7 @@ export class Rows<Head, List extends string = string> {
     }
   }
 
-  /** Reads no page. */
+  /** Cheaper than {@link first}, because scores are in memory and no page is loaded. */
   firstScore(range: Range<List>): number | undefined {
     const slot = this.firstSlot(range);
     return slot === 0 ? undefined : this.order.scores.get(slot);
@@ -282,7 +285,10 @@ export class Rows<Head, List extends string = string> {
     return slot === undefined ? undefined : this.order.scores.get(slot);
   }
 
-  /** Fixes the table as it is now. The result writes the rows in their order, so neither slots nor chunks show. */
+  /**
+   * Captures the table for a snapshot. The result writes the rows in sorted order, so the bytes do not depend on slot
+   * numbers or chunk boundaries, which differ between replicas.
+   */
   freeze(): Frozen<SnapshotPiece> {
     const { sequence: latest, size } = this;
     const { lines, scores, sequences, chunks } = this.order.freeze();
@@ -345,7 +351,7 @@ export class Rows<Head, List extends string = string> {
     yield* bodies.readContents(input, () => {});
   }
 
-  /** @param keys of the checked rows that share their hash with another row */
+  /** @param keys collects the keys of rows whose hashes collide, in order to detect duplicate keys */
   private checkHead(slot: Slot, value: Uint8Array, keys: Set<string>): void {
     const reader = new ByteReader(value);
     const scope = scopeOf(this.order.lines.get(slot));
@@ -434,7 +440,10 @@ export class Rows<Head, List extends string = string> {
     this.slots.remove(slot);
   }
 
-  /** Books the table's change in size to the row's scope. A row that has left the order still has its line. */
+  /**
+   * Adds the table's change in size to the total of the row's scope. This also works for a row that was just removed
+   * from `order`, because its entry in `lines` remains.
+   */
   private weigh(slot: Slot, bytesBefore: number): void {
     const { scopeBytes } = this;
     if (scopeBytes === undefined) return;
@@ -444,7 +453,7 @@ export class Rows<Head, List extends string = string> {
     else scopeBytes.set(scope, bytes);
   }
 
-  /** Needs one search, where a slice needs two. */
+  /** Faster than `slice`, because it needs one binary search instead of two. */
   private firstSlot(range: Range<List>): Slot {
     if (this.size === 0) return 0;
     const { maxScore = Infinity, maxSequence = Infinity } = range;
@@ -485,7 +494,7 @@ function checksum({ buffer: bytes, length }: ByteWriter): number {
   return hash;
 }
 
-/** Snapshots and pages hold this hash, so it never changes. */
+/** Snapshots and pages store this hash, so the function must never change. */
 function hashOf(scope: number, id: string): number {
   return hashText(id) ^ hashNumber(scope);
 }

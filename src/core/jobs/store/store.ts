@@ -9,7 +9,7 @@ import { Rows } from "./rows.ts";
 
 export type { StoreDependencies };
 
-/** More than any real serial reaches, and low enough that a scope with its list is an exact number. */
+/** Above any realistic serial, and low enough that a scope combined with a list's index is still a safe integer. */
 const MAX_SERIAL = 2 ** 48;
 
 type Part = Pick<Rows<unknown>, "size" | "bytes" | "pageCount" | "freeze" | "read">;
@@ -64,7 +64,7 @@ export class JobStore {
     return events;
   }
 
-  /** Fixes all tables as they are now. The host must keep their pages until the result has been written. */
+  /** Captures all tables for a snapshot. The caller must keep their pages until the result has been written. */
   freeze(): Frozen<SnapshotPiece> {
     const { serial } = this;
     const parts = this.storedParts().map((part) => part.freeze());

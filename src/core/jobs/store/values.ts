@@ -19,7 +19,7 @@ import type { Slot, RowSlots } from "./slots.ts";
 const PAGE_SPAN = limits.pageBytes;
 /** A value's header has two u32: the hash of its row's key, by which a rewrite finds the row, and its length. */
 const HEADER_BYTES = 8;
-/** A page includes the value that fills it. */
+/** The value that fills a page is stored whole, so a page can exceed `pageBytes` by one value. */
 const MAX_PAGE_BYTES = limits.pageBytes + limits.maxJobValueBytes + HEADER_BYTES;
 /** Pages are rewritten only while their dead bytes exceed the live ones by this many pages. */
 const SLACK_PAGES = 4;
@@ -34,19 +34,20 @@ interface ReadablePage {
 
 class Page implements HeapElement {
   heapIndex = -1;
-  /** The host's id, or 0 while the page is open. */
+  /** The id that `deps.store` returned for the page, or 0 while the page is open. */
   id = 0;
   size = 0;
   liveBytes = 0;
 
-  /** @param number differs between replicas, as slots do */
+  /** @param number identifies the page in memory. Unlike `id`, it can differ between replicas */
   constructor(readonly number: number) {}
 }
 
 /**
- * At most one value for each row of a table. A new value is appended to the open page, which is sealed when it is full.
- * A sealed page never changes, so checkpoints share it. It is dropped with its last value, or rewritten if it is mostly
- * dead. All of that follows from the order of the changes, so the replicas have equal pages.
+ * Log-structured storage for at most one value per row of a table. A new value is appended to the *open* page, which is
+ * *sealed* when it is full. A sealed page never changes, so successive checkpoints share it. It is dropped when its
+ * last value is deleted. If most of its bytes are dead, it is compacted by appending its live values again. All of this
+ * depends only on the order of the changes, so all replicas have identical pages.
  */
 export class Values {
   /** The size of the live values, with their headers. */
@@ -124,7 +125,7 @@ export class Values {
     }
   }
 
-  /** The values as they are now, for a snapshot. Later changes do not reach the result. */
+  /** Captures the values for a snapshot. The result does not reflect later changes. */
   freeze(): FrozenValues {
     const { deps, open, buffer, sealed, positions, sizes } = this;
     return new FrozenValues(

@@ -30,7 +30,7 @@ function setTimer(state: QueueState, queue: Queue): void {
   else state.deadlines.schedule(queue, dueMs);
 }
 
-/** When the rate limit next allows a delivery, or infinity if it is not the limit that delays it. */
+/** When the rate limit next allows a delivery, or infinity if no receiver is waiting because of the rate limit. */
 function allowedMs(state: QueueState, queue: Queue): number {
   if (queue.receivers.size === 0 || queue.paused || queue.ready.size === 0) return Number.POSITIVE_INFINITY;
   if (queue.settings.rateLimit === 0 || available(state, queue) > 0) return Number.POSITIVE_INFINITY;

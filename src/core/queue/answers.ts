@@ -47,9 +47,9 @@ const viewFields = {
 };
 const queueView: Field<QueueView> = struct(viewFields);
 const sqsFigures = optional(struct({ retentionMs: varint, deadLetterQueue: optional(string), moved: varint }));
-/** Only a shard at `capability.fullSqs` has these figures, so no earlier release gets them. */
+/** Only a shard with `capability.fullSqs` sends the SQS statistics, so older releases never have to decode them. */
 const viewWithSqs: Field<QueueView> = struct({ ...viewFields, sqs: sqsFigures });
-/** Only a shard at `capability.pushHealth` has bounds, and shows the state of a push here. */
+/** Only a shard with `capability.queueBounds` and `capability.pushHealth` sends its bounds and its push's state. */
 const fullView: Field<QueueView> = struct({
   ...viewFields,
   sqs: sqsFigures,
@@ -84,7 +84,7 @@ const workerView: Field<WorkerView> = struct({
 
 const pushFields = { url: string, concurrency: varint, timeoutMs: varint, health: pushHealth, inFlight: varint };
 const foundPush = struct({ ...pushFields, freeMisses: constant<number | undefined>(undefined) });
-/** Only a shard at `capability.pushMisses` has this setting, so no earlier release gets it. */
+/** Only a shard with `capability.pushMisses` sends `freeMisses`, so older releases never have to decode it. */
 const pushWithFreeMisses = struct({ ...pushFields, freeMisses: optional(varint) });
 export type FoundPush = ValueOf<typeof foundPush>;
 
@@ -101,7 +101,7 @@ function messageView(withReasons: boolean): Field<StoredMessageView> {
   );
 }
 
-/** Only a shard at `capability.history` has these times, so no earlier release gets them. */
+/** Only a shard with `capability.history` sends `deadAtMs`, so older releases never have to decode it. */
 const viewWithDeathTime: Field<StoredMessageView> = {
   write(writer, view) {
     viewWithReason.write(writer, view);
@@ -194,7 +194,7 @@ const answers = union([
     },
   }),
   messagesAnswer(45, true, true),
-  // A shard that is interrupted gives no page until it has had a `setClock`: see `topics/table.ts`.
+  // `page` is absent after a restore or recovery, until `setClock` ends the interruption: see `topics/table.ts`.
   variant({ type: "events", code: 46, fields: { page: optional(eventPage) } }),
   variant({ type: "topic", code: 47, fields: { view: topicView, subscriptions: list(subscriptionView) } }),
   variant({ type: "topics", code: 48, fields: { topics: list(topicView) } }),

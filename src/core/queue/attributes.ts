@@ -6,10 +6,10 @@ import { limits } from "../kernel/limits.ts";
 import { MESSAGE_ATTRIBUTES, type MessageAttributes, withAttributes } from "./message-attributes.ts";
 import { type Field, storedAs, string, text } from "../machine/fields.ts";
 
-// The format of a message's attributes: a byte with one bit for each, then those that are present. A message without
-// a later attribute therefore has the bytes that it had before that attribute was declared.
+// The format of a message's attributes: a byte with one presence bit for each, then the values that are present.
+// Declaring a new attribute therefore does not change the encoding of messages that lack it.
 
-/** The second bit is left to pages, which mark a nack's reason with it. */
+/** No attribute uses this bit. Pages set it in the same byte to say that a nack's reason follows. */
 export const REASON_BIT = 2;
 
 const ATTRIBUTES = MESSAGE_ATTRIBUTES.map(({ name, since, maxBytes }, index) => ({
@@ -92,7 +92,10 @@ export function levelOfMessages(messages: readonly (MessageAttributes & { readon
   return level;
 }
 
-/** An absent later attribute adds nothing, so that a retry matches its request across an upgrade. */
+/**
+ * Attributes added in later releases enter the hash only if they are set, so that a retry still has the fingerprint of
+ * its original request after an upgrade.
+ */
 export function hashAttributes(hash: Hash, message: MessageAttributes): Hash {
   hash.value(message.groupKey);
   for (const { name } of LATER) if (message[name] !== undefined) hash.text(name).value(message[name]);

@@ -2,7 +2,7 @@ import { Heap, type HeapElement } from "../kernel/heap.ts";
 import type { PageDependencies } from "./paged-list.ts";
 import type { Message } from "./records.ts";
 
-/** The part of a queue that a message counts towards. A purge drops a whole part. */
+/** The part of a queue that a message is in. `live` means ready or delayed. A purge drops a whole part. */
 type Part = "live" | "flight" | "dead";
 
 /**
@@ -11,7 +11,7 @@ type Part = "live" | "flight" | "dead";
  */
 const MAX_SHARED_BYTES = 512;
 
-/** Bodies of one queue, end to end. The page is dropped when the last of them leaves. */
+/** A page of concatenated bodies from one queue. It is dropped when no message refers to it any more. */
 export class BodyPage {
   /** The bytes that the messages of each part still have here. */
   readonly usedBytes: Record<Part, number> = { live: 0, flight: 0, dead: 0 };
@@ -54,8 +54,9 @@ export class HotBody implements HeapElement {
 }
 
 /**
- * The bodies of a queue's in-memory messages. A `PagedList` pages out whole messages, but only in their order and if
- * nothing refers to them. This pages out the body of any message, and leaves the message where it is.
+ * Tracks the bodies of a queue's in-memory messages. A `PagedList` can page out whole messages, but only in list order
+ * and only if no group or expiry refers to them. This class can page out the body of any message, and keeps the
+ * `Message` object in memory.
  */
 export class Bodies {
   /** The pages that hold this queue's bodies, in ascending order of their ids. */

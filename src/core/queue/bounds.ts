@@ -45,7 +45,10 @@ export function countFitting(
   return count === -1 ? arrivals.length : count;
 }
 
-/** Like {@link countFitting}, but an empty queue takes one message of any size. Otherwise it would block a topic for good. */
+/**
+ * Like {@link countFitting}, but an empty queue accepts one message of any size. Otherwise an event larger than the
+ * queue's bound would block its topic subscription indefinitely.
+ */
 export function countAdmitted(
   bounds: QueueBounds | undefined,
   contents: QueueContents,
@@ -61,7 +64,7 @@ export function contentsOf({ ready, delayed, inFlight, dead, bytes }: Counted): 
   return { messages: ready + delayed + inFlight + dead, bytes };
 }
 
-/** The used share of the nearer bound, or undefined for a queue without bounds. It exceeds 1 after a bound was lowered. */
+/** The higher used fraction of the two bounds, or undefined without bounds. It can exceed 1 if a bound was lowered. */
 export function fillOf(queue: Counted & { readonly bounds?: QueueBounds | undefined }): number | undefined {
   if (queue.bounds === undefined) return undefined;
   const { messages, bytes } = contentsOf(queue);

@@ -24,7 +24,7 @@ import { isReservedBatch, type JobBatch, runJobRequest, runJobs } from "./jobs.t
 import { topicCommands } from "./topics.ts";
 import { setClock } from "./wall-clock.ts";
 
-/** The commands that do one thing, mostly to one queue. Codes up to 51 are taken; a duplicate code fails at start. */
+/** The plain commands, most of which act on one queue. Codes up to 51 are taken; a duplicate code fails at start. */
 const basicCommands = [
   publish,
   send,
@@ -66,7 +66,8 @@ export const { encode: encodeCommand, decode: decodeCommand, fingerprint } = que
  * Whether the command may use reserved capacity (rule R9). A subscribe may only if it takes no message. Otherwise, on a
  * full disk, each ack would fetch the next message, and the workers would use up the space that keepalives need.
  *
- * The machine calls this while it applies entries, so another answer for a released command needs a feature level.
+ * The machine calls this while it applies entries, so changing the result for a released command needs a new feature
+ * level.
  */
 export function usesReserve(command: QueueCommand): boolean {
   if (command.type === "subscribe") return command.max === 0 && endsDeliveries(command);

@@ -38,7 +38,7 @@ export const pause = command({
     }),
 });
 
-/** Changes the shard's default bounds. An omitted one stays. */
+/** Changes the shard's default bounds. A bound that is omitted keeps its value. */
 export const setDefaultBounds = command({
   type: "setDefaultBounds",
   code: 36,

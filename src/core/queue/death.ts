@@ -9,7 +9,7 @@ export interface Death {
 }
 
 const REASONS = [undefined, "deliveries", "expired"] as const;
-/** Added to the reason's index if the time follows. */
+/** Added to the reason's index in the first byte, to say that `deadAtMs` follows. */
 const WITH_TIME = 4;
 const ALIVE: Death = { deadReason: undefined, deadAtMs: 0 };
 

@@ -68,7 +68,7 @@ export function notePurge(
   { purgedAt }: Queue,
   part: "live" | "dead",
 ): void {
-  // Snapshots below this level omit `purgedAt`, so setting it there would make restored replicas diverge.
+  // Snapshots without this capability omit `purgedAt`, so setting it there would make restored replicas diverge.
   if (supports(featureLevel, capability.queueCorrections)) purgedAt[part] = appliedIndex;
 }
 

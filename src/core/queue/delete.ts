@@ -27,7 +27,9 @@ export const purgeAll = command({
   execute: (state, request) => dropFrom(state, request.queue, state.keepsMoves ? dropMessages : dropLive),
 });
 
-/** Drops all that a queue has. Its receivers go on waiting, as they would for a queue that never existed. */
+/**
+ * Drops a queue's messages and configuration. Its receivers keep waiting, as they would for a queue that never existed.
+ */
 export const deleteQueue = command({
   type: "deleteQueue",
   code: 21,
@@ -56,7 +58,8 @@ function dropFrom(
 
 function dropLive(state: QueueState, queue: Queue): number {
   const count = purgeLive(state, queue);
-  // A task reports how many messages have arrived, so its open move must wait for the target's verdict.
+  // A move task reports how many messages arrived, so its open move cannot simply be closed. It is withdrawn instead,
+  // and stays open until the target says whether it accepted the messages.
   if (queue.move?.task === 0) state.moves.close(queue);
   else withdrawMove(state, queue, "purge");
   const inFlight = [...inFlightOf(state, queue)].filter((message) => queue.move === undefined || !isMoving(message));

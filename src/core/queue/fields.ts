@@ -52,7 +52,7 @@ export interface DeliveryId {
   readonly nonce: number;
 }
 
-/** This and {@link newMessage} are written out, because a batch repeats them up to a thousand times. */
+/** This codec and {@link newMessage} avoid `struct` for speed, because a batch has up to a thousand of them. */
 export const deliveryId: Field<DeliveryId> = {
   write(writer, receipt) {
     writePositive(writer, receipt.message);
@@ -110,7 +110,10 @@ const scheduledMessage: Field<Schedule["message"]> = {
   },
 };
 
-/** One byte. A schedule that allows overlaps has the byte that it had before `capability.intervalSchedules`. */
+/**
+ * Both policies in one byte. A schedule that allows overlaps is encoded as it is without
+ * `capability.intervalSchedules`, so older releases can read it.
+ */
 const policies: Field<Pick<Schedule, "missed" | "overlap">> = {
   write: (writer, { missed, overlap }) => writer.u8((missed === "once" ? 1 : 0) + (overlap === "skip" ? 2 : 0)),
   read(reader, level = capability.intervalSchedules) {

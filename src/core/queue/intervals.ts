@@ -1,4 +1,4 @@
-// A schedule keeps its interval in place of a cron expression. Earlier releases can thus store and list it.
+// An interval schedule stores its interval as text in the `cron` field, so older releases can still store and list it.
 
 /** 1,500 → `@every 1.5s`. */
 export function intervalText(intervalMs: number): string {

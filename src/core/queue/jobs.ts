@@ -13,7 +13,7 @@ import { jobResults, jobsUnchanged } from "./results.ts";
 
 const scratch = new ByteWriter(64 * 1024);
 const keyPrefix = text(0, limits.maxNameBytes);
-/** A memo has room for the tokens of the largest claim. */
+/** Identifies a request of the JSON API: see {@link runJobRequest}. `memo` can hold the tokens of the largest claim. */
 const jobRequest = struct({ fingerprint: varint, memo: text(0, 64 * limits.maxClaimedJobs) });
 
 /** Runs job commands in order, and stops at one entry's limit on work or on the size of results (rule D10). */
@@ -49,9 +49,9 @@ export const jobReceipt = struct({ result: optional(jobResult), memo: string, la
 export type JobReceipt = ValueOf<typeof jobReceipt>;
 
 /**
- * Runs the one command that a node has derived from a request of the JSON API (rule J12). The command has the node's
- * clock and random tokens, so a retry's command differs. `fingerprint` identifies the request itself, and `memo` has
- * what its reply needs besides the result.
+ * Runs the one command that a node has derived from a request of the JSON API (rule J12). The command contains the
+ * node's clock and random tokens, so a retry produces a different command. `fingerprint` therefore identifies the
+ * client's request. `memo` is stored with the result, and holds whatever else the node needs to build the reply.
  */
 export const runJobRequest = command({
   type: "jobs",
@@ -71,7 +71,10 @@ export const runJobRequest = command({
   },
 });
 
-/** Otherwise the node may send the request again with its key, as it does when a claim has waited for a job. */
+/**
+ * Whether the result is stored under the request's key. If it is not, the node can run the request again with the same
+ * key, as it does when an empty claim has waited for a job.
+ */
 function isFinal({ type }: JobCommand, result: JobResult | undefined): boolean {
   if (result === undefined || result.type === "refused" || result.type === "limit") return false;
   if (type !== "claim") return true;

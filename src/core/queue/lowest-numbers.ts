@@ -1,7 +1,7 @@
 /**
- * The `count` lowest numbers above `after`, ascending. It sorts only twice that many at a time.
+ * The `count` lowest message numbers above `after`, ascending. It never sorts more than `2 * count` numbers at a time.
  *
- * @param rankOf replaces each message's number
+ * @param rankOf if given, maps each message's number to the value that is compared and returned
  */
 export function lowestNumbers(
   messages: Iterable<{ readonly number: number }>,

@@ -17,7 +17,7 @@ export interface MessageAttribute {
   readonly brief: string;
 }
 
-/** The order is part of the formats: append only. They have room for seven. */
+/** The order is part of the stored and wire formats: append only. The formats have room for seven attributes. */
 export const MESSAGE_ATTRIBUTES = [
   {
     name: "groupKey",
@@ -30,7 +30,7 @@ export const MESSAGE_ATTRIBUTES = [
 
 export type DeclaredAttribute = (typeof MESSAGE_ATTRIBUTES)[number];
 
-/** A later attribute is an optional property, so that declaring it changes no code that builds a message. */
+/** Attributes other than `groupKey` are optional, so that declaring one changes no code that builds a message. */
 export type MessageAttributes = { readonly groupKey: string | undefined } & {
   readonly [Name in DeclaredAttribute["name"]]?: string | undefined;
 };

@@ -68,7 +68,7 @@ export function leaveReady(message: Message): void {
   untrackExpiry(message);
 }
 
-/** Puts a message in flight that has left its container. @param nonce the nonce of the receive */
+/** Puts a message in flight. The caller has removed it from the ready messages. @param nonce that of the receive */
 export function deliver(
   state: QueueState,
   message: Message,
@@ -93,7 +93,10 @@ export function deliver(
   queue.counters.delivered += 1;
 }
 
-/** Puts a message in flight without a delivery or a deadline. It has left its container and its group. */
+/**
+ * Marks a message as in flight for a move, without a delivery or a deadline. The caller has already removed it from its
+ * list and its group.
+ */
 export function holdForMove(state: QueueState, message: Message): void {
   setState(message, "in_flight");
   message.deadlineMs = 0;
@@ -108,7 +111,10 @@ export function isMoving({ deadlineMs }: Message): boolean {
   return deadlineMs === 0;
 }
 
-/** Makes a message ready that could not move. It goes before the later messages of its group that are still waiting. */
+/**
+ * Makes a message ready again after its move to another queue has failed. To keep its group's order, it goes ahead of
+ * the group's newer messages that have not been delivered.
+ */
 export function reinstate(state: QueueState, message: Message): void {
   const { queue, number } = message;
   queue.liveBytes += message.body.length;
@@ -157,7 +163,9 @@ export function requeue(state: QueueState, message: Message, delayMs: number): v
   else makeReady(state, message, false);
 }
 
-/** It takes no delay, which would cost the message its place. */
+/**
+ * Returns a message to its group's waiting list. No back-off applies, because a delay would break the group's order.
+ */
 function returnToRun(state: QueueState, group: Group, message: Message): void {
   advanceGroup(state, message);
   setState(message, "ready");

@@ -28,7 +28,7 @@ export const openMove = struct({
   /** The id of the task that it belongs to, or 0 if it moves the queue's dead letters. */
   task: varint,
   messages: movedNumbers,
-  /** If it is set, the leader asks the target to refuse the move. After a purge, the refused messages are dropped. */
+  /** If set, the leader asks the target to refuse the move. With `purge`, the source then drops the messages. */
   withdrawnBy: optional(oneOf(["cancel", "purge"])),
 });
 /** Messages that a queue holds in flight until their target's shard has answered. */
@@ -41,9 +41,9 @@ export type MoveVerdict = Values<typeof verdictFields>;
 export const termFields = {
   /** Undefined returns each message to the queue that it came from. */
   destination: optional(name),
-  /** The queues to which messages may return. A publisher can forge a message's source, so no other is trusted. */
+  /** The queues to which messages may return. A publisher can forge a message's source, so only these are trusted. */
   sources: list(name, 0, limits.maxMoveSources),
-  /** Whether the task succeeds although it leaves messages of other sources. */
+  /** If true, the task skips messages whose source is not in `sources`, and still counts as completed. */
   isSelective: flag,
   perSecond: optional(between(1, limits.maxMessages)),
   max: optional(positive),
@@ -66,7 +66,7 @@ export const moveTasks = list(
     lastMessage: varint,
     toMove: varint,
     moved: varint,
-    /** The lease time at which the present second of its rate began, and the messages taken since. */
+    /** For `perSecond`: the lease time at which the current one-second window began, and the messages taken in it. */
     secondMs: varint,
     takenInSecond: varint,
     /** The task was cancelled, and ends as soon as its open move has finished. */

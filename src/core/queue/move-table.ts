@@ -13,7 +13,10 @@ export class MoveTable {
   /** The queues that have a dead-letter queue, an open move or a running task. */
   readonly queues = new Set<Queue>();
 
-  /** Ids follow the clock. Otherwise a shard that lost its newest entries would repeat an id that has a verdict. */
+  /**
+   * Ids follow the wall clock. Otherwise a shard that lost its newest log entries could reuse an id for which a target
+   * has already stored a verdict.
+   */
   nextId(wallMs: number): number {
     this.lastId = Math.max(this.lastId + 1, numberAt(wallMs));
     return this.lastId;

@@ -74,7 +74,7 @@ export const endMoveTask = command({
 
 export const moveTaskCommands = [startMoveTask, endMoveTask];
 
-/** The number of messages that the task may take now. Seconds in which it took none are not made up for. */
+/** The number of messages that the task may take now. Allowance that it did not use in earlier seconds is lost. */
 export function allowanceOf(task: MoveTask, nowMs: number): number {
   const { perSecond = Number.POSITIVE_INFINITY, max = Number.POSITIVE_INFINITY } = task;
   return Math.min(perSecond - inPresentSecond(task, nowMs).takenInSecond, max - task.moved);
@@ -85,7 +85,7 @@ export function countTaken(state: QueueState, queue: Queue, task: MoveTask, coun
   updateTask(state, queue, { ...present, takenInSecond: present.takenInSecond + count });
 }
 
-/** The move stays open, because only its target knows whether the messages have arrived. */
+/** Marks the open move as withdrawn. It stays open, because only the target knows whether the messages arrived. */
 export function withdrawMove(state: QueueState, queue: Queue, withdrawnBy: "cancel" | "purge"): void {
   if (queue.move === undefined || queue.move.withdrawnBy === "purge") return;
   queue.move = { ...queue.move, withdrawnBy };
@@ -101,7 +101,7 @@ export function closeMove(state: QueueState, queue: Queue, moved: number): void 
   const task = {
     ...runningTask,
     moved: runningTask.moved + moved,
-    // A message that a receiver held at the start may have returned since.
+    // The total can grow, because a message that was in flight when the task began may have become ready since.
     toMove: Math.max(runningTask.toMove, runningTask.moved + moved),
     sources: isTargetGone ? runningTask.sources.filter((source) => source !== move.target) : runningTask.sources,
   };

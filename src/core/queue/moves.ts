@@ -19,9 +19,13 @@ import type { QueueState } from "./state.ts";
 import { changes } from "./transitions.ts";
 
 /*
- * A move takes messages to a queue that may be in another shard, exactly once (rule U6). The source begins it, and holds
- * the messages. The target's shard decides once whether it accepts them. The source then drops them or takes them back.
- * Any leader of the source may repeat the last two steps, after any delay.
+ * A *move* transfers messages to a queue that may be in another shard, exactly once (rule U6). It has three steps:
+ *
+ * - `beginMove`: the source's shard opens the move, and holds its messages in flight.
+ * - `offerMove`: the target's shard decides once whether it accepts them, and stores that *verdict*.
+ * - `finishMove`: the source's shard drops the messages if they were accepted, and otherwise makes them ready again.
+ *
+ * The last two steps are idempotent, so any leader of the source may repeat them after any delay.
  */
 
 /** The highest value to which a verdict can raise the shard's move ids, so that later ids stay safe integers. */
@@ -85,7 +89,8 @@ export const offerMove = command({
     const isAccepted = queue?.record !== undefined && arrivals.length > 0;
     if (isAccepted) {
       const messages = arrivals.map(({ message }) => message);
-      // The source has checked the queue's bounds. If they held here too, producers could starve an open move (rule U9).
+      // Only the shard's limits apply here. The source checked the queue's bounds before it began the move, and
+      // checking them again would let producers that keep the queue full starve an open move (rule U9).
       const refusal = checkCapacity(state, messages, queue);
       if (refusal !== undefined) return refusal;
       for (const { message, reason } of arrivals) sendOne(state, queue, message, arrivals.length, wallMs, reason);
@@ -168,7 +173,9 @@ function shiftDead(queue: Queue): Message {
   return message;
 }
 
-/** Takes the named messages that are ready. A group stays while a receiver holds a part of it, to keep its order. */
+/**
+ * Takes the named messages that are ready. To keep each group's order, it skips a group that has a message in flight.
+ */
 function takeReady(state: QueueState, queue: Queue, id: number, after: number, numbers: readonly number[]): Message[] {
   const task = queue.runningTask;
   if (task?.id !== id) return [];
@@ -177,7 +184,7 @@ function takeReady(state: QueueState, queue: Queue, id: number, after: number, n
     const group = queue.records.get(number)?.group;
     if (group?.head === undefined) return true;
     const { state: where, number: first } = group.head;
-    // The head may have returned since the leader chose the messages.
+    // The group's head may have become ready again since the leader chose the messages, and must not be overtaken.
     const overtakes = first > after && first < number && !named.has(first);
     return where === "ready" && group.followers === undefined && !overtakes;
   };

@@ -6,10 +6,13 @@ import type { QueueState } from "./state.ts";
 /** The most pages of each kind that one call writes: a few ms of work, and more bytes than a publish can add. */
 const MAX_LIST_PAGES = 8;
 const MAX_BODY_PAGES = 16;
-/** Bodies are paged only this far above `maxHotBytes`. Otherwise a list would read back bodies to write its own page. */
+/**
+ * Bodies are paged out only once memory exceeds `maxHotBytes` by this factor, so that lists page out first. Otherwise a
+ * list would have to read paged bodies back in order to write its own page.
+ */
 const BODY_SLACK = 1.25;
 /**
- * Above twice `maxHotBytes`, a queue writes a page once it can fill this share of one. Otherwise thousands of short
+ * Above twice `maxHotBytes`, a queue writes a page once it can fill this fraction of one. Otherwise thousands of short
  * queues could each keep almost a page of bodies in memory.
  */
 const SMALL_PAGE_FRACTION = 1 / 8;
@@ -34,14 +37,18 @@ function isCrowded({ hotMessages, hotBytes, limits }: QueueState): boolean {
 }
 
 /**
- * A long list keeps only its two ends in memory, since its new messages would pass through a page anyway. The shard's
- * snapshots can then be captured, which spares them a replay of every publish.
+ * Whether the list is long enough to keep only its two ends in memory, even if memory is not short. Its new messages
+ * would be paged out before delivery anyway. With little in memory, a snapshot of the shard can be captured from the
+ * live state, instead of being built by replaying every publish.
  */
 function isLong({ featureLevel, limits }: QueueState, list: PagedList): boolean {
   return supports(featureLevel, capability.tailPaging) && list.pageCount * limits.pageMessages > limits.maxHotMessages;
 }
 
-/** Pages out the bodies that no list can: those of delayed, expiring, grouped and returned messages, and of heads. */
+/**
+ * Pages out the bodies that a `PagedList` cannot: those of delayed, expiring, grouped and returned messages, and of the
+ * messages at the head of a list.
+ */
 export function pageOutBodies(state: QueueState, { bodies }: Queue): void {
   const { maxHotBytes, pageMessages, pageBytes } = state.limits;
   if (!state.pagesBodies || state.hotBytes <= BODY_SLACK * maxHotBytes) return;

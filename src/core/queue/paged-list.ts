@@ -199,7 +199,7 @@ export class PagedList {
   /**
    * The messages above a number. It reads no page below that number. The list must be sorted by number.
    *
-   * @param last the message with that number, if it is known to be in this list and in memory
+   * @param last the message numbered `after`, if it is known to be in this list and in memory. It saves a scan
    */
   *afterNumber(after: number, read: PageReader, last?: Message): Generator<Message | PagedMessage> {
     const { head, tail } = this;

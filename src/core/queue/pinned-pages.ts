@@ -4,7 +4,7 @@ import type { PageStore } from "./pages.ts";
 interface Pin {
   /** The pin keeps the pages up to this id. */
   readonly lastId: number;
-  /** The pages that were deleted while this was the newest pin, or that a newer pin has passed on. */
+  /** The pages whose deletion waits for this pin: deleted while it was the newest, or inherited from a newer pin. */
   readonly deleted: number[];
 }
 
@@ -16,7 +16,7 @@ export class PinnedPages implements PageStore {
 
   constructor(private readonly pages: PageStore) {}
 
-  /** Keeps the present pages, whose ids end at `lastId`. @returns a function to call once to let them go */
+  /** Keeps all pages with ids up to `lastId` from being deleted. @returns a function to call once to release the pin */
   pin(lastId: number): () => void {
     const pin: Pin = { lastId, deleted: [] };
     this.pins.push(pin);
@@ -36,7 +36,7 @@ export class PinnedPages implements PageStore {
     return this.pages.usedBytes;
   }
 
-  /** A frozen state reads its pages by their places, so none may move while there is a pin. */
+  /** A frozen state reads pages by their location in the store, so the store must not move any while a pin exists. */
   shrink(): boolean {
     return this.pins.length === 0 && this.pages.shrink?.() === true;
   }

@@ -19,13 +19,13 @@ import { changes } from "./transitions.ts";
 import type { NewMessage } from "./types.ts";
 import { noteWallTime } from "./wall-clock.ts";
 
-/** A body may keep this multiple of its size alive, beyond a small frame. */
+/** Bodies are copied if their frame is larger than this multiple of their size, plus `MIN_FRAME_BYTES`. */
 const MAX_EXCESS_FACTOR = 2;
 const MIN_FRAME_BYTES = 4096;
 
 const fields = { queue: name, wallMs: varint, messages: list(newMessage, 1, limits.maxPublishMessages) };
 
-/** Publishes all messages or none. `wallMs` is the ingress's wall time. Message numbers follow it. */
+/** Publishes all messages or none. `wallMs` is the ingress's wall time, from which message numbers are derived. */
 export const publish = command({
   type: "publish",
   code: 1,
@@ -78,7 +78,7 @@ export function sendOne(
   reason?: string,
 ): PublishedMessage {
   const dueMs = message.groupKey === undefined ? undefined : queue.delayed.lastDueMs(message.groupKey);
-  // The delay is at least 1, because an earlier message may be due and still wait for its time entry.
+  // Delay by at least 1 ms, because an earlier message may be due but not yet made ready by a `time` entry.
   const inTurn =
     dueMs === undefined ? message : { ...message, delayMs: Math.max(message.delayMs, dueMs - state.nowMs, 1) };
   return publishOne(state, queue, detached(inTurn, batchLength), wallMs, reason);
@@ -94,8 +94,8 @@ function checkRoom(
 }
 
 /**
- * Like {@link checkRoom}, but a queue has one spare place for each of its schedules. Otherwise a producer that keeps it
- * full would take every free place first.
+ * Like {@link checkRoom}, but the queue may exceed its bounds by one message for each of its schedules. Otherwise a
+ * producer that keeps the queue full would starve the schedules.
  */
 export function checkRoomForSchedule(state: QueueState, message: NewMessage, queue: Queue): QueueRefusal | undefined {
   const bounds = boundsInForce(queue.settings, state.defaultBounds);
@@ -136,7 +136,8 @@ export function checkCapacity(
   messages: readonly NewMessage[],
   queue?: Queue,
 ): QueueRefusal | undefined {
-  // A known id counts once. Otherwise a queue that is purged and refilled would be full at half the limit.
+  // Do not count an id that the queue already has a record for. Otherwise a queue that is purged and refilled with the
+  // same ids would be full at half the limit.
   const known = state.purgeForgetsDedupeIds ? queue?.dedupe : undefined;
   let bytes = 0;
   let ids = 0;
@@ -151,8 +152,9 @@ export function checkCapacity(
 }
 
 /**
- * A body is a view of the frame that brought it. A small one that waits long would keep the large ones beside it in
- * memory, so it gets a copy. A batch of similar bodies that are ready shares its frame, because they leave together.
+ * Copies the body if it is only a small part of its network frame. A body is a view of that frame, so a small message
+ * that waits long would keep the whole frame in memory. Undelayed bodies of similar size can keep sharing their batch's
+ * frame, because they are consumed at about the same time.
  */
 function detached(message: NewMessage, batchLength: number): NewMessage {
   const { body, delayMs } = message;
@@ -189,7 +191,8 @@ export function publishNew(
 ): number {
   const { body, delayMs, priority } = message;
   const expiresAtMs = expiryOf(state, queue, message);
-  // Otherwise a shard that lost its newest messages, or a new cluster, would give their numbers again (rule M2).
+  // Numbers follow the wall clock. Otherwise a shard that lost its newest messages, or a new cluster, would reuse their
+  // numbers (rule M2).
   const least = supports(state.featureLevel, capability.clockIds) ? numberAt(wallMs) : 0;
   state.messageCounter = Math.max(state.messageCounter + 1, least);
   const number = state.messageCounter;

@@ -5,7 +5,7 @@ import { between, type Field, list, oneOf, optional, struct, text, type ValueOf,
 
 const secret = text(1, limits.maxPushSecretBytes);
 
-/** Where a queue's messages are pushed to. The URL's credentials and query, the secrets and the headers are write-only. */
+/** A queue's webhook. The URL's credentials and query, the secrets and the headers are write-only. */
 export const pushTarget = struct({
   url: text(1, limits.maxPushUrlBytes),
   secret,
@@ -20,10 +20,16 @@ export const pushTarget = struct({
 });
 export type PushTarget = ValueOf<typeof pushTarget>;
 
-/** How many misses of a message are no failures (rule U8). It is outside the target, whose format is released. */
+/**
+ * How many of a message's misses (requests without an answer) do not count as failures (rule U8). It is not a field of
+ * `pushTarget`, because that format is released and cannot change.
+ */
 export const freeMisses = between(0, limits.maxFreeMisses);
 
-/** `throttled`: the endpoint asks for a pause. `down`: it gives no verdict on any message. `failing`: it fails all of them. */
+/**
+ * The endpoint's health. `throttled`: it asks for a pause. `down`: it neither accepts nor rejects any message.
+ * `failing`: it rejects all of them.
+ */
 export type PushState = "working" | "throttled" | "down" | "failing";
 
 const anyState = oneOf<PushState>(["working", "throttled", "down", "failing"]);
@@ -36,7 +42,7 @@ export const pushState: Field<PushState> = {
   },
 };
 
-/** Whether messages wait for the endpoint. */
+/** Whether deliveries are held back until the endpoint recovers. */
 export function isStalled(state: PushState): state is "throttled" | "down" {
   return state === "throttled" || state === "down";
 }

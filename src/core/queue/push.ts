@@ -77,7 +77,10 @@ export const stopPush = command({
   },
 });
 
-/** A receive that never waits, and keeps the pushed deliveries within the target's concurrency, and the retries within their slots. */
+/**
+ * The pusher's receive, which never waits. It keeps the deliveries in flight within the target's concurrency, and the
+ * retries among them within their quota of slots (see `retries.ts`).
+ */
 export const takePush = command({
   type: "takePush",
   code: 33,
@@ -88,7 +91,10 @@ export const takePush = command({
     version: positive,
     max: between(1, limits.maxPushConcurrency),
     nonce,
-    /** The messages to pass over, in the order of their turns. If it names any, retries go last instead of first. */
+    /**
+     * Messages that the pusher has already tried, to be skipped while others are ready. They are listed in the order in
+     * which to try them again. If the list is not empty, retries are taken last instead of first.
+     */
     tried: list(positive, 0, limits.maxPushConcurrency),
   },
   result: received,
@@ -149,7 +155,10 @@ export const deferPush = command({
   },
 });
 
-/** Ends a delivery that the webhook has missed, and stores the message's count. The pusher decides what it costs. */
+/**
+ * Ends a delivery whose request got no answer, and stores the message's count of misses. The pusher decides the delay,
+ * and whether the miss counts as a failure.
+ */
 export const missPush = command({
   type: "missPush",
   code: 40,
@@ -200,13 +209,13 @@ export interface PushView extends StoredPush {
   readonly available: number;
   /** The ready messages, including those that wait for their group. A paused queue has none. */
   readonly waiting: number;
-  /** It has no message but dead letters. */
+  /** Whether the queue has no messages other than dead letters. */
   readonly isEmpty: boolean;
   /** The lease time from which the queue's rate limit allows a delivery. */
   readonly dueAtMs: number;
 }
 
-/** It must change nothing, because only the leader calls it. */
+/** Must not change the state: only the leader calls it, so a change would make the replicas diverge. */
 export function pushViewOf(state: QueueState, queue: Queue): PushView | undefined {
   const { push, settings } = queue;
   if (push === undefined) return undefined;
@@ -251,7 +260,10 @@ function lastRetrySlots(queue: Queue): number {
   return queue.ready.size > queue.ready.retryCount ? 0 : freeRetrySlots(queue);
 }
 
-/** Takes tried messages off the front of the queue. If no other can be taken, the one whose turn is next stays. */
+/**
+ * Temporarily removes the `tried` messages from the front of the queue, so that a take gets other ones. If nothing else
+ * could be taken, the earliest in `tried` stays. The caller puts the returned messages back.
+ */
 function setAside(queue: Queue, tried: readonly number[]): Message[] {
   const { ready } = queue;
   const turns = new Map(tried.map((number, turn) => [number, turn]));

@@ -1,3 +1,37 @@
+/*
+ * The state machine of a shard: message queues, plus the shard's job table (`../jobs`) and topics (`../topics`). Rules
+ * U1–U10 in docs/internals/rules.md state the invariants, and docs/internals/shards.md explains sharding.
+ *
+ * `QueueMachine` applies each committed log entry to a `QueueState` (`state.ts`), which holds a `Queue` (`queue.ts`)
+ * for each name. `commands.ts` lists the commands, and each is declared beside its logic. A message's usual path is
+ * `publish.ts`, then `receive.ts` or `subscribe.ts`, then `settle.ts`. They change its state through `messages.ts`, and
+ * add its queue to `state.touched`. At the end of the entry, `after-entry.ts` serves each touched queue's waiting
+ * receivers, pages out messages and sets the queue's timer. `expiry.ts` handles due deadlines, `queries.ts` serves
+ * reads, and `snapshot/` saves and restores the state. Calls of `transitions.note` feed the state hash, by which
+ * replicas detect divergence.
+ *
+ * Terms:
+ * - A message's *number* is its id within the shard. Numbers rise in publish order.
+ * - A *delivery* is one attempt to process a message, identified by a *receipt*. To *settle* it is to ack, nack or
+ *   extend it. To *redrive* a dead letter is to make it ready again.
+ * - A *receiver* is a receive request that waits for messages. A *subscription* tracks one worker's deliveries. The
+ *   worker *resumes* it under a higher *epoch* if it may have missed a reply (rule U4).
+ * - A *lane* holds the ready messages of one priority (`ready.ts`). Its *fresh* or *new* messages are a FIFO list in
+ *   publish order. Its *returned* messages became ready out of order, such as after a nack or a delay.
+ * - A *group* is the messages with one group key, delivered in order. Only its *head* is deliverable. A *run* is
+ *   several messages of a group that one SQS receive takes together (`runs.ts`).
+ * - A *page* is a block of messages or bodies that was moved out of memory (`paged-list.ts`, `bodies.ts`). Data that is
+ *   still in memory is *hot*.
+ * - A queue's *bounds* are its limits on messages and bytes (`bounds.ts`).
+ * - A queue's *record* is what the SQS protocol stores about it, such as its retention and dead-letter queue.
+ * - A *move* transfers messages to another queue, exactly once (`moves.ts`).
+ * - A *push* delivers a queue's messages to a webhook (`push.ts`). The *pusher* is the code on the shard's leader that
+ *   sends the requests, and a *miss* is a request that got no answer.
+ * - A *suspect* is a message that may have crashed its worker, and so is delivered alone (`suspects.ts`).
+ * - The *ingress* is the node that received a request. *Lease time* (`nowMs`) is the replicated clock, which drives all
+ *   deadlines. *Wall time* (`wallMs`) is a time of day that a command carries.
+ */
+
 import { answer as answerJobs } from "../jobs/answer.ts";
 import { runMaintenance } from "../jobs/maintenance.ts";
 import type { AnswerOf, JobQuery } from "../jobs/queries.ts";
@@ -51,10 +85,13 @@ import {
 } from "./views.ts";
 import { wallTimeAt } from "./wall-clock.ts";
 
-/** The rows of jobs and topics are in pages, and a snapshot has only a few numbers for each. */
+/**
+ * This many rows of jobs or topics count as one record in estimates of a snapshot's cost. Their data is in pages, so a
+ * snapshot writes only a few numbers for each.
+ */
 const ROWS_PER_RECORD = 8;
 
-/** A queue with its open move, the target of its dead letters, or its running task. */
+/** Work for the leader: a queue with its open move, with the target for its dead letters, or with its running task. */
 export type DueMove = { readonly queue: string } & (
   | { readonly move: OpenMove }
   | { readonly target: string }
@@ -147,7 +184,7 @@ export class QueueMachine extends ReplicatedMachine<QueueTypes, QueueState> {
     return earlierOf(earlierOf(super.nextDeadlineMs(), jobs.nextTaskMs), topics.nextDueMs);
   }
 
-  /** For reading only. A restore replaces it. */
+  /** Callers must only read the table, and must not keep it, because a restore replaces it. */
   get topics(): TopicTable {
     return this.state.topics;
   }
@@ -185,7 +222,10 @@ export class QueueMachine extends ReplicatedMachine<QueueTypes, QueueState> {
     return { ...parts, placeOf: (page) => pages.placeOf(page), release: pages.pin(state.pageCounter) };
   }
 
-  /** See `StateMachine.countsTime`. Rate limits, and the ages, locks and deduplication ids of jobs, set no deadline. */
+  /**
+   * See `StateMachine.countsTime`. Rate limits, and the ages, locks and deduplication ids of jobs, depend on the
+   * passing of lease time but schedule no deadline.
+   */
   get countsTime(): boolean {
     const { queues, jobs } = this.state;
     return supports(this.featureLevel, capability.messageMoves) && (queues.size > 0 || jobs.tables.queues.size > 0);
@@ -232,7 +272,10 @@ export class QueueMachine extends ReplicatedMachine<QueueTypes, QueueState> {
     return Math.max(this.state.messageCounter, this.state.topics.lastPosition);
   }
 
-  /** The next time at which a message can change. It ignores polls, and scans: only the in-memory cluster uses it. */
+  /**
+   * The next lease time at which a message can change state, ignoring the deadlines of waiting receives. It scans all
+   * deadlines, which is acceptable because only the in-memory test cluster calls it.
+   */
   nextMessageDeadlineMs(): number {
     let earliestMs = Number.POSITIVE_INFINITY;
     for (const { kind, deadlineMs } of this.state.deadlines.all()) {
@@ -248,7 +291,7 @@ export class QueueMachine extends ReplicatedMachine<QueueTypes, QueueState> {
     if (this.state.keepsTopics) this.state.topics.skipPositionsTo(number);
   }
 
-  /** Records whose state a new cluster takes over. Every replica must start from the next snapshot. */
+  /** Records the id of the cluster whose state this one takes over. Every replica must start from the next snapshot. */
   inheritFrom(clusterId: string): void {
     if (this.state.keepsMoves) this.state.firstClusterId ??= clusterId;
   }
@@ -261,7 +304,7 @@ export class QueueMachine extends ReplicatedMachine<QueueTypes, QueueState> {
     return this.state.jobBoundBytes;
   }
 
-  /** The shard's idea of the wall time, or 0. It is undefined while no message could need it. */
+  /** The shard's estimate of the wall time, or 0 if it has none. Undefined while no message could need it. */
   wallTimeAt(leaseTimeMs: number): number | undefined {
     const { state } = this;
     return state.keepsWallTime && state.messages > 0 ? wallTimeAt(state, leaseTimeMs) : undefined;
@@ -340,7 +383,7 @@ export class QueueMachine extends ReplicatedMachine<QueueTypes, QueueState> {
     return this.state.queues.find(name)?.settings ?? DEFAULT_SETTINGS;
   }
 
-  /** The count of a message in flight. Without `capability.pushMisses` it is always 0. */
+  /** How often a webhook has missed this in-flight message. Without `capability.pushMisses` it is always 0. */
   missesOf(message: number): number {
     return this.state.inFlight.get(message)?.misses ?? 0;
   }
@@ -410,7 +453,7 @@ export class QueueMachine extends ReplicatedMachine<QueueTypes, QueueState> {
     return answerJobs(this.state.jobs, prefix, query, nowMs) as AnswerOf<Query["type"]>;
   }
 
-  /** The used share of the limit on jobs that is nearest. */
+  /** The highest used fraction among the limits on jobs. */
   get jobsFill(): number {
     return this.state.jobs.fill;
   }

@@ -26,7 +26,7 @@ export const setRecord = command({
       const { content, retentionMs, deadLetterQueue = "" } = request.record;
       if (deadLetterQueue !== "") queue.stranded = 0;
       else if (state.keepsMoves && queue.record?.deadLetterQueue !== undefined) queue.stranded = queue.dead.size;
-      // A serial never repeats, so a version from before a deletion does not match a later record.
+      // Serials are never reused, so a version from before the queue was deleted cannot match a later record.
       queue.record = { ...request.record, version: state.nextSerial() };
       state.transitions.note(changes.recorded, hashText(content), retentionMs, hashText(deadLetterQueue));
       if (retentionMs === 0) queue.retention = undefined;

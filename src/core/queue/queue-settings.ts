@@ -5,11 +5,14 @@ import { limits } from "../kernel/limits.ts";
  * A queue's setting. Its state, formats, hash, API fields and CLI flag all derive from this declaration.
  */
 export interface QueueSetting<Name extends string = string, Unit extends "ms" | "count" = "ms" | "count"> {
-  /** `dedupeWindow` gives `--dedupe-window` and `dedupe_window`; with its unit, `dedupeWindowMs` and `dedupe_window_ms`. */
+  /**
+   * The base of all its names. `dedupeWindow` gives `--dedupe-window` and `dedupe_window`, and with the unit,
+   * `dedupeWindowMs` and `dedupe_window_ms`.
+   */
   readonly name: Name;
   /** The API and the CLI take a duration in seconds. */
   readonly unit: Unit;
-  /** Part of the formats once it is released: see `queue/settings.ts`. */
+  /** Must not change once released, because the stored formats omit default values: see `queue/settings.ts`. */
   readonly default: number;
   readonly range: readonly [min: number, max: number];
   /** The feature level that introduces it. A shard below that level refuses to change it. */

@@ -76,17 +76,17 @@ export class Queue implements Hashed<Queue>, Timed, Linked<Queue> {
   record: StoredRecord | undefined = undefined;
   /** Set if the record has a retention. */
   retention: Retention | undefined = undefined;
-  /** The serial that its last deletion took, or 0. Dedupe ids with lower serials are void. */
+  /** The serial issued when the queue was last deleted, or 0. Dedupe ids with lower serials are no longer valid. */
   deletedAt = 0;
   push: StoredPush | undefined = undefined;
-  /** The numbers of the messages that are in flight to a pusher, also for an earlier target. */
+  /** The numbers of the messages in flight to a webhook, including those sent to a target that was since replaced. */
   pushed: Set<number> | undefined = undefined;
   /** The part of `pushed` that counts against the slots for retries: see `retries.ts`. */
   pushedRetries: Set<number> | undefined = undefined;
   move: OpenMove | undefined = undefined;
   /** Newest first. */
   tasks: readonly MoveTask[] = NO_TASKS;
-  /** The messages that have left for other queues. */
+  /** The number of messages that were moved to other queues. */
   moved = 0;
   /** The number of dead letters that must become ready, because the queue no longer has a dead-letter queue. */
   stranded = 0;
@@ -189,7 +189,10 @@ export class Queue implements Hashed<Queue>, Timed, Linked<Queue> {
     return this.counters.published > 0 || this.isConfigured;
   }
 
-  /** Whether it was deleted, and only receivers, workers or void dedupe ids keep it. No list shows such a queue. */
+  /**
+   * Whether it was deleted, and stays in memory only for its receivers, workers or invalid dedupe ids. Listings omit
+   * such a queue.
+   */
   get isDeleted(): boolean {
     return this.deletedAt > 0 && !this.isUsed;
   }
@@ -213,7 +216,7 @@ export class DelayedMessages {
     (a, b) => a.deadlineMs < b.deadlineMs || (a.deadlineMs === b.deadlineMs && a.number < b.number),
   );
   private readonly byNumber = new HashTable<Message, number>();
-  /** The ascending due times of each group's undelivered messages. It is built on first use, so only for FIFO queues. */
+  /** The ascending due times of each group's undelivered messages. Built on first use, so only for FIFO queues. */
   private dueByGroup: Map<string, number[]> | undefined;
 
   get size(): number {
@@ -250,7 +253,7 @@ export class DelayedMessages {
     if (times?.length === 0) this.dueByGroup?.delete(groupKey);
   }
 
-  /** When the last of the group's messages is due that have never been delivered, if it has any. */
+  /** The latest due time among the group's delayed messages that have never been delivered, if there are any. */
   lastDueMs(groupKey: string): number | undefined {
     if (this.dueByGroup === undefined) {
       this.dueByGroup = new Map();

@@ -32,7 +32,10 @@ export function allowedAtMs(state: QueueState, queue: Queue): number {
   return queue.rate.allowedAtMs(queue.settings, state.nowMs);
 }
 
-/** Switches to `RateLog` at `capability.queueCorrections`. Deliveries that the legacy limiter still counts are dated now. */
+/**
+ * Switches to `RateLog` when the shard reaches `capability.queueCorrections`. Deliveries that still count against the
+ * legacy limiter are logged as if they happened now.
+ */
 export function adoptRateLog(queue: Queue, nowMs: number): void {
   const { settings } = queue;
   const used = settings.rateLimit === 0 ? 0 : settings.rateLimit - legacyAllowance(queue, nowMs);
@@ -41,9 +44,9 @@ export function adoptRateLog(queue: Queue, nowMs: number): void {
 }
 
 /*
- * The legacy limiter, used without `capability.queueCorrections`: the generic cell rate algorithm (ITU-T I.371, annex A) with a
- * burst of `rateLimit`. A burst plus the steady rate admits nearly twice the limit in one interval. Times are integer
- * µs of lease time.
+ * The legacy limiter, used without `capability.queueCorrections`: the generic cell rate algorithm (ITU-T I.371, annex
+ * A) with a burst of `rateLimit`. A burst plus the steady rate admits nearly twice the limit in one interval. Times are
+ * integer µs of lease time.
  */
 
 /** The time between two deliveries at the steady rate. */

@@ -36,12 +36,12 @@ export class RateLog {
   /** The earliest time at which the limit allows the next delivery. */
   allowedAtMs(rate: Rate, nowMs: number): number {
     this.forget(nowMs - rate.rateIntervalMs);
-    /** Deliveries that have to leave the interval first. */
     return Math.max(nowMs, this.freeAtMs(rate));
   }
 
   /** Like {@link allowedAtMs}, but it changes nothing, and the time may have passed. */
   freeAtMs(rate: Rate): number {
+    // The deliveries that have to leave the interval first.
     let excess = this.total - rate.rateLimit + 1;
     if (excess <= 0) return 0;
     for (const { atMs, count } of this.steps) {
@@ -54,8 +54,8 @@ export class RateLog {
   /**
    * Applies new settings. Deliveries within the old interval still count, unless the limit is removed.
    *
-   * Otherwise, after a change from 5 per hour to 5 per minute, the newest step, rounded up to 36 s from now, would
-   * delay the new rate.
+   * Their times are capped at the present and rounded again. Otherwise a step that was rounded up under a long
+   * interval, by as much as 36 s for an hour, would delay deliveries under a short one.
    */
   change(before: Rate, after: Rate, nowMs: number): void {
     if (before.rateLimit === after.rateLimit && before.rateIntervalMs === after.rateIntervalMs) return;

@@ -16,9 +16,12 @@ function older(a: Message | undefined, b: Message | undefined): Message | undefi
 class Lane {
   /** The new messages, by number. */
   readonly fresh: PagedList;
-  /** Those that became ready out of order, and keep the place of their number. */
+  /** Messages that became ready out of order, such as after a nack or a delay. They are still delivered by number. */
   private readonly returned = new Heap<Message>((a, b) => a.number < b.number);
-  /** The part of `returned` that is not in `Queue.records`, whose chain link it shares. */
+  /**
+   * Indexes the messages in `returned` that are not in `Queue.records`. A message cannot be in both tables, because
+   * both use its `chained` field.
+   */
   private returnedByNumber: HashTable<Message, number> | undefined = undefined;
   private released: ReleasedMessages | undefined = undefined;
   private retries: ReorderedMessages | undefined = undefined;
@@ -44,13 +47,14 @@ class Lane {
     return older(older(this.returned.peek(), this.released?.oldest), this.retries?.oldest);
   }
 
-  /** The next message, unless that is a new one. */
+  /** The next message to deliver, or undefined if that comes from `fresh`. */
   returnedNext(order: RetryOrder): Message | undefined {
     if (order === "first" && this.retryCount > 0) return this.retries?.next;
     const returned = older(this.returned.peek(), order === "by number" ? this.retries?.oldest : undefined);
     const number = Math.min(this.fresh.firstNumber, returned?.number ?? Number.POSITIVE_INFINITY);
     const released = this.released?.next;
-    // Behind a whole backlog, a message could outlive its retention, and failing receivers would load all pages.
+    // A released message waits for at most `maxReleasedWait` deliveries. Behind a whole backlog it could outlive its
+    // retention, and receivers that fail every message would pull all pages into memory (rule U10).
     if (released !== undefined && (released.place < number || this.waitOf(released) >= limits.maxReleasedWait)) {
       return released;
     }
@@ -76,7 +80,7 @@ class Lane {
     return this.returnedByNumber?.get(number) ?? this.released?.get(number) ?? this.retries?.get(number);
   }
 
-  /** The deliveries that a released message has waited for. */
+  /** How many other messages were delivered while this released message has waited. */
   waitOf(message: Message): number {
     return this.released?.waitOf(message) ?? 0;
   }
@@ -190,7 +194,7 @@ export class ReadyMessages {
     this.size -= 1;
   }
 
-  /** Look in `Queue.records` first. */
+  /** May miss a message that is in `Queue.records`, so callers must look there first. */
   find(number: number): Message | PagedMessage | undefined {
     for (const lane of this.lanes) {
       const message = lane?.find(number);

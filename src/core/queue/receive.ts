@@ -30,7 +30,7 @@ export const receiveFields = {
 
 const fields = { queue: name, max: between(1, limits.maxReceiveMessages), ...receiveFields };
 
-/** It takes no key: only receipts identify its deliveries. */
+/** Receives messages. It takes no idempotency key, because only receipts identify its deliveries. */
 export const receive = command({
   type: "receive",
   code: 2,
@@ -110,14 +110,17 @@ export function serveReceivers(state: QueueState, queue: Queue): void {
   }
 }
 
-/** The receiver that has waited longest, among those that no suspect holds back. */
+/** The receiver that has waited longest, skipping workers that must wait because of a suspect (`suspects.ts`). */
 function firstInLine(queue: Queue): Receiver | undefined {
   let receiver = queue.receivers.first;
   while (receiver !== undefined && isHeldBack(queue, receiver.subscriber)) receiver = receiver.next;
   return receiver;
 }
 
-/** Answers a receiver with no messages, because its wait or its epoch is over, or because it must ask again. */
+/**
+ * Answers a receiver with no messages: its wait has ended, a resume has replaced its epoch, or the next message is a
+ * suspect, which needs a new request.
+ */
 export function expireReceiver(state: QueueState, receiver: Receiver): void {
   finishReceiver(state, receiver, emptyResult(receiver.visibilityMs, receiver.queue.settings));
 }

@@ -11,15 +11,16 @@ import type { QueueResult } from "./results.ts";
 import type { Queue } from "./queue.ts";
 import type { DeadReason, MessageState, WorkerReport } from "./types.ts";
 
-/** What has happened to a message since its publish. */
+/** A message's delivery history and state. It is a separate object so that undelivered messages can share `NO_PAST`. */
 class Past {
   /** Deliveries so far. Never decreases. */
   attempt = 0;
   /** Deliveries that ended in a nack or timeout. Invariant: failures ≤ attempt. */
   failures = 0;
   /**
-   * The count of pushed requests that got no answer (rule U8). It changes only outside `Queue.ready`, whose order depends
-   * on it. It is 0 for every message that can be paged out: those that were never delivered, and dead letters.
+   * The number of webhook requests for it that got no answer (rule U8). It must not change while the message is in
+   * `Queue.ready`, whose order depends on it. It is 0 for every message that can be paged out: those that were never
+   * delivered, and dead letters.
    */
   misses = 0;
   /** It may have killed a worker, so a worker gets it alone (rule U5). Never set on a message that can be paged out. */
@@ -32,7 +33,9 @@ class Past {
   subscriber: Subscriber | undefined = undefined;
   /** Set while it is in flight to an SQS receiver. */
   isWithSqs = false;
-  /** After an SQS receiver has released it, it waits as if this were its number (rule U10). Otherwise 0. */
+  /**
+   * Its position after an SQS delivery has failed: it is ordered as if this were its number (rule U10). Otherwise 0.
+   */
   place = 0;
   deadReason: DeadReason | undefined = undefined;
   /** See `Death`. */
@@ -209,7 +212,10 @@ export class Expiry implements HeapElement {
   constructor(readonly message: Message) {}
 }
 
-/** The messages delivered to one receive, so that a cancel finds them even after the window has dropped the result. */
+/**
+ * The messages delivered to one receive, so that a cancel can find them even after the receive's result has left the
+ * ingress's deduplication window.
+ */
 export class DeliveryBatch {
   /** May include messages whose delivery has ended. */
   readonly messages: Message[] = [];
@@ -243,7 +249,7 @@ export class Receiver implements Timed, Linked<Receiver> {
   ) {}
 }
 
-/** One worker's deliveries and waiting requests on one queue (rule U4). It is dropped if it has none at its deadline. */
+/** One worker's deliveries and waiting requests on one queue (rule U4). Dropped if it has none at its deadline. */
 export class Subscription implements Timed {
   readonly kind = "subscription";
   heapIndex = -1;
@@ -278,7 +284,10 @@ export interface KeptResult {
   readonly result: QueueResult;
 }
 
-/** The results of one client's requests from its floor upwards (rule Q1). */
+/**
+ * The stored results of one client's requests, from its *floor* upwards: the lowest sequence that the client may still
+ * retry (rule Q1).
+ */
 export class RequestClient implements Timed, Hashed<RequestClient, number> {
   readonly kind = "client";
   readonly hash: number;
@@ -286,7 +295,7 @@ export class RequestClient implements Timed, Hashed<RequestClient, number> {
   heapIndex = -1;
   deadlineMs = 0;
   readonly window = new OperationWindow<KeptResult>();
-  /** Its part of `QueueState.requestResults`. */
+  /** What this client's results contribute to `QueueState.requestResults`. */
   weight = 0;
 
   constructor(

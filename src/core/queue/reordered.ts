@@ -3,7 +3,7 @@ import { ChurnMap } from "../kernel/churn.ts";
 import { Heap, type HeapElement } from "../kernel/heap.ts";
 import type { Message } from "./records.ts";
 
-/** A message's element in a second heap. */
+/** A message's element in the heap that gives the delivery order. The message itself is in the heap ordered by age. */
 export interface Turn extends HeapElement {
   readonly message: Message;
 }
@@ -12,7 +12,7 @@ export interface Turn extends HeapElement {
 export class ReorderedMessages<Each extends Turn = Turn> {
   protected readonly turns: ChurnMap<number, Each> = new ChurnMap();
   private readonly byTurn: Heap<Each>;
-  /** Retention and the queue's age need the oldest message, wherever its turn is. */
+  /** Retention and the queue's age need the oldest message, which need not be the next to be delivered. */
   private readonly byAge = new Heap<Message>((a, b) => a.number < b.number);
 
   constructor(before: (a: Turn, b: Turn) => boolean) {

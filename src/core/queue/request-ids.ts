@@ -18,7 +18,7 @@ import { isReservedBatch, type JobBatch } from "./jobs.ts";
 
 /** This many messages or receipts in a result count as one result, so that `maxRequestResults` bounds memory. */
 const ITEMS_PER_RESULT = 10;
-/** So do this many bytes of the results of job commands. */
+/** This many bytes of job results count as one result towards `maxRequestResults`. */
 const BYTES_PER_RESULT = 256;
 
 /** A command that executes once per request id (rule Q1). */
@@ -76,7 +76,8 @@ function executeOnce(
   if (id.floor > window.floor) window.raiseFloor(id.floor, ({ result }) => addWeight(state, client, -weightOf(result)));
   if (id.sequence < window.floor) return { type: "error", code: "stale_request" };
   const shape = shapeOf(command);
-  // This must precede the limit: a refusal would claim that an executed request had no effect (rule Q2).
+  // Look for a stored result before checking the limit. A refusal would tell the client that a request had no effect
+  // although it was executed (rule Q2).
   const kept = window.result(id.sequence);
   if (kept !== undefined) return kept.shape === shape ? kept.result : { type: "error", code: "request_id_reused" };
   if (isFull(state.requestResults, state.limits.maxRequestResults, reserved)) return limitReached("maxRequestResults");

@@ -134,7 +134,7 @@ export const jobResults = variant({
   fields: { bytes: bytesUpTo(limits.maxFrameBytes) },
 });
 
-/** Like `jobResults`, for a request that has given its client nothing. It is not kept, so a retry runs again. */
+/** Like `jobResults`, for a refusal or an empty claim. It is not stored, so a retry runs the command again. */
 export const jobsUnchanged = variant({
   type: "jobsUnchanged",
   code: 65,

@@ -4,8 +4,9 @@ import { discard } from "./single.ts";
 import type { QueueState } from "./state.ts";
 
 /*
- * Retention drops the messages that have been in a queue for longer than its record allows. A message carries no lease
- * time, and a wall clock that is ahead must not drop any. So the queue notes now and then which number it has reached.
+ * Retention drops the messages that have been in a queue for longer than its SQS record allows. A message stores only
+ * its wall time of publishing, which is unsafe to use: a clock that is ahead would drop messages early. So the queue
+ * periodically stores a *mark*, which pairs a lease time with the highest message number at that time.
  */
 
 /** The number of marks per retention period. A message is dropped late by at most the time between two marks. */

@@ -1,8 +1,8 @@
 import type { Turn } from "./reordered.ts";
 
 /*
- * A *retry* is a message that a webhook has missed repeatedly, so its next request may hang too. Retries get only some of
- * a push's slots, which keeps the others free for new messages (rule U8).
+ * Here a *retry* is a message whose webhook requests have repeatedly got no answer, so that the next may hang too.
+ * Retries get only some of a push's slots, which keeps the others free for new messages (rule U8).
  */
 
 export function isRetry({ misses }: { readonly misses: number }): boolean {
@@ -19,8 +19,8 @@ export function hasFewerMisses({ message: a }: Turn, { message: b }: Turn): bool
 }
 
 /**
- * Where retries stand among the ready messages of their priority. A worker takes them `by number`, like any message that
- * has returned. A push takes them `first` while it has a slot for one, and otherwise `never`.
+ * How retries are ordered among the ready messages of their priority. A worker takes them `by number`, like any
+ * returned message. A push takes them `first` while it has a free slot for a retry, and otherwise `never`.
  */
 export type RetryOrder = "by number" | "first" | "never";
 

@@ -2,13 +2,19 @@ import type { Group, Message } from "./records.ts";
 import type { QueueState } from "./state.ts";
 
 /*
- * A run is several messages of one group that one receive takes together, in ascending order. Only a queue with a record
- * has runs. Those that return keep their order, and none is delivered while another receive holds an older one.
- * The oldest is the group's head, and the others in flight are its followers. Without `capability.countedTimeouts` the head is the oldest
- * in flight, so the group delivers nothing until the whole run has ended.
+ * A *run* is several messages of one group that one receive takes together, in ascending order. Only a queue with an
+ * SQS record has runs. Messages of a run that are requeued keep their order, and none is delivered while another
+ * receive holds an older one.
+ *
+ * The run's oldest message is the group's *head*, and the others in flight are its *followers*. Without
+ * `capability.countedTimeouts`, the head is the oldest message in flight, so the group delivers nothing until the whole
+ * run has ended.
  */
 
-/** Adds the next waiting message to the run of this one, if it may follow. The caller takes it out and delivers it. */
+/**
+ * Adds the group's next waiting message to this message's run, if that keeps the order. The caller removes it from the
+ * waiting list and delivers it.
+ */
 export function extendRun({ group, queue, number }: Message): Message | undefined {
   const next = group?.waiting.first;
   if (group === undefined || queue.record === undefined || next === undefined || next.number < number) return undefined;
@@ -19,7 +25,11 @@ export function extendRun({ group, queue, number }: Message): Message | undefine
   return next;
 }
 
-/** Removes the message from its group's run. @returns false unless the rest of a run keeps the group as it is */
+/**
+ * Removes the message from its group's run.
+ *
+ * @returns true if the rest of the run is still in flight and blocks the group, so the caller must not advance it
+ */
 export function leaveRun(state: QueueState, group: Group, message: Message): boolean {
   const { followers } = group;
   if (followers?.[0] === undefined) return false;

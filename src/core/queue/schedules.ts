@@ -74,8 +74,9 @@ export const removeSchedule = command({
 });
 
 /**
- * Fires an instant, unless it or a later one has fired (rule T3). Otherwise two successive leaders could publish the
- * same instant twice. The leader computes the instants, because the state machine has no calendar.
+ * Publishes the message for one scheduled time, or *instant*, unless it or a later one has fired (rule T3). Otherwise
+ * two successive leaders could publish the same instant twice. The leader computes the instants, because the state
+ * machine has no calendar.
  *
  * An instant that `overlap` skips counts as fired. Otherwise it would fire late, once the last message has ended.
  */

@@ -15,7 +15,7 @@ export const DEFAULT_SETTINGS = Object.fromEntries(
   QUEUE_SETTINGS.map((setting) => [settingKey(setting), setting.default]),
 ) as QueueSettings;
 
-/** Whether one more failure makes a message with this many a dead letter. */
+/** Whether a message that has failed `failures` times becomes a dead letter at its next failure. */
 export function isLastAttempt({ maxDeliveries }: Pick<QueueSettings, "maxDeliveries">, failures: number): boolean {
   return maxDeliveries > 0 && failures + 1 >= maxDeliveries;
 }
@@ -30,14 +30,17 @@ export function levelOfChanges(changes: Partial<QueueSettings>): number {
 }
 
 /**
- * The settings that are written and hashed. A later setting is left out while it has its default, which it always has
- * below its level. Declaring one therefore changes no bytes and no hash until a client sets it (rule R7).
+ * The settings that are written and hashed. A setting from a later release is omitted while it has its default, as it
+ * always does below its feature level. Declaring a new setting therefore changes no bytes and no hash until a client
+ * sets it (rule R7).
  */
 function recorded(settings: QueueSettings): typeof SETTINGS {
   return SETTINGS.filter(({ key, isLater }) => !isLater || settings[key] !== DEFAULT_SETTINGS[key]);
 }
 
-/** For the state hash. `mark` tells later settings apart, and is 0 for the others. */
+/**
+ * For the state hash. `mark` identifies a setting from a later release, which may be omitted. It is 0 for the others.
+ */
 export function hashedSettings(settings: QueueSettings): { value: number; mark: number }[] {
   return recorded(settings).map(({ key, bit, isLater }) => ({ value: settings[key], mark: isLater ? bit : 0 }));
 }

@@ -59,7 +59,8 @@ export const settle = command({
   fields,
   levelOf: ({ settlement }) => (settlement.type === "deadLetter" ? capability.failureControl : 0),
   result: settled,
-  // A nack loses its reason without `capability.queueCorrections`, and its retry may arrive after the level has risen.
+  // The fingerprint ignores the reason. Without `capability.queueCorrections` a nack is sent without one, and a retry
+  // after the feature level has risen must still match.
   fingerprint: (hash, request) => hash.value({ ...request, settlement: { ...request.settlement, reason: undefined } }),
   execute: (state, { queue, receipts, settlement }) => ({
     type: "settled",
@@ -84,14 +85,16 @@ export function giveBackOne(state: QueueState, message: Message, delayMs: number
 /** Fails a delivery whose visibility timeout has expired. */
 export function timeOut(state: QueueState, message: Message): void {
   const { queue } = message;
-  // A pusher reports the endpoint's timeouts itself, so this delivery has lost its pusher (rule U8).
+  // The pusher reports a webhook's timeout itself. So this timeout means that the pusher is gone, which does not count
+  // as the message's failure (rule U8).
   if (queue.pushed?.has(message.number) === true) return void giveBackOne(state, message);
   state.touched.add(queue);
   queue.counters.timedOut += 1;
   if (becomesSuspect(state, message)) {
     state.transitions.note(changes.suspected, message.number);
     message.isSuspect = true;
-    // Only without `capability.countedTimeouts` does a last attempt make a suspect. That timeout does not count.
+    // A last attempt becomes a suspect only without `capability.countedTimeouts`. The timeout then does not count as a
+    // failure, so that the message is delivered once more, alone.
     if (isLastAttempt(queue.settings, message.failures)) return requeue(state, message, 0);
   }
   fail(state, message, 0);
@@ -115,7 +118,7 @@ export function settleOne(
     case "nack":
       queue.counters.nacked += 1;
       message.reason = settlement.reason ?? message.reason;
-      // The worker has outlived the message.
+      // The worker lived to send a nack, so this message did not crash it.
       message.isSuspect = false;
       return fail(state, message, settlement.delayMs);
     case "deadLetter":
@@ -157,7 +160,7 @@ function fail(state: QueueState, message: Message, delayMs: number | undefined):
     return "dead";
   }
   if (message.isWithSqs) {
-    // An unused message number is behind all present messages and before all later ones (rule U10).
+    // Taking the next message number puts it behind all existing messages and ahead of all future ones (rule U10).
     message.place = ++state.messageCounter;
     state.transitions.note(changes.released, message.number, message.place);
   }

@@ -52,7 +52,10 @@ export const ackLate = command({
   }),
 });
 
-/** Drops the oldest dead letters, for as long as they are among those that a leader without `capability.messageMoves` has moved. */
+/**
+ * Drops dead letters that the leader has copied to a dead-letter queue, oldest first, and stops at the first that is
+ * not listed. Leaders use it only without `capability.messageMoves`.
+ */
 export const dropMoved = command({
   type: "dropMoved",
   code: 24,
@@ -135,7 +138,7 @@ function drop(state: QueueState, queue: Queue, number: number): DropResult {
   return "done";
 }
 
-/** Counts a message as dropped that has left its container and its group. */
+/** Updates the counters for a dropped message. The caller has already removed it from its list and its group. */
 export function discard(state: QueueState, message: Message): void {
   state.transitions.note(changes.dropped, message.number);
   message.queue.counters.purged += 1;

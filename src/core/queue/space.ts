@@ -7,7 +7,7 @@ import { done } from "./results.ts";
 import type { QueueState } from "./state.ts";
 import { changes } from "./transitions.ts";
 
-// What takes a shard's space, and the bound of its job queues (rule J10).
+// Reports which queues use the most space in a shard, and sets the size limit of its job queues (rule J10).
 
 /** 0 stands for no bound. */
 export const jobBound = upTo(limits.maxKeptJobBytes);
@@ -32,7 +32,7 @@ const holder = struct({
   kind: oneOf(["messages", "jobs"]),
   /** Includes a job queue's events. */
   bytes: varint,
-  /** The part with the most messages or jobs. */
+  /** The state that most of its messages or jobs are in, or `events` if a job queue's events take the most space. */
   mostly: oneOf(["live", "dead", "events", ...JOB_STATES]),
   /** A job queue has reached its bound. */
   isFull: flag,

@@ -51,7 +51,7 @@ export type QueueLimits = JobTableDependencies["limits"] &
     | "minPagedBodyBytes"
   >;
 
-/** A shard keeps the pages that it has read last, up to this many times `pageBytes`, and at least two. */
+/** The size of the cache of recently read pages, as a multiple of `pageBytes`. It always has room for two pages. */
 const RECENT_PAGES = 16;
 
 export interface QueueTypes extends MachineTypes {
@@ -95,7 +95,10 @@ export class QueueState
   jobBoundBytes = 0;
   /** Wall time minus lease time, or 0 if it is unknown: see `wall-clock.ts`. */
   clockOffsetMs = 0;
-  /** Set by the first restore or recovery. The ids of SQS messages derive from it, and so outlast the cluster. */
+  /**
+   * The original cluster's id, set by the first restore or recovery. The ids of SQS messages derive from it, so they
+   * stay the same in the new cluster.
+   */
   firstClusterId: string | undefined = undefined;
 
   readonly deadlines = new QueueDeadlines(this.transitions);
@@ -108,7 +111,7 @@ export class QueueState
   readonly scheduled = new Set<Queue>();
   /** The queues that have a push. */
   readonly pushing = new Set<Queue>();
-  /** Those of them that the last entry has changed and that have a ready message. They are no part of the replicated state. */
+  /** The queues with a push and a ready message that the last entry changed. Not part of the replicated state. */
   readonly readyPushes: string[] = [];
   readonly moves = new MoveTable();
   /** By number. */
@@ -121,7 +124,7 @@ export class QueueState
   /** The queues that the current entry has changed, for `afterEntry`. Empty between entries. */
   readonly touched = new Set<Queue>();
 
-  /** Oldest first. They are no part of the replicated state. */
+  /** The cache of recently read pages, oldest first. Not part of the replicated state. */
   private recentPages = new Map<number, Uint8Array>();
   private recentBytes = 0;
   /** The size of all pages that were read into `recentPages`. */
@@ -187,7 +190,10 @@ export class QueueState
     return supports(this.featureLevel, capability.countedTimeouts);
   }
 
-  /** A restored cluster cannot know the queues that were made after its backup, but this counter has passed their ids. */
+  /**
+   * After a restore, new job queues number their jobs from the message counter, which follows the clock. A queue that
+   * was created after the backup may be created again, and must not reuse the job ids that it had issued.
+   */
   get jobIdFloor(): number {
     return this.firstClusterId === undefined ? 0 : this.messageCounter;
   }
@@ -425,7 +431,7 @@ class Queues {
   ): Queue[] {
     let found: Queue[] = [];
     const first = (): Queue[] => found.sort((a, b) => (a.key < b.key ? -1 : 1)).slice(0, limit);
-    // Sorting all queues would stall the loop, so the candidates are cut back whenever they have doubled.
+    // Sorting all queues would stall the loop, so trim the candidates to `limit` whenever there are twice as many.
     let last: string | undefined;
     for (const queue of this.byName.values()) {
       const { key } = queue;

@@ -60,7 +60,7 @@ function executeSubscribe(
 ): Received | PartlyAcked | QueueRefusal | undefined {
   const ends = request.acks.map((receipt) => settleOne(state, request.queue, receipt, ACK));
   const isAcked = ends.every((each) => each === "done");
-  // The worker reads a wait as the confirmation of all its acks.
+  // Wait only if all acks succeeded, because the worker takes a request that waits as confirmation of its acks.
   let result = resumeAndTake(state, operation, request, isAcked ? request.waitMs : 0);
   if (result === undefined) return undefined;
   if (result.type === "error") {
@@ -128,8 +128,8 @@ function findOrAdd(state: QueueState, request: Subscribe): Subscription | QueueR
 }
 
 /**
- * Ends the waits of lower epochs, and returns their deliveries except those in `held`. Its own epoch is spared.
- * Otherwise a late copy of the resume would return messages that the worker has started since.
+ * Ends the waits of lower epochs, and requeues their deliveries except those in `held`. Deliveries of the resume's own
+ * epoch are kept. Otherwise a late duplicate of the resume would requeue messages that the worker has started since.
  */
 function resume(state: QueueState, subscription: Subscription, epoch: number, held: readonly DeliveryId[]): void {
   state.transitions.note(changes.resumed, subscription.serial, epoch);
@@ -152,7 +152,7 @@ function keepReport(state: QueueState, subscription: Subscription, report: Worke
   subscription.report = report;
   subscription.reportedAtMs = state.nowMs;
   retain(state, subscription);
-  // A lower capacity can free the worker's waiting requests.
+  // At a capacity of 1, suspects stop holding back the worker's waiting requests, so they may be served.
   state.touched.add(subscription.queue);
 }
 

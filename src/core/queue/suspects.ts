@@ -19,7 +19,10 @@ export function becomesSuspect(state: QueueState, { isSuspect, subscriber, failu
   return !isLast && (failures > 0 || isLastAttempt(queue.settings, failures + 1));
 }
 
-/** Whether a suspect keeps the worker from the next ready message: the worker holds one, or is too busy to take one. */
+/**
+ * Whether the worker must wait, so that a suspect runs alone: either the worker holds a suspect, or the next message is
+ * a suspect and the worker holds other messages.
+ */
 export function isHeldBack(queue: Queue, subscriber: Subscriber | undefined): boolean {
   if (!holdsSeveral(subscriber)) return false;
   const { first, size } = subscriber.subscription.deliveries;
@@ -29,8 +32,8 @@ export function isHeldBack(queue: Queue, subscriber: Subscriber | undefined): bo
 }
 
 /**
- * Whether the worker must ask again for the next ready message. A request that has waited may be that of a dead or
- * frozen worker, where a suspect would time out alone and take the blame.
+ * Whether the worker must send a new request to get the next message, because that is a suspect. A request that has
+ * waited may belong to a dead or frozen worker. The suspect would time out there, and be blamed wrongly.
  */
 export function needsNewRequest(queue: Queue, subscriber: Subscriber | undefined): boolean {
   return holdsSeveral(subscriber) && queue.ready.isSuspectNext;

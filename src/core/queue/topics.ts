@@ -21,7 +21,7 @@ const DONE = { type: "done" } as const;
 const subscriptionKey = { topic: name, queue: name };
 const PLAIN_MESSAGE = { delayMs: 0, priority: 0, expiresMs: 0, dedupeId: undefined, groupKey: undefined };
 
-/** The result's `count` is the position of the first event. The others follow it without a hole. */
+/** The result's `count` is the position of the first event. The others have consecutive positions. */
 export const publishEvents = command({
   type: "publishEvents",
   code: 43,
@@ -38,7 +38,7 @@ export const publishEvents = command({
   },
 });
 
-/** It is reserved, because a shorter retention frees a full disk. */
+/** It may use reserved capacity, because shortening the retention frees space on a full disk. */
 export const configureTopic = command({
   type: "configureTopic",
   code: 44,
@@ -128,7 +128,7 @@ export const openInbox = command({
   },
 });
 
-/** Publishes the events behind the inbox's mark in their order, as many as the queue's bounds admit (rules E4, U9). */
+/** Publishes the events after the inbox's mark, in order, as many as the queue's bounds admit (rules E4, U9). */
 export const deliverEvents = command({
   type: "deliverEvents",
   code: 50,

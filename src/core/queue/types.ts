@@ -4,7 +4,7 @@ import type { PushState } from "./push-fields.ts";
 
 /** Types shared by all queue backends. Their snake_case wire forms are in `api/`. Durations are integer ms. */
 
-/** A message to publish. A store returns the body that it was given, so it keeps the type `Body`. */
+/** A message to publish. A store returns bodies unchanged, so the type parameter `Body` carries over to deliveries. */
 export interface NewMessage<Body extends Uint8Array = Uint8Array> extends MessageAttributes {
   /** Opaque to the queue. 0…`maxStoredBodyBytes` bytes. */
   readonly body: Body;
@@ -96,7 +96,7 @@ export type Settlement =
    * keeps the latest `reason` (at most `maxReasonBytes`) until it is redriven.
    */
   | { readonly type: "nack"; readonly delayMs: number | undefined; readonly reason?: string | undefined }
-  /** A nack that makes the message a dead letter, whatever `maxDeliveries` allows. Needs `capability.failureControl`. */
+  /** A nack that dead-letters the message, whatever `maxDeliveries` allows. Needs `capability.failureControl`. */
   | { readonly type: "deadLetter"; readonly reason: string }
   /** Makes the receipt valid for `visibilityMs` from now. */
   | { readonly type: "extend"; readonly visibilityMs: number };
@@ -175,11 +175,11 @@ export interface QueueStatistics {
 }
 
 export interface SqsFigures extends Omit<QueueRecord, "content"> {
-  /** The messages that have left for other queues. */
+  /** The number of messages that were moved to other queues. */
   readonly moved: number;
 }
 
-/** What the SQS protocol keeps about a queue. A queue that has a record is never forgotten. */
+/** What the SQS protocol stores about a queue. A queue that has a record is never evicted as idle. */
 export interface QueueRecord {
   /** Opaque to the queue. At most `maxQueueRecordBytes` bytes. */
   readonly content: string;

@@ -137,9 +137,9 @@ export function viewSchedule({ schedule, firedAtMs, skipped }: ScheduleState): S
 }
 
 /**
- * Skips pages before `after` without reading them, and reads at most one page more than it returns. Each call passes
- * over all delayed or in-flight messages, because they have no order of numbers. The list ends with
- * the message that an answer has no room for, so that no further body is read.
+ * Lists a queue's messages in one state. It skips the pages before `after` without reading them, and reads at most one
+ * page more than it returns. For delayed and in-flight messages, which are not sorted by number, each call scans them
+ * all. The list ends with the first message that exceeds `maxAnswerBytes`, so that no further body is read.
  */
 export function viewMessages(
   state: QueueState,
@@ -172,7 +172,10 @@ function listMessages(state: QueueState, queue: Queue, where: MessageState, afte
   }
 }
 
-/** Checks only the heads of lanes and groups, although a delayed or redriven message may follow a younger one. */
+/**
+ * When the oldest ready message was published. This is approximate: it checks only the front of each lane and group,
+ * although a delayed or redriven message may wait behind a younger one.
+ */
 function oldestReady(queue: Queue): number | undefined {
   let oldest = Number.POSITIVE_INFINITY;
   for (const lane of queue.ready.lanes) {

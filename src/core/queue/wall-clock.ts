@@ -1,6 +1,7 @@
 /*
  * A state machine has only lease time, which stands still while the shard has no leader. To give dead letters a time of
- * day, a shard keeps the difference to the wall clock. Each publish renews it, and so does the leader after an outage.
+ * day, a shard stores the offset from lease time to wall time. Each publish updates the offset, and the leader updates
+ * it with `setClock` after an outage.
  */
 import { capability } from "../kernel/feature-level.ts";
 import { varint } from "../machine/fields.ts";

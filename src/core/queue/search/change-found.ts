@@ -40,7 +40,10 @@ export const changeFound = command({
   },
 });
 
-/** Looks only where the step has found them, because the numbers of dead letters say nothing about their pages. */
+/**
+ * Searches only the range of dead letters that the step examined. They are not sorted by number, so finding one by its
+ * number alone could read every page.
+ */
 function takeDead(queue: Queue, messages: FoundMessages, { fromPlace, toIndex }: DeadRange): Message[] {
   const numbers = new Set(messages.filter(({ state }) => state === "dead").map(({ message }) => message));
   if (numbers.size === 0) return [];

@@ -1,11 +1,12 @@
 /*
- * Dead letters are in order of arrival, and any of them can leave, so neither a number nor an index marks a position for
- * long. A *place* is an index plus the count of all dead letters that have left so far. Converting it back subtracts
- * those that have left since.
+ * A search needs a stable cursor into the dead letters. They are in order of arrival and any of them can be removed, so
+ * neither a message number nor an index will do. A *place* is an index plus the count of all dead letters removed so
+ * far. Converting it back to an index subtracts the current count.
  *
- * That is exact if they all stood before the place, which holds for a search's own changes and for a redrive of the
- * oldest. For each that stood after it, the index is one too low. A search then examines one dead letter again. If the
- * place is the search's end, the search stops one short of it, which is safer than to redrive a message twice.
+ * That is exact if all those removed in between were before the place, which holds for a search's own changes and for a
+ * redrive of the oldest. For each one removed after the place, the index is one too low, and the search examines one
+ * dead letter again. If the place is the search's end, the search stops one short, which is safer than redriving a
+ * message twice.
  */
 import type { Queue } from "../queue.ts";
 

@@ -11,7 +11,7 @@ export const searchRequest = {
   /** The number of the message whose id is the filter's `anywhere`, or 0. */
   namedNumber: varint,
   isNewestFirst: flag,
-  /** Undefined for the first step, which gives its cursor `searchId`. */
+  /** Undefined for the first step, which puts `searchId` into the cursor that it returns. */
   cursor: optional(searchCursor),
   searchId: varint,
   /** The step ends after this many matches. */

@@ -7,7 +7,9 @@ type Failed = Pick<MessageView, "reason" | "deadReason">;
 /** The stored form of an SQS message starts with these bytes, unless it is bare JSON. */
 const ENVELOPE_START = bytesOfText('{"$sqs":');
 
-/** A dead letter without a reason gets a text too, so that it has a group that can be selected. */
+/**
+ * A dead letter without a reason gets a placeholder text, so that it belongs to an error group that users can select.
+ */
 export function failureOf({ reason, deadReason }: Failed): string | undefined {
   if (reason !== undefined || deadReason === undefined) return reason;
   return deadReason === "expired" ? "(expired)" : "(no reason)";

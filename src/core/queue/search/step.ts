@@ -101,13 +101,16 @@ class Step {
     return undefined;
   }
 
-  /** A live message's position, which rises in either order. Applied to a position, it gives the number. */
+  /**
+   * Maps a live message's number to its position, which rises as the search advances in either direction. The function
+   * is its own inverse, so it also maps a position to a number.
+   */
   private readonly rankOf = (number: number): number =>
     this.request.isNewestFirst ? this.start.lastNumber + 1 - number : number;
 
   /**
-   * Its position is a plain index, or 0 at the start. If an older dead letter leaves, the search examines one again.
-   * A place would instead skip one whenever a newer one leaves.
+   * Backwards, the position is a plain index, or 0 at the start. If an older dead letter is removed, the search then
+   * examines one twice. With a place (`dead-places.ts`), it would skip one whenever a newer one is removed.
    */
   private examineDeadBackwards(position: number): number | undefined {
     const { dead } = this.queue;
@@ -140,7 +143,8 @@ class Step {
     if (section < FIRST_LANE || section >= OTHER_READY)
       return this.windows.after(this.unordered(where), after, this.rankOf);
     const priority = section - FIRST_LANE;
-    // Messages that expire or lead a group can make a long list that stays in memory.
+    // Messages with an expiry or a group are never paged out, so the in-memory list can be long. Resume from the last
+    // examined message if it is still in this list, instead of scanning from the start.
     const number = this.rankOf(after);
     const last = queue.records.get(number);
     const isListed = last?.priority === priority && last.heapIndex === -1 && !isWaitingInGroup(last);
@@ -174,7 +178,7 @@ class Step {
 
   private examine(message: Message | PagedMessage, where: MessageState): void {
     this.scanned += 1;
-    // Also without a filter on the data, because the change that follows a step may rewrite this many bytes.
+    // Count the body even if no filter reads it, because a bulk action after this step may rewrite that many bytes.
     this.readBytes += message.body.length;
     const isNamed = message.number === this.request.namedNumber;
     if (!isMatch(this.matcher, message, () => this.bytesOf(message.body), isNamed)) return;
@@ -184,7 +188,7 @@ class Step {
     this.answerBytes += body.length + (message.reason?.length ?? 0);
   }
 
-  /** Its bodies count when they are examined. */
+  /** Counts only the page's overhead in `readBytes`, because `examine` counts each body. */
   private readonly readPage = (page: Page): Iterable<PagedMessage> => {
     this.readBytes += page.size - page.bytes;
     return decodePage(this.state.load(page.id));

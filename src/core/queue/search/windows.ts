@@ -2,7 +2,7 @@ import { limits } from "../../kernel/limits.ts";
 import { lowestNumbers } from "../lowest-numbers.ts";
 import type { Message } from "../records.ts";
 
-/** Messages that can be looked up by number, but have no order of numbers. */
+/** Messages that can be looked up by number, but are not sorted by it. */
 export interface UnorderedMessages {
   /** Tells this set from all others, and from the same set in a search that began at another time. */
   readonly key: string;
@@ -18,13 +18,14 @@ interface Window {
   readonly isLast: boolean;
 }
 
-/** A search passes over a set about this often, whatever the set's size. */
+/** A search scans the whole set about this many times, whatever the set's size. */
 const PASSES = 32;
 
 /**
- * Lists unordered messages by number. A number is a position that outlasts any change, and bodies are paged out in
- * about that order. Finding the next numbers takes a pass over the whole set, so each pass finds a *window* of them,
- * which is kept for the following steps. The windows are no part of the replicated state, and losing one costs a pass.
+ * Lists unsorted messages in order of number. A number is a cursor that stays valid across any change, and bodies are
+ * paged out in about that order. Finding the next numbers takes a scan of the whole set, so each scan collects a
+ * *window* of them, which is cached for the following steps. The windows are not replicated state, and losing one only
+ * costs another scan.
  */
 export class NumberWindows {
   /** Least recently used first. */

@@ -180,7 +180,7 @@ const pushSection = storedForm(
   struct({ push: optional(storedPush), pushed: list(positive, 0, limits.maxPushConcurrency) }),
 );
 
-/** It follows the section of a queue that has a push, with `capability.pushMisses`. */
+/** With `capability.pushMisses`, this follows the push section of each queue that has a push. */
 const optionalFreeMisses = optional(freeMisses);
 
 export function* writePush(out: BlockWriter, state: QueueState, { push, pushed }: Queue): Pieces {

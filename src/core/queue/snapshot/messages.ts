@@ -27,7 +27,7 @@ const GROUPED = 1;
 const WITH_REASON = 2;
 /** With `capability.failureControl`. */
 const SUSPECT = 4;
-/** With `capability.pagedBodies`. The body's place in a page replaces the body. */
+/** With `capability.pagedBodies`. The body's page id, offset and length are stored instead of the body. */
 const PAGED = 8;
 /** Both with `capability.sqsReleaseOrder`. `RELEASED` adds the message's place. */
 const WITH_SQS = 16;

@@ -10,13 +10,13 @@ import { decodePage, type Page } from "../pages.ts";
 import type { Queue } from "../queue.ts";
 import type { QueueState } from "../state.ts";
 
-/** A page includes the message that fills it, and each message has some overhead besides its body. */
+/** The message that fills a page is stored whole, and each message has some overhead besides its body. */
 const MAX_PAGE_BYTES = limits.pageBytes + limits.maxStoredBodyBytes + limits.pageMessages * 2048;
 
 /** A paged list has a queue's dead letters, or its ready messages of one priority. */
 export type ListPlace = "dead" | number;
 
-/** A ready message is later looked for under its own priority. */
+/** Rejects a ready message in the list of another priority, where later lookups would not find it. */
 export function demandPlace({ priority }: { readonly priority: number }, where: ListPlace): void {
   demand(where === "dead" || where === priority, "a message waits under another priority");
 }

@@ -7,12 +7,13 @@ const LOWER_CASE = /* @__PURE__ */ Uint8Array.from({ length: 256 }, (_, byte) =>
 );
 
 /**
- * Rules out most JSON documents that lack a text, without decoding them. It looks for the text's longest run of
- * characters that have no short escape, in any letter case, with Horspool's algorithm.
+ * Rules out most JSON documents that do not contain a text, without decoding them. It takes the text's longest run of
+ * printable ASCII without `"`, `\` and `/`, which JSON may escape. It searches the bytes for that run, ignoring case,
+ * with Horspool's algorithm.
  */
 export class ByteFilter {
   private readonly pattern: Uint8Array;
-  /** How far the search may move on, by the byte under the pattern's end. */
+  /** Horspool's shift table: how far to advance, indexed by the byte that is aligned with the pattern's last byte. */
   private readonly shifts = new Uint8Array(256);
 
   constructor(text: string) {

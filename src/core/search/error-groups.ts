@@ -19,7 +19,8 @@ const MASKS: readonly (readonly [pattern: RegExp, mask: string])[] = [
 export function errorGroupOf(reason: string): string {
   const whole = reason.slice(0, MAX_READ).trim();
   const [first = ""] = whole.split(/[\r\n]/, 1);
-  // Such a line only introduces the cause, as Prisma's errors and Zod's list of issues do.
+  // A first line that ends in `:`, `[` or `{` only introduces the cause, as in Prisma's and Zod's errors. Use the
+  // following lines too.
   const line = /[:[{]$/.test(first.trimEnd()) ? whole.replaceAll(/\s+/g, " ") : first;
   const masked = MASKS.reduce((text, [pattern, mask]) => text.replace(pattern, mask), line);
   return utf8Prefix(masked.toWellFormed(), MAX_GROUP_BYTES).trimEnd();

@@ -5,7 +5,7 @@ const searchText = text(0, limits.maxSearchTextBytes);
 
 /** The conditions that searches of jobs and of messages share. An item must meet all that are set. */
 export const contentFilter = struct({
-  /** Is the id, or occurs in the data, a job's name or the last failure's reason, in any letter case. */
+  /** Matches if it equals the id, or occurs in the data, a job's name or the last failure's reason, ignoring case. */
   anywhere: optional(searchText),
   /** Occurs in the data, in any letter case. */
   text: optional(searchText),
@@ -13,9 +13,9 @@ export const contentFilter = struct({
   field: optional(struct({ path: searchText, value: searchText })),
   /** Occurs in the reason of the last failure, in any letter case. */
   error: optional(searchText),
-  /** Equals `errorGroupOf` that reason. */
+  /** Equals the result of `errorGroupOf` for the reason of the last failure. */
   errorGroup: optional(searchText),
-  /** Wall times. Both ends count. */
+  /** A range of wall times, inclusive at both ends. */
   sinceMs: optional(varint),
   untilMs: optional(varint),
 });

@@ -75,20 +75,20 @@ export function textOf(bytes: Uint8Array): string {
   return readUtf8(bytes, 0, bytes.length) ?? "";
 }
 
-/** What the equal values have in common: 19.90 is also written as 19.9. */
+/** The text that all usual spellings of the value contain, for the byte filter. For 19.90 it is 19.9. */
 function commonSpelling(value: string): string {
   const shortest = String(Number(value));
   return JSON_NUMBER.test(value) && value.startsWith(shortest) ? shortest : value;
 }
 
-/** A sigma has two lower cases, depending on its position in a word. */
+/** Greek sigma has two lower-case forms, depending on its position in a word, so both are mapped to one. */
 function foldCase(text: string): string {
   return text.toLowerCase().replaceAll("ς", "σ");
 }
 
 function hasError(reason: string, folded: string): boolean {
   if (foldCase(reason).includes(folded)) return true;
-  // People paste a group's text, with masks such as `<email>`.
+  // Users paste the text of an error group, which has masks such as `<email>` in place of the original values.
   return folded.includes("<") && foldCase(errorGroupOf(reason)).includes(folded);
 }
 
@@ -101,7 +101,7 @@ function hasText(source: string, folded: string): boolean {
   return foldCase(unescaped).includes(folded);
 }
 
-/** An integer that a double would round becomes its digits. @returns undefined if the text is not JSON */
+/** Parses JSON, but keeps integers beyond 2⁵³ as strings of digits. @returns undefined if the text is not JSON */
 function parse(source: string): unknown {
   const keepDigits = (_: string, value: unknown, context?: { readonly source?: string }): unknown =>
     Number.isInteger(value) && !Number.isSafeInteger(value) ? (context?.source ?? value) : value;

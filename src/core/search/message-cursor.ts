@@ -1,6 +1,6 @@
 import { struct, type ValueOf, varint } from "../machine/fields.ts";
 
-/** Where a search of messages continues. Each store gives the numbers their exact meaning. Any replica can continue from them. */
+/** Where a search of messages resumes, valid on any replica. Each queue store defines what the numbers mean. */
 export const searchCursor = struct({
   /** The part of the queue, and the place in it. */
   section: varint,
@@ -8,7 +8,7 @@ export const searchCursor = struct({
   /** Both are fixed by the first step. Messages that are published or dead-lettered later are not examined. */
   lastNumber: varint,
   lastDeath: varint,
-  /** Random. A replica keeps what it has prepared for the next steps under it. */
+  /** A random id, under which a replica caches what it has prepared for the search's next steps. */
   searchId: varint,
 });
 export type SearchCursor = ValueOf<typeof searchCursor>;

@@ -41,7 +41,7 @@ export const DEFAULT_TOPIC_SETTINGS: TopicSettings = { retentionMs: 300_000, max
 
 export const readRequest = {
   topic: string,
-  /** `position` continues behind `after`. The others ignore `after`. */
+  /** With `position`, reading starts after the position `after`. The other modes ignore `after`. */
   from: oneOf(["now", "start", "position"]),
   after: varint,
   keys: keyFilters,
@@ -62,19 +62,19 @@ export const eventPage = struct({
 });
 export type EventPage = ValueOf<typeof eventPage>;
 
-/** The events that a subscription has yet to examine, also those that its filter will skip. */
+/** The events that a subscription has yet to examine, including those that its filter will skip. */
 const backlog = struct({ events: varint, bytes: varint, oldestAtMs: optional(varint) });
 export type Backlog = ValueOf<typeof backlog>;
 
 export const topicView = struct({
   topic: string,
   settings: topicSettings,
-  /** What the topic keeps now. */
+  /** The count and size of the events that the topic currently retains. */
   events: varint,
   bytes: varint,
   published: varint,
   subscriptions: varint,
-  /** That of the subscription that is furthest behind. */
+  /** The backlog of the subscription that is furthest behind. */
   backlog,
 });
 export type TopicView = ValueOf<typeof topicView>;

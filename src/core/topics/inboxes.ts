@@ -1,9 +1,9 @@
 /*
- * An inbox is the half of a subscription that lies in its queue's shard: see `subscriptions.ts`.
+ * An inbox is the half of a subscription that is stored in its queue's shard: see `subscriptions.ts`.
  *
- * Its `id` never returns, so a late delivery to an earlier inbox of the same queue and topic is refused. Its `version`
- * rises with each subscribe, so a late removal spares an inbox that is in use again. Deleting a queue *closes* its
- * inboxes. A closed inbox stays until the topic's shard has ended the subscription.
+ * Its `id` is never reused, so a late delivery meant for an earlier inbox of the same queue and topic is refused. Its
+ * `version` rises with each subscribe, so a late removal does not delete an inbox that is in use again. Deleting a
+ * queue *closes* its inboxes. A closed inbox stays until the topic's shard has ended the subscription.
  */
 import type { Range } from "../jobs/store/rows.ts";
 import { hashText } from "../kernel/hash-table.ts";
@@ -33,7 +33,8 @@ export function openInbox(table: TopicTable, key: SubscriptionKey, wallMs: numbe
     if (inboxes.count(rangeOf(key.queue)) >= maxSubscriptionsPerQueue) return "maxSubscriptionsPerQueue";
     if (inboxes.size >= maxShardSubscriptions) return "maxShardSubscriptions";
   }
-  // Positions follow the clock, so they serve as ids that even a shard that has lost entries does not repeat.
+  // A position serves as the id. Positions follow the wall clock, so even a shard that has lost log entries does not
+  // issue the same one twice.
   const version = table.takePositions(1, wallMs);
   const { topic, queue } = key;
   const head = { queue, topic, id: known.id || version, version, mark: known.mark };
@@ -64,7 +65,7 @@ function idOf({ queue, topic }: SubscriptionKey): string {
   return `${queue.length}:${queue}${topic}`;
 }
 
-/** Keeps a queue's inboxes together. */
+/** All inboxes of a queue get the same score, so that one range read finds them. */
 function scoreOf(queue: string): number {
   return hashText(queue) >>> 0;
 }

@@ -5,7 +5,9 @@ import type { TopicHead, TopicLimit, TopicTable } from "./table.ts";
 
 /** About the memory that a batch's row takes. It counts as stored bytes, so that tiny events are bounded too. */
 const ROW_BYTES = 100;
-/** A subscription that keeps up moves its cursor well within this time. */
+/**
+ * A subscription counts as lagging only if its oldest undelivered event is this old. Delivery is normally far faster.
+ */
 const DELIVERY_MS = 1_000;
 const scratch = new ByteWriter();
 
@@ -32,15 +34,19 @@ export function appendEvents(
   const batch = { size, before, leaseTimeMs: nowMs, wallMs };
   batches.put({ scope: head.serial, id: String(last), list: "all", score: last, head: batch, body: scratch.written() });
   const published = { events: before.events + size.events, bytes: before.bytes + size.bytes };
-  // Every topic stays this long, whatever its retention. Otherwise `vanishedFloor` could pass the position of a
-  // listener that is connected to another topic, and that listener would be told of a gap.
+  // Keep the topic for at least the default retention, even if its own is shorter. Deleting it sooner could raise
+  // `vanishedFloor` above the position of a listener that is connected to another topic, which would report a false
+  // gap.
   const keepUntilMs = nowMs + DEFAULT_TOPIC_SETTINGS.retentionMs;
   saveTopic(table, topic, { ...head, last, keepUntilMs, published });
   table.touched.add(topic);
   return last - events.length + 1;
 }
 
-/** Only a subscription that is behind can fill a topic, because it drops all other events to make room (rule E3). */
+/**
+ * A topic makes room by dropping old events, except those that a subscription still needs. So it is full only if a
+ * lagging subscription's backlog would exceed `maxBytes` (rule E3).
+ */
 function isFull(table: TopicTable, head: TopicHead, addedBytes: number): boolean {
   const cursor = lowestCursor(table, head);
   const oldest = batchAfter(table, head, cursor);

@@ -9,7 +9,7 @@ export type ReadRequest = Values<typeof readRequest>;
 
 interface Span {
   readonly after: number;
-  /** It must not lie inside a batch. */
+  /** The last position to read. It must not be in the middle of a batch. */
   readonly through: number;
   readonly keys: readonly string[];
   readonly limit: number;
@@ -24,7 +24,7 @@ export function readEvents(table: TopicTable, request: ReadRequest): EventPage {
   if (start > lastPosition) return { events: [], next: lastPosition, hasGap: true, isLast: true };
   const floor = head?.floor ?? table.vanishedFloor;
   const after = Math.max(start, floor);
-  // A page ends at an interruption, so that the next one reports the gap where it is.
+  // End the page at an interruption (see `table.ts`), so that the next page reports the gap at the right position.
   const endsEarly =
     after < resumedAt && head !== undefined && (batchAfter(table, head, after)?.score ?? Infinity) < resumedAt;
   const through = endsEarly ? resumedAt - 1 : lastPosition;

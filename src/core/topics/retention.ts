@@ -23,7 +23,7 @@ export function lowestCursor({ tables }: TopicTable, { serial }: TopicHead): num
   return tables.subscriptions.firstScore({ scope: serial }) ?? NEVER;
 }
 
-/** The first batch that has an event behind the position. */
+/** The first batch that has an event after the position. */
 export function batchAfter({ tables }: TopicTable, { serial, last }: TopicHead, position: number): Batch | undefined {
   return position >= last ? undefined : tables.batches.first({ scope: serial, list: "all", minScore: position + 1 });
 }
@@ -101,7 +101,10 @@ export function expireTopics(table: TopicTable): void {
   }
 }
 
-/** Changes the given settings. A topic with the default settings has none of its own, and so can vanish. */
+/**
+ * Changes the given settings. Settings equal to the defaults are not stored, so that such a topic is still deleted once
+ * it is unused.
+ */
 export function configureTopic(
   table: TopicTable,
   topic: string,

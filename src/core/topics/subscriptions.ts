@@ -1,11 +1,11 @@
 /*
- * A subscription copies a topic's events into a queue, which may be in another shard, exactly once (rule E4). It has two
- * halves. The topic's shard keeps the filter and a *cursor*, and holds every event behind the cursor. The queue's shard
- * keeps an *inbox* with a *mark*: the position of the last event that has entered the queue.
+ * A subscription copies a topic's events into a queue, which may be in another shard, exactly once (rule E4). It has
+ * two halves. The topic's shard keeps the filter and a *cursor*, and retains every event after the cursor. The queue's
+ * shard keeps an *inbox* with a *mark*: the position of the last event that has entered the queue.
  *
- * The leader of the topic's shard sends the events behind the cursor, and the inbox skips those up to its mark. The
- * leader then advances the cursor. Any leader may repeat either step after any delay, and only the first is on the path
- * from a publish to a worker.
+ * Delivery has two steps. The leader of the topic's shard sends the events after the cursor, and the inbox skips those
+ * up to its mark. The leader then advances the cursor. Both steps are idempotent, so any leader may repeat either after
+ * any delay. Only the first step adds to the latency from a publish to a worker.
  */
 import { limits } from "../kernel/limits.ts";
 import { NEVER, type StoredEvent } from "./fields.ts";
@@ -44,7 +44,7 @@ export function isFinished({ periods }: Subscription): boolean {
 /**
  * Starts a subscription, or changes its filter for the events that are published from now on.
  *
- * @param keys undefined only binds an existing subscription to another inbox
+ * @param keys if undefined, the call only binds an existing subscription to another inbox
  */
 export function subscribe(
   table: TopicTable,
@@ -75,11 +75,12 @@ export function subscribe(
   return undefined;
 }
 
-/** The newer of the two bindings. Concurrent subscribes may arrive in another order than they have opened the inbox. */
+/** The newer of the two bindings. Concurrent subscribes may arrive here in a different order than at the inbox. */
 function bindingOf(known: Subscription | undefined, given: Binding): Binding {
   if (known === undefined || given.version > known.version) return given;
-  // The removal of a finished subscription's inbox may be under way, and would take the mark with it. No inbox has this
-  // id, so the leader must open the inbox again before it delivers, and the new version outdates the removal.
+  // A command to remove the finished subscription's inbox may be in flight, and would delete the mark. So bind to an id
+  // that no inbox has. The leader must then reopen the inbox before it delivers, which raises the inbox's version and
+  // turns that removal into a no-op.
   return isFinished(known) ? { inbox: NEVER, version: known.version } : known;
 }
 
@@ -145,7 +146,10 @@ function endedAt(periods: readonly Period[], position: number): Period[] {
   return periods.map((period) => ({ ...period, through: Math.min(period.through, position) }));
 }
 
-/** Drops the periods that the cursor has passed. A finished subscription holds no event. */
+/**
+ * Stores the subscription without the filter periods that its cursor has passed. A finished subscription gets the score
+ * `NEVER`, so that the topic retains no event for it.
+ */
 function saveSubscription(table: TopicTable, { serial }: TopicHead, subscription: Subscription): void {
   const { queue, inbox, version, cursor } = subscription;
   const periods = subscription.periods.filter(({ after, through }) => through > Math.max(cursor, after));

@@ -1,16 +1,17 @@
 /*
- * A topic is a short log in one shard (rules E1–E4). Listeners read it without leaving a trace, and subscriptions copy
- * it into queues.
+ * A topic is a short log of events in one shard (rules E1–E4). Listeners read it, and the shard keeps no state for
+ * them. Subscriptions copy it into queues.
  *
  * A *position* numbers an event. All topics of a shard share one counter, which follows the clock, so a topic's
- * positions rise but have holes. A listener that has seen everything is given the shard's last position, and not its
- * topic's. That position is recent even if the topic is quiet, which lets an unused topic vanish without a tombstone.
+ * positions rise but are not consecutive. A listener that has seen everything is given the shard's last position, not
+ * its topic's. That position is recent even if the topic is quiet, so an unused topic can *vanish*: it is deleted
+ * without a tombstone.
  *
  * A listener has missed nothing unless its position is below one of these:
  *
- * - the topic's `floor`: the last event that it has dropped;
- * - `vanishedFloor`, for a topic that does not exist: the highest floor of all that have vanished. A new topic begins
- *   with this floor, because it may have existed before;
+ * - the topic's `floor`: the position of the last event that it has dropped;
+ * - `vanishedFloor`, for a topic that does not exist: the highest floor of all topics that have vanished. A new topic
+ *   begins with this floor, because it may have existed before;
  * - `resumedAt`: the first position after an *interruption*, in which the shard may have lost confirmed events. A
  *   restore is one, and so is the recovery of a lost shard. A new shard begins with one too, because a listener may
  *   bring a position from an earlier cluster.
@@ -105,11 +106,13 @@ export class TopicTable {
   lastPosition = 0;
   vanishedFloor = 0;
   resumedAt = 0;
-  /** The shard needs the wall time before it can tell which positions are from before the interruption. */
+  /** True from an interruption until a command brings the wall time, from which `resume` computes `resumedAt`. */
   isInterrupted = true;
   /** Rises when a lost shard is recovered. */
   private generation = 0;
-  /** The topics that have new events or changed subscriptions. It is no part of the state, and the host clears it. */
+  /**
+   * The topics with new events or changed subscriptions. Not replicated. The table's owner reads and clears the set.
+   */
   readonly touched = new Set<string>();
   /**
    * The bytes that each topic keeps, so that a listing need not load all rows from their pages. It is no part of the
@@ -147,7 +150,9 @@ export class TopicTable {
     this.isInterrupted = true;
   }
 
-  /** Ends an interruption. By now the clock has passed every position that was lost. */
+  /**
+   * Ends an interruption. Positions follow the clock, so the position for `wallMs` is above every one that was lost.
+   */
   resume(wallMs: number): void {
     if (this.isInterrupted) this.skipPositionsTo(numberAt(wallMs));
   }
@@ -159,7 +164,7 @@ export class TopicTable {
     this.deps.note(this.generation, 0, this.resumedAt);
   }
 
-  /** Fixes the state as it is now. The host must keep its pages until the result has been written. */
+  /** Captures the state for a snapshot. The caller must keep its pages until the result has been written. */
   freeze(): Frozen<SnapshotPiece> {
     const { lastPosition, vanishedFloor, resumedAt, isInterrupted, generation } = this;
     const writeStore = this.store.freeze();

@@ -26,7 +26,7 @@ export function viewTopic(
   };
 }
 
-/** By queue. */
+/** Sorted by the queue's name. */
 export function viewSubscriptions(table: TopicTable, topic: string): SubscriptionView[] {
   const head = table.find(topic);
   if (head === undefined) return [];
@@ -53,7 +53,7 @@ export interface TopicListing {
 
 type Listed = Pick<TopicView, "topic" | "bytes">;
 
-/** It passes over all names, but sorts only those that could still be among the first. */
+/** Scans all topics, but sorts only the candidates for the first `limit` results. */
 export function listTopics(table: TopicTable, listing: TopicListing): TopicView[] {
   const { prefix, after, limit, isSubscribed } = listing;
   let found: Listed[] = [];

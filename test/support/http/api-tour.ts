@@ -9,6 +9,7 @@ interface Described {
   readonly requestBody?: {
     readonly content: Readonly<Record<string, { readonly schema: { readonly properties?: object } }>>;
   };
+  readonly responses?: Readonly<Record<string, unknown>>;
 }
 
 export interface ApiDocument {

@@ -1,9 +1,12 @@
-/** The limits that only the user's program applies. Those that it shares with the node are in `src/core/kernel/limits.ts`. */
+/**
+ * The limits that only the user's program applies. Those that it shares with the node are in
+ * `src/core/kernel/limits.ts`.
+ */
 export const libraryLimits = {
   /** How far the time of a pushed request may be from the receiver's, in ms. */
   maxPushAgeMs: 300_000,
 
-  /** The answers in which a long listing of jobs catches up with those that moved meanwhile. */
+  /** How many extra pages a long listing of jobs may read to catch up with jobs that moved meanwhile. */
   maxCatchUpSteps: 250,
   /** The running jobs of one BullMQ Worker that its backend tracks. A Worker fills further slots one at a time. */
   maxWorkerSlots: 100_000,
@@ -18,13 +21,13 @@ export const libraryLimits = {
   maxMovedBytes: 8 * 1024 * 1024,
   /** The batches whose copies `moveJobs` recognizes after interruptions. An older copy is reported as `id_taken`. */
   maxInterruptedBatches: 8,
-  /** The jobs that a pass of `moveJobs` takes from a list, beyond the number that its queue had at the start. */
+  /** How many more jobs than the queue's initial backlog a late pass of `moveJobs` may take from one list. */
   maxLateMovedJobs: 20,
   /** The entries in the list of what `moveJobs` has left in a queue. */
   maxListedLeftJobs: 1_000,
-  /** One request of a wait for a job's result, in ms. Proxies end a request that is silent for 30 or 60 s. */
+  /** The longest wait of one request for a job's result, in ms. Proxies end a request that is silent for 30 or 60 s. */
   maxJobWaitStepMs: 20_000,
-  /** One request of a topic's listener, in ms, for the same reason. */
+  /** The longest wait of one request of a topic's listener, in ms, for the same reason. */
   maxListenStepMs: 20_000,
   /** The packets that a returning Socket.IO client may have missed. Beyond that, it gets a new session. */
   maxRecoveredPackets: 10_000,
@@ -34,7 +37,10 @@ export const libraryLimits = {
   maxCacheTags: 10_000,
   /** How long an entry's tags are kept after it was written, in ms. Without them, the entry misses. */
   maxTaggedTtlMs: 604_800_000,
-  /** The old values that a Keyv store is deleting because their writes have failed. Beyond that, it clears its namespace. */
+  /**
+   * The old values that a Keyv store is deleting because their writes have failed. Beyond that, it clears its
+   * namespace.
+   */
   maxDroppedKeyvValues: 256,
   /** The reads that a Keyv store runs at once. A write counts for four. Further calls wait for their turn. */
   maxRunningKeyvCalls: 256,
@@ -44,7 +50,10 @@ export const libraryLimits = {
   maxNextEntryBytes: 64 * 1024 * 1024,
   /** The tags whose invalidation a Next.js server keeps retrying. Beyond that, it clears its namespace. */
   maxRetriedTags: 10_000,
-  /** The changes of its namespace, and the rendered or stale pages, that a Next.js server remembers. A render that began before them is not stored. */
+  /**
+   * How many marks of its namespace, and how many rendered or stale pages, a Next.js server remembers. A render that
+   * began before the oldest of them is not stored.
+   */
   maxRememberedMarks: 10_000,
   /** The paths that each of the 64 buckets of a Next.js namespace lists as revalidated. A full bucket starts again. */
   maxBucketPaths: 256,
@@ -63,6 +72,8 @@ export const libraryLimits = {
   maxUnconfirmedMessages: 100_000,
   maxUnconfirmedBytes: 256 * 1024 * 1024,
 
-  /** The counts that a middleware keeps while the cluster cannot decide, in bytes. */
+  /**
+   * The memory for the counts that the `rateLimit` middleware keeps locally while the cluster is unavailable, in bytes.
+   */
   maxOwnRateLimitBytes: 2 * 1024 * 1024,
 } as const;

@@ -1,5 +1,5 @@
-// Gathers a Worker's concurrent calls of its processor into batches. BullMQ sees ordinary active jobs, each with a pending
-// promise, so it renews their locks and applies their retries, results and events one by one.
+// Gathers a Worker's concurrent calls of its processor into batches. BullMQ sees ordinary active jobs, each with a
+// pending promise, so it renews their locks and applies their retries, results and events one by one.
 import type { Job } from "bullmq";
 import { warnOnce } from "../client/warnings.ts";
 import { libraryLimits } from "../limits.ts";
@@ -215,7 +215,8 @@ export class Batches {
   private async run(members: readonly Member[]): Promise<void> {
     const batch = { members, controller: this.processor.length >= 3 ? new AbortController() : undefined };
     const jobs = members.map(({ job }) => job);
-    // The jobs themselves get no `getBatch`: a listener that calls it for each completed job would see each batch many times.
+    // The jobs themselves get no `getBatch`: a listener that calls it for each completed job would see each batch many
+    // times.
     const job: BatchJob = Object.assign(Object.create(Object.getPrototypeOf(jobs[0])), jobs[0]);
     job.getBatch = () => [...jobs];
     let result: unknown;

@@ -84,7 +84,10 @@ export class Session {
     return this.run(prefix, () => this.linkTo(prefix).execute(command));
   }
 
-  /** Resolves when the commands that are under way or imminent have been answered, and their jobs have reached the processor. */
+  /**
+   * Resolves when the commands that are under way or imminent have been answered, and their jobs have reached the
+   * processor.
+   */
   async whenAnswered(prefix: string): Promise<void> {
     await this.passTurns();
     await this.links.get(prefix)?.whenAnswered();

@@ -41,8 +41,8 @@ export function backendAccessOf(client: object): BackendAccess | undefined {
 }
 
 /**
- * Runs at the end of the client's turn. A cluster in memory has its own turns, for which fake timers wait. They would leap
- * ahead while a request waits for a real `setImmediate`.
+ * Runs at the end of the event loop turn, as the client's clock defines it. An in-memory cluster has its own turns, and
+ * fake timers wait for those. With a real `setImmediate`, they would jump ahead while a request is still unsent.
  */
 export function deferFor(client: object, run: () => void): void {
   const access = backendAccessOf(client);

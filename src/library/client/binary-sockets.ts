@@ -1,6 +1,9 @@
 import type { SocketClass } from "./socket-transport.ts";
 
-/** Whether a class of sockets may get binary frames. Bun's own qualifies, but not one that has replaced it, as happy-dom does. */
+/**
+ * Whether this WebSocket class can handle binary frames. Bun's native class can, but not a replacement for it, such as
+ * happy-dom's.
+ */
 export function supportsBinaryFrames(sockets: SocketClass): boolean {
   return (
     sockets.hasBinaryFrames ??

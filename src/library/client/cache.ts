@@ -123,7 +123,7 @@ export interface CacheMethods {
   cacheNamespace<T = unknown>(name: string): CacheNamespace<T>;
 
   /**
-   * Returns the figures of the near cache, or undefined if this client has none.
+   * Returns the near cache's statistics, or undefined if this client has no near cache.
    *
    * @example
    * ```ts
@@ -140,7 +140,10 @@ const deleteOptions: OptionReaders<CacheDeleteOptions> = {
   repeatable: readFlag,
 };
 
-/** These take the value as `JSON.parse` has read it with its reply, which saves finding its text. */
+/**
+ * Route variants that return the value already parsed with the rest of the reply, instead of as `RawJson`. That saves
+ * locating the value's text within the reply.
+ */
 const parsedRead = { ...cacheRoutes["cache.read"], returns: undefined, short: "cache.value" };
 const parsedWrite = { ...cacheRoutes["cache.write"], returns: undefined };
 
@@ -186,7 +189,7 @@ function cacheKey<T>(caller: Caller, loads: Loads, key: string): CacheKey<T> {
       try {
         const route = caller.hasParser ? undefined : parsedRead;
         const found = await caller.call("cache.read", { key }, { ...options, route });
-        // The short form answers a miss with neither data nor content.
+        // `cache.value`, the short form of this read, answers a miss with neither `data` nor `content`.
         const data: unknown = found.content ? requireJsonValue(found) : found.data;
         return (data instanceof RawJson ? caller.parse(data) : data) as T;
       } catch (error) {
@@ -195,10 +198,10 @@ function cacheKey<T>(caller: Caller, loads: Loads, key: string): CacheKey<T> {
     },
     async set(value, given) {
       const options = readOptions("cache.set", given, setOptions);
-      // Any other option of `call` could make the write repeat.
+      // Pass on only these two. Another option of `call`, such as `repeatable`, could make the write run twice.
       const { signal, timeoutMs } = options;
       const input = { key, data: caller.stringify(value), ttl: ttlOf(options), if_version: options.ifVersion };
-      // The reply repeats the value, which is not needed here.
+      // The reply echoes the value, which is not needed. For a short value, parsing it is faster than scanning past it.
       const route = input.data.text.length < SCAN_LENGTH ? parsedWrite : undefined;
       return { version: (await caller.call("cache.write", input, { signal, timeoutMs, route })).version };
     },

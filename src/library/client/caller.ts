@@ -31,15 +31,15 @@ export interface CallOptions extends RequestOptions {
   readonly retryMs?: number | undefined;
   /** Called just before each attempt. The result belongs to the last attempt. */
   readonly onSend?: (() => void) | undefined;
-  /** Called when a `queues.subscribe` has confirmed its acks and waits. Only the connection reports that. */
+  /** Called when a `queues.subscribe` has had its acks confirmed and starts to wait. Only a WebSocket reports this. */
   readonly onWaiting?: (() => void) | undefined;
 }
 
 /** The options that only the client's own code passes. */
 interface InnerOptions extends CallOptions {
-  /** The queue of a call whose input names none. It chooses the node, and appears in errors. */
+  /** The queue, for a call whose input does not name it. It is used to choose the node, and appears in errors. */
   readonly queue?: string | undefined;
-  /** The cache key whose home gets a call whose input names none. */
+  /** For a call whose input has no single key, the cache key whose home node should get the request. */
   readonly key?: string | undefined;
   /** Replaces the operation's route, for a call that needs less of its reply. */
   readonly route?: Route | undefined;
@@ -58,13 +58,16 @@ export interface CloseOptions {
 
 /**
  * `replaced`: a restored or recreated cluster has taken the place of the old one, and has had no request yet.
- * `closing`: {@link Caller.close} has begun, and no closer has run yet. `closeTimedOut`: its time limit has passed.
+ * `closing`: {@link Caller.close} has begun, and none of `closers` has run yet.
+ * `closeTimedOut`: the time limit of `close` has passed.
  */
 type CallerEvent = "replaced" | "closing" | "closeTimedOut";
 
 export interface CallerOptions extends NodeOptions {
   readonly name?: string | undefined;
-  /** Errors say which call failed. Commands and the gateway pass a node's message on unchanged. */
+  /**
+   * Adds the operation and its subject to error messages. The CLI and the gateway pass a node's message on unchanged.
+   */
   readonly namesCalls?: boolean;
   readonly closeTimeoutMs?: number | undefined;
   readonly onConnectionChange?: ((state: ConnectionState, cause?: MufakatError) => void) | undefined;
@@ -76,18 +79,18 @@ export interface CallerOptions extends NodeOptions {
 
 type Fields = Readonly<Record<string, unknown>>;
 
-/** Covers a silent node, a node that waits five seconds for a leader, and a third attempt. */
+/** Long enough for three attempts: one at a silent node, one at a node that waits 5 s for a leader, and one more. */
 const DEFAULT_TIMEOUT_MS = 15_000;
 /** After the time limit of `close`, the last releases get this long to reach the cluster. */
 const CLOSE_GRACE_MS = 250;
-/** While the client closes, a call that waits gets this long. */
+/** Once the client is closing, a call that waits, for example for a lock, is aborted after this long. */
 export const CLOSING_WAIT_MS = 1_000;
 /** The fields that name what an operation works on. */
 const SUBJECTS = ["topic", "queue", "lock_name", "semaphore", "resource", "key"];
 
 /**
- * Runs operations on a cluster for the locks, queues, cache and ledger of the client. {@link Nodes} chooses the node for
- * each attempt, and {@link Retries} decides whether there is another.
+ * Runs operations on a cluster for the locks, queues, cache and ledger of the client. {@link Nodes} chooses the node
+ * for each attempt, and {@link Retries} decides whether there is another.
  */
 export class Caller {
   readonly clock: Clock;
@@ -98,7 +101,10 @@ export class Caller {
   readonly nodes: Nodes;
   /** Set as soon as {@link close} is called. Calls still work until the closers have finished. */
   isClosing = false;
-  /** {@link close} awaits each stage in turn: handlers may still publish, and publishes may rely on a lock. */
+  /**
+   * The tasks that {@link close} runs, one stage after another. The order matters: a worker's handler may still
+   * publish, and a publish may rely on a lock.
+   */
   readonly closers = {
     workers: new Set<() => Promise<unknown>>(),
     publishers: new Set<() => Promise<unknown>>(),
@@ -126,7 +132,10 @@ export class Caller {
     this.watch = new ConnectionWatch(this.clock, () => this.probe(), options.onConnectionChange);
   }
 
-  /** Why the cluster is unreachable, if that can pass. Reading it starts a probe if one is due, so no call need end it. */
+  /**
+   * Why the cluster is unreachable, if the cause is temporary. Reading this starts a probe if one is due, so the outage
+   * can end even if no call is made.
+   */
   get outage(): MufakatError | undefined {
     this.watch.check();
     return this.watch.cause?.retryable ? this.watch.cause : undefined;
@@ -144,8 +153,9 @@ export class Caller {
   }
 
   /**
-   * Disconnects when the last of BullMQ's objects has closed, so that the process can exit. The next call connects again.
-   * A client that has made other calls stays connected, because locks and deliveries may depend on its connections.
+   * Registers a BullMQ object as a user of this client, and returns a function that unregisters it. When the last one
+   * is gone, the client disconnects so that the process can exit. The next call connects again. A client that has also
+   * made other calls stays connected, because locks and deliveries may depend on its connections.
    */
   retainForJobs(user: JobFailureListener): () => void {
     this.networkClock.useRealTime();
@@ -156,20 +166,26 @@ export class Caller {
     };
   }
 
-  /** A holder calls this every second, so that it learns of a replaced cluster before its next request. */
+  /**
+   * Checks that the cluster is still the same. Holders of locks and deliveries call this every second, so that they
+   * learn of a replaced cluster before their next request.
+   */
   verifyCluster(onRefused: (error: MufakatError) => void): void {
-    // A restore voids the tokens, so a refusal may be all that the client learns of it.
+    // A restore invalidates the access tokens, so `unauthorized` may be the only sign of it that the client gets.
     this.nodes.verify().catch((error: MufakatError) => error.code === "unauthorized" && onRefused(error));
   }
 
-  /** A retry of an operation that waits asks only for the rest of the wait. @throws {MufakatError} */
+  /** Runs an operation, with retries. If it includes a wait, a retry waits only for the rest. @throws {MufakatError} */
   call<Name extends OperationName>(name: Name, input: Input<Name>, options?: InnerOptions): Promise<Output<Name>> {
     const { trace } = this.options;
     if (trace === undefined) return this.run(name, input, options);
     return trace(name, (traceparent, tracestate) => this.run(name, input, options, traceparent, tracestate));
   }
 
-  /** Runs a call of the application. One that waits fails when the client closes, because a handler may await it. */
+  /**
+   * Like {@link call}, but a call that includes a wait fails soon after the client begins to close. Otherwise a handler
+   * that awaits it would hold up `close`.
+   */
   async callUntilClosing<Name extends OperationName>(
     name: Name,
     input: Input<Name>,
@@ -179,7 +195,7 @@ export class Caller {
     const { signal } = options;
     const stop = new AbortController();
     const abort = (): void => stop.abort(signal?.reason);
-    // The delay lets a call succeed that need not wait.
+    // The delay lets a call succeed if it turns out not to have to wait.
     const abortSoon = (): void => void cleanUps.push(this.clock.after(CLOSING_WAIT_MS, abort));
     const cleanUps = [onAbort(signal, abort), this.on("closing", abortSoon)];
     if (signal?.aborted) abort();
@@ -205,7 +221,7 @@ export class Caller {
     const { signal, idempotencyKey, onWaiting, attemptMs = Infinity, retryMs = Infinity } = options;
     const route = options.route ?? routeOf(name, options);
     let input: Fields = given ?? {};
-    // The key of an event is no cache key.
+    // With a topic, `key` is an event's key. It is not a cache key, and must not choose the node.
     const key = input["topic"] === undefined ? (input["key"] ?? options.key) : undefined;
     const waitMs = waitOf(route, input);
     const startMs = clock.monotonicMs();
@@ -228,7 +244,8 @@ export class Caller {
             elapsedMs = clock.monotonicMs() - startMs;
           }
           if (retries !== undefined) {
-            // After a long sleep of this machine, the cluster would have forgotten the request and would execute it again.
+            // Check the wall clock too. If this machine has slept for long, the cluster has forgotten the request's id,
+            // and would execute a retry a second time.
             if (clock.wallMs() - startWallMs > waitMs + limits.maxRetryMs || !retries.mayTry(node, elapsedMs)) break;
           } else if (elapsedMs >= budgetMs) {
             // After a stall of this process, the link can open before the overdue timer fires.
@@ -257,7 +274,7 @@ export class Caller {
           retries.record(error, node, failedAtMs - elapsedMs);
           const pauseMs = retries.pauseMs(failedAtMs, clock.random());
           if (pauseMs === undefined) break;
-          // The next round reports an abort.
+          // Ignore an abort here: the next iteration reports it.
           await sleep(clock, pauseMs, signal).catch(() => {});
         }
       }
@@ -351,10 +368,12 @@ export class Caller {
   }
 }
 
-/** Returns a copy, because the attempts of a broken link share one error. */
+/**
+ * Adds the operation and its subject to the message. It copies the error, which all attempts on a broken link share.
+ */
 function naming(error: MufakatError, name: OperationName, input: Fields, { queue }: InnerOptions): MufakatError {
   const locks = Array.isArray(input["locks"]) ? input["locks"].map((lock?: Fields) => lock?.["name"]).join() : queue;
-  // The key of a rate limit may be a person's address or API key.
+  // Do not show a rate limit's key, which may be a person's address or API key.
   const fields = name.startsWith("rateLimits.") ? ["name"] : SUBJECTS;
   const subject = fields.map((field) => input[field]).find((value) => value !== undefined) ?? locks;
   const shown = typeof subject === "string" ? ` ${JSON.stringify(subject.slice(0, limits.maxShownName))}` : "";

@@ -37,10 +37,11 @@ export const systemClock: Clock = {
   random: () => Math.random(),
 };
 
-/** Keeps the present globals, so that fake timers that are installed later do not reach the clock. */
+/** A clock that captures the global timers as they are, so that fake timers installed later do not affect it. */
 function captureSystemClock(): Clock {
   const { setTimeout, clearTimeout, performance, Date } = globalThis;
-  // A captured fake would never fire again after its test. Sinon's has a `clock`, and the others have other names.
+  // Do not capture a fake timer, which would never fire again after its test. Sinon's fake has a `clock` property, and
+  // other fakes have a different function name.
   if ("clock" in setTimeout || setTimeout.name !== "setTimeout") return systemClock;
   return {
     ...systemClock,
@@ -56,18 +57,22 @@ function captureSystemClock(): Clock {
 const realClock = captureSystemClock();
 const firstSetTimeout = setTimeout;
 
-/** Times links and requests. It follows an application's fake timers, by which its tests end a call during an outage. */
+/**
+ * The clock for links and requests. By default it follows an application's fake timers, so that a test can make a call
+ * time out during an outage.
+ */
 export interface NetworkClock extends Clock {
   /**
-   * From now on, a jump of a fake clock does not look like an outage. BullMQ needs that: it pauses after an outage, and
-   * under fake timers that pause would never end.
+   * Switches to the real timers, so that a jump of a fake clock does not look like an outage. BullMQ needs that: it
+   * pauses after an outage, and under fake timers that pause would never end.
    */
   useRealTime(): void;
 }
 
 export function networkClockOf(given: Clock): NetworkClock {
   let clock = given;
-  // Calls may be under way at the change. So the readings continue, and each pending timer starts again.
+  // Calls may be in flight when `useRealTime` switches clocks. The shifts keep the readings continuous, and each
+  // pending timer is restarted on the new clock.
   let [monotonicShiftMs, wallShiftMs] = [0, 0];
   const restarts = new Set<() => void>();
   return {

@@ -31,7 +31,8 @@ export interface Cluster
   readonly name: string;
 
   /**
-   * Tells whether the cluster is reachable, without waiting. From the first call on, an idle client checks every second.
+   * Tells whether the cluster is reachable, without waiting. From the first call on, an idle client checks every
+   * second.
    *
    * @example
    * ```ts
@@ -52,7 +53,8 @@ export interface Cluster
   status(options?: RequestOptions): Promise<Output<"cluster.status">>;
 
   /**
-   * Runs any operation of the HTTP API, typed by its definition. Fields have the API's names, and durations are seconds.
+   * Runs any operation of the HTTP API, typed by its definition. Fields have the API's names, and durations are
+   * seconds.
    *
    * @example
    * ```ts
@@ -63,8 +65,9 @@ export interface Cluster
   call<Name extends OperationName>(name: Name, input: Input<Name>, options?: CallOptions): Promise<Output<Name>>;
 
   /**
-   * Stops the workers and listeners, finishes the publishes and invalidations, releases the locks and disconnects. Waiting calls fail with `closed`
-   * at once, and other calls at the end.
+   * Stops the workers and listeners, finishes the publishes and invalidations, releases the locks and disconnects.
+   * Calls that are waiting, for example for a lock, fail with `closed` within a second. Other calls keep working until
+   * the client disconnects.
    *
    * @example
    * ```ts
@@ -115,7 +118,7 @@ export function clusterOver(caller: Caller, nearCache?: NearCacheOptions): Clust
         return Promise.reject(error);
       }
     },
-    // Without the default, `afterAll(cluster.close)` would wait for a `done` callback.
+    // The default makes `close.length` 0. Otherwise `afterAll(cluster.close)` would wait for a `done` callback.
     async close(given = {}) {
       // `process.on("SIGTERM", cluster.close)` passes the signal's name.
       const options = typeof given === "string" ? {} : readOptions("close", given, { timeoutMs: readNumber });

@@ -34,17 +34,17 @@ export interface ConnectOptions {
   readonly onConnectionChange?: ((state: ConnectionState, cause?: MufakatError) => unknown) | undefined;
   /** Called when a restored or recreated cluster has replaced the old one. Defaults to a warning. */
   readonly onClusterReplaced?: (() => unknown) | undefined;
-  /** By default the client uses the connection, or HTTP if the runtime or a proxy lacks WebSocket. */
+  /** `"connection"` is a WebSocket. It is the default, with HTTP as the fallback if the runtime or a proxy lacks it. */
   readonly transport?: "http" | "connection" | Transport | undefined;
   /** False limits the client to the given addresses, for example behind a load balancer. */
   readonly discover?: boolean | undefined;
-  /** False sends everything to the first node that works. */
+  /** By default, a request goes straight to the node that serves it. False sends all to the first node that works. */
   readonly followLeaders?: boolean | undefined;
-  /** Keeps cached values in this process's memory, until a write recalls them. It needs Node, Bun or Deno. */
+  /** Keeps copies of cached values in this process's memory until a write invalidates them. Needs Node, Bun or Deno. */
   readonly nearCache?: NearCacheOptions | undefined;
   /** Replaces `JSON.parse` for messages, cached values and ledger entries. */
   readonly parse?: ((text: string) => unknown) | undefined;
-  /** Replaces `JSON.stringify` for them. It must return JSON. */
+  /** Replaces `JSON.stringify` for messages, cached values and ledger entries. It must return JSON. */
   readonly stringify?: ((value: unknown) => string) | undefined;
   /** Wraps each call in a span, and supplies its W3C `traceparent`: see docs/reference/client.md. */
   readonly trace?: TraceHook | undefined;
@@ -53,14 +53,14 @@ export interface ConnectOptions {
   readonly clock?: Clock | undefined;
 }
 
-/** The options once their files are text. */
+/** The options after `token` and `ca` have been decoded to text. */
 type Settings = ConnectOptions & { readonly token?: string | undefined; readonly ca?: string | undefined };
 
-/** The node may have finished starting between two tries. */
+/** How often a WebSocket is tried before falling back to HTTP. The first try may have hit a node that was starting. */
 const FIRST_SOCKET_TRIES = 2;
 /**
- * How often a WebSocket is tried while HTTP works, once the client has had one. A load balancer can send several in
- * a row to a node that is stopping, and a link that has fallen back stays on HTTP.
+ * The same once a WebSocket has worked before. It is higher, because a load balancer can send several tries in a row to
+ * a node that is stopping, and a link that has fallen back stays on HTTP.
  */
 const KNOWN_SOCKET_TRIES = 8;
 const DEFAULT_URL = "http://127.0.0.1:8001";
@@ -126,7 +126,8 @@ export function connect(
       onSkipped: warnOfSkipped,
       // On workerd, a WebSocket that is not closed stays open after its request.
       transport: transportOf(isShared ? { ...options, transport: options.transport ?? "http" } : options, clock, views),
-      // A span needs the context of its call, but what the hook enters must not stay in that context.
+      // The hook runs in the caller's async context, which its span needs. `bindContext` keeps any context that the
+      // hook enters from leaking back to the caller.
       trace: trace && ((operation, call) => bindContext(trace)(operation, call)),
       onConnectionChange: options.onConnectionChange && deferCallback(options.onConnectionChange),
     });
@@ -149,7 +150,7 @@ export function connect(
 
 function portableSettings(urls: readonly string[], options: Settings): ClientSettings | undefined {
   const { ca, timeoutMs, transport, discover, followLeaders } = options;
-  // The in-memory cluster has a name that no resolver knows.
+  // An in-memory cluster has a `.invalid` host name, which no other process can reach.
   if (typeof transport === "function" || urls.some((url) => new URL(url).hostname.endsWith(".invalid")))
     return undefined;
   return { urls, token: tokenOf(options), ca, timeoutMs, transport, discover, followLeaders };
@@ -159,7 +160,7 @@ function tokenOf({ token }: Settings): string | undefined {
   return (token ?? variable("MUFAKAT_TOKEN"))?.trim() || undefined;
 }
 
-/** Anything that is wrongly taken for the options would send the client to the default address. */
+/** This check is strict, because an address that is mistaken for options would send the client to the default one. */
 function isOptionsObject(first: unknown): first is ConnectOptions {
   if (typeof first !== "object" || first === null) return false;
   return !("href" in first || Symbol.iterator in first || isPromise(first) || isFileContents(first));
@@ -213,7 +214,7 @@ function transportOf(options: Settings, clock: Clock, views: RecentViews | undef
     });
 }
 
-/** HTTP also explains a failure, which the WebSocket interface does not. */
+/** Tries a WebSocket, and falls back to HTTP. If both fail, HTTP's error is thrown, as a WebSocket gives no cause. */
 function withFallback(socket: Transport | undefined, http: Transport): Transport {
   let hasWarned = false;
   let tries = FIRST_SOCKET_TRIES;
@@ -227,7 +228,8 @@ function withFallback(socket: Transport | undefined, http: Transport): Transport
         return link;
       } catch (error) {
         if (events.signal.aborted) {
-          // Otherwise slow refusals would use up the time of every opening.
+          // The opening has timed out. Try fewer times from here on, or slow refusals would use up every opening's
+          // time.
           tries = FIRST_SOCKET_TRIES;
           throw error;
         }
@@ -263,7 +265,7 @@ interface Globals {
 
 /** Warns if a client reaches its cluster with less protection than its user seems to expect. */
 function warnOfAccess({ urls, token }: ClientSettings): void {
-  // A shell may have the variables for one cluster while it also uses a local one.
+  // Skip loopback addresses: a shell may have the variables set for a remote cluster while it also uses a local one.
   const remote = urls.filter((url) => !LOOPBACK.test(new URL(url).hostname));
   const plain = remote.find((url) => url.startsWith("http:"));
   if (plain && urls.some((url) => url.startsWith("https:"))) {

@@ -13,7 +13,9 @@ export function bindContext<Handler extends ((...args: never[]) => unknown) | un
   return ((...args: never[]) => home(() => capture(hooks)(() => handler(...args)))) as Handler;
 }
 
-/** Calls the application's callback in a microtask, so that it cannot disturb the client by throwing or calling back. */
+/**
+ * Calls the application's callback in a microtask, so that it cannot disturb the client by throwing or calling back.
+ */
 export function deferCallback<Args extends unknown[]>(callback: (...args: Args) => unknown): (...args: Args) => void {
   const bound = bindContext(callback);
   return (...args) => {

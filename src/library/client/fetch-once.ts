@@ -9,8 +9,9 @@ export interface HttpRequest extends RequestInit {
 }
 
 /**
- * What a request does. The runtime may resend a `read`, but not a `change`. An `unsafe` request is a change whose
- * operation gives the client no means to recover from an unknown outcome, such as a request id.
+ * What a request does, which decides whether the runtime may resend it: it may resend a `read`, but not a `change`.
+ * `unsafe` is a change that the client cannot recover from after an unknown outcome, because it has no request id or
+ * similar safeguard.
  */
 export type Effect = "read" | "change" | "unsafe";
 
@@ -50,8 +51,9 @@ export async function fetchOnce(
 }
 
 /**
- * When a reused connection breaks, `fetch` may send the request again: Deno's with any method, Bun's with any but POST,
- * and workerd's if it has no body. Bun needs a new connection to prevent that, and the others a body that is a stream.
+ * Returns the `fetch` options that prevent an automatic resend. When a reused connection breaks, `fetch` may send the
+ * request again: Deno's with any method, Bun's with any but POST, and workerd's if it has no body. On Bun a new
+ * connection prevents that, and on the others a streamed body does.
  */
 function withoutResend({ method, body }: HttpRequest): object | false {
   if (!lacksCodes) return "Bun" in globalThis && method !== "POST" && { keepalive: false };

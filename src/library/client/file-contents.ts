@@ -16,7 +16,10 @@ export function isFileContents(value: unknown): value is FileContents {
   return ArrayBuffer.isView(value) || Object.prototype.toString.call(value) === "[object ArrayBuffer]";
 }
 
-/** @returns the text without a byte order mark @throws {MufakatError} `bad_request`, which names another encoding */
+/**
+ * @returns the text without a byte order mark
+ * @throws {MufakatError} `bad_request` if the file is in another encoding, which the message names
+ */
 export function readFileText(value: unknown, name: string): string {
   if (!isFileContents(value)) return readText(value, name);
   try {

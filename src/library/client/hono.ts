@@ -15,7 +15,7 @@ export { cached, type CachedOptions } from "./hono/cached.ts";
 export { pushed } from "./hono/pushed.ts";
 export { rateLimit, type RateLimitMiddlewareOptions } from "./hono/rate-limit.ts";
 
-/** How long an aborted wait gets to withdraw a grant that has crossed the abort. */
+/** After an aborted wait, the request is kept alive this long, to release a lock that was granted as it aborted. */
 const WITHDRAW_MS = 1_000;
 
 const { signal: _signal, within: _within, ...middlewareLockOptions } = withLockOptions;
@@ -23,7 +23,7 @@ const { signal: _signal, within: _within, ...middlewareLockOptions } = withLockO
 /** A fixed name, or one that depends on the request. */
 export type NameOf = string | ((c: Context) => string | Promise<string>);
 
-/** Stacked middleware nests its locks if they come from the same client. */
+/** The client of each lock. A stacked `withLock` nests its lock in the outer one only if they have the same client. */
 const clients = new WeakMap<Lock, Cluster>();
 
 /**
@@ -115,14 +115,14 @@ export function requireFence(
   };
 }
 
-/** The client reads what a function returns. */
+/** A fixed name is validated here. A function's result is validated later, by the client method that gets it. */
 function readNameOf(given: NameOf, name: string): Exclude<NameOf, string> {
   if (typeof given === "function") return given;
   const text = readText(given, name);
   return () => text;
 }
 
-/** The cluster's own messages name its nodes and other holders, so they go only to `c.error`. */
+/** Turns an error into a response. Its message may name nodes and other holders, so it goes only to `c.error`. */
 function refuse(c: Context, error: unknown): Response {
   if (!(error instanceof MufakatError)) throw error;
   const { code } = (c.error = error);

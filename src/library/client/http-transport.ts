@@ -14,7 +14,7 @@ interface HttpOptions {
   readonly clock: Clock;
   readonly fetch?: Fetch | undefined;
   readonly token?: string | undefined;
-  /** Lets short-lived clients open a link without a request, while that node keeps answering the others. */
+  /** Views shared by short-lived clients. While a node keeps answering, a new client can skip its status request. */
   readonly views?: RecentViews | undefined;
 }
 
@@ -23,9 +23,9 @@ export type RecentViews = Map<string, { readonly view: ClusterView; readonly atM
 
 type HttpCall = Pick<Attempt, "route" | "input" | "idempotencyKey" | "traceparent" | "tracestate">;
 
-/** HTTP announces no leader changes, so a link in use asks again this often. */
+/** Over HTTP, nodes cannot announce leader changes, so a link that is in use fetches the cluster view this often. */
 const VIEW_MS = 10_000;
-/** Many holders may ask for a view in the same second. */
+/** The minimum interval between view requests, because many lock holders may call `refresh` in the same second. */
 const MIN_VIEW_MS = 900;
 
 /** Sends each attempt as one HTTP request. */
@@ -37,9 +37,10 @@ export function httpTransport(options: HttpOptions): Transport {
     const refresh = (maxAgeMs: number = MIN_VIEW_MS): void => {
       if (clock.monotonicMs() - viewedAtMs < maxAgeMs) return;
       viewedAtMs = clock.monotonicMs();
-      // The old view stays good enough, because any node accepts any request.
+      // A failure can be ignored. An outdated view still works, because any node accepts any request.
       readView(url, options, closing.signal).then(onView, ({ code }: MufakatError) => {
-        // An idle holder must learn of it. A request gets its own refusal.
+        // An idle lock holder has no other way to learn that its token is refused. A refresh from `send` need not
+        // report it, because that request gets its own refusal.
         if (code === "unauthorized" && maxAgeMs < VIEW_MS) onBroken(code);
       });
     };
@@ -99,11 +100,12 @@ async function exchange(
   return output;
 }
 
-/** The client's own code recovers from an unknown outcome of the operations that wait. */
+/** Operations that wait are not `unsafe`, because the client's own code recovers from their unknown outcomes. */
 function effectOf(route: Route): Effect {
   const { isRead, takesId, takesKey, wait } = route;
   if (isRead === true) return "read";
-  // A health check before each take would double its cost, and would save only the first take after a node's failure.
+  // As `unsafe`, each take could need a health check first. That would double its cost, and help only the first take
+  // after a node fails.
   if (route === routes["rateLimits.take"]) return "change";
   return (takesId ?? takesKey ?? wait) === undefined ? "unsafe" : "change";
 }
@@ -143,7 +145,7 @@ function requestOf({ route, input, idempotencyKey, traceparent, tracestate }: Ht
       route.body === undefined ? printJson(fields, route.sends) : printJson(take(route.body), true),
     );
   }
-  // A node may close the connection instead of reading such a body, which would leave the outcome unknown.
+  // A node may close the connection instead of reading an oversized body, which would leave the outcome unknown.
   if (body !== null && body.length > limits.maxBodyBytes) throw tooLarge();
   const given = hasQuery ? Object.entries(fields).filter(([, value]) => value !== undefined && value !== null) : [];
   const query = given.map(([name, value]) => `${escape(name, name)}=${escape(name, value)}`).join("&");
@@ -158,7 +160,8 @@ export function tooLarge(): MufakatError {
 /** Refuses `.` and `..`. URLs drop them even if they are escaped, so the request would reach another route. */
 function pathSegment(name: string, value: unknown): string {
   const segment = typeof value === "string" || typeof value === "number" ? escape(name, value) : "";
-  // An escaped byte takes three characters. The node checks the exact length, unless the URL is too long for it.
+  // Only a rough length check, as an escaped byte takes three characters. The node checks the exact length, but could
+  // not if the URL itself were too long.
   if (!/^\.{0,2}$/.test(segment) && segment.length <= 4 * limits.maxNameBytes) return segment;
   throw new MufakatError(
     "bad_request",

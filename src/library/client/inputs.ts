@@ -4,7 +4,9 @@ import { toRawJson } from "./json.ts";
 import { withOwnMembers } from "./options.ts";
 import { readList, readNumber, readNumberIfFinite, readObject, readSwitch, readText } from "./values.ts";
 
-/** The type of a field of an operation's input. A list has the shape of its elements. `json` is the user's own value. */
+/**
+ * The type of a field of an operation's input. A list has the shape of its elements. `json` is the user's own value.
+ */
 export type Shape =
   | "text"
   | "number"
@@ -16,7 +18,10 @@ export type Shape =
 
 type Fields<Value> = Readonly<Record<string, Value>>;
 
-/** The numbers that a call can go without. Leaving out another, such as a fencing token or a TTL, could do harm. */
+/**
+ * The numeric fields that are left out, with a warning, if they are NaN or infinite. Any other is refused, because
+ * leaving out a fencing token or a TTL could do harm.
+ */
 const DISPENSABLE: ReadonlySet<string> = new Set([
   "limit",
   "from",

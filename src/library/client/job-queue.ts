@@ -30,7 +30,7 @@ export type JobInfo<Data = unknown, Result = unknown> = Fields<
 export interface AddedJob {
   /** For a duplicate, the id of the existing job. */
   readonly id: string;
-  /** Lets `result` find the outcome of a job that was removed when it finished. */
+  /** An opaque cursor with which `result` can find the outcome even if the job was removed when it finished. */
   readonly after: string;
 }
 
@@ -44,17 +44,17 @@ export interface JobSearchOptions extends RequestOptions {
   readonly state?: JobState | undefined;
   readonly id?: string | undefined;
   readonly name?: string | undefined;
-  /** Occurs in the data, in any letter case. */
+  /** Text that the job's data contains, ignoring case. */
   readonly text?: string | undefined;
-  /** Is the id, or occurs in the data, the name or the last error, as in the dashboard's search box. */
+  /** Text that equals the id, or occurs in the data, the name or the last error, as in the dashboard's search box. */
   readonly anywhere?: string | undefined;
   /** A dotted path into the data, such as `customer.id`. A list matches if one of its elements does. */
   readonly field?: string | undefined;
   /** The exact value of `field`. The number 7 and the string "7" match alike. */
   readonly value?: string | number | bigint | boolean | null | undefined;
-  /** Occurs in the reason of the last failure, in any letter case. */
+  /** Text that the reason of the last failure contains, ignoring case. */
   readonly error?: string | undefined;
-  /** Exactly the failures of one group, as `mufakat jobs errors` prints it. */
+  /** Only the jobs whose failure is in this error group, as `mufakat jobs errors` prints it. */
   readonly errorGroup?: string | undefined;
   /** In ms since 1970. A job's time is when it finished, or else when it was added. */
   readonly sinceMs?: number | undefined;
@@ -205,7 +205,7 @@ function jobQueueOf<Data, Result>(caller: Caller, givenName: string): JobQueue<D
   };
 }
 
-/** An unknown option, such as `idempotencyKey`, has had its warning and must not reach the call. */
+/** Keeps only the request options, so that an unsupported one such as `idempotencyKey` cannot reach the call. */
 function request({ signal, timeoutMs }: RequestOptions): RequestOptions {
   return { signal, timeoutMs };
 }

@@ -52,7 +52,7 @@ const { Buffer } = globalThis as { Buffer?: { byteLength(text: string): number }
 /** Unlike {@link RawJson.from}, it refuses a byte order mark. @throws {MufakatError} `bad_request` */
 export function checkedJson(text: string): RawJson {
   try {
-    // The parser also words the error.
+    // If the scan fails, `JSON.parse` runs too, to supply the error message.
     if (text.length < SCAN_LENGTH || !isJson(text)) JSON.parse(text);
   } catch (cause) {
     throw new MufakatError("bad_request", `The text is not JSON: ${messageOf(cause)}`, { cause });
@@ -104,7 +104,10 @@ export function printJson(value: unknown, places: JsonPlaces | true | undefined)
   return `{${text}}`;
 }
 
-/** Parses a reply, with a {@link RawJson} for each body. Unlike a substring, its text keeps no frame in memory. */
+/**
+ * Parses a reply, with a {@link RawJson} for each body. Bodies are decoded separately, because a substring of the frame
+ * would keep the whole frame in memory.
+ */
 export function parseReplyJson(split: JsonSplit): unknown {
   return split.parse((body) => new RawJson(decoder.decode(body)));
 }

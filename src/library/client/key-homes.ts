@@ -13,7 +13,7 @@ const OPEN_MS = 250;
 interface Links {
   /** The node's link if it works. A missing one is opened for later requests. */
   linkTo(id: string): RemoteNode | undefined;
-  /** The node that {@link linkTo} opens, unless a link is open already. */
+  /** The node that {@link linkTo} would open a link to. Undefined if a link is already open. */
   unopened(id: string): RemoteNode | undefined;
   firstUsable(): RemoteNode | undefined;
 }
@@ -27,12 +27,13 @@ export function keyHomes(links: Links, clock: Clock): KeyHomes | undefined {
 }
 
 /**
- * Finds the home of a cache key, on the same ring as the nodes. The home answers misses and first writes without a
- * message to another node, and a crash loses only the values of one home. A wrong choice costs only time.
+ * Finds a cache key's *home*, the node that owns it, with the same hash ring as the nodes use. The home can answer
+ * misses and first writes without contacting another node. Spreading keys this way also means that a crash loses only
+ * one node's values. A wrong choice only adds latency.
  */
 export class KeyHomes {
   private ring: HashRing | undefined;
-  /** Identifies the cluster whose epochs {@link announced} counts. */
+  /** Identifies the cluster that {@link announced} came from. Ring epochs of different clusters are not comparable. */
   private cluster = "";
   /** The newest ring that a node has announced. */
   private announced: ClusterView["cache"];

@@ -31,7 +31,7 @@ export interface SubmitOptions extends ReceiptOptions {
 }
 
 export interface UncertifiedOptions extends Omit<SubmitOptions, "genesis"> {
-  /** False saves the work for the proof. You then trust the answering node, until `entry` fetches the proof. */
+  /** False skips building the proof. You then trust the answering node, but can fetch the proof later with `entry`. */
   readonly certificate: boolean;
 }
 
@@ -100,7 +100,7 @@ export interface LedgerMethods {
   readonly ledger: Ledger;
 }
 
-/** The names that one submission tries while other processes' timestamps conflict with its own. */
+/** How many client names one submission tries if its timestamp conflicts with another process that uses the name. */
 const MAX_NAMES = 8;
 /** A genesis of `null` is refused. If it counted as absent, the receipt would silently go unverified. */
 const receiptOptions: OptionReaders<ReceiptOptions> = { ...requestOptions, genesis: keepAsGiven };
@@ -213,7 +213,7 @@ async function sendUncertified<Reply>(send: (certificate?: false) => Promise<Rep
   }
 }
 
-/** The node would accept a request without both members, and execute each retry. */
+/** Requires both members. The node would accept a request that lacks them, but would then execute every retry. */
 function readIdentity(value: unknown, name: string): Identity {
   const { client, timestamp } = readObject(value, name);
   return { client: readText(client, `${name}.client`), timestamp: readNumber(timestamp, `${name}.timestamp`) };

@@ -177,7 +177,7 @@ export function protocolOf(namespace: CacheNamespace<unknown>): NamespaceProtoco
   return (Reflect.get(namespace, PROTOCOL) as () => NamespaceProtocol)();
 }
 
-/** An async function would do the same, but makes a near hit much slower. */
+/** Turns a synchronous throw into a rejection. An async function would too, but makes a near cache hit much slower. */
 function rejecting<Result>(call: () => Promise<unknown>): Promise<Result> {
   try {
     return call() as Promise<Result>;
@@ -186,7 +186,7 @@ function rejecting<Result>(call: () => Promise<unknown>): Promise<Result> {
   }
 }
 
-/** The methods of a namespace, for arguments that have been read. */
+/** The methods of a namespace. Their arguments have already been validated by `cacheNamespace`. */
 class Namespace implements NamespaceProtocol {
   private readonly keys: NamespaceKeys;
   readonly deps: NamespaceDependencies;
@@ -238,7 +238,8 @@ class Namespace implements NamespaceProtocol {
     if (given?.generation === VOID_MARK.generation) return false;
     try {
       const standing = await stamps.stamp(tags, budget);
-      // The latest stamp can stand for the present, because the next invalidation of any of the tags is later.
+      // Without a given mark, the latest of the tags' stamps serves as one, which saves reading the clock. Any future
+      // invalidation of these tags gets a later time.
       const since = standing.times.reduce<string>((latest, at = "0") => (at > latest ? at : latest), "0");
       const mark = given ?? { generation: standing.generation ?? VOID_MARK.generation, since };
       const isCurrent = counts(mark, standing);
@@ -303,13 +304,13 @@ class Namespace implements NamespaceProtocol {
   }
 }
 
-/** Throws the error, unless the call fails open and the cause can pass. */
+/** Rethrows the error, unless the call has `failOpen` and the error is temporary. */
 function survive(options: FailOpenOptions, error: unknown): undefined {
   if (!options.failOpen || !(error as MufakatError).retryable) throw error;
   reportFailOpen(options, error as MufakatError);
 }
 
-/** `readOptions` has made a list of them. */
+/** The cast is safe, because `readOptions` has already converted `tags` to a list. */
 function tagsOf({ tags }: MarkOptions): readonly string[] {
   return (tags as readonly string[] | undefined) ?? [];
 }

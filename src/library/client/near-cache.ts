@@ -18,11 +18,11 @@ import { readFlag, readNumber, readObject } from "./values.ts";
 export interface NearCacheOptions {
   /** The memory for the copies and their frozen values. Defaults to 64 MiB. */
   readonly maxBytes?: number | undefined;
-  /** Reads return deeply frozen values, and the hits of a key share one instead of parsing their own. */
+  /** Reads return deeply frozen values. All hits of a key then share one object, instead of each parsing the JSON. */
   readonly freeze?: boolean | undefined;
 }
 
-/** The figures of a client's near cache. The counters start with the client. */
+/** Statistics of a client's near cache, counted since the client was created. */
 export interface NearCacheStats {
   readonly hits: number;
   readonly misses: number;
@@ -30,7 +30,7 @@ export interface NearCacheStats {
   readonly invalidations: number;
   /** Copies dropped to stay within `maxBytes`. */
   readonly evictions: number;
-  /** How often a node has found this client too slow, and has lent it nothing for a minute. */
+  /** How often this client was too slow to drop a recalled copy, so that a node gave it no copies for a minute. */
   readonly slowPeriods: number;
   readonly entries: number;
   readonly bytes: number;
@@ -48,8 +48,8 @@ const DEFAULT_MAX_BYTES = 64 * 1024 * 1024;
 const YIELD_MS = 4;
 
 /**
- * Browsers and the edge get no near cache. A hidden tab would delay writes, and on Workers the clocks stand still
- * between I/O.
+ * Browsers and edge runtimes get no near cache. A hidden tab answers recalls late, which would delay writes, and on
+ * Cloudflare Workers the clocks stand still between I/O.
  */
 export function nearCache(
   caller: Caller,
@@ -64,7 +64,10 @@ export function nearCache(
   return new NearCache(caller, remoteHandle, maxBytes, freeze);
 }
 
-/** Answers a client's cache reads from its own memory, and borrows the values that it misses (rule C8). */
+/**
+ * Answers a client's cache reads from its own memory. On a miss it fetches a *tracked copy*: the node remembers that
+ * this client has the value, and recalls it when it changes (rule C8).
+ */
 export class NearCache {
   private readonly copies: NearCopies;
   private readonly trackers: Trackers;
@@ -78,7 +81,7 @@ export class NearCache {
   /** Set once a run of hits has lasted `YIELD_MS`. Further hits await it, so that the event loop can turn. */
   private pause: Promise<void> | undefined;
 
-  /** @param remoteHandle makes a handle that asks the cluster */
+  /** @param remoteHandle makes a handle that bypasses the near cache */
   constructor(
     private readonly caller: Caller,
     private readonly remoteHandle: HandleFactory,
@@ -193,8 +196,8 @@ export class NearCache {
   }
 
   /**
-   * Borrows a value that `getOrLoad` has returned, in the background. That takes an extra request, because the node
-   * lends no copy during a fill.
+   * Fetches a tracked copy of a value that `getOrLoad` has returned, in the background. That takes an extra request,
+   * because the node hands out no tracked copy during a fill.
    */
   private keep(key: string, value: unknown): void {
     const now = momentOf(this.caller.clock);
@@ -202,7 +205,7 @@ export class NearCache {
     // Without a lease the cache may be down, and such requests would pile up.
     if (value === undefined || isLeased !== true) return;
     const node = this.caller.nodes.choose("cache.keep", undefined, key);
-    // A node of 0.3.0 has only `cache.fetchTracked`, which it counts as a second read.
+    // A node of 0.3.0 has only `cache.borrow`, which it counts as a second read.
     this.fetchTracked(node?.offers("cache.keep") === true ? "cache.keep" : "cache.borrow", key)?.catch(() => {});
   }
 
@@ -212,7 +215,10 @@ export class NearCache {
     return copy;
   }
 
-  /** Of a namespace's keys only an entry counts, and its copy is a hit only once its tags are checked. */
+  /**
+   * Finds one of a namespace's keys. Only entries count in the statistics, not stamps, and an entry's copy counts as a
+   * hit only after the caller has checked its tags.
+   */
   private findUnchecked(key: string, options: RequestOptions): Found {
     const copy = this.findUncounted(key, options);
     const value = this.withRemainingTtl(copy);
@@ -263,8 +269,9 @@ export class NearCache {
 
   /**
    * Reads a key that the near cache has missed. After a write, all readers of a hot key miss at once, so reads without
-   * options wait for the request that is under way. They may use the copy that it borrows. They must not use its reply,
-   * which the node may have sent before they began (rule C1). If it leaves no copy, they share a second request.
+   * options wait for the request in flight. They may use the tracked copy that it leaves, since a write would recall
+   * that. They must not use its reply, which the node may have sent before they began (rule C1). If it leaves no copy,
+   * they share a second request.
    */
   private async fetch(key: string, options: RequestOptions | undefined): Promise<TrackedValue | undefined> {
     if (options !== undefined) return this.request(key, options);
@@ -300,7 +307,7 @@ export class NearCache {
     return reply && { text: requireJsonValue(reply).text, version: reply.version, expiresInMs: reply.expires_in_ms };
   }
 
-  /** @returns undefined, without sending a request, if the client cannot borrow the key now */
+  /** @returns undefined, without sending a request, if the client cannot get a tracked copy of the key at the moment */
   private fetchTracked(
     operation: "cache.borrow" | "cache.keep",
     key: string,

@@ -12,7 +12,7 @@ export interface NodeOptions {
   readonly clock: Clock;
   readonly discover?: boolean | undefined;
   readonly followLeaders?: boolean | undefined;
-  /** Receives the lasting fault of a given address while another node works, because no call fails with it then. */
+  /** Called if a configured address has a permanent fault while another node works, since no call would report it. */
   readonly onSkipped?: (fault: MufakatError) => void;
 }
 
@@ -28,19 +28,25 @@ const CONTROL_OPERATION = /^(locks|semaphores|sessions|fences)\./;
  * address may be unreachable from here. A node gets no request until it has shown that it belongs to the cluster.
  */
 export class Nodes {
-  /** The node that failed last is at the end. */
+  /** In order of preference. The node that failed most recently is at the end. */
   private nodes: RemoteNode[];
   private clusterId: string | undefined;
   private incarnations: Incarnations = {};
-  /** The last ones from a given address. They identify the cluster until a node with a leader has answered. */
+  /**
+   * The incarnations that a configured address last reported. They identify the cluster until a node with a leader has
+   * answered.
+   */
   private givenIncarnations: Incarnations = {};
   private groups: ClusterView["groups"] = [];
   private readonly homes: KeyHomes | undefined;
-  /** The faults for `onSkipped`. They wait for another node's answer, because the cluster may have been replaced. */
+  /**
+   * The faults not yet passed to `onSkipped`. They are held until another node answers, because the real cause may be
+   * that the cluster was replaced.
+   */
   private readonly faults = new Map<RemoteNode, MufakatError>();
   private connecting: Promise<void> | undefined;
   private isClosed = false;
-  /** No link opens until the next attempt. */
+  /** Set by {@link disconnect}. No link is opened until the next request chooses a node. */
   private isDisconnected = false;
 
   constructor(
@@ -91,7 +97,10 @@ export class Nodes {
     return this.nodes.find((node) => (node.id ?? id) === id && !node.isAvoided);
   }
 
-  /** Makes a node name its cluster, unless an open connection already shows that it is the same. */
+  /**
+   * Checks that the nodes still belong to the same cluster. An open WebSocket already proves that. HTTP links fetch a
+   * new view, and without any link one is opened.
+   */
   async verify(): Promise<void> {
     for (const node of this.nodes) node.refresh();
     if (!this.nodes.some(({ isOpen }) => isOpen)) await this.connect();
@@ -152,7 +161,8 @@ export class Nodes {
     while (isWaiting()) {
       const hasSettled = await settles(this.options.clock, Promise.race(opening), STAGGER_MS);
       if (hasSettled || !isWaiting() || this.isClosed || this.isDisconnected) continue;
-      // An address that has worked may be back long before an unreachable advertised one times out.
+      // Retry the addresses that have worked before. One may be back long before an unreachable advertised one times
+      // out.
       for (const node of this.nodes) if (node.view && node.failure?.code === "no_connection") void node.open();
     }
   }
@@ -192,8 +202,9 @@ export class Nodes {
       ? hasOtherIncarnation(this.incarnations, incarnations)
       : isUnrelated({ ...this.givenIncarnations, ...this.incarnations }, incarnations);
     if (!hasSameId || isTwin) {
-      // Only a given address may lead to a new cluster, because an advertised name can mean another node here. A restored
-      // cluster must be at an address of the old one. A single wiped node finds no leader.
+      // Decide whether our cluster was replaced. Only a configured address can show that, because an advertised name
+      // may resolve to an unrelated node from here. A cluster with a new id, such as a restored one, must be at an
+      // address of the old one. One with the same id must have a leader, which rules out a single wiped node.
       const isReplaced = isGiven && (hasSameId ? leader : node.view?.cluster_id === this.clusterId);
       if (!isReplaced || this.firstUsable()) {
         for (const other of this.nodes) other.refresh();
@@ -224,7 +235,8 @@ export class Nodes {
 
   private discover(view: ClusterView): void {
     const { urls } = this.options;
-    // One https address is enough. Otherwise a plain node's view could send the token unencrypted to any address.
+    // If any configured address is https, use TLS for all discovered ones. Otherwise a view received without TLS could
+    // make the client send its token unencrypted to any address.
     const isSecure = urls.some((url) => url.startsWith("https:"));
     const ids = new Map(
       view.members.flatMap(({ node_id, address }) => (address ? [[memberUrl(address, isSecure, view), node_id]] : [])),
@@ -242,7 +254,10 @@ export class Nodes {
   }
 }
 
-/** Clusters with the same names have the same id, but a replica never changes its incarnation (rule M1). */
+/**
+ * Detects a different cluster that has the same id because it has the same names. A replica never changes its
+ * incarnation, the random id of its data directory (rule M1).
+ */
 function hasOtherIncarnation(known: Incarnations, shown: Incarnations): boolean {
   return Object.entries(shown).some(([id, own]) => (known[id] ?? own) !== own);
 }

@@ -1,4 +1,6 @@
-/** Numbers short-lived items, and reuses the numbers. A `Map` would shrink and grow again with every burst of requests. */
+/**
+ * Numbers short-lived items, and reuses the numbers. A `Map` would shrink and grow again with every burst of requests.
+ */
 export class NumberedItems<Item> {
   /** The items by slot number. Slot 0 stays empty, so that 0 can mean "no slot". */
   readonly items: (Item | undefined)[] = [undefined];

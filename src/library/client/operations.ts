@@ -6,7 +6,7 @@ import { type QueueOperations, queueRoutes } from "./api/queues.ts";
 import { type TopicOperations, topicRoutes } from "./api/topics.ts";
 import type { Route } from "./transport.ts";
 
-/** The type keeps the certificate that released programs rely on. Only `certificate: false` leaves it out. */
+/** Types the reply as always having a certificate, as existing programs expect. Only `certificate: false` omits it. */
 type CertifiedSubmit = { "ledger.submit": { output: Pick<LedgerOperations["ledger.entry"]["output"], "certificate"> } };
 
 type Operations = LockOperations &

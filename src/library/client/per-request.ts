@@ -13,8 +13,8 @@ type Choose = (options?: { readonly within?: Partial<Hold> }) => Caller;
  */
 const MAX_REQUESTS = 16;
 /**
- * These methods do no I/O and return handles. An application may keep a handle at module scope, so it needs a proxy
- * too.
+ * The methods that do no I/O and return a handle. An application may keep a handle at module scope, so each handle
+ * needs a per-request proxy too.
  */
 const HANDLES: readonly PropertyKey[] = [
   "queue",
@@ -28,10 +28,12 @@ const HANDLES: readonly PropertyKey[] = [
 ];
 
 /**
- * Gives each request on workerd its own client behind one shared object. There, sockets and timers belong to the request
- * that made them and end with it. workerd does not name the current request, but only that request can read its socket.
+ * Gives each request on workerd its own client behind one shared object. There, sockets and timers belong to the
+ * request that made them and end with it. workerd has no id for the current request, so each request gets a dummy
+ * socket: reading it throws in every other request.
  *
- * @param create `isShared` is false only for the request that called `connect`, which can be expected to close its client
+ * @param create `isShared` is false only for the request that called `connect`, which can be expected to close its
+ * client
  * @param createForTake makes a client for one call of a rate limit, which skips the request that opens a link
  */
 export function perRequest(create: (isShared?: boolean) => Caller, createForTake: (() => Caller) | undefined): Cluster {

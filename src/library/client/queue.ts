@@ -105,8 +105,8 @@ export interface Queue<Data = unknown> extends PushMethods {
   work(handler: (data: Data, job: Job) => unknown, options?: WorkOptions<Data>): Worker;
 
   /**
-   * Starts a worker like `work`, whose handler gets up to `size` messages at once. If the handler throws, all of them fail.
-   * A batch has at most one message of each group. Stopping the worker starts a partial batch at once.
+   * Starts a worker like `work`, whose handler gets up to `size` messages at once. If the handler throws, all of them
+   * fail. A batch has at most one message of each group. Stopping the worker starts a partial batch at once.
    *
    * @example
    * ```ts
@@ -259,7 +259,7 @@ export function queueMethods(caller: Caller): QueueMethods {
   };
 }
 
-/** Their whole input is the queue's name. */
+/** The operations whose only input is the queue's name. */
 type WholeQueueOperation = "queues.workers" | "queues.stats" | "queues.pause" | "queues.resume";
 
 const publishOptions = { ...messageOptions, ...requestOptions };
@@ -280,7 +280,10 @@ const scheduleOptions: OptionReaders<ScheduleOptions<unknown>> = {
 const purgeOptions = { ...requestOptions, part: readText };
 const redriveOptions = { ...requestOptions, max: readLimit };
 
-/** Whether the options of a purge may ask for the dead letters in a way that would be ignored, such as `{ parts: "dead" }`. */
+/**
+ * Whether the options of a purge may ask for the dead letters in a way that would be ignored, such as `{ parts: "dead"
+ * }`.
+ */
 function misspellsDeadPart(given: unknown): boolean {
   const namesDead = (word: unknown): boolean => typeof word === "string" && /dead(?!line)|dlq/i.test(word);
   if (typeof given !== "object" || given === null) return Boolean(given) && given !== "live";
@@ -338,7 +341,7 @@ function queueOf<Data>(
     pause: async (options) => void (await callQueue("queues.pause", "pause", options)),
     resume: async (options) => void (await callQueue("queues.resume", "resume", options)),
     async purge(given) {
-      // A warning would come too late for the live messages.
+      // Throw instead of warning. If the misspelt option were ignored, the purge would delete the live messages.
       if (misspellsDeadPart(given)) throw wrongValue("The options of queue.purge", '{ part: "dead" }', given);
       const options = readOptions("queue.purge", given, purgeOptions);
       return (await caller.call("queues.purge", { queue: queue(), part: options.part }, options)).purged;
@@ -393,7 +396,7 @@ async function setSchedule(
 ): Promise<{ nextAtMs: number }> {
   const { cron, zone, missed, data } = options;
   const every = seconds("everyMs", options.everyMs, limits.minScheduleIntervalMs, limits.maxScheduleIntervalMs);
-  // Release 0.2.0 refuses the field, also with its default.
+  // Release 0.2.0 refuses the `overlap` field even with its default value, so leave that out.
   const overlap = options.overlap === "allow" ? undefined : options.overlap;
   const input = { ...messageInput(caller, data, options), queue, schedule, cron, every, zone, missed, overlap };
   let call = caller.call("schedules.set", input, options);
@@ -401,7 +404,9 @@ async function setSchedule(
   return { nextAtMs: (await call).next_at_ms };
 }
 
-/** An older node has no code of its own for an operation or a field that it lacks. */
+/**
+ * Adds upgrade advice to errors with this code. An older node has no specific code for an unknown operation or field.
+ */
 function adviseUpgrade(code: string, feature: string): (error: MufakatError) => never {
   return (error) => {
     if (error.code === code) error.message += ` (If a node does not know ${feature}, upgrade it.)`;
@@ -459,7 +464,7 @@ const knownSettings: Readonly<Record<keyof QueueSettings, true>> = {
   maxBytes: true,
 };
 
-/** For the other counts, 0 means no limit. For these it means the cluster's default. */
+/** What `Infinity` becomes for these settings. Other counts use 0 for no limit, but here 0 is the cluster's default. */
 const unbounded: Readonly<Record<string, number>> = {
   maxMessages: limits.maxMessages,
   maxBytes: limits.maxQueuedBytes,

@@ -6,13 +6,15 @@ import { readOptions, requestOptions } from "./options.ts";
 import { integerInRange, readForHandle, readNumber, readText } from "./values.ts";
 
 export interface RateLimitOptions {
-  /** The cost that a key may take at once, and regains within `windowMs`. */
+  /** The total cost that a key may use in one burst. A used-up limit is restored over `windowMs`. */
   readonly limit: number;
   readonly windowMs: number;
 }
 
 export interface TakeOptions extends RequestOptions {
-  /** An integer up to the limit. 0 counts nothing, and tells whether 1 would be allowed. Defaults to 1. */
+  /**
+   * How much of the limit to use, up to all of it. Defaults to 1. 0 uses nothing, and tells whether 1 would be allowed.
+   */
   readonly cost?: number | undefined;
 }
 
@@ -65,7 +67,7 @@ export interface RateLimitMethods {
 export const rateLimitOptions = { limit: readNumber, windowMs: readNumber };
 const takeOptions = { ...requestOptions, cost: readNumber };
 
-/** @param callerOf is asked for each call */
+/** @param callerOf is called for each request, because on workerd each may need its own client */
 export function rateLimitMethods(callerOf: () => Caller): RateLimitMethods {
   return {
     rateLimit(givenName, given) {

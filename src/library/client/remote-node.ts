@@ -15,10 +15,13 @@ const TICK_MS = 1_000;
 const MAX_SILENT_TICKS = 5;
 /** How long other nodes are preferred after a failure. */
 const AVOID_MS = 5_000;
-/** A node ends the connection of a frozen process, which sends on it before it notices. The node's timer is coarse. */
+/**
+ * A link that was idle for this long is dropped. A node closes the connection of a frozen process, which on waking
+ * would send on it before it notices. The margin is there because the node's timer is coarse.
+ */
 const MAX_IDLE_MS = limits.connectionIdleMs - 6_000;
 
-/** An unanswered attempt, or the opening. */
+/** An unanswered attempt, or the opening of the link. */
 interface Pending {
   readonly fail: (error: MufakatError) => void;
   readonly route: Route | undefined;
@@ -144,7 +147,8 @@ export class RemoteNode {
           const isCurrent = end();
           reject(error);
           if (error.status !== undefined) this.heard();
-          // A failed connection may mean that the process is gone. Its successor must identify itself again.
+          // A failed connection may mean that the node's process is gone. Drop the link, so that whichever process
+          // answers there next has its cluster identity checked again.
           else if (isCurrent && error.code === "no_connection") this.failed(error);
         },
       });
@@ -164,12 +168,13 @@ export class RemoteNode {
   }
 
   private heard(): void {
-    // Once a tick is enough. An attempt on a link without ticks has read the clock itself.
+    // Update `usedAtMs` at most once per tick, to save clock reads. If the link was not ticking, `send` has just set
+    // it.
     if (this.silentTicks > 0) this.usedAtMs = this.clock.wallMs();
     this.silentTicks = 0;
   }
 
-  /** Each remaining HTTP request reports its own outcome, so the last one closes the link. */
+  /** Drops the link only once no attempt is pending, because each remaining HTTP request reports its own outcome. */
   private failed(error: MufakatError): void {
     if (this.pending.size === 0) this.drop(error);
   }
@@ -221,7 +226,10 @@ export class RemoteNode {
     return pending;
   }
 
-  /** An attempt gets a timer only in the last tick before its deadline, because a timer costs more than a cache read. */
+  /**
+   * An attempt gets its own timer only in the last tick before its deadline. Most never need one, and creating a timer
+   * costs more than a whole cache read.
+   */
   private timeIfDue(pending: Pending, nowMs: number): void {
     if (pending.dueMs - nowMs > TICK_MS) return;
     pending.stopTimer ??= this.clock.after(Math.max(0, pending.dueMs - nowMs), () =>

@@ -7,16 +7,19 @@ const FIRST_PAUSE_MS = 20;
 const MAX_PAUSE_MS = 500;
 /** Another node may not have these errors, but waiting a few seconds will not cure them. */
 const LASTING = /^(internal|disk_full|store_full|no_ledger|cannot_sign|quorum_at_risk)$/;
-/** A node that has given one of these is likely to give it again, after as long a time. */
+/** A node that has returned one of these errors will probably return it again, and take just as long to do so. */
 const STEADY = /^(no_leader|feature_level)$/;
-/** A state machine returns these, and answers a deduplicated retry with the first attempt's result. */
+/**
+ * These errors come from a state machine, which answers a deduplicated retry with the first attempt's result. So they
+ * are definite even after an attempt with an unknown outcome.
+ */
 const DECIDED = /^(not_held|not_owner|lock_held|stale_token|stale_attempt|deadlock|session_expired)$/;
 
 /**
  * The retry rules, applied to the failed attempts of one call. Times count from the start of the call.
  *
- * A temporary failure is retried until the deadline, unless an attempt may have taken effect and repeating it is unsafe.
- * Once an attempt's outcome is unknown, a later refusal does not make the call's outcome definite (rule Q2).
+ * A temporary failure is retried until the deadline, unless an attempt may have taken effect and repeating it is
+ * unsafe. Once an attempt's outcome is unknown, a later refusal does not make the call's outcome definite (rule Q2).
  */
 export class Retries {
   private count = 0;
@@ -51,7 +54,7 @@ export class Retries {
     return elapsedMs + pauseMs + FIRST_PAUSE_MS < this.deadlineMs ? pauseMs : undefined;
   }
 
-  /** Every node gets one attempt before the deadline. A second one must have a chance to succeed. */
+  /** Each node may be tried once until the deadline. It is tried again only if that has a chance to succeed. */
   mayTry(node: object | undefined, elapsedMs: number): boolean {
     if (!this.tried.has(node)) return elapsedMs < this.deadlineMs;
     const { code } = this.last;
@@ -60,7 +63,10 @@ export class Retries {
     return elapsedMs < this.retryMs && elapsedMs + neededMs < this.deadlineMs && !LASTING.test(code);
   }
 
-  /** Keeps an unknown outcome. Otherwise a later node's `no_leader` would hide that an earlier attempt may take effect. */
+  /**
+   * The error to throw for the call. An earlier unknown outcome takes precedence, or a later node's `no_leader` would
+   * hide that the earlier attempt may still take effect.
+   */
   failure(): MufakatError {
     const { last, unknown } = this;
     if (last.retryable && unknown !== undefined) {

@@ -35,7 +35,9 @@ const { process, AsyncLocalStorage } = globalThis as unknown as Globals;
 /** Whether this is workerd, the runtime of Cloudflare Workers. */
 export const isWorkerd: boolean = "WebSocketPair" in globalThis;
 
-/** Node, Bun and Deno, as opposed to browsers and the edge. Workers and the Edge runtime of Next.js imitate `process`. */
+/**
+ * Node, Bun and Deno, as opposed to browsers and the edge. Workers and the Edge runtime of Next.js imitate `process`.
+ */
 export const isServerRuntime: boolean =
   !isWorkerd && !("EdgeRuntime" in globalThis) && ("Deno" in globalThis || process?.versions?.node !== undefined);
 

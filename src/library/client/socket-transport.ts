@@ -14,7 +14,7 @@ import type { Attempt, ClusterView, Link, LinkEvents, Transport } from "./transp
 export interface Socket {
   /** Only the sockets of `memoryCluster` set it. */
   readonly isInMemory?: boolean;
-  /** It gets bytes only if its class has `hasBinaryFrames`. */
+  /** Also takes bytes if the socket's class has `hasBinaryFrames`. */
   send(text: string): void;
   close(code?: number): void;
   /** Closes without waiting for the peer. Bun and `ws` have it. */
@@ -59,13 +59,13 @@ type Refused = { readonly type: "refused"; readonly status: number; readonly err
 const FRAME_LENGTH = 256 * 1024;
 /** A paused node never completes the closing handshake, and the open socket would keep the process alive. */
 const CLOSE_WAIT_MS = 500;
-/** The id of a request, and the brackets and the trailer of its frame. */
+/** The room reserved in a frame for a request's id, the brackets and the trailer, in bytes. */
 const MAX_ID_BYTES = 20;
 /** A request with bodies makes its frame binary from this length on. Shorter ones are faster as text. */
 const MIN_BINARY_LENGTH = 4096;
 /** The start of a successful reply, with its id. It may also match inside a body. */
 const SUCCESS = /\[(\d+),200,/g;
-/** The start of a frame is searched first, which mostly saves decoding the whole. */
+/** Only this many bytes of a frame are searched at first, which usually saves decoding all of it. */
 const HEAD_BYTES = 1024;
 const WAITING = 102;
 const CLOSE_NORMAL = 1000;
@@ -136,7 +136,7 @@ class SocketLink implements Link {
     return this.socket.isInMemory;
   }
 
-  /** An empty binary frame tells the node that this client takes them. */
+  /** Sends an empty binary frame, which tells the node that this client accepts binary frames. */
   startBinary(): void {
     this.usesBinaryFrames = true;
     this.write("", true);
@@ -212,7 +212,10 @@ class SocketLink implements Link {
     });
   }
 
-  /** `JSON.parse` alone is faster unless a reply has bodies to keep, so a search for such replies comes first. */
+  /**
+   * Parses a frame, and keeps message bodies and cached values as `RawJson`. Plain `JSON.parse` is faster if there are
+   * none, so the frame is first searched for a reply that has some.
+   */
   private parse(data: FrameData, bodies: readonly number[] | undefined): unknown {
     const { placesOf } = this;
     const isFound =
@@ -236,7 +239,10 @@ class SocketLink implements Link {
   private readonly placesOf = (id: unknown, status: unknown): JsonPlaces | undefined =>
     status === 200 ? this.attempts.items[id as number]?.route.returns : undefined;
 
-  /** The node will never start the other requests, so even a write that is unsafe to repeat can go to another node. */
+  /**
+   * The node is stopping, and will never run the requests that are not in `started`. They fail with a definite outcome,
+   * so even a write that is unsafe to repeat can go to another node.
+   */
   private stopping(started: ReadonlySet<number>): void {
     const why = "the node is stopping";
     const unstarted = this.attempts.items.filter((_attempt, id) => !started.has(id));
@@ -267,7 +273,8 @@ class SocketLink implements Link {
     try {
       this.socket.send(this.isUnsentBinary ? (unsent.encode() as never) : unsent.text);
     } catch (error) {
-      // workerd throws once the socket has closed. A full frame is flushed inside `send`, which must not fail attempts.
+      // workerd throws once the socket has closed. Report that in a microtask, because a full frame is flushed from
+      // within `send`, which must not reject attempts synchronously.
       queueMicrotask(() => this.events.onBroken(messageOf(error)));
     }
   };

@@ -45,7 +45,8 @@ export interface Topic<Data = unknown> {
   readonly name: string;
 
   /**
-   * Publishes an event, and resolves once it is on a majority's disks. One client's events keep the order of their calls.
+   * Publishes an event, and resolves once it is on a majority's disks. One client's events keep the order of their
+   * calls.
    *
    * @example
    * ```ts
@@ -146,7 +147,7 @@ interface Shared {
   readonly reads: SharedReads;
 }
 
-/** All events of a topic are one group, so a later one cannot overtake a retry. */
+/** All events of a topic count as one ordering group, so a later event cannot overtake the retry of an earlier one. */
 const ONE_GROUP = [""];
 
 const publishOptions = { ...requestOptions, key: readText };
@@ -214,7 +215,7 @@ function topicOf<Data>({ caller, publisher, reads }: Shared, givenName: string):
       const input = { topic: topic(), queue: readText(queue, "The queue's name"), drop_backlog: options.dropBacklog };
       return caller.call("topics.unsubscribe", input, options).then(
         () => true,
-        // A node of an earlier release has the same code for a path that it does not know.
+        // An older node also answers `not_found` for a path that it does not know, but without `details`.
         (error: MufakatError) => (error.code === "not_found" && error.details ? false : Promise.reject(error)),
       );
     },

@@ -36,11 +36,11 @@ export interface ClusterView {
   }[];
   /** The random ids of the members' data directories, by replica id. Release 0.2.0 omits them. */
   readonly incarnations?: Readonly<Record<string, string>> | undefined;
-  /** The distance from each client port to its second port for TLS, if the nodes have one. */
+  /** What to add to a node's client port to get its TLS port, if the nodes serve TLS on a second port. */
   readonly tls_port_offset?: number | undefined;
   /** The control group, then the queue shards in order. */
   readonly groups: readonly { readonly leader: string | null; readonly term: number }[];
-  /** The replicas on the cache's ring. Only a connection reports them, and not that of release 0.2.0. */
+  /** The replicas on the cache's hash ring. Reported only over a WebSocket, and not by release 0.2.0. */
   readonly cache?: { readonly epoch: number; readonly homes: readonly number[] } | undefined;
 }
 
@@ -60,7 +60,10 @@ export interface Attempt {
 /** A way to send requests to one node. It has no timeouts and does not retry. */
 export interface Link {
   readonly view: ClusterView;
-  /** The node runs in this process. However far the clock jumps, it is not silent, and neither an idle link nor a long wait times out. */
+  /**
+   * The node runs in this process, so it cannot fall silent. However far a fake clock jumps, neither an idle link nor a
+   * long wait times out.
+   */
   readonly isInMemory?: boolean | undefined;
   /**
    * @returns a function that withdraws the request
@@ -69,9 +72,9 @@ export interface Link {
   send(attempt: Attempt): () => void;
   /** Writes the requests that wait to share a frame. */
   flush?(): void;
-  /** Whether the node has the operation. Only a connection knows that. */
+  /** Whether the node supports the operation. Only a WebSocket link knows that. */
   offers?(name: string): boolean;
-  /** Asks for a new view. Only a link that gets no announcements has it. */
+  /** Fetches a new view. Only HTTP links have this method, because nodes announce changes over a WebSocket. */
   refresh?(): void;
   /** @param willRetry the client will repeat its requests elsewhere, so its waiters should keep their places */
   close(willRetry: boolean): void;

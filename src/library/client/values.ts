@@ -1,5 +1,5 @@
-// JavaScript has no compiler to enforce the client's types. Each public function therefore passes its arguments through
-// these readers, and the code behind them can trust its types.
+// Callers in plain JavaScript have no compiler to enforce the client's types. Each public function therefore passes its
+// arguments through these readers, and the code behind them can trust its types.
 import { truthOfWord } from "../../api/text/truth.ts";
 import { limits } from "./api/limits.ts";
 import { inRange, MufakatError } from "./errors.ts";
@@ -144,9 +144,10 @@ export function readNumberIfFinite(value: unknown, name: string): number | undef
 }
 
 /**
- * Reads the argument of a handle, such as a queue's name. Making a handle never fails: its methods do.
+ * Reads the argument of a handle, such as a queue's name. Making a handle never throws, so an invalid argument makes
+ * the handle's methods fail instead.
  *
- * @returns a function that returns the value as it is now, or throws the reader's error
+ * @returns a function that returns the value that was read, or throws the reader's error
  */
 export function readForHandle<Value>(read: Reader<Value>, value: unknown, name: string): () => Value {
   try {

@@ -2,10 +2,11 @@ import type { CacheNamespace } from "../client/namespace.ts";
 import { libraryLimits } from "../limits.ts";
 
 /**
- * Removes the values that failed writes have left in a namespace. The application has replaced them, so they must not
- * be served once the cache answers again.
+ * Deletes the old values that failed writes have left in a namespace. The application meant to replace them, so they
+ * must not be served once the cache answers again.
  *
- * Unlike the `Invalidations` of Next.js, it starts each delete at once, and gives up at the client's time limit.
+ * Unlike `Invalidations` in the Next.js handlers, it starts each delete at once, and gives up at the client's time
+ * limit.
  */
 export class OldValues {
   /** For each key that is being deleted, whether another write has failed since that delete began. */

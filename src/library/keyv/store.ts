@@ -17,9 +17,9 @@ import { Turns } from "./turns.ts";
 interface Item {
   readonly key: string;
   readonly value: unknown;
-  /** From Keyv 6. */
+  /** The expiry time in ms since 1970, which Keyv 6 passes. */
   readonly expires?: number | undefined;
-  /** From Keyv 5. */
+  /** The TTL in ms, which Keyv 5 passes. */
   readonly ttl?: number | undefined;
 }
 
@@ -33,13 +33,17 @@ interface Opened {
 }
 
 /**
- * Keyv 6 passes the time of the expiry where Keyv 5 passes a TTL, and a store is not told which version calls it. A number
- * counts as a time unless it lies further in the past than this. As a TTL, it would be more than 50 years.
+ * Keyv 6 passes an expiry time where Keyv 5 passes a TTL, and a store is not told which version calls it. A number is
+ * read as an expiry time unless that would lie more than this far in the past. A real TTL is never mistaken for a time,
+ * because it would have to exceed 50 years.
  */
 const MAX_PAST_MS = 86_400_000;
-/** A call for many keys joins the line piece by piece, so that other calls get their turns in between. */
+/** A call for many keys is queued in chunks of this size, so that other calls can run in between. */
 const CHUNK = libraryLimits.maxRunningKeyvCalls;
-/** Writes are slower than reads. And if as many ran at once, one slow moment would fail enough to clear the namespace. */
+/**
+ * A write counts as this many reads against the concurrency limit. Writes are slower, and if as many ran at once, one
+ * slow moment would fail so many that `OldValues` would clear the namespace.
+ */
 const WRITE_TURNS = 4;
 const SHARED_STORE =
   "two Keyvs seem to share one store, which mixes their namespaces. Call keyvStore() once for each Keyv. " +
@@ -65,7 +69,7 @@ export class KeyvStore extends EventEmitter {
     super();
     this.failOpen = options.failOpen ?? true;
     this.onError = options.onError && deferCallback(options.onError);
-    // A call does not say which Keyv makes it. But each Keyv listens for its store's errors.
+    // Detects a store that two Keyvs share. A call does not say which Keyv makes it, but each adds an error listener.
     this.on("newListener", (event) => event === "error" && this.listenerCount(event) > 0 && warnOnce(SHARED_STORE));
   }
 
@@ -121,7 +125,7 @@ export class KeyvStore extends EventEmitter {
 
   private async read({ handle, pending, oldValues }: Opened, key: string): Promise<unknown> {
     const mayBeOld = !(await pending.settled(key)) || oldValues?.has(key);
-    // A store that does not fail open asks all the same, and so reports the outage.
+    // Without `failOpen`, send the read anyway, so that an outage is reported as an error.
     if (mayBeOld && this.failOpen) return undefined;
     return handle.get(key, this.request()).catch((error: unknown) => this.survive(error));
   }
@@ -135,7 +139,7 @@ export class KeyvStore extends EventEmitter {
     const ttlMs = Math.min(Math.max(Math.ceil(expiresAtMs - Date.now()), limits.minCacheTtlMs), limits.maxCacheTtlMs);
     const isFree = pending.settled(key);
     const written = pending.write(key, () => handle.set(key, value, { ...this.request(), ttlMs }));
-    // The write keeps its place, even if its caller stops waiting.
+    // The write stays queued even if this call stops waiting for it, so its rejection must be handled here.
     written.catch(() => {});
     try {
       if (!(await isFree) && this.failOpen) {
@@ -153,7 +157,10 @@ export class KeyvStore extends EventEmitter {
     }
   }
 
-  /** On workerd, work that is under way ends with its request, so other requests must not wait for it. */
+  /**
+   * Returns the state for the current namespace. On workerd it is never reused, because work in flight ends with its
+   * request, so other requests must not wait for it.
+   */
   private open(): Opened {
     const name = this.namespace || "keyv";
     if (this.opened?.name === name && !isWorkerd) return this.opened;
@@ -179,7 +186,7 @@ export class KeyvStore extends EventEmitter {
     if (!this.failOpen) throw error;
   }
 
-  /** The client does not know of a removal that waits in line here, and would close without it. */
+  /** Makes the client's `close()` wait for the removal. While it is queued here, the client does not know of it. */
   private closeAfter<Result>(removal: Promise<Result>): Promise<Result> {
     return backendAccessOf(this.cluster)?.closeAfter?.(removal) ?? removal;
   }

@@ -1,34 +1,40 @@
 import type { MufakatError } from "../client/errors.ts";
 import { libraryLimits } from "../limits.ts";
 
-/** A success cancels this share of a timeout. So rare timeouts never add up, but those of one hung node in seven do. */
+/**
+ * Each success takes this much off the timeout count. So rare timeouts never add up to an outage, but those caused by
+ * one hung node in seven do.
+ */
 const SUCCESS_WEIGHT = 1 / 16;
 
 /**
- * Starts a store's calls in order, and only some at once. Thousands that started together would wait for each other
+ * Starts a store's calls in order, with limited concurrency. Thousands that started together would slow each other down
  * until all of them timed out.
  */
 export class Turns {
   private running = 0;
   private waiting = 0;
-  /** Counts since a turn was last free. */
+  /** The timeouts since the store was last below its concurrency limit, less {@link SUCCESS_WEIGHT} per success. */
   private timeouts = 0;
   /** Resolves when the last call in the line has started. */
   private last: Promise<void> | undefined;
   private wakeFirst = (): void => {};
 
-  /** Runs a read or a write. @param turns how many calls it counts for */
+  /** Runs a read or a write. @param turns how many units of the concurrency limit it takes */
   run<Result>(call: () => Promise<Result>, turns: number = 1): Promise<Result> {
     return this.inOrder(() => this.count(call(), turns));
   }
 
-  /** Starts a call after the earlier ones. It holds up no later call, so it may retry for long. */
+  /**
+   * Starts a call after the earlier ones have started. It does not count against the limit, so it may retry for long.
+   */
   inOrder<Result>(call: () => Promise<Result>): Promise<Result> {
     return this.waiting === 0 && this.hasRoom ? call() : this.wait(call);
   }
 
   private get hasRoom(): boolean {
-    // One slow moment fails all running calls. More failures mean an outage, in which a line would add up the time limits.
+    // One slow moment can fail all running calls, but more timeouts than that mean an outage. Stop queueing then, or
+    // each call would wait out the timeouts of those before it.
     const isDown = this.timeouts > libraryLimits.maxRunningKeyvCalls;
     return (
       this.running < libraryLimits.maxRunningKeyvCalls || isDown || this.waiting > libraryLimits.maxWaitingKeyvCalls

@@ -1,4 +1,5 @@
-// Everything that the handlers read of Next.js beyond its documented interfaces. docs/internals/next.md lists the checks.
+// Everything that the handlers read of Next.js beyond its documented interfaces. docs/internals/next.md lists the
+// checks.
 import { messageOf } from "../../core/kernel/thrown.ts";
 import { warn, warnOnce } from "../client/warnings.ts";
 import { type Caller, type EndedCall, pathsWaitingFor, PendingCalls } from "./pending-calls.ts";
@@ -238,7 +239,9 @@ export function isNested(): boolean {
   return type.endsWith("cache") && type !== "private-cache";
 }
 
-/** Whether the caller is a function with `"use cache"`, which shares no variables and no `React.cache` with its request. */
+/**
+ * Whether the caller is a function with `"use cache"`, which shares no variables and no `React.cache` with its request.
+ */
 export function isInFunction(): boolean {
   return currentConsumer()?.type === "cache";
 }

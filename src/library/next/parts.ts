@@ -20,7 +20,10 @@ const AT_ONCE = 32;
 /** How many texts per key keep their parts: the current one, and the previous one, which may still be being read. */
 const KEPT = 2;
 
-/** Stores the parts of large texts. Each text has parts of its own, so that a write never damages the entry that it replaces. */
+/**
+ * Stores the parts of large texts. Each text has parts of its own, so that a write never damages the entry that it
+ * replaces.
+ */
 export class PartStore {
   constructor(private readonly namespace: CacheNamespace<unknown>) {}
 

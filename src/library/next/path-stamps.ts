@@ -27,7 +27,7 @@ import { isPathTag, PATH_TAG } from "./internals.ts";
 import { nowMs } from "./store.ts";
 
 interface PathStamp extends Stamp {
-  /** Only in a bucket. */
+  /** The hashes of the paths that were revalidated since `at`. Only a bucket's stamp has this. */
   readonly paths?: readonly number[];
   /** All revalidations after this time are listed in buckets. Only {@link ANY_PATH} has this. Defaults to `at`. */
   readonly listedSince?: string | undefined;

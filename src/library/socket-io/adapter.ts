@@ -18,18 +18,19 @@ interface Namespace {
   readonly server: { readonly _opts: { readonly connectionStateRecovery: { maxDisconnectionDuration: number } } };
 }
 
-/** `ClusterAdapter` ignores its own messages. It acts on these, which have no sender, also when they are its own. */
+/** `ClusterAdapter` ignores messages with its own uid. With an empty one, the sending server acts on them too. */
 const NO_SENDER = "";
 /** A socket's handshake takes about 1 kB, so all sockets of a server would not fit into one event. */
 const SOCKETS_PER_NOTE = 50;
 
 /**
- * The adapter of one namespace. `ClusterAdapter` would act locally once a publish is confirmed, which can be ahead of an
- * earlier packet from another server. So the methods that change sockets only publish, and the echo does the rest.
+ * The adapter of one namespace. `ClusterAdapter` would act locally as soon as a publish is confirmed, which can be
+ * ahead of an earlier packet from another server. So the methods that change sockets only publish, and take effect when
+ * the message comes back from the topic (its *echo*).
  */
 export class TopicAdapter extends ClusterAdapter implements Receiver {
   declare readonly nsp: Namespace;
-  /** By the id of the socket, until it is connected. */
+  /** The recoveries in progress, by socket id. Each is removed when its socket has connected. */
   private readonly recoveries = new Map<string, Recovery>();
   /** The sockets of incomplete answers to `fetchSockets`, by server and request. */
   private readonly fetched = new Map<string, unknown[]>();
@@ -109,7 +110,8 @@ export class TopicAdapter extends ClusterAdapter implements Receiver {
     const socket = this.nsp.sockets.get(id);
     if (recovery === undefined || socket === undefined) return;
     this.recoveries.delete(id);
-    // The client reconnects with its old offset, and is then refused. Socket.IO must first finish the connection.
+    // If packets may be missing, close the connection. The client reconnects with its old offset, which is then
+    // refused. The microtask lets Socket.IO finish setting up the connection first.
     if (!recovery.isComplete) return queueMicrotask(() => socket.conn.close());
     for (const packet of recovery.packets)
       void super.broadcast(packet, { rooms: new Set([id]), flags: { local: true } });

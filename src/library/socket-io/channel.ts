@@ -4,8 +4,8 @@
  * A server acts on its own note only when the listener returns it, as its *echo*. So every client gets packets in the
  * topic's order, and the position of its last packet tells exactly what it has missed.
  *
- * If an echo does not arrive in time, the server is *cut off*. It then serves its own clients at once and publishes only
- * probes. When one of them returns, it publishes a gap for the packets that it has kept to itself.
+ * If an echo does not arrive in time, the server is *cut off*. It then serves its own clients at once and publishes
+ * only probes. When one of them returns, it publishes a gap for the packets that it has kept to itself.
  */
 import { randomUUID } from "node:crypto";
 import { sleep, systemClock } from "../client/clock.ts";
@@ -43,7 +43,7 @@ export class Channel {
   readonly rollCalls: RollCalls;
   readonly sessions: Scanner = new Scanner(this, [sessionKey("*")]);
   readonly packets: Scanner = new Scanner(this, RECOVERY_KEYS);
-  /** Of the last note that this server has acted on. */
+  /** The topic position of the last note that this server has acted on. */
   position = 0;
   private readonly unechoed = new Map<number, Unechoed>();
   private readonly stop = new AbortController();
@@ -160,7 +160,7 @@ export class Channel {
     this.position = position;
     if (note.from === this.id) {
       const sent = this.unechoed.get(note.id);
-      // The server has already acted on this note when it was cut off.
+      // The server was cut off while it waited for this echo, and has already acted on the note locally.
       if (sent === undefined) return;
       sent.end(position);
     }

@@ -12,7 +12,7 @@ import type { AdapterOptions } from "./options.ts";
 export type { AdapterOptions } from "./options.ts";
 
 const DEFAULT_TOPIC = "socket.io";
-/** A client takes five seconds to leave a node that hangs, which must not count as an outage. */
+/** A client takes five seconds to fail over from a hung node, which must not count as an outage. */
 const DEFAULT_TIMEOUT_MS = 10_000;
 
 const adapterOptions: OptionReaders<AdapterOptions> = {

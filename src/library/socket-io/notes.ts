@@ -1,4 +1,5 @@
-// What Socket.IO servers publish to their topic. Servers of different releases share a topic, so only add to this format.
+// What Socket.IO servers publish to their topic. Servers of different releases share a topic, so only add to this
+// format.
 import { Buffer } from "node:buffer";
 import type { ClusterMessage, ClusterResponse, Session } from "socket.io-adapter";
 import { limits } from "../../core/kernel/limits.ts";
@@ -23,7 +24,7 @@ export type Note =
   | { readonly kind: "gone"; readonly server: string }
   /** `position` is that of the last note that was applied to the socket. */
   | { readonly kind: "session"; readonly nsp: string; readonly session: SavedSession; readonly position: number }
-  /** Uses up the session that has the same key. */
+  /** Takes the saved session that was published with the same event key, so that it is restored only once. */
   | { readonly kind: "claim" }
   /** Tests whether an outage has ended. */
   | { readonly kind: "probe" }

@@ -1,7 +1,7 @@
 export interface AdapterOptions {
   /** The servers that share a topic are one Socket.IO cluster. Defaults to `socket.io`. */
   readonly topic?: string | undefined;
-  /** How long a packet waits for the cluster, and a server for another one's sign of life. Defaults to 10,000. */
+  /** How long to wait for the cluster to deliver a packet, or for another server to answer. Defaults to 10,000. */
   readonly timeoutMs?: number | undefined;
   /** Is called on each server whose clients may have missed packets. Defaults to a warning. */
   readonly onGap?: (() => unknown) | undefined;

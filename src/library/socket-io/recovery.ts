@@ -1,7 +1,7 @@
 /*
- * Connection state recovery. A server publishes the session of a client that disconnects. The server to which the client
- * returns claims the session, and reads the packets after the client's offset from the topic. From then until the socket
- * is connected, it adds the packets that its listener receives.
+ * Connection state recovery. A server publishes the session of a client that disconnects. The server to which the
+ * client returns claims the session, and reads the packets after the client's offset from the topic. From then until
+ * the socket is connected, it adds the packets that its listener receives.
  */
 import { type ClusterMessage, MessageType } from "socket.io-adapter";
 import { libraryLimits } from "../limits.ts";
@@ -18,7 +18,10 @@ export interface EventPacket {
 }
 
 const EVENT_PACKET = 2;
-/** The client takes the last argument of any event for its offset if that is a string, so a bare number will not do. */
+/**
+ * A Socket.IO client treats any event's last argument as its offset if that is a string. The prefix keeps an
+ * application's own numeric string from being mistaken for one.
+ */
 const OFFSET = /^mufakat:(\d{1,16})$/;
 const PRIVATE_ID = /^[\w-]{1,64}$/;
 
@@ -86,7 +89,8 @@ export class Recovery {
     const isJoined = (room: string): boolean => this.session.rooms.includes(room);
     if ((rooms.length > 0 && !rooms.some(isJoined)) || except.some(isJoined)) return;
     if (broadcast === undefined) {
-      // The saved rooms are out of date. The client would miss a new room's packets, or return to one that it had to leave.
+      // The socket's rooms changed after its session was saved. Restoring the session would make the client miss a new
+      // room's packets, or put it back into a room that it was removed from.
       if (position === undefined || position > this.savedAt) this.isComplete = false;
       return;
     }
@@ -103,7 +107,8 @@ export async function claimSession(
 ): Promise<Recovery | undefined> {
   const after = Number(OFFSET.exec(offset)?.[1]);
   if (!Number.isSafeInteger(after) || !PRIVATE_ID.test(pid)) return undefined;
-  // The echo also shows that this server has passed the client's offset, so its listener repeats no packet.
+  // Once the claim has come back from the topic, this server is past the client's offset, so its listener cannot
+  // deliver a packet that the client already has.
   const claimed = await channel.send({ kind: "claim" }, sessionKey(pid));
   if (claimed === undefined) return undefined;
   let saved: StoredNote | undefined;

@@ -22,7 +22,7 @@ interface RollCall {
   readonly end: () => void;
 }
 
-/** A new server that gets no answer for this long takes itself for the only one. */
+/** A new server that gets no answer for this long assumes that it is the only one. */
 const DISCOVERY_MS = 1_000;
 const DISCOVERY_CALL = 0;
 
@@ -56,7 +56,10 @@ export class RollCalls {
     });
   }
 
-  /** Counts the servers that have the namespace, including this one. It never rejects, because Socket.IO would not catch it. */
+  /**
+   * Counts the servers that have the namespace, including this one. It never rejects, because Socket.IO would not catch
+   * it.
+   */
   async count(nsp: string): Promise<number> {
     await this.discovered;
     if (this.others.size === 0) return 1;
@@ -81,7 +84,8 @@ export class RollCalls {
     this.others.add(note.from);
     if (note.kind === "roll-call") {
       const { from: to, call, nsp } = note;
-      // Of servers that start together, the first gets no answer, because the others did not listen yet.
+      // Another server's discovery also ends ours. If servers start together, the first gets no answer, because the
+      // others were not listening yet.
       if (nsp === undefined) this.endDiscovery?.();
       const servers = nsp === undefined ? [...this.others] : [];
       void this.link.send({ kind: "present", to, call, hasNamespace: namespaces.has(nsp ?? ""), servers });
@@ -103,7 +107,10 @@ export class RollCalls {
     for (const call of this.calls.values()) call.end();
   }
 
-  /** The echo removes the silent servers. Without one, this server may be the one that is cut off. */
+  /**
+   * Publishes that the silent servers are gone. They are removed only when that note comes back from the topic, because
+   * if it does not, this server may be the one that is cut off.
+   */
   private async dismiss(id: number): Promise<void> {
     const call = this.calls.get(id);
     if (call === undefined) return;

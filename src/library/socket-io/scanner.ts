@@ -65,7 +65,7 @@ export class Scanner {
     let hadGap = false;
     while (open[0] !== undefined) {
       after = Math.max(after, open[0].after);
-      // The next offset has probably expired too, and then its page would be read for nothing.
+      // After a gap, the next scan's offset has probably expired too, so read one event instead of a whole page.
       const request = { topic, key, after, limit: hadGap ? 1 : undefined };
       const page: Output<"topics.read"> = await this.channel.cluster.call("topics.read", request, { timeoutMs });
       hadGap = page.gap;

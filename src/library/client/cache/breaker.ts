@@ -7,8 +7,7 @@ export type Keys = string | readonly string[];
 /** The default `timeoutMs` with `failOpen`, and the time for one attempt of a probe. */
 export const FAIL_OPEN_MS = 1_000;
 /**
- * The numbers of slow keys that count as an outage. `SLOW_KEYS_ALONE` applies while no other key gets an answer, and
- * `SLOW_KEYS` otherwise.
+ * How many slow keys count as an outage: `SLOW_KEYS_ALONE` while no other key gets an answer, otherwise `SLOW_KEYS`.
  */
 const SLOW_KEYS_ALONE = 3;
 const SLOW_KEYS = 32;

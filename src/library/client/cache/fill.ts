@@ -11,7 +11,7 @@ import { warnOfOutage } from "../warnings.ts";
 /** @param signal aborts if the call is aborted or the client is closed */
 export type Loader<T> = (signal: AbortSignal) => T | RawJson | PromiseLike<T | RawJson>;
 
-/** It has a version if it was found in the cache, and none if a loader of this client has returned it. */
+/** A value, or undefined for none. It has a version if it came from the cache, and none if this client loaded it. */
 export type Loaded = (Pick<Output<"cache.read">, "data" | "content"> & { readonly version?: string }) | undefined;
 
 /** One call of `getOrLoad`. */
@@ -64,7 +64,8 @@ export function runLoader(caller: Caller, { key, loader, loaderTimeoutMs, signal
 }
 
 /**
- * Runs the loader while it extends the fill token. Then stores the value, or gives the token back.
+ * Runs the loader, and keeps extending the *fill token*, the cluster's exclusive right to load this key. Then it stores
+ * the value, or gives the token back.
  *
  * @param restMs how long the call waits for that last step, which then goes on in the background
  */

@@ -13,9 +13,9 @@ import { type CacheBreaker, FAIL_OPEN_MS } from "./breaker.ts";
 
 export interface FailOpenOptions {
   /**
-   * While the cache is unavailable, a read misses, a loader runs at once, and nothing is stored. `timeoutMs` then
-   * defaults to 1,000, and only the calls that discover the outage wait that long. A single slow key affects only its
-   * own calls.
+   * While the cache is unavailable, reads miss, loaders run at once, and nothing is stored. With this option,
+   * `timeoutMs` defaults to 1,000, and only the calls that discover the outage wait that long. A single slow key
+   * affects only its own calls.
    */
   readonly failOpen?: boolean | undefined;
   /** Receives the cause, just before the call goes on without the cache. Defaults to a warning once a minute. */
@@ -29,7 +29,9 @@ export interface LoadOptions extends RequestOptions, FailOpenOptions {
   readonly waitMs?: number | undefined;
   /** How long the other callers wait if this process dies while it loads. Defaults to 10,000. */
   readonly leaseMs?: number | undefined;
-  /** How long the loader may run. After that its signal aborts, the key is free, and the call fails with `load_timeout`. */
+  /**
+   * How long the loader may run. Then its signal aborts, another caller may load, and the call throws `load_timeout`.
+   */
   readonly loaderTimeoutMs?: number | undefined;
 }
 
@@ -47,9 +49,9 @@ interface Call extends Load {
   readonly options: LoadOptions;
   /** The end of `waitMs`. */
   readonly untilMs: number;
-  /** The end of the present step's wait. `timeoutMs` counts from here. */
+  /** When the current request's wait at the node ends. `timeoutMs` counts from then. */
   stepEndMs: number;
-  /** The fill that the call waits for. Empty if the nodes do not name their fills. */
+  /** The id of the fill (another caller's load) that this call waits for. Empty if the node reports no fill ids. */
   fillId?: string | undefined;
 }
 
@@ -57,7 +59,10 @@ type Reply = Output<"cache.beginFill"> | { readonly status: "failed"; readonly e
 
 /** One request, which the concurrent calls for a key share. */
 interface Round {
-  /** The number of calls that had begun when it was sent. Later ones must not take its value (rule C1). */
+  /**
+   * How many calls had begun when the request was sent. A call that began later must not take its value, which may
+   * predate a write that completed before that call (rule C1).
+   */
   readonly calls: number;
   readonly dueMs: number;
   readonly reply: Promise<Reply>;
@@ -67,15 +72,19 @@ interface Round {
 
 export const DEFAULT_WAIT_MS = 60_000;
 const DEFAULT_LEASE_MS = 10_000;
-/** The longest wait of one request. Short, because the runtime may queue an extension behind waiting requests. */
+/**
+ * The longest wait of one request. It is short, because the runtime may limit its connections, and queue the request
+ * that extends a fill token behind waiting ones.
+ */
 const POLL_MS = 2_000;
 
 /**
- * Runs one client's `getOrLoad` calls on the cache's fill tokens. Each call runs its own loop, so a loader runs in its
- * caller's context.
+ * Runs one client's `getOrLoad` calls. On a miss, the cluster grants one caller a *fill token*, the right to load the
+ * key, and the others wait. Each call runs its own loop, so a loader runs in its caller's async context.
  *
- * A call waits for at most two loads. If the first leaves no value, the calls that waited for it share the outcome of one
- * more. If another process has taken the token for that, this one loads beside it, because it could not see that load fail.
+ * A call waits for at most two loads. If the first leaves no value, the calls that waited for it share the result or
+ * error of a second. If another process has the token for that second load, this process runs its own loader in
+ * parallel, because it would never see the other's error.
  */
 export class Loads {
   private readonly rounds = new Map<string, Round>();
@@ -107,7 +116,7 @@ export class Loads {
     const { caller } = this;
     const { signal, failOpen, timeoutMs = Math.min(caller.timeoutMs, failOpen ? FAIL_OPEN_MS : Infinity) } = options;
     readLoader(loader);
-    // No node checks the key during an outage.
+    // Validate the key here, because during an outage no node does.
     if (failOpen) inRange("The key's length", typeof key === "string" ? utf8Length(key) : 0, 1, limits.maxNameBytes);
     inRange("timeoutMs", timeoutMs, 1, limits.maxRetryMs);
     const leaseMs = inRange("leaseMs", options.leaseMs ?? DEFAULT_LEASE_MS, limits.minTtlMs, limits.maxFillMs);
@@ -168,7 +177,7 @@ export class Loads {
       hasWaited ||= reply.status !== "found";
       call.fillId = reply.status === "loading" && isFresh ? (reply.fill_id ?? "") : undefined;
       if (call.fillId !== undefined && nowMs >= untilMs) throw lateError(call, true);
-      // While the client closes, a handler may still wait for a short load.
+      // A closing client allows one round of waiting, so that a running handler can still get a short load's value.
       if (call.fillId !== undefined && isWaiting && caller.isClosing) throw closedError();
       call.stepEndMs = Math.min(untilMs, clock.monotonicMs() + (call.fillId === undefined ? 0 : POLL_MS));
     }
@@ -195,7 +204,9 @@ export class Loads {
     return round;
   }
 
-  /** A loader without a token stores nothing, so it cannot undo a write that it has missed. */
+  /**
+   * Runs the loader without the cache. It has no fill token and stores nothing, so it cannot overwrite a newer value.
+   */
   private failOpen(call: Call, outage: MufakatError): Promise<Loaded> {
     reportFailOpen(call.options, outage);
     return runLoader(this.caller, call);

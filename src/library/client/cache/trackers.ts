@@ -13,13 +13,13 @@ class PolledTracker extends Tracker {
   wasRead = false;
 }
 
-/** Keeps the lease of a copy's tracker alive. */
+/** Records that the copy was read, so that the client keeps polling its node and so renewing the lease. */
 export function noteRead({ tracker }: NearCopy): void {
   // The cast is safe: `Trackers` creates all of a client's trackers.
   (tracker as PolledTracker).wasRead = true;
 }
 
-/** A node that lends copies of cached values to this client. */
+/** A node that gives this client tracked copies of cached values, and recalls them when they change. */
 interface Source {
   readonly node: RemoteNode;
   readonly tracker: PolledTracker;
@@ -41,7 +41,10 @@ export function momentOf(clock: Clock): Moment {
   return { monotonicMs: clock.monotonicMs(), wallMs: clock.wallMs() };
 }
 
-/** Polls the nodes that lend to a near cache, for as long as the application reads. */
+/**
+ * Polls the nodes that track a near cache's copies, for as long as the application reads. Each poll renews the client's
+ * lease on its copies, and returns the keys that the node has recalled.
+ */
 export class Trackers {
   slowPeriods = 0;
   private readonly sources = new Map<RemoteNode, Source>();

@@ -18,7 +18,7 @@ export interface CachedOptions {
   readonly ttlMs: number;
   /** The request headers that the response depends on. */
   readonly vary?: readonly string[] | undefined;
-  /** Replaces the URL. Without `vary` it is the key of the response in the cache, or in the namespace. */
+  /** Identifies the response instead of the URL. Without `vary`, it is used unchanged as the cache or namespace key. */
   readonly key?: ((c: Context) => string | Promise<string>) | undefined;
   /** Keeps the response in a cache namespace, with these tags and those in its `Cache-Tag` header. */
   readonly tags?: Tags | ((c: Context) => Tags | Promise<Tags>) | undefined;
@@ -46,7 +46,10 @@ interface Place {
 type Stored = StoredResponse | null | undefined;
 
 const DEFAULT_WAIT_MS = 2_000;
-/** How long requests skip the cache after a response that could not be stored. Otherwise they would take turns. */
+/**
+ * How long requests skip the cache after a response that could not be stored. Otherwise they would wait for each
+ * other's loads, and run the route one at a time.
+ */
 const PASS_MS = 1_000;
 const BYPASS_HEADERS = ["authorization", "range", "upgrade"];
 const cachedOptions: OptionReaders<CachedOptions> = {
@@ -61,11 +64,14 @@ const cachedOptions: OptionReaders<CachedOptions> = {
   onError: readListener,
 };
 
-/** The place of each `cached()` that a request has passed, outermost first. Undefined stands for one that skipped it. */
+/** For each request, the cache location of each `cached()` it has passed, outermost first, or undefined if skipped. */
 const passedPlaces = new WeakMap<Context, readonly (string | undefined)[]>();
-/** The tags of all `cached()` that each request has passed. The one that stores the response gives it all of them. */
+/** For each request, the tags of all `cached()` it has passed. The one that stores the response applies all of them. */
 const collectedTags = new WeakMap<Context, Omit<Place, "key">>();
-/** The requests whose tags are not known, because a `cached()` with tags has skipped them. An inner one must not store them. */
+/**
+ * The requests whose tags are unknown, because a `cached()` with tags has skipped them. An inner `cached()` must not
+ * store their responses, which an invalidation of those tags would miss.
+ */
 const untagged = new WeakSet<Context>();
 
 /**
@@ -107,13 +113,14 @@ async function serveCached(cluster: Cluster, options: CachedOptions, c: Context,
   const isPrivate = BYPASS_HEADERS.some((name) => headers.has(name));
   if (method !== "GET" || isPrivate || /no-store/i.test(headers.get("cache-control") ?? "")) return next();
   const { ttlMs, vary = [], waitMs = DEFAULT_WAIT_MS, failOpen = true, onError = warnOfFailure } = options;
-  // The client must give up before the request does. Otherwise it would not learn of the outage.
+  // The cache call must time out before `waitMs` aborts it. Otherwise the client would never detect the outage.
   const timeoutMs = failOpen ? Math.ceil(waitMs / 2) : waitMs;
   const place = await findPlace(options, c, onError);
   const id = place && JSON.stringify([place.namespace, place.key]);
   const outer = placesOf(c);
   passedPlaces.set(c, [...outer, id]);
-  // Only the outermost `cached()` of a key uses it. Another would wait for that one's fill, or store what it must not.
+  // If nested `cached()` have the same key, only the outermost uses it. An inner one would wait for the outer one's
+  // load, or store a response that the outer one must not.
   if (place === undefined || outer.includes(id)) return next();
   const entry = openEntry(cluster, place);
   const timeout = new AbortController();

@@ -11,7 +11,7 @@ interface KeptBody {
   readonly isExact: boolean;
 }
 
-// A dead letter's reason keeps only the first 300 characters of an answer.
+// Keep these messages short: a dead letter's reason keeps only the first 300 characters of a response.
 const ONLY_JSON =
   "Earlier middleware has read the body as JSON, and this Hono does not keep the signed text. " +
   "Install Hono 4.8.4 or later, or put the route before that middleware.";
@@ -20,7 +20,8 @@ const CONSUMED =
   "Earlier middleware has consumed the body. Let it read c.req.raw.clone(), or put the route before that middleware.";
 
 /**
- * A route for the messages that `queue.push` sends. It verifies each request, and acks the message if the handler returns.
+ * A route for the messages that `queue.push` sends. It verifies each request, and acks the message if the handler
+ * returns.
  *
  * @param given can be a function, for a secret that is in `c.env`
  * @example
@@ -48,7 +49,7 @@ export function pushed<Data = unknown>(
       warnOnce(`pushed() cannot verify any message. ${CONSUMED}`);
       return new Response(`The signature cannot be checked. ${CONSUMED}`, { status: 500 });
     }
-    // The warning does not wait for a mismatch, because most messages verify and a test would miss the others.
+    // Warn even before a signature mismatch. Most messages still verify, so a test would not reveal the problem.
     if (!kept.isExact) warnOnce(`pushed() cannot verify every message. ${ONLY_JSON}`);
     const { url, method, headers, signal } = raw;
     const request = new Request(url, { method, headers, signal, body: kept.body });
@@ -62,16 +63,16 @@ export function pushed<Data = unknown>(
 }
 
 /**
- * The body that earlier middleware has read. Up to Hono 4.8.3, `c.req.json()` keeps only the parsed value. Printing that
- * gives the signed text only if the publisher has used `JSON.stringify` too.
+ * The body that earlier middleware has read. Up to Hono 4.8.3, `c.req.json()` keeps only the parsed value. Printing
+ * that gives the signed text only if the publisher has used `JSON.stringify` too.
  *
  * @throws if Hono has kept nothing, because the middleware has read `c.req.raw`
  */
 async function keptBody({ req }: Context): Promise<KeptBody> {
-  // Hono 4.0 cannot convert what it has kept, so `req.text()` comes last.
+  // Hono 4.0 cannot convert a cached body to another form, so use the form that it has before trying `req.text()`.
   const { arrayBuffer, text, blob, json } = req.bodyCache as Partial<Record<string, Promise<KeptBody["body"]>>>;
   const exact = arrayBuffer ?? text ?? blob;
-  // A body that was no JSON is no message either, so any text will do to fail its signature.
+  // If the body was not JSON, it is no valid message. An empty string stands in for it, and fails the signature check.
   if (exact === undefined && json !== undefined)
     return { body: await json.then(JSON.stringify, () => ""), isExact: false };
   return { body: await (exact ?? req.text()), isExact: true };

@@ -12,13 +12,15 @@ import { warnOfOutage, warnOnce } from "../warnings.ts";
 import { hashedKey } from "./hashed-key.ts";
 
 export interface RateLimitMiddlewareOptions extends RateLimitOptions {
-  /** Whose requests are counted, such as a user's id. An error or a missing id goes to `app.onError`. */
+  /** Returns whose limit a request counts against, such as a user id. An error or missing id goes to `app.onError`. */
   readonly key: (c: Context) => string | Promise<string>;
   /** Middleware with the same name, limit and window shares its counts. Defaults to "http". */
   readonly name?: string | undefined;
-  /** What a request counts for. Defaults to 1. */
+  /** How much of the limit a request uses. Defaults to 1. */
   readonly cost?: number | ((c: Context) => number | Promise<number>) | undefined;
-  /** False answers 503 while the cluster cannot decide. By default each process then counts by itself. */
+  /**
+   * While the cluster is unavailable, each process enforces the limit by itself. With false, requests get 503 instead.
+   */
   readonly failOpen?: boolean | undefined;
   /** How long a request waits for the decision. Defaults to 1,000. */
   readonly timeoutMs?: number | undefined;
@@ -37,11 +39,11 @@ const known: OptionReaders<RateLimitMiddlewareOptions> = {
 };
 
 const DEFAULT_TIMEOUT_MS = 1_000;
-/** In an outage, only one request in this time waits for the cluster. */
+/** During an outage, only one request per this interval is sent to the cluster. The others are decided locally. */
 const PROBE_MS = 1_000;
 /**
- * This many failures in a row are an outage. Fewer may concern only the keys of one node. The middleware counts them
- * itself, because its decisions can fail while `ConnectionWatch` sees the cluster answer other calls.
+ * This many failures in a row count as an outage. Fewer may affect only the keys of one node. `ConnectionWatch` cannot
+ * decide this, because rate limit calls can fail while the cluster answers other calls.
  */
 const OUTAGE_FAILURES = 5;
 const NO_HEADERS = new Headers();
@@ -69,7 +71,10 @@ export function rateLimit(cluster: Cluster, given: RateLimitMiddlewareOptions): 
   const ownCounts = new RateCounts(limits.maxOwnRateLimitBytes);
   let failures = 0;
   let probeAtMs = 0;
-  /** Counts in this process. Otherwise a flood that slows the cluster's decisions down would switch the limit off. */
+  /**
+   * The fallback that counts in this process. Allowing everything instead would let a flood that slows the cluster down
+   * switch the limit off.
+   */
   const decideHere = (subject: string, units: number): RateDecision => {
     const { isAllowed, ...figures } = ownCounts.take({ name, key: subject, ...rate }, units, systemClock.monotonicMs());
     return { allowed: isAllowed, ...figures };

@@ -77,7 +77,7 @@ async function readBody(body: ReadableStream<Uint8Array> | null): Promise<string
     }
   } finally {
     stopTimer();
-    // This promise settles only when the original body has ended too.
+    // Not awaited, because cancelling a cloned body settles only when the original body has ended too.
     reader.cancel().catch(() => {});
   }
 }

@@ -17,7 +17,10 @@ export interface JobOptions {
   readonly priority?: number | undefined;
   /** How often the job runs at most, including the first time. Defaults to 1. */
   readonly attempts?: number | undefined;
-  /** The wait before the next attempt. `exponential` doubles it each time, and `jitter` shortens it by up to that fraction. */
+  /**
+   * The wait before the next attempt. `exponential` doubles it each time, and `jitter` shortens it by up to that
+   * fraction.
+   */
   readonly backoff?:
     | {
         readonly type?: "fixed" | "exponential" | undefined;
@@ -36,7 +39,9 @@ export interface JobOptions {
         readonly replace?: boolean | undefined;
       }
     | undefined;
-  /** Groups take turns. The limits replace those of the workers for this group. */
+  /**
+   * Groups of jobs take turns, so a large one does not hold up the others. These limits override those of the workers.
+   */
   readonly group?:
     | {
         readonly id: string;

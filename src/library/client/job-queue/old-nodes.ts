@@ -1,6 +1,6 @@
 import { MufakatError } from "../errors.ts";
 
-/** A released node answers an unknown route with `not_found`, so only its message tells that from a missing job. */
+/** An older node answers an unknown route with `not_found`, so only the message tells that from a missing job. */
 const UNKNOWN_ROUTE = /^(Unknown (path|operation)|There is nothing at this path)/;
 
 export const UPGRADE_FOR_JOBS = "A node's release has no JSON API for jobs: upgrade all nodes to 0.7.0 or later.";

@@ -16,13 +16,13 @@ export interface Genesis {
   readonly cluster_id: string;
   readonly validators: readonly { readonly node: string; readonly public_key: string }[];
   readonly operator_key: string;
-  /** In format 2: the genesis of the ledger that this one continues, and where that ledger ends. */
+  /** Only in format 2: the genesis of the earlier ledger that this one continues. `cut` is that ledger's end. */
   readonly predecessor?: Genesis;
   readonly cut?: { readonly sequence: number; readonly batch: number; readonly chain_hash: string };
   readonly runs_in?: string;
 }
 
-/** Validators, which order the batches after `start` (rule P6). */
+/** A set of validators, which orders the batches after batch number `start` (rule P6). */
 interface ValidatorSet {
   readonly validators: Genesis["validators"];
   readonly number: number;
@@ -80,7 +80,7 @@ export async function checkCertificate({ changes, ...entry }: Certificate, given
     const number = sets.length;
     const { replaces_validator_set: replaces, validators } = valueOf(change.operation) as Change;
     const isApplied = (valueOf(change.result) as { validator_set: number }).validator_set === number + 1;
-    // A key stays with its node, or was never in a set.
+    // Each key must either belong to the same node in the current set, or never have been in any set.
     const isNoReturn = validators.every(({ node, public_key: key }) => {
       const holder = (set?: ValidatorSet) => set?.validators.find((each) => each.public_key === key)?.node;
       return holder(sets.at(-1)) === node || !sets.some(holder);
@@ -99,7 +99,9 @@ function valueOf(bytes: Certificate["operation"]): unknown {
   return JSON.parse((bytes as { text: string }).text);
 }
 
-/** The set of the entry's batch must have committed it, and the last set must have certified the history. */
+/**
+ * Checks that the validator set in charge of the entry's batch committed it, and that the last set signed the history.
+ */
 async function checkEntry(entry: Omit<Certificate, "changes">, genesis: Genesis, sets: ValidatorSet[]): Promise<void> {
   const { sequence, node, bundle, result, time_ms: timeMs, commit, executed, ...others } = entry;
   const { in_bundle: inBundle, in_batch: inBatch, in_results: inResults, in_history: inHistory, ...request } = others;
@@ -121,7 +123,7 @@ async function checkEntry(entry: Omit<Certificate, "changes">, genesis: Genesis,
   demand(isPlaced && history === executed.chain_hash, "the validators signed another position or result");
 }
 
-/** Bytes have one valid form: text if they are UTF-8, and otherwise hexadecimal. */
+/** Decodes bytes, and rejects all but their canonical form: text if they are valid UTF-8, and otherwise hexadecimal. */
 export function bytesOf(given: Certificate["operation"]): Bytes {
   exactly(1, given);
   if ("text" in given) return utf8(given.text);
@@ -131,7 +133,7 @@ export function bytesOf(given: Certificate["operation"]): Bytes {
   return bytes;
 }
 
-/** Rejects extra fields: the caller verifies only the known ones. */
+/** Requires exactly this many fields. An extra one would go unverified, because the caller checks only known fields. */
 function exactly<Fields extends object>(fields: number, value: Fields): Fields {
   demand(Object.keys(value ?? {}).length === fields, "a field was added or removed");
   return value;

@@ -1,7 +1,8 @@
 import { encoder } from "../json.ts";
 
-// The ledger's signed encoding (docs/internals/ledger-protocol.md). The node's own code needs synchronous hashes, which WebCrypto
-// lacks. Every value is checked as it is encoded, so that no two JSON values give the same bytes.
+// The ledger's signed encoding (docs/internals/ledger-protocol.md). The client cannot reuse the node's code, which
+// needs synchronous hashes that WebCrypto lacks. Every value is checked as it is encoded, so that no two JSON values
+// give the same bytes.
 
 export type Bytes = Uint8Array<ArrayBuffer>;
 /** Raw bytes, or an integer that is written as a varint. */
@@ -22,7 +23,7 @@ export function fromHex(text: string | undefined, length = 32): Bytes {
   return Uint8Array.from({ length }, (_, at) => parseInt(text.slice(2 * at, 2 * at + 2), 16));
 }
 
-/** A lone surrogate would have the same bytes as U+FFFD. */
+/** Refuses a lone surrogate, which would encode to the same bytes as U+FFFD. */
 export function utf8(text: string): Bytes {
   demand(typeof text === "string" && !/\p{Cs}/u.test(text), "a text is missing or malformed");
   return encoder.encode(text);

@@ -8,7 +8,10 @@ export interface Identity {
 }
 
 const NAMES = limits.maxNodeClients / 4;
-/** Half a window, so that this client's later requests cannot push out one that it still retries. */
+/**
+ * Half the number of timestamps that the ledger remembers per client name, so that this client's later requests cannot
+ * push out one that it is still retrying.
+ */
 const USES_PER_NAME = limits.maxClientTimestamps / 2;
 /** Timestamps count from 2025 in fractions of a millisecond, and stay below 2⁵³ until 2094. */
 const EPOCH_MS = Date.UTC(2025, 0);

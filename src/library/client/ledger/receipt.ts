@@ -9,7 +9,7 @@ import { isPromise, readHook } from "../values.ts";
 import { bytesOf, type Certificate, checkCertificate, type Genesis, readGenesis } from "./certificate.ts";
 import { demand } from "./encoding.ts";
 
-/** One node's word that an entry was appended. It proves nothing. */
+/** One node's unproven claim that an entry was appended. A `Receipt` adds the proof. */
 export interface Confirmation<T = unknown> {
   readonly sequence: number;
   readonly view: number;
@@ -45,7 +45,8 @@ export type Parse = (json: RawJson) => unknown;
 /**
  * Verifies a receipt offline, and returns the entry that the validators signed.
  *
- * @param receipt a receipt, its certificate or an HTTP reply that has one, as an object or as the contents of a JSON file
+ * @param receipt a receipt, its certificate or an HTTP reply that has one, as an object or as the contents of a JSON
+ * file
  * @param genesis the contents of genesis.json, from a source that you trust
  * @param options `parse` replaces `JSON.parse`, and must be the one that parsed the receipt's `operation`
  * @throws {MufakatError} `bad_proof`, or `bad_request` if the genesis is invalid

@@ -11,7 +11,7 @@ import { holdOptions } from "./options.ts";
 import type { Election, Leader } from "./types.ts";
 import { Withdrawal } from "./waiting.ts";
 
-/** A partitioned node reports no change, so this also bounds how long it can hide one. */
+/** A node that is cut off from the cluster reports no change, so this also bounds how long a new leader goes unseen. */
 const POLL_SECONDS = 10;
 const RETRY_MS = 500;
 

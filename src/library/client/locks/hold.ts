@@ -70,7 +70,10 @@ export class Hold implements Lock, LockSet, Permits {
     return this.toJSON();
   }
 
-  /** A lender that ends takes this lease with it. */
+  /**
+   * Whether the hold is still valid. The enclosing holds that have its locks are checked first, because the end of one
+   * of them also ends this lease.
+   */
   check(): boolean {
     for (const { outerHold } of this.parts) outerHold?.[0].check();
     return this.lease.check();

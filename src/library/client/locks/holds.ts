@@ -14,9 +14,9 @@ import { Lease, type LeaseDependencies } from "./lease.ts";
 import type { ClaimOptions, HandlerOptions, HoldOptions, LockOptions } from "./types.ts";
 
 const DEFAULT_WAIT_MS = 10_000;
-/** Further nested locks get owners of their own. */
+/** How many names one owner may track. Beyond that, further nested locks get owners of their own. */
 const MAX_OWNER_NAMES = 1_000;
-/** In code points of up to four bytes. It leaves room for a hold's id within the limit on names. */
+/** How many code points (up to four bytes each) of a name `privateName` keeps, which leaves room for the hold's id. */
 const KEPT_NAME_LENGTH = 100;
 
 /** The locks and permits of one client: it chooses their owners, runs their handlers and releases them on close. */
@@ -55,8 +55,9 @@ export class Holds implements LeaseDependencies {
   }
 
   /**
-   * The cluster does not count holds, so a lock that an enclosing hold has is not requested again. The nested call
-   * locks a name private to that hold instead, which also makes concurrent nested calls take turns.
+   * Acquires locks. The cluster does not count re-entries, so a lock that an enclosing hold already has is not
+   * requested again. The nested call locks a name private to that hold instead, which also makes concurrent nested
+   * calls take turns.
    */
   async lock(requests: readonly LockRequest[], options: LockOptions = {}, isLeadership?: boolean): Promise<Hold> {
     const outer = this.outerOf(options);
@@ -79,8 +80,9 @@ export class Holds implements LeaseDependencies {
     if (signal?.aborted === true) throw abortError(signal);
     if (isLeadership && caller.isClosing) throw closedError();
     const id = this.newId();
-    // The name is for operators, and need not be unique. A slash would look like the end of a token's label.
-    // Nodes know this form, and never drop such an owner's release as late (`mayFreeLaterHold`).
+    // An owner is `NAME~ID`. The client's name is only for operators, and need not be unique. The separator is not a
+    // slash, which would look like the end of an access token's label. Nodes recognize this form, and never drop such
+    // an owner's release as late (see `mayFreeLaterHold`).
     const owner =
       outer && canShare(outer.principal, target) ? outer.principal : { id: `${caller.name}~${id}`, names: [] };
     const outerHolds = outer ? parts.flatMap(({ outerHold }) => outerHold?.[0].signal ?? []) : [];
@@ -140,7 +142,8 @@ export class Holds implements LeaseDependencies {
       outcome = { cause };
     }
     hold.check();
-    // A nested lock shares its owner. If the owner's next request overtook the release, it could look like a deadlock.
+    // A nested lock is never released in the background, because it shares its owner with the outer lock. If the
+    // owner's next request overtook the release, it could look like a deadlock.
     if (options.backgroundRelease && !options.within) this.releaseInBackground(hold);
     else await lease.releaseInTime(options.signal);
     this.handlers.delete(lease);
@@ -152,7 +155,7 @@ export class Holds implements LeaseDependencies {
     return outcome.result;
   }
 
-  /** Takes a lock, and leaves it to expire. A retry re-enters, because it has the same owner. */
+  /** Takes a lock, and leaves it to expire. A retry has the same owner, so it succeeds if an earlier attempt did. */
   async claim(lock_name: string, { keepMs, signal, timeoutMs }: ClaimOptions): Promise<boolean> {
     const { caller } = this;
     const ttl = Math.ceil(inRange("keepMs", keepMs, limits.minTtlMs, limits.maxTtlMs)) / 1000;
@@ -162,7 +165,7 @@ export class Holds implements LeaseDependencies {
       await caller.call("locks.acquire", { ...holder, ttl, timeout: 0 }, { signal, timeoutMs, repeatable: true });
     } catch (error) {
       const { code, outcome } = error as MufakatError;
-      // The caller will not do the work, so an unnoticed grant must not keep another process from it.
+      // The claim may have been granted, but the caller will not do the work. Release it so that another process can.
       if (outcome === "unknown") this.giveBackClaim(holder);
       if (code === "lock_held") return false;
       throw error;
@@ -197,7 +200,7 @@ export class Holds implements LeaseDependencies {
       await earlier;
       if (this.releases.get(name) === released) this.releases.delete(name);
     });
-    // The call throws a loss that is known by now.
+    // A loss that is already known is thrown by `run`. Only a later one needs the warning above.
     const { loss } = lease;
     this.releases.set(name, released);
   }
@@ -220,7 +223,9 @@ export class Holds implements LeaseDependencies {
     return [...this.leases].filter((lease) => lease.validSinceMs === undefined);
   }
 
-  /** The lock of a handler that ignores its signal is left to expire, because its work is still running. */
+  /**
+   * Ends all leases and releases them. If a handler ignores its signal and keeps running, its lock is left to expire.
+   */
   private async close(): Promise<void> {
     this.isClosed = true;
     const { clock, timeoutMs } = this.caller;
@@ -245,14 +250,17 @@ function revoke(lease: Lease, error: MufakatError): void {
 }
 
 /**
- * An owner takes each name only once. Otherwise two nested calls would both get the name, or a delayed copy of the
- * first call's release would free the second call's hold.
+ * Whether a nested lock can use the outer lock's owner. An owner takes each name only once. Otherwise two nested calls
+ * would both get the name, or a delayed copy of the first call's release would free the second call's hold.
  */
 function canShare({ names }: Owner, target: LeaseTarget): boolean {
   return names.length < MAX_OWNER_NAMES && !target.names.some((name) => names.includes(name));
 }
 
-/** It starts like the name that it stands for, because a token may be limited to a prefix. */
+/**
+ * The name that a nested call locks in place of one that an enclosing hold has. It starts with the original name,
+ * because an access token may be limited to a prefix.
+ */
 function privateName(name: string, [hold, at]: NonNullable<Part["outerHold"]>): string {
   return `${Array.from(name).slice(0, KEPT_NAME_LENGTH).join("")}~${hold.id}/${at}`;
 }

@@ -16,7 +16,7 @@ interface Terms {
   readonly timeout: number;
 }
 
-/** What a lease is on: a lock, a set of locks, or permits. Acquiring it again as the same owner renews the lease. */
+/** What a lease covers: a lock, a set of locks, or permits. Acquiring it again as the same owner renews the lease. */
 export interface LeaseTarget {
   readonly names: readonly string[];
   acquire(terms: Terms, options: CallOptions): Promise<readonly Grant[]>;

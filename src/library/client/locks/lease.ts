@@ -14,18 +14,21 @@ const DEFAULT_TTL_MS = 30_000;
 export const MIN_TTL_MS = 1_000;
 /** The leader's clock may run 1 % fast, and this one 1 % slow (rule T2). */
 const DRIFT = 0.02;
-/** A forward jump of the leader's clock costs up to two heartbeats (rule T2). This covers twice the default. */
+/**
+ * A safety margin. A forward jump of the leader's clock can shorten a lease by up to two heartbeat intervals (rule T2).
+ * This covers that at twice the default interval.
+ */
 const JUMP_MS = 200;
 /** Timers stop while the machine sleeps, so a lease looks at the wall clock this often. */
 const CHECK_MS = 1_000;
-/** While time is left, a wait resumes after these errors and a pause. */
+/** After these errors, an acquire pauses and goes on waiting, as long as `waitMs` has time left. */
 const KEEPS_WAITING = /^(lock_held|no_connection|no_leader|outcome_unknown)$/;
 const PAUSE_MS = 50;
 /** A closing client tries the next node after this long, so that a paused node does not delay the exit. */
 const CLOSING_ATTEMPT_MS = 500;
 const REPLACED = "has ended because the cluster was replaced";
 
-/** The grants of one request, with both clocks as they read before it was sent. */
+/** The grants of one request, and the readings of both clocks from just before it was sent. */
 interface Answer {
   grants: readonly Grant[];
   monotonicMs: number;
@@ -84,14 +87,20 @@ export class Lease {
     this.usableMs = inRange("ttlMs", ttlMs, MIN_TTL_MS, limits.maxTtlMs) * (1 - DRIFT) - JUMP_MS;
   }
 
-  /** The difference between the two clocks is a sleep or a jump, and counts as time that has passed. */
+  /**
+   * How long the lease is still safe to use. Any disagreement between the monotonic and the wall clock means a sleep or
+   * a clock jump, and is counted as elapsed time to be safe.
+   */
   get remainingMs(): number {
     const { clock } = this.caller;
     const elapsedMs = clock.monotonicMs() - this.answer.monotonicMs;
     return this.usableMs - elapsedMs - Math.abs(clock.wallMs() - this.answer.wallMs - elapsedMs);
   }
 
-  /** Its listeners run in the context that first read it, and not in that of the timer or call that ends the lease. */
+  /**
+   * Aborts when the lease ends. Listeners run in the async context that first read this property, not in that of the
+   * timer or call that ends the lease.
+   */
   get signal(): AbortSignal {
     this.controller ??= new AbortController();
     this.abortSignal ??= bindContext(() => this.controller?.abort(this.reason()));
@@ -120,7 +129,7 @@ export class Lease {
     const { clock } = this.caller;
     const timeoutMs = inRange("timeoutMs", this.timeoutMs ?? this.caller.timeoutMs, 1, limits.maxRetryMs);
     const endMs = clock.monotonicMs() + waitMs;
-    // All requests share one limit.
+    // `timeoutMs` is one budget for all requests: time spent beyond the end of the wait is deducted from it.
     const limitMs = (): number => Math.max(1, timeoutMs + Math.min(0, endMs - clock.monotonicMs()));
     for (let restMs = waitMs; ; restMs = endMs - clock.monotonicMs()) {
       if (restMs < 0 && -restMs > timeoutMs) throw this.error("expired before its grant arrived; raise ttlMs");
@@ -128,7 +137,8 @@ export class Lease {
         this.answer = await waitInQueue(clock, Math.max(0, restMs), this.waiting.signal, (partMs, signal) =>
           this.submit(partMs, { signal, timeoutMs: limitMs() }),
         );
-        // The deadline counts from before the wait. No token has been handed out yet, so a new one is as good.
+        // The lease is counted from when the request was sent, so after a long wait it is already due for renewal. The
+        // caller has not seen the fencing token yet, so it does not matter if the renewal returns a new one.
         if (this.renewInMs <= 0) {
           const options = { signal: this.waiting.signal, timeoutMs: limitMs(), attemptMs: this.usableMs / 2 };
           this.answer = await this.submit(0, options);
@@ -168,7 +178,7 @@ export class Lease {
   releaseInTime(signal?: AbortSignal): Promise<boolean> {
     const { caller, timeoutMs } = this;
     const released = this.release();
-    // A lone request has the client's limit, so the usual release needs no timer.
+    // With no renewal to wait for, the release is one request under the client's timeout, and needs no extra timer.
     if (timeoutMs === undefined && !signal && !this.renewal) return released;
     return this.inTime(released, timeoutMs ?? caller.timeoutMs, signal);
   }
@@ -229,7 +239,7 @@ export class Lease {
     const { grants, monotonicMs } = this.answer;
     for (const { key, token } of grants) {
       for (const [other, otherToken] of holders.get(key) ?? []) {
-        // Another client may use another cluster, so only its deadline counts.
+        // Another client may be connected to another cluster, so tokens are not comparable. Check only its deadline.
         if (!other.check() || other.caller !== this.caller) continue;
         if (otherToken === token) break;
         if (otherToken > token && (other.validSinceMs ?? 0) >= monotonicMs) return false;
@@ -266,7 +276,8 @@ export class Lease {
     // Only a conflict proves that the hold has ended. After other failures the next tick tries again.
     if (hasFailed && !/^(lock_held|semaphore_limit)$/.test(answer.code)) return;
     if (hasFailed || answer.grants.some(({ token }, at) => token !== this.answer.grants[at]?.token)) {
-      // A renewal after the end of the hold has acquired it again, and another holder may have come between.
+      // The hold had ended in the cluster. The renewal was refused, or has acquired the lock again with a new token,
+      // and another holder may have had it in between.
       this.loss ??= this.error("has ended in the cluster", this.renewalError);
       void this.release();
     } else if (this.check()) {
@@ -286,8 +297,9 @@ export class Lease {
   }
 
   private async giveBack(): Promise<boolean> {
-    // Otherwise the release could overtake a renewal, which would acquire the lock again. A closing client takes that
-    // risk after a moment: the lock then expires, as it would if the process were killed for being slow.
+    // Wait for a renewal in flight. If the release overtook it, it would acquire the lock again. A closing client waits
+    // only briefly and accepts that risk: the lock then expires, as it would if the process were killed for closing
+    // slowly.
     await (this.renewal && this.caller.isClosing ? sleep(this.caller.clock, CLOSING_ATTEMPT_MS) : this.renewal);
     if (this.unanswered > 0 && !this.caller.isClosing) this.releaseAgainLater();
     if (this.unanswered > 0 || this.answer.grants.length > 0) {
@@ -297,7 +309,10 @@ export class Lease {
     return this.loss === undefined;
   }
 
-  /** An abandoned attempt may be granted after the release. If it comes later still, its hold has to expire. */
+  /**
+   * Sends a second release after a delay, because an abandoned acquire may be granted after the first release. A grant
+   * that comes later still has to expire.
+   */
   private releaseAgainLater(): void {
     const { caller, target } = this;
     const cancel = async (): Promise<void> => stopTimer();
@@ -306,7 +321,7 @@ export class Lease {
       for (const name of target.names) this.sendRelease(name, 0).catch(() => {});
     });
     caller.closers.leases.add(cancel);
-    // The owner must not be used for these names again.
+    // A nonzero count keeps `Holds` from reusing this owner for these names, which the late release would free.
     this.unanswered = Infinity;
   }
 
@@ -336,7 +351,7 @@ export class Lease {
       if (this.isOrphan) throw this.reason();
       this.unanswered++;
     };
-    // A spread here would cost a fifth of the client's time per lock under Node 20.
+    // The options are spelled out, because an object spread would cost a fifth of the time per lock on Node 20.
     const attemptMs = this.caller.isClosing ? CLOSING_ATTEMPT_MS : undefined;
     return this.target.release(name, this.owner, {
       attemptMs,

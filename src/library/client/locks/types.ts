@@ -1,20 +1,20 @@
 import type { RequestOptions } from "../caller.ts";
 
 /**
- * `signal` ends the wait for the grant, and never the hold. `timeoutMs` also bounds the wait for the release, as does
- * the `signal` of a call with a handler. The release then goes on in the background.
+ * `signal` aborts the wait for the lock, but never releases a lock that is held. `timeoutMs` also limits the wait for
+ * the release, and so does `signal` in a call with a handler. The release then continues in the background.
  */
 export interface HoldOptions extends RequestOptions {
   /** How long to wait for other holders, from 0 to `Infinity`. Defaults to 10,000. */
   readonly waitMs?: number | undefined;
   /** How long the hold outlives its last renewal. At least 1,000; defaults to 30,000. */
   readonly ttlMs?: number | undefined;
-  /** The enclosing lock. Its names can be locked again, and the cluster can detect deadlocks. */
+  /** The lock that this call is nested in. You can then lock its names again, and the cluster can detect deadlocks. */
   readonly within?: Held | undefined;
 }
 
 export interface LockOptions extends HoldOptions {
-  /** Admits other shared holders. */
+  /** Takes the lock in shared mode, so that other shared holders can have it at the same time. */
   readonly shared?: boolean | undefined;
   /** Text that an exclusive holder publishes, up to 4,096 bytes. */
   readonly value?: string | undefined;
@@ -30,7 +30,7 @@ export interface ClaimOptions extends RequestOptions {
   readonly keepMs: number;
 }
 
-/** The further option of a call that runs a handler. */
+/** The extra option of the calls that run a handler, such as `withLock`. */
 export interface HandlerOptions {
   /**
    * Returns as soon as the handler has, without waiting for the release. `close()` still waits for it. A loss that only
@@ -80,7 +80,7 @@ export interface LockSet extends Held {
 }
 
 export interface Permits extends Lock {
-  /** One number below the limit for each permit. Tokens increase per slot. */
+  /** The slot of each permit: a number below the semaphore's limit. Fencing tokens increase within each slot. */
   readonly slots: readonly number[];
 }
 

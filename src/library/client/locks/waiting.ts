@@ -3,7 +3,10 @@ import { limits } from "../api/limits.ts";
 import type { Clock } from "../clock.ts";
 import { abortError, type MufakatError } from "../errors.ts";
 
-/** Every acquire needs a signal, and `Caller` uses no more of one than an {@link Interrupt} has. */
+/**
+ * A lightweight stand-in for `AbortController`, since every acquire needs a signal. The cast is safe, because `Caller`
+ * uses only the members that an {@link Interrupt} has.
+ */
 export class Withdrawal extends Interrupt {
   get signal(): AbortSignal {
     return this as unknown as AbortSignal;
@@ -14,8 +17,8 @@ const JOIN_AFTER_MS = limits.maxWaitMs * 0.6;
 const WITHDRAW_AFTER_MS = limits.maxWaitMs * 0.9;
 
 /**
- * Waits for longer than one request can. The requests of one owner share a place in the queue, so each next request
- * joins that place before the previous one is withdrawn.
+ * Waits in a lock's queue for longer than one request may last. All requests of one owner share a position in the
+ * queue, so overlapping them keeps it: each new request is sent before the previous one is withdrawn.
  */
 export function waitInQueue<Result>(
   clock: Clock,

@@ -9,13 +9,13 @@ import type { RawJson } from "../json.ts";
 import type { NearCache } from "../near-cache.ts";
 import type { Output } from "../operations.ts";
 
-/** What the requests of one call share. */
+/** The signal and time limits that all requests of one call share. */
 export interface Budget {
   readonly signal: AbortSignal | undefined;
   readonly failOpen: boolean | undefined;
   /** The end of the call's time, on the monotonic clock. */
   readonly dueMs: number;
-  /** Replaces that with a time for each request, if the call fails open and has no time limit of its own. */
+  /** A time limit for each request, used instead of `dueMs` if the call has `failOpen` and no `timeoutMs`. */
   readonly requestMs: number | undefined;
   /** The call has neither a signal nor a time limit of its own, so it can share a request. */
   readonly isPlain: boolean;
@@ -26,7 +26,7 @@ export interface Cell {
   readonly text: string;
   readonly version: string;
   readonly expiresInMs: number | undefined;
-  /** Set for an entry from the near cache, which then counts a hit or a miss. */
+  /** Set for an entry from the near cache. Call it after checking the entry's tags, to count a hit or a miss. */
   readonly onChecked?: (isCurrent: boolean) => void;
 }
 
@@ -45,7 +45,9 @@ type StepResult = Output<"cache.batch">["results"][number];
 const MS_PER_KEY = 1;
 const STALL_MS = 20;
 
-/** Reads and writes the cache keys of namespaces: several in one request, and through the near cache if there is one. */
+/**
+ * Reads and writes the cache keys of namespaces: several in one request, and through the near cache if there is one.
+ */
 export class Cells {
   private readonly reads = new ChurnMap<string, Promise<Cell | undefined>>();
   private readonly removals = new Map<string, Promise<unknown>>();
@@ -56,14 +58,14 @@ export class Cells {
     private readonly near: NearCache | undefined,
   ) {}
 
-  /** A near hit needs no request, and so is served during an outage too, while its lease lasts. */
+  /** A near cache hit needs no request, so it is served even during an outage, for as long as its lease lasts. */
   read(keys: readonly string[], budget: Budget): Promise<(Cell | undefined)[]> {
     const { near } = this;
     if (near === undefined) return this.fetch(keys, budget);
     return near.readAll(keys, budget, (key, request) => this.share(key, budget, () => this.send(key, budget, request)));
   }
 
-  /** Reads past the near cache. */
+  /** Reads from the cluster, bypassing the near cache. */
   fetch(keys: readonly string[], budget: Budget): Promise<(Cell | undefined)[]> {
     return this.run(
       keys.map((key) => ({ op: "get", key })),
@@ -72,9 +74,9 @@ export class Cells {
   }
 
   /**
-   * Makes writes that do no harm if they are repeated.
+   * Sends writes that are safe to retry.
    *
-   * @returns what each key now holds: the written value, or the value that a condition did not expect
+   * @returns what each key holds afterwards: the written value, or the existing one if the write's condition failed
    */
   async write(writes: readonly Write[], budget: Budget): Promise<(Cell | undefined)[]> {
     const cells = await this.run(
@@ -86,7 +88,7 @@ export class Cells {
     return cells.map((cell) => cell ?? found.next().value);
   }
 
-  /** Writes once. A repeat could undo a later write of another client. */
+  /** Writes without retrying after an unknown outcome, because a retry could overwrite another client's later write. */
   async store({ key, data, ttl }: Write, budget: Budget): Promise<void> {
     await this.send(key, budget, (options) => this.caller.call("cache.write", { key, data, ttl }, options), false);
   }
@@ -98,8 +100,8 @@ export class Cells {
   }
 
   /**
-   * Deletes one version of a key. After an invalidation all its readers ask for that, so only the first sends a request.
-   * The others ignore its failure, because they find the version again if it is still there.
+   * Deletes a key if it still has this version. After an invalidation, all readers of the key try this, so only the
+   * first sends a request. The others wait for it and ignore its failure: if the version survives, they find it again.
    */
   async removeVersion(key: string, version: string, budget: Budget): Promise<void> {
     const id = `${version} ${key}`;
@@ -115,8 +117,8 @@ export class Cells {
   }
 
   /**
-   * After an invalidation, all readers of a hot key miss at once. They must not use the reply to a request that was sent
-   * before they began (rule C1), so they wait for it and share the next one.
+   * Merges concurrent reads of a key. After an invalidation, all readers of a hot key miss at once. They must not use
+   * the reply to a request that was sent before they began (rule C1), so they wait for it and share the next one.
    */
   private share(key: string, budget: Budget, read: () => Promise<Cell | undefined>): Promise<Cell | undefined> {
     if (!budget.isPlain) return read();
@@ -146,11 +148,12 @@ export class Cells {
     return cells;
   }
 
-  /** A single step gets no result here, because it is faster to send it to its key's home. */
+  /** Skips the batch for a single step, which `finish` sends by itself: going straight to the key's home is faster. */
   private async batch(operations: readonly Step[], budget: Budget): Promise<readonly StepResult[]> {
     if (operations.length === 1) return [];
     const keys = operations.map(({ key }) => key);
-    // Without a key, every client would send its batches to its first node, and that node's crash would lose all stamps.
+    // Route the batch by its first key. Otherwise every client would send its batches to its first node, and that
+    // node's crash would lose all stamps.
     const reply = await this.send(keys, budget, (options) =>
       this.caller.call("cache.batch", { operations }, { ...options, key: keys[0] }),
     );
@@ -188,7 +191,8 @@ export class Cells {
     if (!failOpen) return request({ signal, timeoutMs, repeatable });
     const attempt = (): Promise<Reply> => request({ signal, timeoutMs, repeatable, retryMs: 0 });
     if (requestMs === undefined || !repeatable) return this.breaker.guard(keys, timeoutMs, attempt);
-    // If the timer has fired late, this process was busy, for example with a render. The reply may have been waiting.
+    // Retry once if the timeout fired late. This process was then busy, for example with a render, and the reply may
+    // have arrived in time without being read.
     const unlessStalled = (error: MufakatError): Promise<Reply> =>
       error.retryable && clock.monotonicMs() > sinceMs + timeoutMs + STALL_MS ? attempt() : Promise.reject(error);
     return this.breaker.guard(keys, timeoutMs, () => attempt().catch(unlessStalled));

@@ -19,7 +19,7 @@ interface CheckedEntry {
 
 /** Serves an entry at once if the near cache has all that it depends on. Otherwise the ordinary read decides. */
 export class NearHits {
-  /** The key is the tracked value, not its `NearCopy`. A copy outlives its recall, and would keep the text in memory. */
+  /** Keyed by the tracked value, not by its `NearCopy`, which outlives a recall and would keep the text in memory. */
   private readonly checkedEntries = new WeakMap<TrackedValue, CheckedEntry>();
 
   constructor(

@@ -22,8 +22,9 @@ interface Lane {
 }
 
 /**
- * Runs the changes of one key in order, for frameworks that do not await them. A namespace's `set` takes two round trips,
- * so a later call would overtake it. A waiting change that a later one makes pointless is skipped, and shares its result.
+ * Runs the changes of one key in order, for frameworks that do not await them. A namespace's `set` takes two round
+ * trips, so a later call could overtake it. A queued change that a later one supersedes is skipped, and shares that
+ * one's result.
  */
 export class PendingChanges {
   private readonly lanes = new Map<string, Lane>();

@@ -15,14 +15,14 @@ export interface NamespaceMark {
 
 /** A mark that has just been read. */
 export interface PresentMark extends NamespaceMark {
-  /** The clock has shown this time for at least so long, by a node's timer. */
+  /** A lower bound on how long ago the namespace's clock last advanced, as measured by a node. */
   readonly ageMs?: number;
 }
 
 /** The value of a tag's key. `mufakat/next` adds members to some. */
 export interface Stamp {
   readonly state: "claimed" | "invalidating" | "stamped" | "invalidated";
-  /** Undefined in the first two states. */
+  /** The namespace's clock when the stamp was written. Undefined while the state is `claimed` or `invalidating`. */
   readonly at?: string | undefined;
 }
 
@@ -35,7 +35,7 @@ export interface StampCell<Value extends Stamp> {
 /** The generation and the stamps of some tags, as one call has read them. */
 export interface Standing {
   readonly generation: string | undefined;
-  /** The time of each stamp. Undefined while it is missing or under way. */
+  /** The time of each stamp. Undefined if the stamp is missing or is still being written. */
   readonly times: readonly (string | undefined)[];
 }
 
@@ -46,16 +46,22 @@ export const VOID_MARK: NamespaceMark = { generation: "none", since: "0" };
 const PENDING_TTL = 10;
 /** A load or write renews a stamp that has less than half of this time left, so that it outlasts the new entry. */
 const STAMP_TTL = (2 * limits.maxTaggedTtlMs) / 1000;
-/** A read tells what is left of this TTL, and so the age of the last tick. All clients must use the same, or none. */
+/**
+ * The TTL of the clock key, in seconds. Each tick resets it, so the remaining TTL reveals the age of the last tick. All
+ * clients must use the same TTL, or none.
+ */
 const CLOCK_TTL = 14 * 86_400;
-/** Only the loss of a stamp makes an invalidation start again. */
+/** How often an invalidation is tried. It has to start again only if the cache loses a stamp meanwhile. */
 const MAX_ROUNDS = 5;
 const TICK = new RawJson("0");
 
 /**
- * Orders the loads and the invalidations of one namespace (rule C10). The version of one key serves as a clock, because
- * it only rises, even after the key was lost. Each tag has a stamp, and an entry counts only if its load began no
- * earlier than the stamps of all its tags. A lost stamp is made again with the present time, so it causes only misses.
+ * Orders the loads and the invalidations of one namespace (rule C10).
+ *
+ * The version of one cache key serves as the namespace's *clock*, because it only rises, even after the key was lost. A
+ * load first reads the clock, which gives its *mark*. Each tag has a *stamp*, the clock's time at the tag's last
+ * invalidation. An entry is current only if its mark is no earlier than the stamps of all its tags. A lost stamp is
+ * recreated with the present time, so it causes only misses.
  */
 export class Stamps {
   constructor(
@@ -113,7 +119,8 @@ export class Stamps {
     await write(keys.filter((key) => known.get(key) === undefined).map((key) => this.firstWrite(key)));
     const claimed = keys.filter((key) => toStamp(known.get(key))?.state === "claimed");
     if (claimed.length > 0) {
-      // An invalidation overwrites the claim, so a time from before that invalidation cannot be stored after it.
+      // The write is conditional on the claim's version. An invalidation overwrites the claim, so a time from before
+      // that invalidation cannot be stored after it.
       const stamp: Stamp = { state: "stamped", at: (await this.now(budget)).since };
       await write(claimed.map((key) => toWrite(key, stamp, known.get(key)?.version)));
     }
@@ -123,8 +130,9 @@ export class Stamps {
   }
 
   /**
-   * Blocks the tags before it advances the clock. Otherwise a load could begin after the tick, read an old entry with
-   * the same tag, and store what it has built from that entry as new.
+   * Invalidates the tags in three steps: it blocks them (state `invalidating`), advances the clock, and stamps them
+   * with the new time. Without the block, a load could begin after the tick, read an old entry with the same tag, and
+   * store what it has built from that entry as new.
    *
    * @param afterTick runs after each tick, while the tags are still blocked
    */
@@ -159,7 +167,9 @@ export class Stamps {
     await this.cells.remove(this.keys.generation, budget);
   }
 
-  /** The clock is read past the near cache, because copies of it would delay every invalidation. */
+  /**
+   * Reads the clock, bypassing the near cache. Every invalidation would otherwise have to recall the clock's copies.
+   */
   private async now(budget: Budget): Promise<Omit<PresentMark, "generation">> {
     const { cells } = this;
     const { clock } = this.keys;
@@ -201,7 +211,8 @@ function renewalOf(key: string, cell: Cell | undefined): Write[] {
 
 export function toStanding(generation: Cell | undefined, stamps: readonly (Cell | undefined)[]): Standing {
   return {
-    // The version differs if a retry writes the same number again. The number differs in a cluster that was recreated.
+    // Both halves are needed. The version tells generations apart if a retry writes the same random number again, and
+    // the number does if a recreated cluster reuses a version.
     generation: generation && `${generation.version}-${generation.text}`,
     times: stamps.map((cell) => toStamp(cell)?.at),
   };

@@ -45,16 +45,19 @@ export interface TaggedLoadRequest {
   readonly survive: (error: MufakatError) => void;
 }
 
-/** After this many loads of others that were outdated on arrival, a call runs its own loader. */
+/** A call runs its own loader, uncached, after this many rounds in which it found only outdated values. */
 const MAX_OUTDATED = 3;
 
 /** One call of a namespace's `getOrLoad`. */
 export class TaggedLoad implements LoadSteps {
-  /** The tags of an outdated entry. Its successor probably learns them too, so they are stamped in advance. */
+  /** The tags of the outdated entry. The loader will probably add the same ones, so they are stamped in advance. */
   private expected: readonly string[] = [];
-  /** A mark from after the call began. A load that began later is new enough for this call, whatever its stamps say. */
+  /**
+   * A mark that was read after this call began. Any entry loaded at or after it is new enough for this call, even if it
+   * has been invalidated since.
+   */
   private asked: NamespaceMark | undefined;
-  /** Stays void for a loader that runs without a fill token. */
+  /** The mark from before this call's own load. It stays `VOID_MARK` if the loader runs without a fill token. */
   private mark = VOID_MARK;
   /** The tags that the loader has added, and that still need stamps. */
   private learned: readonly string[] = [];
@@ -81,7 +84,7 @@ export class TaggedLoad implements LoadSteps {
         if (round === MAX_OUTDATED) break;
         this.expected = entry?.tags ?? [];
         if (waitedFor) this.asked ??= await this.deps.stamps.mark([], budget);
-        // The condition keeps this delete from voiding the fill of a caller that was faster.
+        // Delete only this version. A plain delete would invalidate the fill token of a caller that got here first.
         if (cell) await cells.removeVersion(key, cell.version, budget);
       } catch (error) {
         survive(error as MufakatError);
@@ -116,7 +119,9 @@ export class TaggedLoad implements LoadSteps {
     return true;
   }
 
-  /** The call's own tags count too, because the entry may come from an older version of the application. */
+  /**
+   * The call's own tags are checked too, because an older version of the application may have stored it without them.
+   */
   private isUsable(entry: Entry, budget: Budget): boolean | Promise<boolean> {
     const { asked } = this;
     if (asked !== undefined && asked !== VOID_MARK && entry.generation === asked.generation) {

@@ -38,15 +38,15 @@ const maskKeys = new Uint32Array(2048);
 let unusedKeys = 0;
 
 /**
- * Draws a random masking key (RFC 6455 §5.3), but never zero. `ws` would then skip the masking, and with it the copy of
- * bytes that the next frame overwrites.
+ * Draws a random masking key (RFC 6455 §5.3), but never zero. With a zero key, `ws` skips the masking and so does not
+ * copy the bytes, whose buffer the client reuses for the next frame.
  */
 function generateMask(key: Buffer): void {
   if (unusedKeys === 0) unusedKeys = randomFillSync(maskKeys).length;
   key.writeUInt32LE(maskKeys[--unusedKeys] || 1);
 }
 
-/** The part of `fetch` that the client uses. The standard one takes no CA. */
+/** Implements the part of `fetch` that the client uses, because the standard `fetch` cannot be given a CA. */
 function fetchTrusting(ca: string): Fetch {
   // The timeout closes an idle connection before the node does, which could happen just as a new request is sent. Deno
   // gets no keep-alive, because a request that is aborted on a reused connection would keep its process alive.

@@ -34,11 +34,12 @@ export const pushedOptions: OptionReaders<PushedOptions> = {
   onError: readListener,
 };
 
-/** The most time that is kept back from the handler, so that its failure reaches the node. */
+/** The handler's time limit ends at most this long before the node's, so that its failure still reaches the node. */
 const MAX_MARGIN_MS = 2_000;
 
 /**
- * Verifies a request that the cluster has pushed, runs the handler, and returns the response that acks or fails its message.
+ * Verifies a request that the cluster has pushed, runs the handler, and returns the response that acks or fails its
+ * message.
  *
  * @example
  * ```ts
@@ -77,7 +78,8 @@ export async function answerPush<Data>(
   const delivery = new AbortController();
   const job = jobOf(request.headers, raw, delivery.signal);
   const answerMs = Math.min(Number(request.headers.get(names.timeoutMs)) || Infinity, limits.maxPushTimeoutMs);
-  // The node cannot tell silence from an outage, so a handler that hangs would never fail without this answer.
+  // Time out before the node does. It cannot tell a missing answer from an outage, so a message whose handler hangs
+  // would otherwise never count as failed.
   const marginMs = Math.min(answerMs / 10, MAX_MARGIN_MS);
   const timeoutMs = answerMs - marginMs;
   const errorOf = (code: "job_timeout" | "delivery_lost", why: string): MufakatError =>
@@ -161,7 +163,7 @@ async function relayed(response: Response): Promise<Response> {
   return new Response(body, { status: isKept ? response.status : 500, headers });
 }
 
-/** Only a verified sender gets the error's text. */
+/** Includes the error's text, so it must be sent only after the request's signature has been verified. */
 function failureResponse(error: unknown): Response {
   const { reason, isFinal, delay } = toHandlerFailure(error, undefined);
   const headers: Record<string, string> = {};

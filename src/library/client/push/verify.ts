@@ -10,7 +10,7 @@ export interface Rejection {
 }
 
 const HMAC = { name: "HMAC", hash: "SHA-256" };
-/** Each costs a pass over the body. A rotation needs two. */
+/** The most signatures that are checked, since each costs a pass over the body. A secret rotation needs two. */
 const MAX_SIGNATURES = 4;
 
 /**
@@ -50,7 +50,10 @@ export async function verifiedBody(
   return { status: 401, message: mismatch };
 }
 
-/** @returns `head` and the body, or undefined if the body is too large. Anybody can send it, so it is not read to its end */
+/**
+ * @returns `head` followed by the body, or undefined if the body is too large. The sender is not verified yet, so
+ * reading stops at the limit.
+ */
 async function readAfter(head: Uint8Array, { body }: Request): Promise<Uint8Array<ArrayBuffer> | undefined> {
   const reader = (body as ReadableStream<Uint8Array> | null)?.getReader();
   const chunks = [head];

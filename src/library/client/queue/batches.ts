@@ -14,7 +14,10 @@ import { type AnyHandler, type Batching, QueueWorker, workOptions } from "./work
 export interface WorkBatchOptions<Data = unknown> extends WorkOptions<Data> {
   /** The most messages in a batch. `size` × `concurrency` + `prefetch` may be up to 1,000. */
   readonly size: number;
-  /** How long a message waits in the worker for its batch to fill. Defaults to 0, which takes the messages that are ready. */
+  /**
+   * How long a message waits in the worker for its batch to fill. Defaults to 0, which takes the messages that are
+   * ready.
+   */
   readonly waitMs?: number | undefined;
 }
 
@@ -53,7 +56,7 @@ export function workBatch<Data>(
 class Batches implements Batching {
   private readonly clock: Clock;
   private timer: { readonly dueMs: number; readonly stop: () => void } | undefined;
-  /** The latest time that a timer has reached. A timer may fire slightly before the monotonic clock reads its time. */
+  /** The due time of the last timer that fired. A timer may fire just before the monotonic clock reaches that time. */
   private reachedMs = -Infinity;
 
   constructor(
@@ -81,7 +84,8 @@ class Batches implements Batching {
     }
     const [oldest] = batch;
     if (oldest !== undefined && batch.length < this.size && mode !== "flush") {
-      // Without this wait, a batch that one failure has split would stay split for the whole backlog.
+      // Wait for the reply that may fill the batch. Otherwise, once a failure has split a batch, its parts would finish
+      // at different times, and batches would stay small for the whole backlog.
       if (mode === "refilling") return [];
       if (oldest.batchDueMs > Math.max(now[0], this.reachedMs)) {
         this.wakeAt(oldest.batchDueMs, wake);

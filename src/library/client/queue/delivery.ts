@@ -19,8 +19,8 @@ export interface Job {
   /** Aborts with `delivery_lost` or `job_timeout` before the cluster can deliver the message to another worker. */
   readonly signal: AbortSignal;
   /**
-   * Aborts with `signal`, and also as soon as the worker is told to stop. If the handler then throws an abort error, its
-   * message returns to the queue at once and no failure is counted.
+   * Aborts whenever `signal` does, and also as soon as the worker is told to stop. If the handler then throws an abort
+   * error, its message returns to the queue at once and no failure is counted.
    */
   readonly stopSignal: AbortSignal;
 }
@@ -34,23 +34,26 @@ export function instant(clock: Clock): Instant {
   return [clock.monotonicMs(), clock.wallMs()];
 }
 
-/** A handler's failure. The box tells a thrown `undefined` from a success. */
+/** A handler's failure. The wrapper object distinguishes a thrown `undefined` from a success. */
 export type Thrown = { readonly error: unknown };
 
 /** Clock rates may differ by 2 %. */
 const DRIFT = 0.98;
-/** Allows for two heartbeats and a late timer. A short visibility gives up a quarter instead. */
+/** Deducted from the visibility for two heartbeats and a late timer, but never more than a quarter of it. */
 const MARGIN_MS = 200;
 
 /** A message that a worker holds, from its arrival until the cluster confirms its ack or nack. */
 export class Delivery {
   state: "waiting" | "running" | "succeeded" | "failed" = "waiting";
   extension: "none" | "pending" | "confirmed" | "refused" = "none";
-  /** Why the message may have another worker. */
+  /** Set once the message may have been delivered to another worker. It says why. */
   loss: MufakatError | undefined;
   /** Why the handler should end early: the worker is stopping, or the message is lost. */
   private stopReason: MufakatError | undefined;
-  /** They are made on first use. A signal of the whole worker would make Node warn about its eleventh listener. */
+  /**
+   * The controllers are created on first use. Each delivery has its own, because Node would warn about the eleventh
+   * listener on a signal that the whole worker shared.
+   */
   private controller: AbortController | undefined;
   private stopController: AbortController | undefined;
   /** Sends the nack once more, while the first one is unanswered. */
@@ -95,7 +98,7 @@ export class Delivery {
     this.stopController?.abort(reason);
   }
 
-  /** Up to this age, the cluster has not redelivered the message. */
+  /** Until the delivery is this old, the cluster cannot have redelivered the message. */
   get safeMs(): number {
     const visibilityMs = this.message.visibility_ms;
     return visibilityMs * DRIFT - Math.min(MARGIN_MS, visibilityMs / 4);
@@ -105,7 +108,10 @@ export class Delivery {
     return Math.max(now[0] - this.since[0], now[1] - this.since[1]);
   }
 
-  /** A delivery could have been made at any time during its poll, so it starts only after an extension if that was long. */
+  /**
+   * Whether enough visibility is left to start the handler. The age counts from when the poll was sent, because the
+   * delivery could have been made at any time since. So after a long poll, it must be extended first.
+   */
   canStart(now: Instant): boolean {
     return this.ageMs(now) < this.safeMs / (this.extension === "confirmed" ? 1 : 2);
   }

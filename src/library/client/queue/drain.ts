@@ -9,8 +9,9 @@ import { QueueWorker, workOptions } from "./worker.ts";
 
 export interface DrainOptions<Data = unknown> extends Omit<WorkOptions<Data>, "prefetch"> {
   /**
-   * The time for the whole call. No handler starts in its last fifth, and those that still run just before its end are aborted.
-   * A slow cluster can make it up to two seconds longer. Defaults to 25,000, and `handlerTimeoutMs` to four fifths of it.
+   * The time for the whole call. No handler starts in the last fifth of it, and handlers that are still running just
+   * before the end are aborted. A slow cluster can make the call take up to two seconds longer. Defaults to 25,000.
+   * `handlerTimeoutMs` defaults to four fifths of this value.
    */
   readonly timeoutMs?: number | undefined;
 }
@@ -22,11 +23,12 @@ export interface Drained {
   readonly isEmpty: boolean;
 }
 
-// A message that was taken ahead and returned would later count as cut off before.
+// A drain has no `prefetch`. Returning a prefetched message raises its `attempt`, and a later drain would mistake that
+// for a handler that was cut off (see `EXCUSED_RETURNS`).
 const { prefetch: _, ...sharedOptions } = workOptions;
 const drainOptions: OptionReaders<DrainOptions> = { ...sharedOptions, timeoutMs: readNumber };
 const DEFAULT_TIMEOUT_MS = 25_000;
-/** The share of the time in which handlers may start, and that in which they may run. The rest is for returning their messages. */
+/** The fractions of `timeoutMs` in which handlers may start, and may run. The rest is for returning their messages. */
 const STARTING_FRACTION = 0.8;
 const RUNNING_FRACTION = 0.95;
 
@@ -58,7 +60,8 @@ export async function drain<Data>(
     endMs,
     onEmpty: () => void (isEmpty = true),
     onSucceeded(tookMs) {
-      // A handler that is cut off has worked in vain, or does its work twice.
+      // Start no more handlers if one as slow as the last would not finish in time. Being cut off wastes its work, or
+      // makes it run twice.
       if (clock.monotonicMs() + tookMs > endMs) worker.finishRunning();
     },
   });
@@ -70,7 +73,8 @@ export async function drain<Data>(
       if (state === "connecting") outage = error ?? caller.nodes.failure();
       worker.finishRunning();
     }),
-    // The rest of a short time may be less than a round trip, and an ack that is given up repeats finished work.
+    // Allow at least `drainConfirmMs` for the last acks. With a short `timeoutMs`, the remainder may be less than a
+    // round trip, and an abandoned ack makes finished work run again.
     clock.after(Math.max(timeoutMs, runningMs + limits.drainConfirmMs), () => void worker.stop({ timeoutMs: 0 })),
   ];
   await worker.done.finally(() => stopTimers.forEach((stop) => stop()));

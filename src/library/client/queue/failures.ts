@@ -22,8 +22,8 @@ export class DeadLetterError extends Error {
 }
 
 /**
- * A handler throws it to replace the queue's back-off with `delayMs`, up to 30 days. It counts as a failure. If `delayMs`
- * is not a number, as after a missing `Retry-After` header, the back-off applies.
+ * A handler throws it to replace the queue's back-off with `delayMs`, up to 30 days. It counts as a failure. If
+ * `delayMs` is not a number, as after a missing `Retry-After` header, the back-off applies.
  *
  * @example
  * ```ts

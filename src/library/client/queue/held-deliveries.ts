@@ -9,8 +9,9 @@ const MIN_ATTEMPT_MS = 250;
 const RETRY_MS = 250;
 
 /**
- * The deliveries that one worker holds. One timer extends them in batches and signals their deadlines. A delivery is
- * extended past its deadline too: lease time stops in an outage, so the cluster may not have redelivered it.
+ * The deliveries that one worker holds. A single timer extends their visibility in batches, and aborts those whose
+ * deadline passes. Extensions continue after the deadline: the cluster's lease time stops during an outage, so it may
+ * not have redelivered the message.
  */
 export class HeldDeliveries {
   readonly all = new ChurnSet<Delivery>();
@@ -53,7 +54,10 @@ export class HeldDeliveries {
     this.checkAtMs = Infinity;
   }
 
-  /** A restored cluster may know the same tokens, for deliveries that are older than the backup. */
+  /**
+   * Drops all deliveries, and aborts their requests. A restored cluster may accept the same ack tokens, if the
+   * deliveries are older than its backup.
+   */
   clusterReplaced(): void {
     this.clusterEnd.abort();
     this.clusterEnd = new AbortController();
@@ -93,7 +97,7 @@ export class HeldDeliveries {
 
   private async extend(deliveries: readonly Delivery[], visibilityMs: number): Promise<void> {
     const { caller, queue, signal } = this;
-    // A retry may get the first attempt's result (rule Q1), so the extension counts from before the first.
+    // A retry may return the first attempt's result (rule Q1), so the extension counts from before the first attempt.
     const since = instant(caller.clock);
     let results: readonly string[] = [];
     for (const delivery of deliveries) delivery.extension = "pending";
@@ -102,7 +106,7 @@ export class HeldDeliveries {
       const reply = await caller.call("queues.extend", input, {
         queue,
         signal,
-        // Two attempts fit before the deadline. With shorter ones, a slow cluster would confirm no extension at all.
+        // This lets two attempts fit before the deadline. With shorter attempts, a slow cluster would confirm none.
         attemptMs: Math.max(MIN_ATTEMPT_MS, visibilityMs / 4),
       });
       if ("results" in reply) results = reply.results;

@@ -7,7 +7,7 @@ import type { Caller, RequestOptions } from "../caller.ts";
 import { abortError, closedError, inRange, MufakatError } from "../errors.ts";
 import { fits, type Part } from "./messages.ts";
 
-/** What the messages of queues and the events of topics do differently. */
+/** The parts of publishing that differ between a queue's messages and a topic's events. */
 export interface Destination<Given, Wire, Published> {
   /** Also the request's field for the name. */
   readonly kind: "queue" | "topic";
@@ -28,7 +28,9 @@ interface Publish {
   readonly deadlineMs: number;
   /** Calls with the default timeout share their outbox's timer. Their deadlines are in the order of the calls. */
   readonly hasTimer: boolean;
-  /** Set while a request carries the first part. It ends that request, unless another call still needs it. */
+  /**
+   * Set while a request carries this call's first part. Calling it aborts the request, unless another call needs it.
+   */
   withdraw?: (() => void) | undefined;
   end(error?: MufakatError): void;
 }
@@ -46,7 +48,7 @@ interface Outbox {
   stopSweep?: (() => void) | undefined;
 }
 
-/** What the calls of one refused request have learnt about a bounded queue. */
+/** Shared by the calls of a request that a full queue has refused, while they are retried in smaller requests. */
 interface FullQueue {
   /** The last refusal of a single call. */
   error?: MufakatError;
@@ -55,16 +57,16 @@ interface FullQueue {
 }
 
 /**
- * Requests under way per queue. Further publishes wait and then share a request. A request that a full queue has refused
- * is split into up to as many again.
+ * The most requests in flight per queue. Further publishes wait and then share a request. A request that a full queue
+ * has refused may be split into up to this many more.
  */
 const MAX_REQUESTS = 16;
-/** After a call's deadline, its request gets this long to report its own error, which says more. */
+/** A call is timed out this long after its deadline, so that its request can first report a more specific error. */
 const SWEEP_MS = 20;
 
 /**
- * Combines one client's publishes into a request per queue or topic and turn of the event loop. A group is in at most one
- * request at a time, so that a later message cannot overtake a retry.
+ * Combines one client's publishes into a request per queue or topic and turn of the event loop. A group is in at most
+ * one request at a time, so that a later message cannot overtake a retry.
  */
 export class Publisher<Given, Wire, Published> {
   private readonly outboxes = new Map<string, Outbox>();
@@ -98,7 +100,8 @@ export class Publisher<Given, Wire, Published> {
         throw new MufakatError("limit", message, { retryable: this.messages > 0 });
       }
       const outbox = this.outboxOf(name);
-      // If this throws, the call has failed, and must leave nothing for a later one to send.
+      // Schedule the flush before the call joins the outbox. If this throws, the call has failed, and must leave
+      // nothing behind for a later flush to send.
       this.flushSoon(outbox);
       const aborted = (): void => signal && publish.end(abortError(signal, publish.withdraw && "unknown"));
       const stopListening = onAbort(signal, aborted);
@@ -162,7 +165,10 @@ export class Publisher<Given, Wire, Published> {
     outbox.isDeferred = true;
   }
 
-  /** A call with the default timeout has no timer, but may share or wait for a request with a longer timeout. */
+  /**
+   * Times out the calls that use the default timeout. They have no timer of their own, and may share or wait for a
+   * request with a longer timeout.
+   */
   private sweep(outbox: Outbox): (() => void) | undefined {
     const { clock } = this.caller;
     const nowMs = clock.monotonicMs();
@@ -195,8 +201,8 @@ export class Publisher<Given, Wire, Published> {
     const isInvalid = error.outcome === "definite" && /^(bad_request|too_large)$/.test(error.code);
     const isFull = error.outcome === "definite" && String(error.details?.["limit"]).startsWith("queueMax");
     if ((isInvalid || isFull) && batch.length > 1 && !error.message.startsWith(`${outbox.kind}:`)) {
-      // The node refuses the whole request. Halving it finds the invalid messages, or those that still fit into a bounded
-      // queue, and keeps the order of the others.
+      // The node refuses the whole request. Halving it finds the invalid messages, or those that still fit into a
+      // bounded queue, and keeps the order of the others.
       await this.send(outbox, batch.splice(0, batch.length >> 1), full);
       return this.send(outbox, batch, full);
     }
@@ -205,12 +211,15 @@ export class Publisher<Given, Wire, Published> {
     const groups = new Set(batch.flatMap((publish) => publish.groups));
     if (isInvalid || groups.size === 0) return;
     if (error.code !== "aborted") cancelGroups(outbox, groups, error);
-    // The group's next request must have a floor above this one (rule Q1). Otherwise a delayed copy could be
-    // stored after the group's next message.
+    // Wait until the client's next request tells the cluster to refuse late copies of this one (the *floor* of
+    // rule Q1). Otherwise a delayed copy could be stored after the group's next message.
     if (error.outcome === "unknown") await this.caller.floorRaised();
   }
 
-  /** Once the queue is full, only small calls and duplicates may fit. Calls that share no group are sent together. */
+  /**
+   * Sends each call in its own request, because in a full queue only small calls and duplicates may still fit. Calls
+   * that have no group in common are sent concurrently.
+   */
   private async sendSingly(outbox: Outbox, batch: Publish[], full: FullQueue): Promise<void> {
     while (batch.length > 0) {
       const groups = new Set<string>();

@@ -19,8 +19,9 @@ export interface PushOptions {
   /** How long the endpoint may take to answer. Defaults to 30,000. */
   readonly timeoutMs?: number | undefined;
   /**
-   * How many misses of a message do not count as failures. A miss is a timeout, a reset, a 502, a 504 or a 503 without
-   * `Retry-After`, and counts twice if it took 10 s. Defaults to 7 for timeouts and 504, and to 20 for the others.
+   * How many misses of a message are not counted as failures. A *miss* is a timeout, a connection reset, a 502, a 504,
+   * or a 503 without `Retry-After`. One that took 10 s counts twice. Defaults to 7 for timeouts and 504, and to 20 for
+   * the others.
    */
   readonly freeMisses?: number | undefined;
   readonly signal?: AbortSignal | undefined;
@@ -34,8 +35,8 @@ export interface PushStatus {
   /** Present if it was set. */
   readonly freeMisses?: number;
   /**
-   * `throttled`: the endpoint has asked for a pause. `down`: the cluster probes it with one message at a time. `failing`: its
-   * last three answers were failures.
+   * `throttled`: the endpoint has asked for a pause. `down`: the cluster probes it with one message at a time.
+   * `failing`: its last three answers were failures.
    */
   readonly state: "working" | "throttled" | "down" | "failing";
   /** When the state last changed, other than between `throttled` and `down`. */
@@ -46,7 +47,8 @@ export interface PushStatus {
 
 export interface PushMethods {
   /**
-   * Makes the cluster POST each message to a URL. It replaces any earlier push, and returns whether that changed anything.
+   * Makes the cluster POST each message to a URL. It replaces any earlier push, and returns whether that changed
+   * anything.
    *
    * @example
    * ```ts
@@ -98,7 +100,7 @@ export function pushMethods(caller: Caller, queue: () => string): PushMethods {
       );
       const input = {
         queue: queue(),
-        // The readers have made these text. The node names a missing one.
+        // The casts are safe: `readOptions` has converted these to text, and the node reports one that is missing.
         url: url as string,
         secret: secret as string,
         previous_secret: (previousSecret as string | undefined) || undefined,

@@ -12,7 +12,7 @@ interface SubscriptionOptions {
   readonly capacity: number;
   /** In seconds. */
   readonly visibility: number | undefined;
-  /** False if no request may wait for a message. The subscription then stops asking when it gets none. */
+  /** False if no request may wait for a message. The subscription then stops once a request returns none. */
   readonly waits: boolean;
   /** Called after every reply, even one without messages. */
   readonly onReply: (deliveries: readonly Delivery[]) => void;
@@ -38,13 +38,15 @@ const WAIT_SECONDS = 10;
 /** The most requests that wait at once, and the most polls among them. Each poll occupies a socket over HTTP. */
 const MAX_WAITING = 8;
 const MAX_POLLS = 2;
-/** The worker's description makes a log entry larger, so a busy worker sends it only this often. */
+/** The worker's description (name, capacity) makes a log entry larger, so a busy worker sends it only this often. */
 const DESCRIBE_MS = 2_000;
 /** After a node has refused the fields of feature level 9, they are left out for this long. */
 const OLD_NODE_MS = 60_000;
 /** This many requests in a row may lose their replies before the application is told. */
 const MAX_INTERRUPTIONS = 3;
-/** A stopping worker leaves a silent node after this long. It grows with each failure, in case the cluster is slow. */
+/**
+ * A stopping worker tries another node after this long. The time grows with each failure, in case the cluster is slow.
+ */
 export const STOP_ATTEMPT_MS = 400;
 /**
  * Replaces `STOP_ATTEMPT_MS` at the end of `queue.drain`, which has time for only two attempts. The first must suffice
@@ -57,10 +59,11 @@ export function backOffMs(clock: Clock, failures: number): number {
 }
 
 /**
- * A worker's side of `queues.subscribe` (rule U4). It sends the acks and the free slots of one turn in one request.
+ * A worker's side of `queues.subscribe` (rule U4). The acks of one event loop turn, and the *credit* (how many more
+ * messages the worker can take), go out in one request.
  *
- * After a failure it raises its epoch and ignores all earlier requests. It then sends only a resume, which repeats the
- * unconfirmed acks and lists the held deliveries, until the cluster confirms one.
+ * After a failure it raises its *epoch*, and ignores the replies to all earlier requests. It then sends only a
+ * *resume*, which repeats the unconfirmed acks and lists the held deliveries, until the cluster confirms one.
  */
 export class Subscription {
   mustResume = false;
@@ -77,14 +80,17 @@ export class Subscription {
   private hasSent = false;
   private isDeferred = false;
   private isStopping = false;
-  /** Counts the events that may have made a message ready. `emptyAt` is its value when the last empty request was sent. */
+  /**
+   * Counts the events that may have made a message ready. `emptyAt` is the count when the last request that returned
+   * nothing was sent, so while the two are equal, another request is pointless.
+   */
   private changes = 0;
   private emptyAt = -1;
   private failures = 0;
   private interruptions = 0;
   private describedAtMs = -Infinity;
   private oldNodeUntilMs = -Infinity;
-  /** The cluster lists a worker only if it has heard of it recently. */
+  /** The next request must describe the worker, because the cluster lists only workers it has heard from recently. */
   private mustDescribe = false;
   private stopDescribing: (() => void) | undefined;
   private stopBackOff: (() => void) | undefined;
@@ -189,7 +195,7 @@ export class Subscription {
       return { acks, credit, wait };
     }
     if (!waits && credit > 0 && granted === 0 && this.emptyAt !== this.changes) return { acks, credit, wait };
-    // A poll costs a log entry, so a small credit waits for the next request.
+    // A poll costs a log entry, so send one only for more credit than the pending requests already offer.
     if (wait > 0 && polls < MAX_POLLS && credit > granted) return { acks, credit, wait, isPoll: true };
     return this.mustDescribe ? { acks, credit: 0, wait: 0 } : undefined;
   }
@@ -210,7 +216,8 @@ export class Subscription {
     };
     let since = instant(caller.clock);
     const options: CallOptions = {
-      // A request that only takes messages ends with its epoch. Otherwise it could be sent after the worker has stopped.
+      // A request that only takes messages ends with its epoch. Otherwise it could be sent after the worker has
+      // stopped.
       signal: wait > 0 || (credit > 0 && request.acks.length === 0) ? this.epochEnd.signal : this.held.signal,
       attemptMs: this.isStopping ? (waits ? STOP_ATTEMPT_MS : DRAIN_ATTEMPT_MS) * 1.25 ** this.failures : undefined,
       // A long series of retries would hide an outage from the worker's health.
@@ -282,7 +289,8 @@ export class Subscription {
   private confirm(request: SubscribeRequest, results: readonly string[]): void {
     request.acks.forEach((delivery, at) => {
       if (!this.held.all.delete(delivery)) return;
-      // A repeated ack is stale if its first copy succeeded. Before the deadline, nothing else can make it stale.
+      // The cluster also calls an ack stale if it repeats one that succeeded. Before the delivery's deadline, that is
+      // the only possible cause, so it counts as acked.
       const isAcked = (results[at] ?? "acknowledged") === "acknowledged";
       if (isAcked || delivery.ageMs(instant(this.caller.clock)) < delivery.safeMs) this.options.onAcked(delivery);
       else this.held.lose(delivery, "its ack was not confirmed in time");

@@ -6,7 +6,7 @@ export interface WorkOptions<Data = unknown> {
   readonly concurrency?: number | undefined;
   /** How many messages the worker holds in addition to the running ones. Defaults to 0. */
   readonly prefetch?: number | undefined;
-  /** How long a message stays with a worker that has died. Defaults to the queue's setting. */
+  /** How long a message stays invisible to other workers if this worker dies. Defaults to the queue's setting. */
   readonly visibilityMs?: number | undefined;
   /**
    * After this long, `job.signal` aborts with `job_timeout` and the delivery fails. If the handler keeps running, it no

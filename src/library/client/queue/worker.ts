@@ -27,12 +27,17 @@ export const workOptions: OptionReaders<WorkOptions> = {
   onError: readListener,
 };
 
-/** The core does not retry these, but a full shard or a proxy's error page can pass. */
+/**
+ * These errors are not marked retryable, but must not end the worker: a full shard or a proxy's error can be temporary.
+ */
 const MAY_PASS = /^(limit|bad_reply|wrong_cluster)$/;
 /** After the time limit of `stop`, the aborted handlers get this long to end and return their messages. */
 const STOP_GRACE_MS = 250;
 const STOPPED = "its worker has stopped";
-/** The end of a drain excuses a message this often. Without a bound, a slow one that always starts late would never fail. */
+/**
+ * How often a message may be cut off by the end of a drain without counting as a failure. Without a bound, a slow
+ * message that always starts late would never fail.
+ */
 const EXCUSED_RETURNS = 3;
 
 type Handler<Data> = (data: Data, job: Job) => unknown;
@@ -64,7 +69,10 @@ interface DrainHooks {
   onSucceeded(tookMs: number): void;
 }
 
-/** Runs the handlers of one worker. {@link Subscription} fetches and acks its messages, and {@link HeldDeliveries} extends them. */
+/**
+ * Runs the handlers of one worker. {@link Subscription} fetches and acks its messages, and {@link HeldDeliveries}
+ * extends them.
+ */
 export class QueueWorker<Data> implements Worker {
   readonly done: Promise<void>;
   private state: "working" | "stopping" | "stopped" = "working";
@@ -125,7 +133,8 @@ export class QueueWorker<Data> implements Worker {
     this.done = new Promise((resolve, reject) => {
       this.cleanUps.push((error) => (error === undefined ? resolve() : reject(error)));
     });
-    // Without `onError`, an ignored `done` is an unhandled rejection, so that a process does not idle without its worker.
+    // With `onError`, the error has been reported. Without it, an ignored `done` is deliberately left as an unhandled
+    // rejection, so that the process does not keep running with a dead worker.
     if (options.onError !== undefined) this.done.catch(() => {});
     caller.closers.workers.add(stop);
     this.cleanUps.push(
@@ -161,7 +170,10 @@ export class QueueWorker<Data> implements Worker {
     await this.done.catch(() => {});
   }
 
-  /** Ends after the running handlers. It starts no more, except for the partial batches that have a free slot. */
+  /**
+   * Stops the worker once its running handlers end. It starts no new ones, except partial batches that have a free
+   * slot.
+   */
   finishRunning(): void {
     if (this.state !== "working") return;
     this.state = "stopping";
@@ -318,7 +330,8 @@ export class QueueWorker<Data> implements Worker {
         return this.advance();
       } catch (refusal) {
         if (!held.all.has(delivery)) return;
-        // On Redis, a newer node may have delivered the message while nodes of release 0.2.0 remain.
+        // On Redis, `failures` does not prove support for `dead_letter`: a newer node may have delivered the message
+        // while nodes of release 0.2.0 remain.
         if (input.dead_letter && (refusal as MufakatError).code === "bad_request") {
           warnOnce("a node has refused a DeadLetterError, so it counts as an ordinary failure. Upgrade all nodes.");
           input = { ...input, dead_letter: undefined };

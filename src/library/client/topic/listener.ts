@@ -9,7 +9,7 @@ import { failureWarning, warn } from "../warnings.ts";
 import type { Page, SharedReads } from "./shared-reads.ts";
 
 export interface TopicEvent {
-  /** Rises from event to event, but not by one. Pass it as `after` to continue behind this event. */
+  /** Increases from event to event, but not by one. Pass it as `after` to continue with the next event. */
   readonly position: number;
   readonly key: string | undefined;
   readonly publishedAtMs: number;
@@ -23,11 +23,13 @@ export interface Gap {
 }
 
 export interface ListenOptions extends RequestOptions {
-  /** A position, also as text, or `"start"` for all events that are kept. Without it, the listener gets only new events. */
+  /**
+   * A position, also as text, or `"start"` for all events that are kept. Without it, the listener gets only new events.
+   */
   readonly after?: number | "start" | (string & {}) | undefined;
   /** Keys, or prefixes that end in `*`. Without them, the listener gets every event. */
   readonly keys?: readonly string[] | undefined;
-  /** Is awaited in the place of the events that may be missing. Defaults to a warning. */
+  /** Called and awaited at the point in the stream where events may be missing. Defaults to a warning. */
   readonly onGap?: ((gap: Gap) => unknown) | undefined;
   /** Gets a handler's error with its event, or the cause of an outage. The listener goes on. Defaults to a warning. */
   readonly onError?: ((error: unknown, event?: TopicEvent) => unknown) | undefined;
@@ -36,7 +38,7 @@ export interface ListenOptions extends RequestOptions {
 }
 
 export interface Listener extends AsyncDisposable {
-  /** The `after` with which another listener would continue this one. It passes an event when its handler has ended. */
+  /** Pass this as `after` to let another listener continue from here. It advances when an event's handler has ended. */
   readonly position: number;
   /** Resolves when the listener is closed and its last handler has ended. */
   readonly closed: Promise<void>;
@@ -116,7 +118,7 @@ class TopicListener<Data> implements Listener {
     // The handler may use the listener, so `listen` must return first.
     await new Promise<void>((resolve) => this.caller.clock.defer(resolve));
     for (let page: Page | undefined = first; page !== undefined && !signal.aborted;) {
-      // The next page travels while this one is handled.
+      // Fetch the next page while this one is being handled.
       const next = this.readAfter(page.next);
       if (page.gap) await this.reportGap();
       for (const { data, position, key, published_at_ms: publishedAtMs } of page.events) {

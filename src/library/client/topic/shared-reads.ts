@@ -13,8 +13,8 @@ interface SharedRead {
 }
 
 /**
- * Gives the listeners of one client that wait at the same position one request. Listeners that keep up reach the same
- * position with their next event, and a slow one falls behind without holding up the others.
+ * Merges the reads of a client's listeners that wait at the same position into one request. Listeners that keep up
+ * reach the same position with their next event, and a slow one falls behind without holding up the others.
  */
 export class SharedReads {
   private readonly reads = new Map<string, SharedRead>();

@@ -1,9 +1,9 @@
 /**
  * The binary frames of a connection (docs/reference/connection.md). They let large values stay bytes.
  *
- * A frame has the JSON of a text frame, then its *attachments*, then a trailer. An attachment is the raw form of a field
- * that a text frame has as base64. The trailer lists where the JSON has *bodies*, the user's own values, so that a client
- * need not scan them. It comes last, so that a frame is written in one pass:
+ * A frame has the JSON of a text frame, then its *attachments*, then a trailer. An attachment is the raw form of a
+ * field that a text frame has as base64. The trailer lists where the JSON has *bodies*, the user's own values, so that
+ * a client need not scan them. It comes last, so that a frame is written in one pass:
  *
  *     JSON | attachments | (u32 start, u32 end) of each body | u32 number of bodies | u32 length of the JSON
  */
@@ -13,12 +13,12 @@ const WORD_BYTES = 4;
 const FOOTER_BYTES = 2 * WORD_BYTES;
 /** A UTF-16 code unit takes up to three bytes in UTF-8. */
 const MAX_UNIT_BYTES = 3;
-/** A larger buffer is released after the frame that needed it. */
+/** The largest scratch buffer that is kept for reuse. A larger one is released after the frame that needed it. */
 const KEPT_SCRATCH_BYTES = 4 * 1024 * 1024;
 
 const NONE: readonly never[] = [];
 const encoder = new TextEncoder();
-/** All frames are written here. A new buffer of this size would cost a page fault for every 4 KiB. */
+/** Every frame is encoded into this reused buffer, because a fresh one would cost a page fault for every 4 KiB. */
 let scratch = new Uint8Array(0);
 
 /** A field that is base64 in JSON, and an attachment in a binary frame. */
@@ -37,9 +37,9 @@ export class FrameBuilder {
   text = "";
   /** The JSON up to the last body: text and bodies in turn. */
   private bodyParts: (string | Uint8Array)[] | undefined;
-  /** Both lists are made on first use, because most frames are small and need neither. */
+  /** Like `bodyParts`, this list is created on first use, because most frames are small and need neither. */
   private attachments: Uint8Array[] | undefined;
-  /** The characters and bytes of both lists. */
+  /** The total length of `bodyParts` and `attachments`: characters for text, and bytes for the rest. */
   private heldLength = 0;
 
   get parts(): readonly (string | Uint8Array)[] {
@@ -51,7 +51,7 @@ export class FrameBuilder {
     return this.heldLength + this.text.length;
   }
 
-  /** Whether {@link text} is all that it has. */
+  /** Whether the frame has only {@link text}, without bodies or attachments. */
   get isText(): boolean {
     return this.bodyParts === undefined && this.attachments === undefined;
   }
@@ -104,7 +104,9 @@ export class FrameBuilder {
   }
 }
 
-/** A received binary frame. Its parts are views of it. Its methods throw a `SyntaxError` that says what is malformed. */
+/**
+ * A received binary frame. Its parts are views of it. Its methods throw a `SyntaxError` that says what is malformed.
+ */
 export class BinaryFrame<Bytes extends Uint8Array = Uint8Array> {
   readonly json: Bytes;
   /** The start and the end of each listed body, in ascending order. */
@@ -129,7 +131,9 @@ export class BinaryFrame<Bytes extends Uint8Array = Uint8Array> {
     this.attachments = frame.subarray(jsonBytes, trailerAt);
   }
 
-  /** @param length as the next request or reply with an attachment states it */
+  /**
+   * Returns the next attachment. @param length its size in bytes, as stated in the request or reply that it belongs to
+   */
   takeAttachment(length: unknown): Uint8Array {
     const { attachments } = this;
     if (typeof length !== "number" || !Number.isInteger(length) || length < 0 || length > attachments.length) {

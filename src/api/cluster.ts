@@ -35,7 +35,7 @@ export const nodeStatus = operation({
 
 /** How a node recognizes its Redis deployment. */
 export const RedisIdentity = z.strictObject({
-  /** The id that the nodes have stored there. Absent until one has. */
+  /** The random id that the nodes have stored in that Redis. Absent until a node has stored it. */
   mark: z.string().optional(),
   /** The servers of each shard, with the primary first. Empty for a single server. */
   shards: z.array(z.array(z.strictObject({ host: z.string(), port: z.int(), node_id: z.string().optional() }))),
@@ -56,8 +56,8 @@ export const clusterStatus = operation({
   input: z.strictObject({
     consistency: Consistency.default("linearizable"),
     /**
-     * `all` adds every optional field, including those of later releases, so the caller must ignore unknown ones. `full`
-     * adds only those that release 0.2.0 knows, because its commands reject any other.
+     * `all` adds every optional field, including those of later releases, so the caller must ignore unknown ones.
+     * `full` adds only those that release 0.2.0 knows, because its commands reject any other.
      */
     detail: z.enum(["full", "all"], { error: 'must be "full" or "all"' }).optional(),
   }),
@@ -72,14 +72,20 @@ export const clusterStatus = operation({
      * has been wiped. Only with `detail=all`.
      */
     incarnations: z.record(z.string(), z.string()).optional(),
-    /** The members that were added or replaced, and have not connected yet. Only with `detail=all`, and if there are any. */
+    /**
+     * The members that were added or replaced, and have not connected yet. Only with `detail=all`, and if there are
+     * any.
+     */
     expected_nodes: z.array(z.string()).readonly().optional(),
     version: z.string(),
     /** The replication factor of queues that the cluster was created with. Earlier releases omit it. */
     queue_replicas: z.int().optional(),
     /** The replication factor in force, given enough nodes. Only with `detail=all`. */
     current_queue_replicas: QueueReplicas.optional(),
-    /** Present once the replication factor has been set, so that `--queue-replicas` has no effect. Only with `detail=all`. */
+    /**
+     * Present once the replication factor has been set, so that `--queue-replicas` has no effect. Only with
+     * `detail=all`.
+     */
     queue_replicas_set: z.boolean().optional(),
     /** This node's use of its disk. Only with `detail=all`. */
     space: z
@@ -100,12 +106,14 @@ export const clusterStatus = operation({
     unfit_to_lead: UnfitToLead.optional(),
     /** Present while `GET /readyz` fails, with its reasons, unless the node has stopped. Only with `detail=all`. */
     not_ready: z.array(z.string()).readonly().optional(),
-    /** The peers that this node hears, and those that each of them hears. Only with `detail=all`. */
+    /** The peers that this node receives messages from, and the same list for each of them. Only with `detail=all`. */
     hears: z
       .array(z.strictObject({ node_id: z.string(), peers: z.array(z.string()).readonly() }))
       .readonly()
       .optional(),
-    /** Present from 1 s on: how far this node's clock is ahead of the other nodes'. Only with `detail=all`. */
+    /**
+     * How far this node's clock is ahead of the other nodes'. Only with `detail=all`, and if the skew is 1 s or more.
+     */
     clock_skew_ms: z.int().optional(),
     /** The members that this node has found `reverted` or `cloned`. Only with `detail=all`, and if there are any. */
     peer_notices: z
@@ -127,7 +135,9 @@ export const clusterStatus = operation({
         hold: z.int().nullable(),
       })
       .optional(),
-    /** When the newest verified backup was taken, or null if none is recorded. Only with `detail=all`, from level 10. */
+    /**
+     * When the newest verified backup was taken, or null if none is recorded. Only with `detail=all`, from level 10.
+     */
     last_backup_at_ms: z.int().nullable().optional(),
     /** How this node sees the Redis of each store that uses one. Only with `detail=all`. */
     redis: z
@@ -138,9 +148,9 @@ export const clusterStatus = operation({
           topology: z.enum(["server", "sentinel", "cluster"]),
           /** This node's `--redis-wait`. */
           wait: z.int(),
-          /** That of the weakest usable primary. */
+          /** The durability of the weakest usable primary. */
           durability: Durability,
-          /** `replicas` is null if the primary does not tell. */
+          /** `replicas` is null if the primary does not report its replicas. */
           primaries: z
             .array(z.strictObject({ address: z.string(), usable: z.boolean(), replicas: z.int().nullable() }))
             .readonly(),
@@ -151,7 +161,7 @@ export const clusterStatus = operation({
       )
       .readonly()
       .optional(),
-    /** A node that joins takes this over. Only with `detail=all`, and if a store is in Redis. */
+    /** A joining node copies this to recognize the same Redis. Only with `detail=all`, and if a store is in Redis. */
     redis_identity: RedisIdentity.optional(),
     /** The certificate of `--client-cert`, if one is set. Only with `detail`. */
     client_certificate: z
@@ -245,12 +255,14 @@ export const clusterStatus = operation({
           /** The node that should lead this shard. It takes over after it has been healthy for 5 s. */
           preferred_leader: z.string().optional(),
           /**
-           * The desired replicas in ring order. Nodes before the preferred leader already lead their share of shards.
+           * The desired replicas in ring order. Any nodes before the preferred leader were passed over because they
+           * already lead their quota of shards.
            */
           ring_order: z.array(z.string()).readonly().optional(),
           /**
-           * Explains the placement: every node visited on the ring until there were enough. `full`: the node has its
-           * share of replicas. `kept`: its capacity is reserved for a later shard. Earlier releases omit it.
+           * Explains the placement: every node visited on the ring until there were enough. `full`: the node has
+           * reached its quota of replicas. `kept`: its capacity is reserved for a later shard. Earlier releases omit
+           * it.
            */
           ring_offers: z
             .array(z.strictObject({ node: z.string(), verdict: z.enum(["taken", "full", "kept"]) }))
@@ -283,8 +295,8 @@ export const clusterStatus = operation({
     as_of_index: z.int(),
   }),
   errors: controlReadErrors,
-  // A client reads this before it sends a renewal to another node, so the rate limit spares it. `mufakat backup`
-  // chooses a node by it.
+  // A client reads the status before it sends a renewal to another node, so a token's rate limit must not refuse it.
+  // `mufakat backup` reads it to choose a node.
   access: { role: "reader", scope: "status", spared: true, forBackups: true },
   retry: "read",
   audit: false,
@@ -309,7 +321,7 @@ export const transferLeadership = operation({
 export const recordBackup = operation({
   name: "cluster.recordBackup",
   summary: "Record that a backup is verified and stored, for the status and the metrics.",
-  /** Both values are in the backup's head. */
+  /** Both values come from the backup file's header. */
   input: z.strictObject({ cluster_id: Name, taken_at_ms: integer(1, Number.MAX_SAFE_INTEGER) }),
   output: z.strictObject({ last_backup_at_ms: z.int() }),
   errors: ["feature_level", ...controlWriteErrors],

@@ -14,7 +14,10 @@ export const Hello = z.strictObject({
   token: z.string({ error: "must be text" }).nullish(),
 });
 
-/** The gate checks the token of a hello by this, at first and for as long as the connection is open. */
+/**
+ * Not a callable operation. `AccessGate` checks the token of a hello against this declaration when the connection
+ * opens, and for as long as it stays open.
+ */
 export const greet = operation({
   name: "node.connect",
   summary: "Begin to use a connection.",
@@ -30,7 +33,7 @@ export const greet = operation({
 export const RequestOptions = z.strictObject({
   timeoutMs: integer(1, limits.maxRetryMs).optional(),
   idempotencyKey: text(limits.maxIdempotencyKeyBytes).optional(),
-  /** Invalid values are ignored, as the headers are. */
+  /** Invalid trace values are ignored, as they are in the HTTP headers of the same names. */
   traceparent: z.unknown().optional(),
   tracestate: z.unknown().optional(),
 });

@@ -28,14 +28,14 @@ export const downloadBackup = operation({
   input: z.strictObject({
     /** Back up only this group. A node uses this to fetch the groups that it does not replicate. */
     group: integer(0, limits.maxShards).optional(),
-    /** With `group`: the attempt of the other node's backup, for whose moment this node keeps a snapshot. */
+    /** With `group`: the id of the consistent snapshot that this node is keeping for the other node's backup. */
     cut: integer(1, Number.MAX_SAFE_INTEGER).optional(),
     /** Back up only this node's ledger or audit log, for another node's backup. */
     part: z.enum(["ledger", "audit"]).optional(),
   }),
   output: HttpResponse,
   errors: ["backup_under_way", "backup_failed"],
-  // One backup makes several requests to other nodes, so the rate limit spares it.
+  // One backup makes several requests to other nodes, so it is exempt from the token's rate limit.
   access: { role: "operator", scope: "all", spared: true, forBackups: true },
   // A node makes one backup at a time, and keeps it open until the client has read it.
   retry: "unsafe",
@@ -56,7 +56,7 @@ export const readDocs = operation({
 export const readDashboard = operation({
   name: "node.dashboard",
   summary: "Get the dashboard's page.",
-  // Some sites add a query to every link.
+  // Not strict, because some sites add query parameters to every link.
   input: z.object({}),
   output: HttpResponse,
   errors: [],

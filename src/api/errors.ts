@@ -270,7 +270,7 @@ export function throwIfRefused(refusal: ConstructorParameters<typeof ApiError>[1
 
 /** The error for one invalid field, in the same format as a schema violation. */
 export function badField(name: string, message: string): ApiError {
-  // The name may be the client's own.
+  // The name may come from the request, such as an unknown field, so its length must be bounded.
   const field = name.slice(0, 64);
   return new ApiError("bad_request", { message: `${field}: ${message}`, details: { fields: [{ field, message }] } });
 }

@@ -23,7 +23,10 @@ export async function cleanJobs(send: SendCommands, key: string, state: JobState
   }
 }
 
-/** Ends with the first step that drops fewer than the last, so that it does not follow a busy queue indefinitely. */
+/**
+ * Deletes a queue's events in steps, and returns their number. It stops at the first step that deletes fewer than the
+ * previous one. Waiting for an empty step could take indefinitely on a busy queue.
+ */
 export async function dropEvents(send: SendCommands, key: string): Promise<number> {
   const { prefix, queue } = splitQueueKey(key);
   for (let count = 0, most = 1; ;) {
@@ -35,7 +38,7 @@ export async function dropEvents(send: SendCommands, key: string): Promise<numbe
   }
 }
 
-/** Repeats the command while other work of the shard comes first (rule J5). */
+/** Runs one command. An empty result means that the shard put other work first, so it is sent again (rule J5). */
 async function runStep(send: SendCommands, prefix: string, command: JobCommand): Promise<JobResult> {
   const input = { key_prefix: prefix, commands: base64Of(encode(jobCommands, [command])) };
   for (;;) {

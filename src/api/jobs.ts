@@ -14,8 +14,8 @@ import { EVERY_NAME, operation } from "./operation.ts";
 import { numbered, numberedErrors, readErrors } from "./queues/fields.ts";
 import { Base64Bytes, bytesOfField } from "./text/base64.ts";
 
-// `mufakat/bullmq` sends commands and queries in the formats of src/core/jobs, as base64, so
-// the log's declarations serve the API too.
+// `mufakat/bullmq` sends commands and queries as base64, in the binary formats of src/core/jobs. The codecs of the Raft
+// log therefore also decode and validate these requests.
 
 const DEFAULT_PAGE = 100;
 const DEFAULT_FAILURES = 20;
@@ -23,7 +23,7 @@ const DEFAULT_FAILURES = 20;
 /** BullMQ's `prefix`. It decides the shard, and may be empty from feature level 14. */
 const KeyPrefix = z.union([Name, z.literal("")]);
 const MAX_BASE64_LENGTH = Math.ceil(limits.maxJobRequestBytes / 3) * 4;
-/** It is bytes if it has arrived as the attachment of a binary frame. */
+/** Base64 text, or raw bytes if the field has arrived as the attachment of a binary frame. */
 const Base64 = z
   .custom<string | Uint8Array>(
     (value) =>
@@ -101,8 +101,8 @@ export const queryJobs = operation({
   summary: "Answer a query of `mufakat/bullmq`. With `wait`, wait until there is work, an event or a cancellation.",
   input: z.strictObject({
     key_prefix: KeyPrefix,
-    // No grant can be checked for a query that names no queue. It is allowed only with a limit of 0, which reveals
-    // no more than that the shard serves jobs.
+    // A query that names no queue cannot be checked against the token's grants. It is therefore allowed only with a
+    // limit of 0, which reveals only that the shard serves jobs.
     question: base64Encoded(jobQuery).refine((query) => "queue" in query || query.limit === 0, {
       error: "must name a queue: use jobs.list",
     }),

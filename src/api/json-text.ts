@@ -74,7 +74,10 @@ export const AnyJson = z.unknown().transform((value, context) => {
 
 /** Longer values are copied as bytes. Shorter ones are joined as strings and encoded once. */
 const MAX_TEXT_BYTES = 4096;
-/** The same for a binary frame. It pays earlier, because the client need not scan a body that stays bytes. */
+/**
+ * The same threshold for a binary frame. It is lower, because a body that is sent as bytes also saves the client from
+ * scanning it.
+ */
 const MAX_FRAME_TEXT_BYTES = 256;
 
 /** Serializes a value, copying any {@link JsonText} in it verbatim. */

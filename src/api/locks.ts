@@ -194,7 +194,7 @@ export const listLocks = operation({
     as_of_index: z.int(),
   }),
   errors: controlReadErrors,
-  // The reply is limited to the granted names instead.
+  // The request names no lock to check. Instead, the reply leaves out the locks that the token may not see.
   access: { role: "reader", scope: "locks", names: () => [] },
   retry: "read",
   audit: false,

@@ -43,7 +43,7 @@ export const nodeFigures = operation({
     fsync: Durations,
     turns: Durations,
     cache: cacheStatistics.output.omit({ latency: true }),
-    /** What this node has lent to clients. Nodes of 0.2.0 leave it out. */
+    /** The clients' near caches that this node tracks. Nodes of 0.2.0 leave it out. */
     near_cache: z
       .strictObject({
         clients: z.int(),
@@ -68,9 +68,9 @@ export const nodeHistory = operation({
   summary: "Get this node's rates of the last 15 minutes, oldest first. A time in which it did not run has no span.",
   input: z.strictObject({}),
   output: z.strictObject({
-    /** Now, on the clock of `from_ms` and `to_ms`. */
+    /** The current time, on the same clock as `from_ms` and `to_ms`. */
     uptime_ms: z.number(),
-    /** The buckets of the spans' histograms, which leave out trailing zeros. */
+    /** The bucket bounds of the histograms in `spans`. Those histograms omit trailing empty buckets. */
     bounds_ms: z.strictObject({ requests: Numbers, fsync: Numbers, turns: Numbers }),
     /** Every count is per second. */
     spans: z.array(
@@ -203,11 +203,13 @@ export const queueHistory = operation({
         failed: z.number(),
       }),
     ),
-    /** The range reaches beyond the queues whose history the nodes keep. */
+    /**
+     * Whether the range includes queues without a history, because the nodes record only a limited number of queues.
+     */
     beyond_limit: z.boolean(),
   }),
   errors: ["not_found"],
-  // The totals are limited to the granted names instead.
+  // The request names no queue to check. Instead, the totals leave out the queues that the token may not see.
   access: { role: "reader", scope: "queues", names: () => [] },
   retry: "read",
   audit: false,

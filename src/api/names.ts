@@ -30,7 +30,7 @@ const SHOWN_CHARACTERS = 64;
 export function shownName(name: string): string {
   return JSON.stringify(name.length > SHOWN_CHARACTERS ? `${name.slice(0, SHOWN_CHARACTERS)}…` : name);
 }
-/** The label of an implicit cluster-wide session. */
+/** An owner name. Requests that give the same name act as one lock holder, on any node, without opening a session. */
 export const Owner = text(limits.maxOwnerBytes);
 /** A session id from `sessions.open`, or the `session` of a grant. */
 export const SessionId = text(limits.maxNameBytes + 16);
@@ -112,7 +112,7 @@ export const PageLimit = integer(1, 1000);
 export const NamePart = z
   .string()
   .max(limits.maxNameBytes, { error: `must be at most ${limits.maxNameBytes} characters` });
-/** A boolean that also accepts 0, 1 and their string forms, for queries. */
+/** A boolean that also accepts 0, 1 and their string forms, because a URL's query string has only text. */
 export const Switch = z
   .union([z.boolean(), z.enum(["0", "1", "true", "false"]), z.literal([0, 1])], { error: "must be true or false" })
   .meta({ type: "boolean" })

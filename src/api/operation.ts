@@ -3,11 +3,11 @@ import type { RankedRole } from "../core/control/roles.ts";
 import type { ErrorCode } from "./errors.ts";
 
 /**
- * Everything about an API operation that does not depend on a transport. The dispatcher admits and validates requests
- * by it, and it types the handler. The OpenAPI document and the client's tables are generated from it. The handler, the
- * HTTP route and the command are written by hand: see docs/internals/adding-an-operation.md.
+ * Everything about an API operation that does not depend on a transport. The dispatcher uses it to admit and validate
+ * requests, and it gives the handler its types. The OpenAPI document and the client's tables are generated from it. The
+ * handler, the HTTP route and the command are written by hand: see docs/internals/adding-an-operation.md.
  *
- * `Fields` and `Reply` serve {@link operation}, which checks a definition against its own schemas.
+ * `Fields` and `Reply` exist for {@link operation}, which checks a definition against its own schemas.
  */
 export interface Operation<
   Input extends z.ZodType = z.ZodType,
@@ -26,13 +26,13 @@ export interface Operation<
   readonly access: Access<Fields>;
   readonly retry: Retry<Fields>;
   /**
-   * The fields of the input and the reply that the audit log records when a request does more than a writer may. No
-   * other field is recorded, so a new one cannot leak a secret or a message. `false` if no request is ever recorded.
+   * The fields of the input and the reply that the audit log records when a request needs a role above writer. No other
+   * field is recorded, so a new one cannot leak a secret or a message. `false` if no request is ever recorded.
    */
   readonly audit: false | readonly (FieldOf<Fields> | FieldOf<Reply>)[];
   /**
-   * The feature level that the operation needs (rule R7). Each consensus group has its own level, so the group that
-   * executes a request refuses it, and not the dispatcher.
+   * The feature level that the operation needs (rule R7). The dispatcher does not check it, because each consensus
+   * group has its own level. The group that executes the request refuses it if its level is too low.
    */
   readonly since?: number;
   /**
@@ -41,20 +41,21 @@ export interface Operation<
    */
   readonly reserved?: true | "renewals";
   /**
-   * The request stores the client's data, so it waits while the node has no memory for further such requests. A function
-   * decides by the input, which has not been validated yet.
+   * The request stores the client's data, so it is held back while the node's memory for such requests is used up. If
+   * this is a function, it decides for each request, and gets the input before validation.
    */
   readonly stores?: true | ((input: unknown) => boolean);
   /**
-   * The request could undo a later one, so it is refused if it is late (rule Q5). Its handler passes the context's
-   * `sender` on to the cache or the ingress, where the change may wait.
+   * Applied late, the request could overwrite a newer write: its client may have timed out and written again. A late
+   * request is therefore refused (rule Q5). The handler must pass the context's `sender` on to the cache or the
+   * ingress, because the change can also become late while it waits there.
    */
   readonly overwrites?: true | ((input: Fields) => boolean);
-  /** A request that waits keeps its place in the line for a moment after its connection breaks. */
+  /** A waiting acquire keeps its position among the waiters for a short grace period after its connection breaks. */
   readonly keepsPlace?: true;
   /** Where the input holds the client's own data, which every transport passes on byte for byte. */
   readonly payload?: Payload<FieldOf<Fields>>;
-  /** The reply holds such data as `JsonText`, which every transport sends byte for byte. */
+  /** The reply holds the client's own data as `JsonText`, which every transport sends byte for byte. */
   readonly returnsPayload?: true;
   /** The base64 fields of the input and of the reply that a binary frame may carry as attachments. */
   readonly attaches?: readonly [input: string, output: string];
@@ -66,17 +67,19 @@ export type Subsystem = "locks" | "queues" | "jobs" | "topics" | "cache" | "rate
 export type Access<Fields = never> = Scope<Fields> & {
   /** `none`: the operation needs no token. */
   readonly role: RankedRole | "none";
-  /** A higher role that some inputs need. `what` starts the sentence of the refusal. */
+  /** A higher role that some inputs need. `what` is the subject of the sentence in the error message. */
   readonly raised?: { readonly role: RankedRole; readonly what: string; readonly when: (input: Fields) => boolean };
   /** Names in a second subsystem that the grants must cover too. */
   readonly also?: { readonly scope: Subsystem; readonly names: (input: Fields) => readonly string[] };
   /** A token with the role `backup` may use the operation too. */
   readonly forBackups?: true;
-  /** A token's rate limit does not refuse the operation, or those of its requests that renew or acknowledge. */
+  /**
+   * Exempts the operation from a token's rate limit. `renewals` exempts only its requests that renew or acknowledge.
+   */
   readonly spared?: true | "renewals";
   /** Even a node with `--tokens accept` refuses a request without a token. */
   readonly alwaysNeedsToken?: true;
-  /** The reply is large, so an address without a valid token may ask for it only `maxAddressPageRequests` a second. */
+  /** The reply is large, so an address without a valid token is limited to `maxAddressPageRequests` per second. */
   readonly isPage?: true;
 };
 
@@ -86,7 +89,7 @@ type Scope<Fields> =
   /** `status` is open to every token, and `all` only to unrestricted ones. The ledger has no names. */
   | { readonly scope: "ledger" | "status" | "all"; readonly names?: undefined };
 
-/** Among `names`, this requires a grant for the whole subsystem: no narrower grant can contain a `*`. */
+/** Return this in `names` to require a grant for the whole subsystem. No narrower grant matches a literal `*`. */
 export const EVERY_NAME = "*";
 
 /** What makes it safe to repeat a request whose outcome is unknown (rule Q1). */
@@ -97,9 +100,9 @@ type Retry<Fields> =
   | "key"
   /** It takes effect once for each `request_id` of its input, or for each key. */
   | ("request_id" extends FieldOf<Fields> ? "request_id" : never)
-  /** These fields do. An `Idempotency-Key` is then refused, not ignored. */
+  /** The fields named here make a retry safe. An `Idempotency-Key` is refused, rather than silently ignored. */
   | { readonly insteadOfKey: string }
-  /** Nothing does, so a client repeats it only if its caller allows that. */
+  /** A retry may take effect twice, so a client retries only if its caller allows that. */
   | "unsafe";
 
 export type Payload<Field extends string = string> =
@@ -124,7 +127,7 @@ export type OperationOutput<O extends Operation> = z.input<O["output"]>;
 export function operation<Input extends z.ZodType, Output extends z.ZodType>(
   definition: Operation<Input, Output, z.output<Input>, z.input<Output>>,
 ): Operation<Input, Output> {
-  // The dispatcher treats all operations alike, so the checked field names are forgotten.
+  // The dispatcher handles all operations through one type, so the cast erases the field names after they are checked.
   return definition as unknown as Operation<Input, Output>;
 }
 
@@ -135,8 +138,8 @@ export function waitMsOf(input: unknown): number {
 }
 
 /**
- * Whether a request asks the node to hold its reply until a message or a change arrives. The two named operations may do
- * so without a `wait`: a poll always does, and an SQS queue has a default.
+ * Whether a request asks the node to hold its reply until a message or a change arrives. The two named operations may
+ * do so without a `wait`: a poll always does, and an SQS queue has a default.
  */
 export function isLongPoll({ name }: Operation, input: unknown): boolean {
   return (

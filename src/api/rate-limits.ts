@@ -8,7 +8,7 @@ const count = z.strictObject({
   name: Name,
   /** Whose calls are counted, such as a user's id. */
   key: Name,
-  /** The cost that a key may take at once, and regains within `window`. */
+  /** The total cost that a key may spend in a burst. A key regains this amount over each `window`. */
   limit: integer(1, limits.maxRateLimitCost),
   window: duration(1, limits.maxRateLimitWindowMs),
 });

@@ -18,7 +18,7 @@ export const WallTime = integer(0, MAX_WALL_MS, wallTimeError).refine((ms) => ms
   error: `${wallTimeError}, and not in seconds`,
 });
 
-/** Yields a string's content, or the source of another value, so that a large number keeps its digits. */
+/** Yields a string's content, or the JSON text of another scalar, so that a large number keeps its digits. */
 const Scalar = AnyJson.transform(({ bytes }, context) => {
   const source = decoder.decode(bytes).trim();
   const value = source.startsWith('"') ? (JSON.parse(source) as string) : source;
@@ -28,9 +28,15 @@ const Scalar = AnyJson.transform(({ bytes }, context) => {
   return z.NEVER;
 });
 
-/** An operation with these declares `payload: { member: "value" }`, and refines its input with {@link checkFilter}. */
+/**
+ * An operation with these inputs must declare `payload: { member: "value" }`, and refine its input with {@link
+ * checkFilter}.
+ */
 export const filterInputs = {
-  /** Is the id, or occurs in the data, a job's name or the last error, unless the job has completed since. */
+  /**
+   * Matches an item that has this id, or has this text in its data, its job name or its last error. The error of a job
+   * that has since completed is not searched.
+   */
   anywhere: SearchText.optional(),
   /** Occurs in the data. Letter case is ignored. */
   text: SearchText.optional(),
@@ -40,7 +46,7 @@ export const filterInputs = {
   value: Scalar.optional(),
   /** Occurs in the reason of the last failure. Letter case is ignored. */
   error: SearchText.optional(),
-  /** Exactly the failures of one group, by the group's `error`. */
+  /** Selects the failures of one error group. Pass the group's `error` from {@link ErrorGroups}. */
   error_group: z
     .string({ error: "must be the `error` of a group" })
     .refine((group) => group.isWellFormed() && utf8Length(group) <= limits.maxSearchTextBytes, {
@@ -52,7 +58,7 @@ export const filterInputs = {
 };
 export type FilterInput = z.output<z.ZodObject<typeof filterInputs>>;
 
-/** The spellings of JSONPath, such as `$.items[0]`, would find nothing in silence. */
+/** Rejects JSONPath syntax such as `$.items[0]`, which would otherwise silently match nothing. */
 export function isDottedPath(path: string): boolean {
   return !path.split(".").includes("") && !/^\$\.|\[(\d*|\*)\]/.test(path);
 }
@@ -61,7 +67,7 @@ export function isDottedPath(path: string): boolean {
 export function checkFilter({ field, value, since_ms, until_ms }: FilterInput, context: z.RefinementCtx): void {
   const refuse = (name: string, message: string): void => context.addIssue({ code: "custom", path: [name], message });
   if (field !== undefined && value === undefined) refuse("value", "is required with `field`");
-  // Many languages send null for what is not set.
+  // Many languages send null for an unset field, so a null `value` without a `field` is not an error.
   if (field === undefined && value !== undefined && value !== "null") refuse("field", "is required with `value`");
   if (field !== undefined && !isDottedPath(field)) refuse("field", "must be a dotted path, such as items.0.sku");
   if ((since_ms ?? 0) > (until_ms ?? Infinity)) refuse("until_ms", "must not be before `since_ms`");
@@ -70,14 +76,18 @@ export function checkFilter({ field, value, since_ms, until_ms }: FilterInput, c
 const CONDITIONS = ["anywhere", "text", "field", "error", "error_group", "since_ms", "until_ms"] as const;
 
 /**
- * For the `transform` of a bulk action. The audit log records which conditions it had, and not their texts, which may
- * be the personal data that it removes. A time of 0 is what some languages send for a field that is not set.
+ * Adds the names of the conditions that are set, for the `transform` of a bulk action. The audit log records these
+ * names but not the values, which may be the very personal data that the action removes. A time of 0 counts as unset,
+ * because some languages send 0 for an unset field.
  */
 export function withConditions<Input extends FilterInput>(input: Input): Input & { conditions: string[] } {
   return { ...input, conditions: CONDITIONS.filter((name) => input[name] !== undefined && input[name] !== 0) };
 }
 
-/** A removal by error defaults to the failed items. Others may have had the error once, and be about to succeed. */
+/**
+ * Whether the filter has a condition on errors. A removal then defaults to the failed items, because an item in another
+ * state may have had the error once and be about to succeed.
+ */
 export function selectsByError({ error, error_group }: FilterInput): boolean {
   return error !== undefined || error_group !== undefined;
 }
@@ -97,17 +107,20 @@ export function toContentFilter(input: FilterInput): ContentFilter {
 
 export const SearchOrder = z.enum(["oldest", "newest"], { error: 'must be "oldest" or "newest"' });
 
-/** A search reads a bounded part in each request. */
+/** The reply fields with which a client continues a search. Each request examines only a bounded number of items. */
 export const searchProgress = {
   /** The items that this request has examined. */
   scanned: z.int(),
-  /** Repeat the request with this as `after` until it is absent. A reply can have it without any match. */
+  /** Repeat the request with this as `after` until it is absent. It can be present even if the reply has no matches. */
   next: z.string().optional(),
 };
 
-/** Of a bulk action. */
+/** The reply field that links the dry run of a bulk action to its real run. */
 export const dryRunStart = {
-  /** A dry run has it. Give it as `after` to the real run, which then leaves out what has arrived since the dry run began. */
+  /**
+   * Present after a dry run. Pass it as `after` to the real run, which then skips the items that have arrived since the
+   * dry run began.
+   */
   start: z.string().optional(),
 };
 
@@ -115,7 +128,9 @@ export const dryRunStart = {
 export const ErrorGroups = z
   .array(
     z.strictObject({
-      /** E-mail addresses, ids, times and long numbers are masked. Pass it as `error_group` to select these failures. */
+      /**
+       * E-mail addresses, ids, times and long numbers are masked. Pass it as `error_group` to select these failures.
+       */
       error: z.string(),
       count: z.int(),
       /** The id of one of them. */

@@ -145,7 +145,7 @@ export const listSemaphores = operation({
     as_of_index: z.int(),
   }),
   errors: controlReadErrors,
-  // The reply is limited to the granted names instead.
+  // The request names no semaphore to check. Instead, the reply leaves out those that the token may not see.
   access: { role: "reader", scope: "locks", names: () => [] },
   retry: "read",
   audit: false,

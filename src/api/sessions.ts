@@ -6,7 +6,7 @@ import { controlReadErrors, controlWriteErrors, EVERY_NAME, operation } from "./
 const SessionLease = z.strictObject({ session: z.string(), expires_in_ms: z.int() });
 
 const nameError = `must be 1 to ${limits.maxClientNameBytes} letters, digits, dots, colons, dashes or underscores`;
-/** It becomes part of the session's id, which scripts put into URLs without escaping it. */
+/** Limited to URL-safe characters, because the name becomes part of the session's id, which scripts do not escape. */
 const ClientName = z
   .string({ error: nameError })
   .regex(new RegExp(`^[\\w.:-]{1,${limits.maxClientNameBytes}}$`), { error: nameError });
@@ -16,24 +16,28 @@ interface Holder {
   readonly session?: string | undefined;
 }
 
-/** Whether the input names a session as listings show it, instead of proving its secret id. */
+/** Whether the input gives a session's public name, as listings show it, instead of its secret id. */
 export function namesSession({ session }: Holder): boolean {
   return session?.startsWith("session-") === true;
 }
 
-/** Only an operator may release a hold without showing that it is its own. */
+/** Only an operator may release a hold without identifying itself as the holder. */
 export const forcedRelease = {
   role: "operator",
   what: "A release without your `owner` or the `session` of your grant",
   when: (input: Holder): boolean => namesSession(input) || (input.owner === undefined && input.session === undefined),
 } as const;
 
-/** The owners that the client generates: `NAME~RANDOM-COUNT`. Those of 0.2.0 lack the `~`, and look like `HOST-PID`. */
+/**
+ * Matches the owner names that the client library generates: `NAME~RANDOM-COUNT`. It does not match those of 0.2.0,
+ * which lack the `~` and cannot be told from a user's `HOST-PID`.
+ */
 const GENERATED_OWNER = /~[\da-z]{16,22}-\d+$/;
 
 /**
- * Whether a late release could free a later hold (rule Q5). A token names one grant. So does a generated owner, because
- * the client does not use it for a name again while a release of that name is unanswered.
+ * Whether a delayed release could free a hold that was acquired after it was sent (rule Q5). It cannot if it has a
+ * fencing token, which identifies one grant. Nor can it with a generated owner, because the client does not reuse that
+ * owner for a lock while a release of that lock is unanswered.
  */
 export function mayFreeLaterHold(input: Holder & { readonly fencing_token?: number | undefined }): boolean {
   return input.fencing_token === undefined && !GENERATED_OWNER.test(input.owner ?? "");
@@ -44,7 +48,10 @@ export const openSession = operation({
   summary: "Open a session. Its id is a secret that no other operation reveals.",
   input: z.strictObject({
     ttl: Ttl.default(defaultTtlMs),
-    /** Such as a host and pid. From feature level 9 on, other clients see the session as `session-N@NAME`. */
+    /**
+     * A name for the client, such as its host and pid. From feature level 9 on, others see the session as
+     * `session-N@NAME`.
+     */
     name: ClientName.optional(),
   }),
   output: SessionLease,
@@ -69,7 +76,9 @@ export const renewSession = operation({
     semaphores: CheckedNames.optional(),
   }),
   output: SessionLease.extend({
-    /** If the request has `locks`, in its order. The token is null if the session does not hold the lock. */
+    /**
+     * Present if the request has `locks`, in the same order. The token is null if the session does not hold the lock.
+     */
     locks: z
       .array(z.strictObject({ lock_name: z.string(), fencing_token: z.int().nullable() }))
       .readonly()
@@ -100,7 +109,7 @@ export const closeSession = operation({
     released_semaphores: z.array(z.string()).readonly(),
   }),
   errors: ["session_expired", ...controlWriteErrors],
-  // Another client's session may hold any lock.
+  // Another client's session may hold any lock, so closing it by its public name needs a grant for all locks.
   access: {
     role: "writer",
     scope: "locks",

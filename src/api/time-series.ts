@@ -4,7 +4,7 @@ import { JobQueueName } from "./job-queue/fields.ts";
 import { operation } from "./operation.ts";
 import { QueueName } from "./queues/fields.ts";
 
-/** An hour has steps of one minute, and a day steps of five. */
+/** The last hour is reported in steps of one minute, and the last day in steps of five minutes. */
 const range = z.enum(["hour", "day"], { error: 'must be "hour" or "day"' }).default("day");
 
 const TimeSeries = z.strictObject({
@@ -28,7 +28,7 @@ const TimeSeries = z.strictObject({
       partial: z.literal(true).optional(),
     }),
   ),
-  /** The cluster has more queues than the nodes record, and this is not among the first by name. */
+  /** Whether this queue is not recorded. The nodes record a limited number of queues, the first ones by name. */
   beyond_limit: z.boolean(),
 });
 export type TimeSeriesReply = z.output<typeof TimeSeries>;

@@ -10,7 +10,7 @@ const idError = "must be the 12 hex digits that `mufakat token ls` shows, not th
 export const TokenId = z.string({ error: idError }).regex(/^[0-9a-f]{12}$/, { error: idError });
 
 const labelError = `must be 1 to ${limits.maxTokenLabelBytes} letters, digits, dots, dashes or underscores`;
-/** A label has no slash, because a slash separates it from an owner's name. */
+/** A label cannot have a slash, because a lock owner is stored as `LABEL/OWNER`. */
 const Label = z
   .string({ error: labelError })
   .regex(new RegExp(`^[\\w.-]{1,${limits.maxTokenLabelBytes}}$`), { error: labelError });

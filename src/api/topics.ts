@@ -182,9 +182,9 @@ const topicFigures = {
   /** What the topic keeps now. */
   events: z.int(),
   bytes: z.int(),
-  /** The events since the topic was created. A topic that has vanished begins again at 0. */
+  /** The events published since the topic was created. The count restarts at 0 if the topic disappears. */
   published: z.int(),
-  /** Those of the subscription that is furthest behind. */
+  /** The backlog of the subscription that is furthest behind. */
   ...backlog,
 };
 

@@ -12,18 +12,24 @@ export const nodeLimits = {
   /** Edges of the cycle shown in a deadlock refusal. Must be even. */
   maxShownWaits: 100,
 
-  /** The messages of one push whose last unanswered request a node remembers. */
+  /** For each queue that pushes to an endpoint, the messages whose last unanswered request a node remembers. */
   maxPushTroubled: 10_000,
-  /** The open requests of one node to all endpoints, and the bytes of their bodies. */
+  /** The push requests that one node has open to all endpoints together, and the bytes of their bodies. */
   maxPushRequests: 4_096,
   maxPushBytes: 64 * 1024 * 1024,
-  /** The bytes that a node reads of an endpoint's reply. They must cover a quote that ends in the longest secret. */
+  /**
+   * The bytes that a node reads of a push endpoint's reply. A failure's reason quotes the start of the reply, so the
+   * node must read enough to recognize and mask the longest secret, even if it begins at the end of that quote.
+   */
   maxPushReplyBytes: 16 * 1024,
   /** How long a stopping node waits for its open requests to endpoints, in ms. */
   maxPushStopMs: 2_000,
   /** How long Redis keeps the counters of an empty, unconfigured queue after its last message. */
   idleQueueKeepMs: 86_400_000,
-  /** How long a Redis that has started without data counts as empty, although other programs write to it. */
+  /**
+   * For this long after Redis has started without loading any data, it counts as empty even if it has keys, because
+   * other programs may have written them since.
+   */
   redisRestartMs: 60_000,
 
   /** How long the cache may remember that its origin has no value, in ms. */
@@ -32,7 +38,10 @@ export const nodeLimits = {
   maxFailingKeys: 10_000,
   /** The content type of a cached value, in bytes. */
   maxContentTypeBytes: 256,
-  /** The entries of namespaces whose reads a node remembers, so that it can count an outdated one as a miss. */
+  /**
+   * The recently read entries of cache namespaces that a node remembers. A read counts as a hit at first, and is
+   * recounted as a miss if the client then finds the entry outdated.
+   */
   maxRecentEntryReads: 16_384,
   /** The size of a cache origin file and of a seed file, and the keys in either. */
   maxOriginFileBytes: 16 * 1024 * 1024,
@@ -41,27 +50,42 @@ export const nodeLimits = {
   /** Cached keys that the metrics show as JSON, the most recently used first. */
   maxShownLines: 128,
 
-  /** How long a backup pauses the writes of a healthy cluster, and of one where that was too short, in ms (rule M3). */
+  /**
+   * How long a backup may pause writes to get a consistent snapshot of all groups, in ms (rule M3). The longer pause
+   * applies after attempts with the shorter one have failed.
+   */
   backupPauseMs: 200,
   maxBackupPauseMs: 800,
-  /** How long the leaders may take to confirm a backup's moment, and how long a backup tries to find one, in ms. */
+  /**
+   * How long the leaders may take to confirm a backup's snapshot point, and how long a backup keeps trying to get a
+   * confirmed one, in ms.
+   */
   backupConfirmMs: 2_000,
   maxBackupAttemptsMs: 10_000,
   /** How long a node keeps a snapshot for another node's backup without hearing from that node, in ms. */
   backupKeepMs: 10_000,
-  /** How long a backup waits for the other nodes to say which ledger they hold, and for its own to catch up, in ms. */
+  /**
+   * How long a backup waits for the other nodes to report which ledger they hold, and how long it waits for this node's
+   * ledger to catch up, in ms.
+   */
   backupLedgerMs: 2_000,
   /** How long the removal of a running node waits for another to fetch its ledger entries, in ms. */
   ledgerHandOverMs: 5_000,
   /** The room that the dry run of a recovery sets aside for the new log: its first segment and two spare ones. */
   recoveryLogBytes: 48 * 1024 * 1024,
-  /** How long the fetch of an earlier ledger counts as under way after its last piece, in ms. */
+  /** How long the download of an earlier ledger still counts as running after its last piece has arrived, in ms. */
   pastLedgerSilenceMs: 5_000,
   /** How long the first submits wait for the node to fetch the earlier ledgers, in ms. */
   pastLedgerWaitMs: 3_000,
-  /** How long Redis's promoted primary may be unreachable before sentinels that missed its promotion count, in ms. */
+  /**
+   * A majority of Redis sentinels may name an older primary because they missed a failover. The node follows them only
+   * after the promoted primary has been unreachable for this long, in ms.
+   */
   lostPrimaryMs: 30_000,
-  /** How long a node keeps looking for an unreachable primary that it has left without a failover, in ms. */
+  /**
+   * After switching Redis primaries without a failover, a node checks whether the old one still acts as a second
+   * primary. It stops checking once the old one has been unreachable for this long, in ms.
+   */
   abandonedPrimaryMs: 3_600_000,
   /** Nodes whose audit logs one backup may hold. */
   maxBackupAuditLogs: 64,
@@ -74,23 +98,32 @@ export const nodeLimits = {
   /** Requests that wait at one node to be ordered, or for their result. */
   maxLedgerRequests: 8_192,
 
-  /** The counts of rate limits on one node, in bytes. A count with a short key takes about 250. */
+  /** The memory for rate-limit counters on one node, in bytes. A counter with a short key takes about 250. */
   maxRateLimitBytes: 32 * 1024 * 1024,
-  /** How long a node waits for the decision of a key's home, in ms. */
+  /** How long a node waits for a rate-limit decision from the key's home, the node that keeps its counter, in ms. */
   maxRateLimitWaitMs: 2_000,
 
   /** WebSocket connections per node. */
   maxConnections: 20_000,
-  /** By how many holds, waiters, sessions and remembered results the locks may grow while memory or a disk is short. */
+  /**
+   * The records (holds, waiters, sessions and remembered results) that locks may still add while memory or disk space
+   * is short.
+   */
   reservedLockRecords: 50_000,
-  /** The newest events that a job queue keeps while a disk is short, in bytes. */
+  /** The bytes of its newest events that a job queue keeps while disk space is short. */
   keptEventBytes: 1024 * 1024,
-  /** The file descriptors that waiting HTTP requests leave free, or a quarter of all. WebSockets leave half as many. */
+  /**
+   * The file descriptors that waiting HTTP requests must leave free, but at most a quarter of the process's limit. New
+   * WebSockets must leave half as many free.
+   */
   spareDescriptors: 1_024,
   /** A connection's first frame, in bytes, and the time allowed for it, in ms. */
   maxHelloBytes: 4096,
   helloTimeoutMs: 5_000,
-  /** A frame of several replies, in UTF-16 code units. At three bytes each, it stays under the 1 MiB of many libraries. */
+  /**
+   * A WebSocket frame that batches several replies, in UTF-16 code units. Even at three bytes per unit, it stays under
+   * the 1 MiB that many WebSocket libraries accept.
+   */
   maxReplyFrameLength: 256 * 1024,
   /** Unanswered requests per connection. A tenth is reserved for renewals and releases (rule R9). */
   maxConnectionRequests: 20_000,
@@ -98,21 +131,32 @@ export const nodeLimits = {
   maxHeldBackBytes: 16 * 1024 * 1024,
   maxStallMs: 10_000,
   /**
-   * TCP probes the connection of a push or a backup after this long without traffic, because the NATs of common clouds
-   * forget one after four minutes. Bun drops the connection if ten probes, a second apart, get no answer.
+   * The idle time after which TCP sends keepalive probes on the connection of a push or a backup. The NATs of common
+   * clouds drop a connection that is idle for four minutes. Bun closes the connection if ten probes, a second apart,
+   * get no answer.
    */
   tcpKeepAliveMs: 60_000,
-  /** Former certificates of a client port that keep their connections. Beyond that, the oldest one's clients reconnect. */
+  /**
+   * After a certificate renewal, the client port's old listener stays open for its existing connections. If there are
+   * more old listeners than this, the oldest is closed and its clients must reconnect.
+   */
   maxRetiredListeners: 8,
 
-  /** The least memory budget under which a node works under load, and the size below which its cache does not give way. */
+  /** The smallest memory budget with which a node works under load. A smaller one causes a warning. */
   minMemoryBytes: 256 * 1024 * 1024,
-  /** The disk space that a node keeps for the log of a drain, beside the space for its next checkpoints (rule D12). */
+  /**
+   * The disk space that a node reserves for the log entries that consumers write while they drain a backlog. It comes
+   * on top of the space for the node's next checkpoints (rule D12).
+   */
   drainReserveBytes: 128 * 1024 * 1024,
+  /** The size below which memory pressure does not shrink the cache. */
   minCacheBytes: 4 * 1024 * 1024,
   /** A request of at most this many bytes does not wait behind large ones for memory. */
   smallRequestBytes: 4096,
-  /** How long an HTTP request waits for memory, and how long a connection is slowed without a break, in ms. */
+  /**
+   * How long an HTTP request waits for memory, and how long a node may hold back a WebSocket's requests at a time to
+   * slow the client down, in ms.
+   */
   maxIntakeWaitMs: 5_000,
   maxPauseMs: 2_000,
   /** A body that has been arriving for this long is refused if another request needs its memory, in ms. */
@@ -120,17 +164,24 @@ export const nodeLimits = {
 
   /** Operations that one node has proposed and not yet seen applied. */
   maxOutstandingOperations: 16_384,
-  /** Requests of one node that wait for a lock to change. Its idle workers and its listeners of jobs each have as many. */
+  /**
+   * Requests on one node that wait for a lock to change. The same limit applies separately to idle job workers and to
+   * job listeners.
+   */
   maxObservers: 10_000,
   /** Requests of one node that search jobs or messages. They take turns. */
   maxSearches: 256,
-  /** How long one such request goes on, in ms. Its reply then says where to continue. */
+  /** How long one search request runs, in ms. Its reply then has a cursor from which to continue. */
   maxSearchMs: 1_000,
   /** Concurrent requests per node, including waiting ones. */
   maxPendingRequests: 150_000,
   /** One proposal, in bytes. */
   maxProposalBytes: 2304 * 1024,
-  /** How long a leader may be silent before a node takes back a forwarded write that is late, or could become so, in ms. */
+  /**
+   * How long a leader may be silent before a node takes back a write that it has forwarded there, in ms. The shorter
+   * time applies if the write is already late, which means that its client may have moved on. The longer one applies to
+   * a write that could still become late.
+   */
   recallSilenceMs: 250,
   maxRecallSilenceMs: 750,
   /** Log entries that a group keeps in memory, in bytes; older ones are read back from the log. */
@@ -144,62 +195,78 @@ export const nodeLimits = {
   /** Snapshots are taken at multiples of this many entries, and whenever this many bytes follow the previous one. */
   snapshotEveryEntries: 100_000,
   snapshotEveryBytes: 32 * 1024 * 1024,
-  /** A state of this many records takes half as many snapshots, and one of twice as many a quarter. */
+  /** A group with this many records takes snapshots half as often, and one with twice as many a quarter as often. */
   largeStateRecords: 50_000,
   /**
-   * The changes of state, in all groups of a node together, after which it asks for a snapshot (rule D11). A new process
-   * replays them in a few seconds of processor time. From twice as many that no snapshot covers, it slows the writers down.
+   * The state changes, summed over a node's groups, after which the node requests a snapshot (rule D11). A restart
+   * replays that many in a few seconds of processor time. Once twice as many are not covered by a snapshot, the node
+   * slows writers down.
    */
   maxReplayWork: 500_000,
-  /** The longest that a node holds writes back at a time for another's snapshot, in ms. */
+  /** The longest single pause of writes that a node makes so that another node can finish a snapshot, in ms. */
   maxWritePauseMs: 1_500,
   /** The segments of the log that a group may keep on disk before the node asks for its snapshot. */
   maxHeldSegments: 32,
-  /** The largest state, apart from jobs, that the loop encodes itself (rule D10). */
+  /** The largest state, not counting jobs, whose snapshot is encoded directly on the event loop (rule D10). */
   maxCaptureRecords: 3_000,
   maxCaptureBytes: 8 * 1024 * 1024,
-  /** The time between two replicas' starts of the same snapshot. */
+  /** Replicas build the same snapshot one after another. This is the longest time between two starts, in ms. */
   maxSnapshotSlotMs: 3_000,
   /** Bytes buffered for one peer before frames to it are dropped. */
   maxPeerBufferBytes: 32 * 1024 * 1024,
   /** One handshake frame, in bytes. Bounds the memory that an unidentified connection can use. */
   maxHandshakeBytes: 4096,
-  /** Incoming peer connections that are still handshaking. A further one displaces one of the busiest address. */
+  /**
+   * Incoming peer connections that are still handshaking. At the limit, a new one evicts a connection of the address
+   * that has the most.
+   */
   maxPendingHandshakes: 64,
   /** Bytes that an incoming peer connection may send before its certificate is verified. */
   maxTlsHandshakeBytes: 32 * 1024,
-  /** Addresses that the peer port remembers as those of peers. Any other address is a stranger's. */
+  /** Addresses that the peer port remembers as belonging to peers. The limits below call any other a stranger. */
   maxFamiliarAddresses: 64,
   /** TLS handshakes per second on the peer port, from one stranger and from all strangers. */
   maxTlsHandshakesPerStranger: 8,
   maxStrangerTlsHandshakes: 64,
-  /** Pairs of reason and peer whose refusals have their own back-off in the log. Further peers share one per reason. */
+  /**
+   * Logging of refused peer connections backs off separately for this many pairs of reason and peer. Further peers
+   * share one back-off per reason.
+   */
   maxLoggedRefusals: 32,
-  /** Log sync durations kept for the median that nodes compare. */
+  /** The recent durations of log syncs that a node keeps. Nodes compare their medians to detect a slow disk. */
   maxSyncSamples: 64,
   /** Requests that a node is passing on to other members because of `Mufakat-Relay-To`. */
   maxRelayedRequests: 32,
   /** How long a node waits for the answer to a relayed read. */
   maxRelayedReadMs: 8_000,
-  /** How long it waits for a relayed change of the validators, whose own timeout is 20 s. */
+  /** How long a node waits for a relayed change of the ledger's validators. That operation times out after 20 s. */
   maxRelayedChangeMs: 21_000,
   /** Replicas that a node connects to: members of its configurations, and nodes that may have joined since. */
   maxKnownReplicas: 28,
   /** Requests with an unknown token that wait for a read barrier. */
   maxTokenLookups: 1000,
-  /** The bodies that are arriving under one SQS key id before their signatures can be checked, in bytes. */
+  /**
+   * The bytes of request bodies that may be arriving for one SQS access key id. A signature covers the body, so these
+   * requests are not authenticated yet.
+   */
   maxUnverifiedBytes: 64 * 1024 * 1024,
   /** How far the time of an SQS signature may be from the node's, in ms. */
   maxSignatureAgeMs: 900_000,
-  /** Such requests per second from one address, and its requests for the dashboard or API pages without a token. */
+  /**
+   * Per address and second: requests with an unknown token, and requests without a token for the dashboard or the API
+   * pages.
+   */
   maxAddressLookups: 50,
   maxAddressPageRequests: 50,
-  /** Addresses that each of these rates tells apart in one second. */
+  /** The addresses that the two per-address rates count separately in a second. Further addresses share one counter. */
   maxRatedAddresses: 1_024,
   /** HTTP sockets that stay open after a request without a valid token, per address and in all. */
   maxAddressSockets: 64,
   maxTokenlessSockets: 1_024,
-  /** Connections whose required token is not accepted yet. A further one displaces one of the busiest address. */
+  /**
+   * WebSockets that need a token and have not had one accepted yet. At the limit, a new one evicts a connection of the
+   * address that has the most.
+   */
   maxGreetingConnections: 512,
   /** How long a node trusts its tokens without contact with a leader. */
   maxTokenStalenessMs: 10_000,
@@ -224,7 +291,7 @@ export const nodeLimits = {
   maxAuditFiles: 32,
   /** Audit events that wait in memory while the log cannot be written. */
   maxPendingAuditEvents: 1_024,
-  /** Separate sums in one minute's denials. */
+  /** The audit log sums up each minute's denials by token, address, operation and reason. This limits those sums. */
   maxAuditDenialSums: 16,
   /** Findings that `audit verify` lists. */
   maxAuditFindings: 100,

@@ -8,7 +8,7 @@ import { CacheData, CacheKey, CacheTtl, entryFields, writtenFields } from "./fie
 const tokenError = "must be the fill_token of a reply";
 const FillToken = z.string({ error: tokenError }).regex(/^[\w-]{1,64}$/, { error: tokenError });
 const idError = "must be the fill_id of a reply";
-/** Names a running fill. It cannot be used as a token. */
+/** Identifies a fill in progress. Unlike the fill token, it does not allow a client to complete that fill. */
 const FillId = z.string({ error: idError }).regex(/^[\w-]{1,64}$/, { error: idError });
 const defaultLeaseMs = 10_000;
 /** How long the token stays valid without an extension. */
@@ -67,7 +67,7 @@ export const cancelFill = operation({
   name: "cache.cancelFill",
   summary: "Give up a fill token, so that another client can load the value.",
   input: z.strictObject({ key: CacheKey, fill_token: FillToken }),
-  /** `absent`: the token was already void. */
+  /** `absent`: the token was no longer valid. */
   output: z.strictObject({ status: z.enum(["cancelled", "absent"]), key: z.string() }),
   errors: fillErrors,
   access: { role: "writer", scope: "cache", names: ({ key }) => [key], spared: true },

@@ -56,7 +56,9 @@ export const pollRecalls = operation({
     refresh: z.array(CacheKey).max(limits.maxRecalls).readonly().optional(),
   }),
   output: z.strictObject({
-    /** The client's client id. If it differs from the request's, the client must drop all copies from this node. */
+    /**
+     * The client's id on this node. If it differs from the request's, the client must drop all copies from this node.
+     */
     borrower: z.int(),
     /** The client must drop these keys before it uses the lease. */
     recalled: z.array(z.string()).readonly(),
@@ -64,11 +66,14 @@ export const pollRecalls = operation({
     /** The length of the lease, counted from when the request was sent. 0 leaves the current lease unchanged. */
     lease_ms: z.int(),
     /**
-     * If positive, the client gets neither a tracked copy nor a lease for this long. That happens if the client was slow, the
-     * node is stopping, or the feature level is below 13.
+     * If positive, the client gets neither a tracked copy nor a lease for this long. That happens if the client was
+     * slow, the node is stopping, or the feature level is below 13.
      */
     barred_ms: z.int(),
-    /** New values for `refresh`, which the client may keep after it has dropped `recalled`. A TTL counts like the lease. */
+    /**
+     * New values for the keys in `refresh`. The client may keep them after it has dropped `recalled`. Like the lease,
+     * their TTL counts from when the request was sent.
+     */
     refreshed: z
       .array(z.strictObject({ key: z.string(), data: AnyJson, version, expires_in_ms }))
       .readonly()

@@ -1,5 +1,5 @@
-// BullMQ passes on whatever a JavaScript caller gives it: `null`, fractions, numeric text, `NaN` and `Infinity`.
-// A value with an evident meaning has that meaning, whatever it does on Redis.
+// BullMQ passes on whatever a JavaScript caller gives it: `null`, fractions, numeric text, `NaN` and `Infinity`. If the
+// intent of such a value is obvious, these functions follow it, even where BullMQ on Redis behaves differently.
 import { MAX_MS } from "../../core/jobs/fields.ts";
 
 /** Rounds down to an integer in 0…`max`. A value that is not a number becomes 0. */
@@ -8,8 +8,8 @@ export function toNonNegativeInteger(value: unknown, max = MAX_MS): number {
 }
 
 /**
- * Reads a number, numeric text or an object such as a date library's duration. Unlike `Number`, it does not take `null`,
- * `false` or "" for 0, or a Date for a duration.
+ * Reads a number, numeric text or an object such as a date library's duration. Unlike `Number`, it does not take
+ * `null`, `false` or "" for 0, or a Date for a duration.
  */
 export function toNumber(value: unknown): number | undefined {
   const plain: unknown = typeof value === "object" && !(value instanceof Date) ? value?.valueOf?.() : value;
@@ -32,7 +32,7 @@ export function toCount(value: unknown): number | undefined {
   return Number(value) < 0 ? undefined : toIntegerIfSet(value);
 }
 
-/** The first count that reaches a limit which BullMQ compares itself. With 2.5 attempts, it makes three. */
+/** Rounds up a limit that BullMQ compares with a counter in its own code. With 2.5 attempts, BullMQ makes three. */
 export function toThreshold(value: unknown): number | undefined {
   return toIntegerIfSet(Math.ceil(toNumber(value) ?? NaN));
 }

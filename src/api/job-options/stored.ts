@@ -23,7 +23,10 @@ export interface StoredOptions {
 export type Rule = { count?: unknown; age?: unknown; limit?: unknown };
 type Kept = Pick<CommandOf<"finish">, "keepCount" | "keepMs" | "keepLimit">;
 
-/** Redis drops an option that is `null`, which BullMQ would take for 0. Jobs of 0.3.0 may have such options. */
+/**
+ * Parses job options and drops those that are `null`, as BullMQ on Redis does, because BullMQ would read `null` as 0.
+ * Jobs that release 0.3.0 stored may have such options.
+ */
 export function parseOptions(json: string): unknown {
   return JSON.parse(json, json.includes(":null") ? (_, value: unknown) => value ?? undefined : undefined);
 }
@@ -34,7 +37,7 @@ export function toPriority(value: number | undefined): number {
 
 export function toRateLimit(limiter: Limiter | undefined): RateLimit | undefined {
   const max = toLimit(limiter?.max);
-  // A window opens with its first job, so a `max` of 0 admits one.
+  // The job that opens a rate window always runs, so a `max` of 0 behaves like 1.
   return max === undefined
     ? undefined
     : { max: max || 1, durationMs: toNonNegativeInteger(Math.abs(limiter?.duration ?? 0)) };
@@ -42,7 +45,7 @@ export function toRateLimit(limiter: Limiter | undefined): RateLimit | undefined
 
 export function toGroupLimits(group: Group | undefined): GroupLimits | undefined {
   const concurrency = toLimit(Number(group?.concurrency)) || undefined;
-  // Groups do not exist on Redis. For their limits, 0 is no limit.
+  // BullMQ on Redis has no groups, so there is no behaviour to match. A group limit of 0 means no limit.
   const rate = group?.limit?.max
     ? toRateLimit({ ...group.limit, max: toNonNegativeInteger(group.limit.max) })
     : undefined;
@@ -53,7 +56,10 @@ export function toJobGroup({ group }: StoredOptions): NewJob["group"] {
   return group ? { id: String(group.id ?? ""), limits: toGroupLimits(group) } : undefined;
 }
 
-/** Whether the value is text such as "false". Numeric text, even "0", removes the job, as on Redis. */
+/**
+ * Whether a retention option is text that means "do not remove", such as "false". Numeric text, even "0", removes the
+ * job, as on Redis.
+ */
 export function saysNo(retention: unknown): boolean {
   return (
     typeof retention === "string" &&

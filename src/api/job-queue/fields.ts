@@ -60,14 +60,17 @@ const Retention = z.union(
   { error: retentionError },
 );
 
-/** The options that a job and a scheduler's jobs have alike. */
+/** The options that single jobs and job schedulers have in common. */
 export const jobOptionInputs = {
   name: text(limits.maxNameBytes).default("job"),
   /** As in BullMQ, jobs without a priority run first, then those with 1, 2 and so on. */
   priority: integer(0, MAX_PRIORITY).default(0),
   /** How often the job runs at most, including the first time. */
   attempts: PositiveCount.default(1),
-  /** The wait before the next attempt. `exponential` doubles it each time, and `jitter` shortens it by up to that fraction. */
+  /**
+   * The wait before the next attempt. `exponential` doubles it each time, and `jitter` shortens it by up to that
+   * fraction.
+   */
   backoff: z
     .strictObject(
       {
@@ -91,14 +94,14 @@ export const jobOptionInputs = {
 };
 export type JobOptionInput = z.output<z.ZodObject<typeof jobOptionInputs>>;
 
-/** While a job with this `id` is unfinished, or for `ttl`, another one is not added. */
+/** A job is not added while another with this deduplication `id` is unfinished, or, with `ttl`, for that long. */
 export const Deduplication = z.strictObject(
   {
     id: JobId,
     ttl: duration(1, limits.maxJobDelayMs).optional(),
     /** Each duplicate restarts the `ttl`. */
     extend: Switch.optional(),
-    /** A duplicate replaces the job while that is delayed. */
+    /** A duplicate replaces the existing job if that job is still delayed. */
     replace: Switch.optional(),
   },
   { error: 'must be an object such as {"id": "sync-7"}' },
@@ -117,16 +120,16 @@ export const shownJob = {
   stack: z.array(z.string()).readonly().optional(),
   progress: z.unknown().optional(),
   priority: z.int(),
-  /** How often it runs at most, and how many runs have ended. */
+  /** The maximum number of attempts, and the number that have ended. */
   attempts: z.int(),
   attempts_made: z.int(),
-  /** How often its worker has fallen silent. */
+  /** How often the job has stalled, which means that its worker stopped renewing the job's lock. */
   stalls: z.int(),
   group: z.string().optional(),
   deduplication_id: z.string().optional(),
   scheduler: z.string().optional(),
   parent: z.strictObject({ queue: z.string(), id: z.string() }).optional(),
-  /** The name of the last worker that had one. */
+  /** The name of the last named worker that took the job. */
   worker: z.string().optional(),
   added_at_ms: z.int(),
   /** Only a delayed job has it. */
@@ -160,7 +163,7 @@ export const jobRead = {
   returnsPayload: true,
 } as const;
 
-/** Likewise for an application's everyday changes. Their input has `numbered`. */
+/** What the declarations of an application's everyday writes have in common. Their input must include `numbered`. */
 export const jobChange = {
   errors: numberedErrors,
   access: { role: "writer", scope: "jobs", names },

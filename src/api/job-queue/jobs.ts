@@ -96,7 +96,7 @@ export const getJob = operation({
       state: z.enum(["completed", "failed"]),
       result: shownJob.result,
       reason: shownJob.reason,
-      /** Only the job's outcome is left. */
+      /** The job has been removed, so the reply has only its outcome. */
       removed: z.literal(true),
     }),
   ]),
@@ -120,7 +120,7 @@ export const setJobData = operation({
   payload: { whole: "data" },
 });
 
-/** Without it, a job that has used up its attempts gets one more. */
+/** Without `reset_attempts`, a retried job that has used up its attempts gets just one more. */
 export const resetAttempts = { reset_attempts: Switch.default(false) };
 
 export const retryJob = operation({
@@ -185,7 +185,7 @@ export const listJobChildren = operation({
   summary: "List the children of a job in a flow, with their results.",
   input: z.strictObject({
     ...oneJob,
-    /** A child is `processed` once it has completed, and `ignored` if it has failed without harm to its parent. */
+    /** A child is `processed` once it has completed, and `ignored` if it has failed without failing its parent. */
     kind: z.enum(CHILD_KINDS, { error: `must be one of ${CHILD_KINDS.join(", ")}` }).default("processed"),
     ...page,
   }),

@@ -66,7 +66,7 @@ export const listJobSchedulers = operation({
           name: z.string(),
           data: z.unknown(),
           cron: z.string().optional(),
-          /** Without it, a pattern follows the time zone of the process that takes each job. */
+          /** Without a zone, the cron pattern is read in the time zone of the worker process that takes each job. */
           zone: z.string().optional(),
           every_ms: z.int().optional(),
           limit: z.int().optional(),

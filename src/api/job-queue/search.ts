@@ -37,7 +37,7 @@ const Cursor = z
     }
   });
 
-/** The time of a job is when it finished, or else when it was added. */
+/** `since_ms` and `until_ms` compare with the time when a job finished, or, if it is unfinished, when it was added. */
 const conditions = { id: JobId.optional(), name: text(limits.maxSearchTextBytes).optional(), ...filterInputs };
 const search = { queue: JobQueueName, state: JobStateName.optional(), ...conditions, after: Cursor.optional() };
 export type JobSearchInput = z.output<z.ZodObject<typeof search>>;
@@ -78,7 +78,7 @@ export const groupJobErrors = operation({
   payload: { member: "value" },
 });
 
-/** Counts the matches, and changes nothing. */
+/** With `dry_run`, a bulk action counts the matches and changes nothing. */
 const bulkInputs = { dry_run: Switch.default(false), ...numbered };
 
 const bulk = {
@@ -124,7 +124,7 @@ export const removeMatchingJobs = operation({
   summary:
     "Remove all matching jobs: with an error but no state, only failed ones. A job that is added or changes its state after the first request is left alone.",
   input: z
-    // Without `all`, a variable that is not set could turn the removal of one job into that of a whole state.
+    // `all` must be explicit. Otherwise a script with an unset id variable would remove every job in a state.
     .strictObject({ ...search, all: Switch.default(false), ...bulkInputs })
     .superRefine(checkFilter)
     .refine((input) => hasCondition(input) || (input.all && input.state !== undefined), {

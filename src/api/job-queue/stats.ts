@@ -19,9 +19,11 @@ export const jobQueueStatistics = operation({
     rate_limit: z.strictObject({ max: z.int(), duration_ms: z.int() }).optional(),
     /** The time until `rate_limit` lets the next job start, or 0. */
     rate_limited_ms: z.int(),
-    /** `name` is empty for an unnamed worker. `client` names its process, or is `http` for one that uses these routes. */
+    /**
+     * `name` is empty for an unnamed worker. `client` names its process, or is `http` for one that uses these routes.
+     */
     workers: z.array(z.strictObject({ name: z.string(), client: z.string() })).readonly(),
-    /** Includes the workers for which the list has no room. */
+    /** The number of all workers, including those that did not fit into `workers`. */
     worker_count: z.int(),
   }),
 });

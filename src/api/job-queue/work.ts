@@ -45,13 +45,13 @@ export const claimJobs = operation({
     queue: z.string(),
     jobs: z.array(z.strictObject({ ...shownJob, token: z.string() })).readonly(),
     visibility_ms: z.int(),
-    /** What the worker should log, such as a scheduler that cannot go on. */
+    /** Warnings for the worker to log, for example about a scheduler that cannot add its next job. */
     warnings: z.array(z.string()).readonly().optional(),
   }),
   returnsPayload: true,
 });
 
-/** In BullMQ's commands, the token "0" overrides any lock. */
+/** The token "0" is refused, because in BullMQ's commands it overrides any worker's lock on the job. */
 const Token = text(limits.maxJobIdBytes).refine((token) => token !== "0", {
   error: "must be the token from the job's claim",
 });
@@ -83,7 +83,7 @@ export const failJob = operation({
     ...heldJob,
     reason: z.string({ error: "must be text" }).default("The worker gave no reason."),
     stack: z.string({ error: "must be text" }).optional(),
-    /** `false` fails the job for good. That is the default if it was cancelled. */
+    /** `false` fails the job without further attempts. That is the default for a cancelled job. */
     retry: Switch.optional(),
     /** Replaces the job's backoff for this attempt. */
     delay: JobDelay.optional(),
@@ -108,7 +108,7 @@ export const extendJob = operation({
     progress: AnyJson.optional(),
   }),
   output: MovedJob.extend({
-    /** If so, stop the work and fail the job. */
+    /** If true, the worker should stop its work and fail the job. */
     cancelled: z.boolean(),
     /** The reason of the cancellation. */
     reason: z.string().optional(),

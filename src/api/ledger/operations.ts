@@ -17,7 +17,7 @@ import {
 
 const Sequence = integer(1, Number.MAX_SAFE_INTEGER);
 const Count = z.int().min(0);
-/** A change of validators has only one form, which begins like this (rule P6). */
+/** The prefix of every ledger entry that changes the validators. Such an entry has one canonical encoding (rule P6). */
 const CHANGE_START = new TextEncoder().encode('{"replaces_validator_set":');
 /** An entry's result with the certificate that proves it. */
 const certified = {
@@ -147,7 +147,7 @@ export const proveEntry = operation({
   input: z.strictObject({ sequence: Sequence }),
   output: z.strictObject({
     sequence: z.int(),
-    /** Null if no stable checkpoint covers the entry yet; a later executed statement then proves it. */
+    /** Null if no stable checkpoint covers the entry yet. The signed outcome of a later batch then proves it. */
     checkpoint: z.int().nullable(),
     certificate: Certificate,
   }),
@@ -226,12 +226,12 @@ export const changeValidators = operation({
   name: "ledger.changeValidators",
   summary: "Replace the validators by a set that the operator's key has signed.",
   input: z.strictObject({
-    /** The number of the present set, so that the change takes effect only once. */
+    /** The number of the current set, so that the change takes effect only once. */
     replaces_validator_set: Sequence,
     /** The whole next set. */
     validators: ValidatorList,
     timestamp: Sequence,
-    /** The operator signs the first two fields as a client signs an entry. */
+    /** The operator's signature over the first two fields, made in the same way as a client's signature of an entry. */
     signature: SignatureText,
   }),
   output: z.strictObject({ status: z.literal("changed"), validator_set: z.int(), sequence: z.int() }),
@@ -249,7 +249,9 @@ export const listEvidence = operation({
   output: z.strictObject({
     cluster_id: z.string(),
     evidence: z.array(EvidenceText).readonly(),
-    /** Leads to the validator sets that the evidence names. */
+    /**
+     * The changes of validators that a verifier needs to derive, from the genesis, the sets that the evidence names.
+     */
     changes: ChangesText.optional(),
   }),
   errors: ["no_ledger"],

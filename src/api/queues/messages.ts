@@ -167,7 +167,7 @@ export const subscribe = operation({
   summary: "Acknowledge a worker's finished messages and receive up to `credit` more, in one step.",
   input: z.strictObject({
     queue: QueueName,
-    /** Random, one per worker. */
+    /** A random id that identifies the worker. */
     subscription: integer(1, Number.MAX_SAFE_INTEGER),
     /** The worker raises it when it may have missed a reply. */
     epoch: integer(1, Number.MAX_SAFE_INTEGER),
@@ -176,14 +176,22 @@ export const subscribe = operation({
     wait: ReceiveWait.default(0),
     visibility: Visibility.optional(),
     ack_tokens: Tokens.optional(),
-    /** Makes the request a resume: deliveries of lower epochs that are not listed return to the queue (rule U4). */
+    /**
+     * The deliveries that the worker still holds. If this is given, the worker is resuming, and its deliveries from
+     * lower epochs that are not listed return to the queue (rule U4).
+     */
     held: Tokens.optional(),
     ...withFailures,
-    /** The worker's report: send it with the first request, and then every few seconds. Ignored below feature level 9. */
+    /**
+     * The worker's report: send it with the first request, and then every few seconds. Ignored below feature level 9.
+     */
     worker: z
       .strictObject({
         name: text(limits.maxClientNameBytes),
-        /** The most messages that the worker holds at once. Above 1, the queue isolates suspects (rule U5). */
+        /**
+         * The most messages that the worker holds at once. If this is above 1, a message that is suspected of crashing
+         * workers is delivered on its own, so that it cannot take others down with it (rule U5).
+         */
         capacity: integer(1, limits.maxWorkerMessages),
         /** The queue lists a stopping worker only while it holds messages. */
         stopping: Switch.default(false),

@@ -6,7 +6,7 @@ import { duration, integer } from "../names.ts";
 import { operation } from "../operation.ts";
 import { confirmed, numbered, numberedErrors, QueueName, readErrors } from "./fields.ts";
 
-// No message here may quote its value, because each of these fields can hold a secret.
+// The error messages in this file must not quote the input, because each of these fields can hold a secret.
 
 const urlError = `must be an http or https URL of at most ${limits.maxPushUrlBytes} bytes`;
 const Url = z.string({ error: urlError }).transform((value, context) => {
@@ -18,13 +18,13 @@ const Url = z.string({ error: urlError }).transform((value, context) => {
 });
 
 const secretError = `must be ${SECRET_FORM}`;
-/** A file's line end is removed. */
+/** Trimmed, because a secret that was read from a file usually ends in a newline. */
 const Secret = z
   .string({ error: secretError })
   .transform((value) => value.trim())
   .refine((value) => decodeSecret(value) !== undefined, { error: secretError });
 
-/** The headers that frame or sign the request. */
+/** The headers that the node sets itself to frame or sign the request. A user cannot set them. */
 const OWN_HEADER =
   /^(host|connection|keep-alive|upgrade|expect|te|trailer|transfer-encoding|accept-encoding|traceparent|(content|webhook|mufakat)-.*)$/;
 
@@ -53,8 +53,8 @@ function faultOf(headers: readonly { readonly name: string; readonly value: stri
 }
 
 /**
- * `throttled`: the endpoint has asked for a pause. `down`: the cluster probes it with one message at a time. `failing`: its
- * last three answers were failures.
+ * `throttled`: the endpoint has asked for a pause. `down`: the cluster probes the endpoint with one message at a time.
+ * `failing`: the endpoint's last three answers were failures.
  */
 export const PushState = z.enum(["working", "throttled", "down", "failing"]);
 
@@ -74,7 +74,7 @@ export const setPush = operation({
   input: z.strictObject({
     queue: QueueName,
     url: Url,
-    /** Signs the requests as Standard Webhooks says. */
+    /** The key for signing the requests, according to the Standard Webhooks specification. */
     secret: Secret,
     /** Adds a second signature during a rotation. */
     previous_secret: Secret.optional(),
@@ -83,13 +83,16 @@ export const setPush = operation({
     concurrency: integer(1, limits.maxPushConcurrency).default(10),
     /** How long the endpoint may take to answer. */
     request_timeout: duration(limits.minPushTimeoutMs, limits.maxPushTimeoutMs).default(30_000),
-    /** The count of misses beyond which they are failures. One that took 10 s counts twice. By default, 7 for timeouts and 20 for the other kinds. */
+    /**
+     * How many unanswered requests ("misses") a message may have before further ones count as failed deliveries. A miss
+     * that took 10 s counts twice. The default is 7 for timeouts, and 20 for the other kinds.
+     */
     free_misses: integer(0, limits.maxFreeMisses).optional(),
     ...numbered,
   }),
   output: z.strictObject({ status: z.enum(["changed", "unchanged"]), ...confirmed, ...shown }),
   errors: ["push_not_allowed", ...numberedErrors],
-  // A push outlasts the token that set it, and sends the queue's data elsewhere.
+  // This needs an operator, because a push sends the queue's data elsewhere and outlives the token that set it.
   access: { role: "operator", ...access },
   retry: "request_id",
   overwrites: true,

@@ -39,7 +39,10 @@ const Cursor = z.string({ error: cursorError }).transform((text, context): Searc
   return z.NEVER;
 });
 
-/** The time of a message is its `dead_at_ms`, or else that of its publish. The data of an SQS message is its body. */
+/**
+ * `since_ms` and `until_ms` compare with a message's `dead_at_ms`, or else with its publish time. For an SQS message,
+ * the conditions on data apply to its body.
+ */
 const search = {
   queue: QueueName,
   ...filterInputs,
@@ -132,7 +135,7 @@ export const dropMatches = operation({
   input: z
     .strictObject({
       ...change,
-      /** Without it, an error selects dead letters, and other conditions all three states. */
+      /** Without a state, a filter by error selects only dead letters. Other filters select all three states. */
       state: z.enum(["ready", "delayed", "dead"], { error: 'must be "ready", "delayed" or "dead"' }).optional(),
       /** With a `state`, it allows a drop without any other condition. */
       all: Switch.default(false),

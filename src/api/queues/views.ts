@@ -79,7 +79,7 @@ export const listWorkers = operation({
           in_flight: z.int(),
           /** The most messages that it holds at once. */
           capacity: z.int(),
-          /** It takes no more messages. */
+          /** The worker is stopping, and takes no more messages. */
           stopping: z.boolean(),
           /** The time since its last report. */
           last_seen_ms: z.int(),
@@ -113,7 +113,7 @@ export const listQueues = operation({
     durability: Durability,
   }),
   errors: readErrors,
-  // The reply is limited to the granted names instead.
+  // The request names no queue to check. Instead, the reply leaves out the queues that the token may not see.
   access: { role: "reader", scope: "queues", names: () => [] },
   retry: "read",
   audit: false,
@@ -121,7 +121,9 @@ export const listQueues = operation({
 
 const page = {
   queue: QueueName,
-  /** The `next` of the previous page, or a message's id. Dead letters restart at the oldest if that position is gone. */
+  /**
+   * The `next` of the previous page, or a message's id. Dead letters restart at the oldest if that position is gone.
+   */
   after: MessageId.optional(),
   limit: Page.default(DEFAULT_PAGE),
 };

@@ -36,13 +36,16 @@ function queuesOf({ queue, attributes, destination, sources = [] }: Named): stri
   );
 }
 
-/** The actions that could undo a later one (rule Q5). */
+/** The actions that are refused if they are late, because they could overwrite a newer write (rule Q5). */
 const OVERWRITING =
   /^(CreateQueue|DeleteQueue|PurgeQueue|SetQueueAttributes|TagQueue|UntagQueue|ChangeMessage.*|StartMessageMoveTask)$/;
 
 const Reply = z.custom<object>();
 
-/** @param isSettlement it ends or extends a delivery, which neither a rate limit nor a busy node refuses (rule R9) */
+/**
+ * @param isSettlement whether the action ends or extends a delivery. Neither a rate limit nor a busy node refuses such
+ * an action (rule R9).
+ */
 function action<Input extends z.ZodType>(
   name: string,
   role: RankedRole,
@@ -107,7 +110,8 @@ const Receiving = onQueue({
   MaxNumberOfMessages: between(1, limits.maxSqsBatchEntries).default(1),
   VisibilityTimeout: between(0, MAX_VISIBILITY_SECONDS).optional(),
   WaitTimeSeconds: between(0, MAX_WAIT_SECONDS).optional(),
-  // `wait` is what the dispatcher must allow for, in ms. The queue's own default is not known yet.
+  // `wait` tells the dispatcher how long the request may take, in ms. The queue's own default is not known here, so the
+  // maximum is assumed.
 }).transform((input) => Object.assign(input, { wait: (input.WaitTimeSeconds ?? MAX_WAIT_SECONDS) * 1000 }));
 
 const MAX_MOVES_PER_SECOND = 500;
@@ -169,20 +173,22 @@ export const actions = {
   },
 };
 
-/** A step of StartMessageMoveTask, which has already counted towards the token's rate. */
+/**
+ * An internal step of StartMessageMoveTask. It is exempt from the token's rate, because the task has already counted.
+ */
 export const returnToSources = action("ReturnToSources", "writer", z.object({ sources: z.array(z.string()) }), true);
 
-/** Stands for every other target, so that its refusal comes after the check of the credentials. */
+/** Stands for every unsupported action, so that the credentials are checked before the action is refused. */
 export const otherAction = action("Other", "reader", z.object({}));
 
-/** A step of CreateQueue and SetQueueAttributes. It drops messages, so it needs the role of a purge. */
+/** An internal step of CreateQueue and SetQueueAttributes. It drops messages, so it needs the same role as a purge. */
 export const shortenRetention = action(
   "ShortenRetention",
   "operator",
   z.object({ queue: z.string(), seconds: z.int() }),
 );
 
-/** It is no action of SQS, so a key id and a secret cannot call it. */
+/** This is not an SQS action, so a client that has only an access key id and its secret cannot call it. */
 export const readCredentials = operation({
   name: "sqs.credentials",
   summary: "Get the access key id and the secret with which SQS clients act as the request's token.",

@@ -6,7 +6,7 @@ import { invalidValue, REQUIRED, sqsError } from "./errors.ts";
 
 // The ranges in these files are those of the SQS API reference.
 
-/** Stands for the account in every URL and ARN. */
+/** The AWS account id in every queue URL and ARN. */
 export const ACCOUNT = "000000000000";
 export const MAX_WAIT_SECONDS = 20;
 export const MAX_DELAY_SECONDS = 900;
@@ -27,7 +27,7 @@ export function between(min: number, max: number): z.ZodInt {
   return z.int(error).min(min, error).max(max, error);
 }
 
-/** A record of Zod would drop the key `__proto__`, which is a valid name. */
+/** Not `z.record`, which would drop the key `__proto__`. That is a valid name in SQS. */
 export const AnyMap = z.custom<Record<string, unknown>>(isObject, expecting("a map"));
 export const TextMap = z.custom<Record<string, string>>(
   (map) => isObject(map) && Object.values(map).every((value) => typeof value === "string"),

@@ -20,7 +20,7 @@ function oneOf<const Value extends string>(...values: [Value, ...Value[]]) {
 
 const Truth = z.stringbool({ truthy: ["true"], falsy: ["false"], error: "must be true or false" });
 
-/** Gives the queue's name, because neither the region nor the account separates queues. */
+/** Reduces an ARN to the queue's name. The region and account are ignored, because all queues share one namespace. */
 export const Arn = z
   .string({ error: "must be the ARN of a queue" })
   .transform((arn) => /^arn:[^:]+:sqs:[^:]*:[^:]*:(.+)$/.exec(arn)?.[1] ?? "")
@@ -118,14 +118,17 @@ export function parseChanges(queue: string, given: Readonly<Record<string, strin
   const { FifoQueue } = given;
   if (FifoQueue === undefined || Truth.safeParse(FifoQueue).data === isFifo(queue))
     return parseAttributes(queue, given);
-  // For SQS, a standard queue has no such attribute.
+  // SQS treats `FifoQueue` as an unknown attribute on a standard queue, so the error type differs.
   const type = isFifo(queue) ? "InvalidAttributeValue" : "InvalidAttributeName";
   throw sqsError(type, "FifoQueue: cannot change; create another queue");
 }
 
 const POLICIES = ["RedrivePolicy", "RedriveAllowPolicy"] as const;
 
-/** The policies with their whole ARNs and empty fields. Terraform waits until it reads back what it has set. */
+/**
+ * The policies exactly as the client set them, with whole ARNs and empty fields. They are kept because Terraform polls
+ * until it reads back what it has set.
+ */
 export type GivenPolicies = { readonly [Name in (typeof POLICIES)[number]]?: object | null };
 
 /** @param given has passed {@link parseAttributes} */

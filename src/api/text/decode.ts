@@ -15,7 +15,10 @@ const MARK = [0xef, 0xbb, 0xbf] as const;
 /** Keeps byte order marks, because {@link withoutMark} has already removed the leading one. */
 const utf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
-/** Returns a view without the leading byte order mark that Windows programs write. A file that was converted twice has two. */
+/**
+ * Returns a view without the leading byte order marks. Windows programs write one, and a file that was converted twice
+ * has two.
+ */
 export function withoutMark(bytes: Uint8Array): Uint8Array {
   let at = 0;
   while (bytes[at] === MARK[0] && bytes[at + 1] === MARK[1] && bytes[at + 2] === MARK[2]) at += MARK.length;

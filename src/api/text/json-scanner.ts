@@ -26,7 +26,7 @@ export class JsonScanner {
   /** The closing brackets of the outer containers. The size of the input bounds their number. */
   private readonly closers: number[] = [];
 
-  /** @param maxDepth a value with deeper nesting counts as invalid, which spares the rest of its scan */
+  /** @param maxDepth a value with deeper nesting counts as invalid, so the scan can stop there */
   constructor(
     private readonly json: Uint8Array,
     private readonly maxDepth: number = Infinity,
@@ -80,9 +80,10 @@ function skipString(json: Uint8Array, words: DataView, start: number): number {
   for (let at = start + 1; ;) {
     for (; at <= lastWord; at += 4) {
       const word = words.getInt32(at, true);
-      // Tests four bytes at once. A subtraction sets the top bit of each ASCII byte that is too small for it. The first
-      // XOR makes a quote 0x20 and keeps control characters below that, and the second makes a backslash 0. A borrow can
-      // also mark later bytes, so only the lowest mark counts.
+      // Finds a quote, backslash or control character in four bytes at once. Each subtraction underflows, and so sets
+      // the top bit, in every ASCII byte below its constant. The first XOR maps a quote to 0x20 and keeps control
+      // characters below that. The second maps a backslash to 0. The subtraction's borrow can also mark later bytes, so
+      // only the lowest marked byte is reliable.
       const special = (((word ^ 0x02020202) - 0x21212121) | ((word ^ 0x5c5c5c5c) - 0x01010101)) & ~word & 0x80808080;
       if (special === 0) continue;
       at += (31 - Math.clz32(special & ~(special - 1))) >> 3;

@@ -22,12 +22,12 @@ import {
   SPACE,
 } from "./json-scanner.ts";
 
-/** The members of an input or output that hold the user's own JSON. A list stands for each of its elements. */
+/** Says which members of an input or output hold bodies. If a member is an array, this applies to each element. */
 export interface JsonPlaces {
   readonly [member: string]: JsonPlaces | true;
 }
 
-/** Makes the value that stands for a body. It gets a view, which keeps the whole document in memory. */
+/** Makes the value that represents a body. `body` is a view, so keeping it keeps the whole document in memory. */
 type Wrap = (body: Uint8Array) => unknown;
 
 /** Says where the bodies are in the third element of a request or reply, given its first two. */
@@ -40,22 +40,24 @@ interface Carrier {
   readonly end: number;
 }
 
-/** A loop copies this many bytes faster than a view and a native call. */
+/** Up to this many bytes, a plain loop is faster than creating a view and making a native call. */
 const SHORT_BYTES = 128;
 const decoder = new TextDecoder();
 
-/** A scanned document. Its makers throw a `SyntaxError` unless it is JSON. They do not check that it is UTF-8. */
+/**
+ * A scanned document. `document` and `frame` throw a `SyntaxError` for invalid JSON, but do not check for valid UTF-8.
+ */
 export class JsonSplit {
   private readonly scanner: JsonScanner;
   /** The start and the end of each body. */
   private readonly cuts: number[] = [];
-  /** By position in a frame. */
+  /** The carrier of each request or reply of a frame, in the frame's order. */
   private readonly carriers: (Carrier | undefined)[] = [];
   private at = 0;
-  /** The start and the end of the bodies that need no scan, and the position of the next one in that list. */
+  /** The start and end offsets of the bodies that the sender has validated, and the index of the next such body. */
   private known: readonly number[] = [];
   private nextKnown = 0;
-  /** The present and the greatest nesting of the containers that this class enters itself. */
+  /** The current and the greatest nesting of the containers that this class enters. The scanner counts the rest. */
   private depth = 0;
   private deepest = 0;
 
@@ -91,7 +93,7 @@ export class JsonSplit {
     return this.deepest + this.scanner.deepest > maxDepth || this.scanner.members > maxFields;
   }
 
-  /** The source of the input or output at a position of a frame, if it has places. */
+  /** The JSON bytes of the input or output of a frame's request or reply at `position`, if it can have bodies. */
   sourceAt(position: number): Uint8Array | undefined {
     const carrier = this.carriers[position];
     return carrier && this.json.subarray(carrier.start, carrier.end);

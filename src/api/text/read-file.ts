@@ -17,7 +17,10 @@ export function isPresent(path: string): boolean {
   return path === STANDARD_STREAM || existsSync(path);
 }
 
-/** Whether a note can be kept beside the file. A stream has no place for one, also under a name such as /dev/stdin. */
+/**
+ * Whether the path is a regular file, beside which another file can be stored. A stream is not, even under a name such
+ * as /dev/stdin.
+ */
 export function isStoredFile(path: string): boolean {
   return (
     !/^(-$|\/dev\/(stdin$|fd\/)|\/proc\/)/.test(path) && statSync(path, { throwIfNoEntry: false })?.isFile() === true
@@ -25,7 +28,8 @@ export function isStoredFile(path: string): boolean {
 }
 
 /**
- * Reads a whole file, a pipe such as a shell's `<(…)`, or standard input for `-`. The limit also stops an endless device.
+ * Reads a whole file, a pipe such as a shell's `<(…)`, or standard input for `-`. The limit also stops an endless
+ * device.
  *
  * @throws {TextError} with the system error as its `cause`
  */

@@ -1,7 +1,9 @@
-// Suggests the name that a user meant. There are two measures, because a setting gets a suggestion only if one is close,
-// and an option of the library always gets one.
+// Suggests the name that a user meant. There are two measures of similarity: a setting gets a suggestion only if a name
+// is close, whereas an option of the client library always gets one.
 
-/** Finds the closest candidate within one edit for every `lettersPerEdit` of its letters, ignoring case, `_` and `-`. */
+/**
+ * Finds the closest candidate within one edit for every `lettersPerEdit` of its letters, ignoring case, `_` and `-`.
+ */
 export function closestSpelling(text: string, candidates: readonly string[], lettersPerEdit = 3): string | undefined {
   const plain = plainForm(text);
   return closestBy(candidates, (candidate) => {

@@ -12,7 +12,7 @@ export interface CliContext extends CommandContext {
   readonly signals: StopSignals;
   /** Whether any standard stream is a terminal. If so, the terminal signals child processes directly. */
   readonly hasTerminal: boolean;
-  /** Whether all standard streams are terminals, so that a user can answer a query. */
+  /** Whether all standard streams are terminals, so that a user can answer a prompt. */
   readonly isInteractive: boolean;
   /** Whether the signal was inherited as ignored, as under nohup(1). Call before subscribing, which changes that. */
   ignores(signal: StopSignal): boolean;

@@ -6,5 +6,5 @@ declare const MUFAKAT_EXECUTABLE: boolean;
 
 export const isExecutable: boolean = typeof MUFAKAT_EXECUTABLE === "boolean" && MUFAKAT_EXECUTABLE;
 
-// These commands reload on SIGHUP, so it must not end them while they load or exit either.
+// `serve` and `up` reload on SIGHUP. Its default action would kill them before they subscribe, or while they exit.
 if (["serve", "up"].includes(process.argv[2] ?? "") && !ignoresSignal("SIGHUP")) process.on("SIGHUP", () => {});

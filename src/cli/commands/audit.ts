@@ -91,7 +91,10 @@ function eventText(line: AuditLine): string {
   }
 }
 
-/** The stored field `released_by` names the holder, also when an operator released the grant. */
+/**
+ * Shows the stored field `released_by` as `held_by`, because it names the holder even if an operator released the
+ * grant.
+ */
 function detailsText({ released_by: holder, ...details }: Readonly<Record<string, unknown>>): string {
   return JSON.stringify({ ...details, held_by: holder });
 }
@@ -172,7 +175,10 @@ function reportText({ valid, node, first, last, anchored, findings }: AuditRepor
   );
 }
 
-/** The node's name never comes from the data directory, or another node's intact log would pass as its own. */
+/**
+ * Finds the node's name and its audit folder. The name is never read from the data directory, because an intact log
+ * that was copied from another node would then pass verification.
+ */
 async function locateAuditLog({
   flags,
   environment,

@@ -1,4 +1,7 @@
-/** Works on stored backups. `list`, `cat` and `wait` stand in for `ls`, `cat` and `sleep` in the image, which has no other program. */
+/**
+ * Commands for stored backups. The container image has no other programs, so `list`, `cat` and `wait` stand in for
+ * `ls`, `cat` and `sleep`.
+ */
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { buildRouteMap } from "@stricli/core";

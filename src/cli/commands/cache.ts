@@ -185,7 +185,7 @@ const statsCommand = clientCommand({
         context.warn(`${member.node_id} gave no statistics: ${messageOf(error)}`);
       };
       const statistics = at === undefined ? undefined : await fetchStatistics(at).catch(onFailure);
-      // A load balancer may have chosen another node this time.
+      // Behind a load balancer, the reply may come from another node. It is then discarded.
       return { node: member.node_id, statistics: statistics?.node === member.node_id ? statistics : undefined };
     });
     const nodes = await Promise.all(asked);

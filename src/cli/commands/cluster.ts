@@ -83,7 +83,10 @@ const clusterRemoveCommand = clientCommand({
   },
 });
 
-/** A cluster abandons a removal that is no longer requested, so the command itself must keep asking. */
+/**
+ * Repeats a change while it fails with `change_under_way`. The cluster abandons a removal that is no longer requested,
+ * so the command must keep requesting it.
+ */
 async function repeatWhileBusy<Result>(
   change: () => Promise<Result>,
   waitMs: number,
@@ -140,7 +143,12 @@ const clusterReplaceCommand = clientCommand({
   },
 });
 
-/** @throws {CliError} if the node is silent, because the link to a machine that has vanished stays open for seconds */
+/**
+ * Returns the node's replica id if the node is up.
+ *
+ * @throws {CliError} if the node is connected but does not answer. Its state is then unknown, because the connection to
+ * a machine that has vanished stays open for seconds.
+ */
 async function replicaIfUp(target: ClusterTarget, node: string): Promise<number | undefined> {
   const { members } = await surveyCluster(target);
   const found = members.find(({ member }) => member.node_id === node && member.connected);

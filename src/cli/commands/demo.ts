@@ -52,7 +52,7 @@ export const demoCommand = command({
 /** A container may have no writable temporary directory. Its working directory is then its data volume. */
 function makeScratchDirectory(): string {
   const failures: string[] = [];
-  // A node accepts a hidden folder in its data directory.
+  // The working directory may be a node's data directory, in which the node tolerates only a hidden extra folder.
   for (const prefix of [join(tmpdir(), "mufakat-demo-"), ".mufakat-demo-"]) {
     try {
       return resolve(mkdtempSync(prefix));

@@ -123,7 +123,10 @@ function possiblePods(set: StatefulSet): Map<string, NodeHosts> {
   );
 }
 
-/** `--if-missing` keeps the existing certificates. Those that `--nodes` made name no namespace, and fit any. */
+/**
+ * Refuses existing certificates that were issued for another namespace or domain, because `--if-missing` would keep
+ * them. Certificates from `--nodes` name no namespace, so they are accepted.
+ */
 function refuseOtherNames(directory: string, set: StatefulSet): void {
   for (const pod of podNames(set.name)) {
     const path = join(directory, tlsFileName(pod));

@@ -1,6 +1,6 @@
 /**
- * The `ledger` commands. `verify` rejects a field that it does not know, which would otherwise pass as signed. So the
- * commands that print proofs leave out the fields of later releases.
+ * The `ledger` commands. `verify` rejects unknown fields, because a reader would assume that the signatures cover them.
+ * The commands that print proofs therefore drop any fields that a later release has added.
  */
 import { buildRouteMap } from "@stricli/core";
 import { listBatches, listEntries, listEvidence, readEntry, submitEntry } from "../../api/ledger/operations.ts";

@@ -81,7 +81,7 @@ async function serve(context: CommandContext<ServeFlags>, checked: CheckedConfig
   });
   if (configurationFile !== undefined) log.info({ file: configurationFile }, "configured");
   for (const notice of notices) log.warn({}, notice);
-  // The nodes of `up` are for development on every system.
+  // Skip the warning for the nodes of `up`, which is meant for development on every platform.
   if (platform.caveat !== undefined && !flags.supervised) log.warn({}, platform.caveat);
   const reloader = new Reloader(checked, () => loadSettings("serve", flags, context.environment).settings, log);
   let node: RunningNode | undefined;
@@ -118,7 +118,9 @@ function nodeFailure(cause: Error): CliError {
 interface StopRequests {
   /** The first reason to stop. */
   readonly reason: Promise<string>;
-  /** The first reason other than SIGTERM. A repeated SIGTERM is not urgent, because container runtimes may repeat it. */
+  /**
+   * The first reason other than SIGTERM. A repeated SIGTERM is not urgent, because container runtimes may repeat it.
+   */
   readonly urgentReason: Promise<string>;
   end(): void;
 }

@@ -289,7 +289,7 @@ function statusText(asked: ClusterStatus, leader: string | null, nodes: readonly
   return `${table.toString()}\n${answering}${nodes.map(noAnswerText).join("")}${behind}${repair}${damaged}${nodes.map(missingSpaceText).join("")}${short}${nodes.map(descriptorsText).join("")}${nodes.map(healthText).join("")}${stopping}${why}`;
 }
 
-/** The field `disk` tells only whether the log can be written. */
+/** The disk column. The field `disk` says only whether the log can be written, so this adds the other problems. */
 function diskText({ disk, disk_missing_bytes: missingBytes, unfit_to_lead: unhealthy }: NodeRow): string | null {
   if (disk !== "ok") return disk;
   if (missingBytes !== undefined) return "full";

@@ -124,8 +124,8 @@ const revokeCommand = clientCommand({
 });
 
 /**
- * Returns undefined if the tokens cannot be listed, and the revocation goes ahead. A node refuses a listing above the
- * caller's rate limit, but still serves a revocation.
+ * Whether this is the last valid admin token. Returns undefined if the tokens cannot be listed, and the revocation then
+ * goes ahead: a caller that is over its rate limit cannot list tokens, but must still be able to revoke one.
  */
 async function isLastAdmin(context: ClientContext, id: string): Promise<boolean | undefined> {
   const { tokens } = await context.call("tokens.list", {}).catch(() => ({ tokens: undefined }));
@@ -134,14 +134,16 @@ async function isLastAdmin(context: ClientContext, id: string): Promise<boolean 
   return admins.length === 1 && admins[0]?.id === id;
 }
 
-/** A terminal delivers one line at a time. The end of the input means no. */
+/**
+ * Prompts for yes or no. The first chunk is the answer, because a terminal delivers whole lines. End of input is no.
+ */
 async function agrees(context: CliContext, question: string): Promise<boolean> {
   context.process.stderr.write(`${question} [y/N] `);
   for await (const line of context.input()) return /^y(es)?$/i.test(new TextDecoder().decode(line).trim());
   return false;
 }
 
-/** The message does not repeat the input, which may be a whole token. */
+/** The error message must not repeat the input, because the user may have pasted a whole token instead of its id. */
 function parseId(input: string): string {
   const fault = TokenId.safeParse(input).error?.issues[0]?.message;
   if (fault === undefined) return input;

@@ -20,7 +20,7 @@ import { supervisedFlag } from "../support/definition/flags.ts";
 
 const LEADER_POLL_MS = 100;
 const NO_LEADER_WARNING_MS = 15_000;
-/** A majority would do, but wait this long for all nodes, since the user may try any of them first. */
+/** How long `up` waits for all nodes. A majority could already serve, but the user may try any node first. */
 const ALL_NODES_WAIT_MS = 3_000;
 /** One Ctrl-C can arrive twice: from the terminal, and forwarded by npm or npx. */
 const SAME_SIGNAL_MS = 250;
@@ -48,7 +48,7 @@ export const upCommand = command({
   checksVariables: true,
   async run(context) {
     const { settings } = loadSettings("up", context.flags, context.environment);
-    // Standard error has the nodes' logs under --json, so warnings need not be held back.
+    // Print warnings even with --json. Standard error then carries the nodes' logs, so no script parses it.
     for (const text of forwardWarnings(settings, context.environment)) context.process.stderr.write(warningLine(text));
     readQueueRedis(settings, context.environment);
     const { behind } = readCache(settings, context.environment);

@@ -14,7 +14,7 @@ export const exitCode = {
   configuration: 78,
   cannotExecute: 126,
   commandNotFound: 127,
-  /** The signal's number is added. */
+  /** The base of the exit code after a signal, to which the signal's number is added. */
   signalled: 128,
 } as const;
 

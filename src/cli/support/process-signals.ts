@@ -15,7 +15,10 @@ export interface SignalSource {
 
 const PARENT_POLL_MS = 250;
 const TERMINAL_POLL_MS = 250;
-/** SIGHUP and the closing of a terminal belong together if they are at most this many polls apart, in either order. */
+/**
+ * A SIGHUP counts as a real hangup, and not as a reload, if the terminal closes within this many polls before or after
+ * it.
+ */
 const HANGUP_POLLS = 8;
 
 /**
@@ -61,7 +64,8 @@ export class ProcessSignals implements StopSignals {
   onHangup(reload: () => void, closed: () => void): () => void {
     // On Windows, SIGHUP always means that the console was closed.
     if (!platform.hasSignals) return this.subscribe(closed, ["SIGHUP"]);
-    // nohup(1) ignores the signal and takes the output off the terminal. A disowned process gets no signal.
+    // Losing the terminal alone must not stop the process. nohup(1) ignores SIGHUP and redirects the output, and a
+    // disowned process gets no signal.
     const endsWithTerminal = writesToTerminal() && !ignoresSignal("SIGHUP");
     let pollsSinceSignal = Infinity;
     let closedPolls = 0;

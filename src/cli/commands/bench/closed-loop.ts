@@ -3,7 +3,7 @@ import { pause } from "../../support/pause.ts";
 import { Latencies } from "./latencies.ts";
 import type { Load, Workload } from "./workloads.ts";
 
-/** Keeps a lane that fails without a request from blocking the event loop. */
+/** A step can fail without any I/O. Without this pause, its lane would spin and starve the event loop. */
 const PAUSE_AFTER_FAILURE_MS = 10;
 
 /** Repeats a workload's step in every lane. The figures can be read while it runs. */
@@ -24,7 +24,8 @@ export class ClosedLoop {
   }
 
   /**
-   * Waits for the last steps too, so that a stall at the end shows in the figures.
+   * Runs the workload for the duration. It then waits for the steps in flight, so that a stall at the end shows in the
+   * figures.
    *
    * @throws {MufakatError} if a first, uncounted step fails: the cluster cannot run this workload
    */

@@ -1,7 +1,7 @@
 const SMALLEST_MS = 2 ** -7;
-/** Reaches past two hours. The last bucket also takes anything longer. */
+/** The buckets double this often from `SMALLEST_MS`, which covers two hours. The last one takes anything longer. */
 const DOUBLINGS = 30;
-/** Each bucket ends less than 1 % above its start. */
+/** The buckets per doubling. With 70, each bucket's upper bound is less than 1 % above its lower bound. */
 const STEPS = 70;
 
 interface LatencyBucket {

@@ -31,7 +31,7 @@ export function figuresOf({ latencies, failures, elapsedMs }: ClosedLoop): Figur
   };
 }
 
-/** @param unit the plural of one operation */
+/** @param unit what the benchmark counts, as a plural noun */
 export function figuresText(figures: Figures, unit: string): string {
   const { completed, failed, failures, latency_ms: latency, histogram } = figures;
   const totals =

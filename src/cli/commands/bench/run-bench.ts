@@ -24,7 +24,7 @@ export interface BenchFlags {
 
 interface Benchmark {
   readonly name: string;
-  /** The plural of one operation. */
+  /** What the benchmark counts, as a plural noun. */
   readonly unit: string;
   readonly start: (cluster: Cluster, load: Load) => Workload;
   /** Printed before the run. */
@@ -92,7 +92,7 @@ async function measure(
     await Promise.race([running, pause(Number.POSITIVE_INFINITY, stop.signal)]);
     report(context, flags, benchmark, loop, stop.signal.aborted);
   } finally {
-    // Without a subscriber, another signal ends the process.
+    // After unsubscribing, a second signal ends the process even if the cleanup hangs.
     unsubscribe();
     stop.abort();
     // A step that is still under way could undo the cleanup.

@@ -5,7 +5,7 @@ import { limits } from "../../../core/kernel/limits.ts";
 export interface Load {
   /** Unique to this run. Every lock, queue and key starts with it. */
   readonly name: string;
-  /** Each lane runs one step at a time. */
+  /** The number of concurrent loops. Each lane runs one step at a time. */
   readonly lanes: number;
   /** The operations in one step. */
   readonly batch: number;
@@ -71,7 +71,7 @@ export function queueWorkload(cluster: Cluster, { name, lanes, batch, size }: Lo
         const step = stepOf(data);
         if (step !== undefined && --step.unacked === 0) step.resolve();
       },
-      // The worker retries after an error without a job, or else rejects `done`.
+      // Only an error about a job fails its step. After any other error, the worker retries or rejects `done`.
       onError: (error, job) => job && stepOf(JSON.parse(job.raw))?.reject(error),
     }),
   );

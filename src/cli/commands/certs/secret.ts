@@ -86,8 +86,10 @@ function accessFiles(directory: string): string[] {
 }
 
 /**
- * Leaves out `genesis.json.created`. A pod cannot mark its read-only key as used, so with that file a wrong clock alone
- * would let old keys sign after a restore. An initial member may lack a key, because `ledger remove` retires it.
+ * Lists the ledger files for the Secret. An initial member may lack a key, because `ledger remove` retires it.
+ *
+ * `genesis.json.created` is left out. A pod cannot mark its read-only key as used, so with that file a wrong clock
+ * alone would let old keys sign after a restore.
  */
 function ledgerFiles(directory: string, name: string): string[] {
   const pods = podsWithLedgerKey(directory, name);

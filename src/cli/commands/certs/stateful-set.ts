@@ -9,7 +9,10 @@ import { optionalFlag } from "../../support/definition/flags.ts";
 
 const PEER_PORT = 9001;
 const DNS_LABEL = /^[a-z\d]([a-z\d-]{0,61}[a-z\d])?$/;
-/** A Service's name starts with a letter. Each pod has a label of at most 63 characters that adds 11 to the name. */
+/**
+ * At most 52 characters, because Kubernetes appends 11 to the name in a pod label that is limited to 63. The name must
+ * start with a letter, because it also names a Service.
+ */
 const SET_NAME = /^[a-z]([a-z\d-]{0,50}[a-z\d])?$/;
 
 export interface StatefulSet {

@@ -28,7 +28,7 @@ interface Progress {
   readonly queue_replicas: ReplicaCount;
   readonly nodes: number;
   readonly shards: number;
-  /** The shards that are on exactly their nodes, with every replica in sync. */
+  /** The shards whose replicas are all on the intended nodes, and in sync. */
   readonly settled_shards: number;
 }
 
@@ -83,7 +83,10 @@ async function change(target: ClusterTarget, count: ReplicaCount) {
   return submitChange(await chooseNode(target), "cluster.setReplicas", { queue_replicas: choice });
 }
 
-/** A node knows only whether the others are full now. This also finds those that the new replicas would fill. */
+/**
+ * Refuses the change if the new replicas would fill a node's disk. The cluster itself checks only whether a disk is
+ * already full.
+ */
 function refuseSmallDisks(asked: ClusterStatus, statuses: readonly ClusterStatus[], count: ReplicaCount): void {
   const nodes = asked.members.map(({ node_id: id }) => id);
   const holders = asked.groups.slice(1).map(({ voters = [] }) => voters);
@@ -120,7 +123,10 @@ function progressText({ shards, settled_shards: settled }: Progress): string {
   return `${settled} of ${shards} shards have all their replicas in sync`;
 }
 
-/** Reports each step, and outlasts the restart of any node. @throws {CliError} at the deadline */
+/**
+ * Waits until all shards have settled, and reports progress. It tolerates restarts of nodes. @throws {CliError} at the
+ * deadline
+ */
 async function untilSettled(
   target: ClusterTarget,
   changedTo: ReplicaCount | undefined,
@@ -132,7 +138,7 @@ async function untilSettled(
     let line: string;
     try {
       const { status } = await firstNode(target);
-      // From then on, the wait follows any later change too.
+      // Once the node has applied our change, use the count that it reports, so that the wait follows later changes.
       if (countOf(status) === awaited) awaited = undefined;
       const progress = progressOf(status, awaited);
       if (progress.settled_shards === progress.shards) return status;

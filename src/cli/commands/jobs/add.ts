@@ -49,7 +49,7 @@ export const addCommand = clientCommand({
     }
     const job = newJob(context.flags);
     const data = ndjson ? undefined : await readData(context, argument);
-    // A script that adds in a loop would pay for the check each time.
+    // Check only on a terminal. A script that adds jobs in a loop would pay for the extra requests each time.
     if (context.hasTerminal) await warnOfUnknownJobQueue(context, queue, { mayBeNew: true });
     if (ndjson) return addLines(context, queue, job);
     const added = await callJobs(context, "jobs.add", { queue, ...job, data });

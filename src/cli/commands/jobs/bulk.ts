@@ -27,7 +27,7 @@ interface Action {
   readonly step: string;
   readonly done: string;
   readonly state: JobStateName | undefined;
-  /** Which matches the node leaves alone. */
+  /** Describes the matches that the node skips, for the summary line. */
   readonly skipped: string;
   onJob(queue: string, id: string): Promise<unknown>;
   onMatches(queue: string, after: string | undefined): Promise<Output<"jobs.retryMatches">>;
@@ -39,7 +39,7 @@ interface Tally {
   skipped: number;
 }
 
-/** The parser can repeat only a command's sole argument. */
+/** The queue and the ids are declared as one argument, because the parser can repeat only a command's sole argument. */
 const queueAndIds = {
   brief: "The job queue, followed by the ids of any jobs",
   placeholder: "QUEUE [ID]",
@@ -115,7 +115,7 @@ async function act(context: BulkContext, words: readonly string[], action: Actio
   await warnOfUnknownJobQueue(context, queue);
   const tally: Tally = { count: 0, skipped: 0 };
   const stop = new AbortController();
-  // The request under way may finish, so that the count is exact. A second signal ends the process.
+  // The first signal lets the request in flight finish, so that the count is exact. A second one ends the process.
   const unsubscribe = context.signals.subscribe(() => {
     stop.abort();
     unsubscribe();
@@ -134,7 +134,7 @@ async function act(context: BulkContext, words: readonly string[], action: Actio
 
 function readArguments([name, ...ids]: readonly string[]): { queue: string; ids: string[] } {
   if (name === undefined) throw new CliError("usage", "QUEUE is missing; see --help.");
-  // The parser takes `--text=$UNSET` for an argument.
+  // With an unset shell variable, `--text=$UNSET` becomes `--text=`, which the parser passes on as an argument.
   const empty = [name, ...ids].find((word) => /^--[a-z-]+=$/.test(word));
   if (empty !== undefined) throw new CliError("usage", `${empty.slice(0, -1)} needs a value; see --help.`);
   try {
@@ -144,7 +144,7 @@ function readArguments([name, ...ids]: readonly string[]): { queue: string; ids:
   }
 }
 
-/** An unset variable in a script must not turn a command for some jobs into one for all. */
+/** Requires an explicit selection. Otherwise an unset variable in a script could make the command act on all jobs. */
 function checkSelection(flags: BulkContext["flags"], ids: readonly string[], { verb, state }: Action): void {
   const refuse = (message: string): never => {
     throw new CliError("usage", message);
@@ -186,7 +186,7 @@ async function actOnMatches(
   context.print({ queue, dry_run: dryRun, count, skipped, scanned }, `${outcome}${rest}\n`);
 }
 
-/** A job that is missing or in the wrong state does not hold up the others. */
+/** Acts on each id in turn. A job that is missing or in the wrong state does not stop the others. */
 async function actOnIds(
   context: BulkContext,
   { queue, ids }: { readonly queue: string; readonly ids: readonly string[] },

@@ -18,7 +18,7 @@ import { callJobQueue, callJobs, idArgument, queueArgument } from "./requests.ts
 type Job = Output<"jobs.search">["jobs"][number];
 
 const PAGE = 1_000;
-/** A wait outlasts the election of a new leader. */
+/** How long `jobs wait` tolerates an outage. It is long enough for the election of a new leader. */
 const WAIT_OUTAGE_MS = 30_000;
 
 const own = z.object({ children: listJobChildren.input.shape.kind, timeout: JobDelay });
@@ -38,7 +38,7 @@ export const showCommand = clientCommand({
     const kind = context.flags.children as Input<"jobs.children">["kind"];
     await warnOfUnknownJobQueue(context, queue);
     if (kind !== undefined) return showChildren(context, { queue, id, kind });
-    // Only a request with `after` can get the outcome of a removed job.
+    // The cast is safe: only a request with `after` can get the short reply for a removed job.
     const job = (await callJobs(context, "jobs.get", { queue, id })) as Job;
     context.print(job, () => jobText(job));
   },
@@ -84,7 +84,7 @@ export const logsCommand = clientCommand({
     const pages = await allPages((after) => callJobs(context, "jobs.logs", { queue, id, after, limit: PAGE }));
     const rows = pages.flatMap((page) => page.rows);
     if (rows.length === 0) context.warn(`the log of job ${id} is empty.`);
-    // Indenting a row's further lines keeps them from passing as rows.
+    // Indent the continuation lines of a log row, so that they cannot be mistaken for separate rows.
     context.print({ queue, id, rows }, () => rows.map((each) => `${indented(each).slice(INDENT.length)}\n`).join(""));
   },
 });
@@ -143,7 +143,7 @@ function indented(text: string): string {
   return lines.join("\n");
 }
 
-/** A BullMQ program can store a time that no `Date` holds. */
+/** Falls back to the plain number, because a BullMQ program can store a time outside the range of `Date`. */
 export function isoTime(wallMs: number | undefined): string | undefined {
   return wallMs === undefined ? undefined : (new Date(wallMs).toJSON() ?? String(wallMs));
 }

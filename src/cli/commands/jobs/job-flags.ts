@@ -46,7 +46,7 @@ export const jobFlags = {
   keepFailedFor: numberFlag(flat, "keep_failed_for", "Seconds that the queue keeps failed jobs", "SECONDS"),
 };
 
-/** Converts the flags to a request's fields. @throws {CliError} if a flag lacks another */
+/** Converts the flags to a request's fields. @throws {CliError} if a flag is given without another that it needs */
 export function jobFields(flags: FlagValues<typeof jobFlags>): JobFields {
   const { name, priority, attempts, backoff: delay, group: id, groupLimit: max } = flags;
   requireFlag(flags, "backoff", ["backoffType", "backoffJitter"]);

@@ -103,7 +103,7 @@ export const errorsCommand = clientCommand({
   },
 });
 
-/** The number of jobs to examine. Only a terminal shows progress, so other commands are spared the request. */
+/** The number of jobs to examine, for the progress bar. Without a terminal there is no bar, so no request is sent. */
 export async function progressTotal(
   context: ClientContext,
   queue: string,
@@ -129,7 +129,10 @@ function jobsText(context: CliContext, jobs: readonly Job[]): string {
   return tableText(context, ["id", "name", "state", "time", ...(hasReasons ? ["reason"] : []), "data"], rows);
 }
 
-/** Has the command for the first group, and for each group that the table cannot show exactly. */
+/**
+ * Suggests a retry command for the first error group, and for each group whose text has control characters and so
+ * cannot be copied from the table.
+ */
 function retryHint(queue: string, errors: readonly string[], isFiltered: boolean): string {
   const commands = errors
     .filter((error, at) => at === 0 || printable(error) !== error)
@@ -140,7 +143,9 @@ function retryHint(queue: string, errors: readonly string[], isFiltered: boolean
   return `\nTo retry one group${isFiltered ? ", add the same conditions to" : ""}:\n${commands.join("")}`;
 }
 
-/** Writes control characters, such as the colours of an error message, as the escapes of bash and zsh. */
+/**
+ * Quotes for a shell. Control characters, such as an error's colour codes, become `$'\xNN'` escapes of bash and zsh.
+ */
 function quoted(text: string): string {
   if (printable(text) === text) return shellWord(text);
   const escaped = text.replaceAll(/[^]/gu, (char) => {

@@ -1,4 +1,4 @@
-/** Asks the running nodes for the facts from which `closed-ledger.ts` decides. */
+/** Queries the running nodes for the facts that `closed-ledger.ts` needs for its decisions. */
 import { MufakatError } from "../../../library/client/errors.ts";
 import type { Output } from "../../../library/client/operations.ts";
 import { limits } from "../../../core/kernel/limits.ts";

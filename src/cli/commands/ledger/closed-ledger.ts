@@ -1,4 +1,6 @@
-/** Decides whether a ledger can be continued, which node has most of it, and what its successor may lack. */
+/**
+ * Decides whether a ledger can be continued, which node has the longest copy, and which entries the new one may lack.
+ */
 import type { Output } from "../../../library/client/operations.ts";
 import type { EntryRange } from "../../../node/server/features/ledger/entry-range.ts";
 import type { LedgerGenesis } from "../../../node/server/features/ledger/genesis.ts";
@@ -7,7 +9,7 @@ import type { NodeTarget } from "../../../node/server/plumbing/outgoing/node-cli
 import { CliError } from "../../support/cli-error.ts";
 import type { ClusterStatus } from "../../support/cluster/cluster-client.ts";
 
-/** A node that runs the ledger. It may have left the validators. */
+/** A node that runs the ledger. It may no longer be in the validator set. */
 export interface Validator {
   readonly target: NodeTarget;
   readonly status: Output<"ledger.status">;
@@ -24,7 +26,7 @@ export interface EarlierEntries extends EntryRange {
 export interface ClosedLedger {
   /** The node with the longest proven ledger. */
   readonly source: Validator;
-  /** The validators that the successor gets unless the operator names others. */
+  /** The validators of the new ledger, unless the operator names others. */
   readonly successors: readonly string[];
   /** The nodes that did not answer as validators, and may have entries that the source lacks. */
   readonly absent: readonly string[];

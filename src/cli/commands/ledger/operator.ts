@@ -65,8 +65,8 @@ export class Operator {
   }
 
   /**
-   * Returns every set so far, verified from the genesis. Otherwise a faulty node could report its own keys as the
-   * present set, and the operator would sign them into the next.
+   * Returns every validator set so far, verified from the genesis. Without that check, a faulty node could report its
+   * own keys as the current set, and the operator would sign them into the next set.
    */
   async sets(): Promise<KnownSet[]> {
     const reply = parseReply(listValidators.output, await this.context.call("ledger.validators", {})).data;

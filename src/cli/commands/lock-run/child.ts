@@ -7,7 +7,7 @@ import { pause } from "../../support/pause.ts";
 import { platform, signalGroup, signalIfPossible } from "../../../node/io/platform.ts";
 import { type Descendants, trackDescendants } from "../../../node/io/job-object.ts";
 
-/** How long signalled processes get to exit before the rest of their group counts as left behind. */
+/** How long signalled processes get to exit before any that remain in their group count as survivors. */
 const GROUP_EXIT_MS = 500;
 const GROUP_POLL_MS = 10;
 
@@ -66,7 +66,7 @@ export class Child {
     return typeof signalCode === "string" ? signalExitCode(signalCode) : (code ?? exitCode.failure);
   }
 
-  /** Names the command's process if it runs and may not be signalled, as after sudo has changed its user. */
+  /** Returns `process PID` if the command is running and mufakat may not signal it, for example after sudo. */
   get outOfReach(): string | undefined {
     const { pid } = this.running;
     const isRefused = platform.hasSignals && this.isRunning && signalIfPossible(pid, 0) === "refused";

@@ -83,7 +83,9 @@ export class SessionKeeper {
     return this.lossReason;
   }
 
-  /** From now on, the end of this hold counts as a loss too. An operator can release it while the session lives on. */
+  /**
+   * Makes the loss of this hold count as a loss of the session. An operator can release a hold while its session lives.
+   */
   watch(grant: Grant): void {
     this.grant = grant;
   }
@@ -96,7 +98,7 @@ export class SessionKeeper {
     // Closing a lost session is best effort: it only lets waiters proceed sooner.
     const retryMs = this.lossReason === undefined ? Math.min(CLOSE_TIMEOUT_MS, this.options.ttlMs) : 0;
     const attemptMs = attemptMsOf(this.options.ttlMs);
-    // Without a key, a retry after a lost reply would report the session as expired.
+    // Send an idempotency key. Without one, a retry after a lost reply would report the session as expired.
     const retries = { attemptMs, retryMs, timeoutMs: retryMs + CLOSE_ATTEMPTS * attemptMs, ...once() };
     try {
       const { released } = await this.options.client.call("sessions.close", { session: this.id }, retries);
@@ -147,14 +149,17 @@ export class SessionKeeper {
     const { ttlMs, client } = this.options;
     let sentAtMs = this.renewedAtMs;
     const onSend = (): void => void (sentAtMs = performance.now());
-    // Giving the session up aborts the retries.
+    // The retries have no limit of their own. They are aborted when the session is lost or closed.
     const retries = { attemptMs: attemptMsOf(ttlMs), repeatable: true, signal: this.closed.signal, onSend };
     const renewed = await client.call("sessions.renew", { session: this.id, locks }, retries);
     this.renewedAtMs = sentAtMs;
     return renewed;
   }
 
-  /** It ends before the next renewal is due. If it fails, the check after that renewal decides. */
+  /**
+   * Checks that the session still holds the lock, for nodes that cannot report it in a renewal. The request times out
+   * before the next renewal is due. If it fails, the check is repeated after that renewal.
+   */
   private async inspectHold({ lock_name, owner }: Grant): Promise<void> {
     const options = { timeoutMs: attemptMsOf(this.options.ttlMs), signal: this.closed.signal };
     const { owners } = await this.options.client.call("locks.inspect", { lock_name }, options);

@@ -167,7 +167,7 @@ export const defaultsCommand = clientCommand({
   },
 });
 
-/** It names no node, because the command may have moved on from one that refused with `feature_level`. */
+/** This message names no node, because the command may have failed over from the node that refused the request. */
 const LACKS_BOUNDS = "A node's release has no bounds for queues: upgrade all nodes to 0.5.0 or later.";
 
 function explainUnknownBound(error: unknown): never {

@@ -91,7 +91,7 @@ async function publishLines(context: PublishContext, queue: string) {
   context.print({ queue, published, duplicates }, plain`published ${published} messages to ${queue}${note}\n`);
 }
 
-/** A script that publishes in a loop would pay for the check each time, also against its token's rate. */
+/** Checks only on a terminal. In a script's loop, the extra requests would cost time and use up the token's rate. */
 async function warnOfTypo(context: ClientContext, queue: string): Promise<void> {
   if (context.hasTerminal) await warnOfUnknownQueue(context, queue, { mayBeNew: true });
 }

@@ -56,7 +56,7 @@ export const pushSetCommand = clientCommand({
   },
 });
 
-/** No message quotes a line, because each may be a secret. */
+/** Reads a file's non-empty lines. Error messages must not quote a line, because it may be a secret. */
 function readLines(flag: string, path: string): string[] {
   if (path.startsWith("whsec_"))
     throw new CliError("usage", `${flag} must be the path of a file, not the secret itself.`);

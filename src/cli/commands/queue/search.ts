@@ -127,7 +127,7 @@ export async function changeMatches(
   context.print({ queue, dry_run: dryRun, count, skipped, scanned }, text);
 }
 
-/** A node of an earlier release does not know the route. */
+/** Like `context.call`, but reports an unknown route as a node that runs an earlier release. */
 function call<Name extends OperationName>(
   context: ClientContext,
   name: Name,

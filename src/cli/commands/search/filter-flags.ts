@@ -60,13 +60,13 @@ export function hasFilter(flags: FilterFlags): boolean {
   return Object.values(filterFields(flags)).some((value) => value !== undefined);
 }
 
-/** Call it if a search has found nothing. A path may rightly begin with `data`, so that is no error. */
+/** Call this if a search has found nothing. It only warns, because the data may really have a field named `data`. */
 export function warnOfDataPrefix(context: Pick<ClientContext, "warn">, { field }: FilterFlags): void {
   if (field?.path.startsWith("data.") !== true) return;
   context.warn(`A path begins inside the data: did you mean ${shownName(field.path.slice("data.".length))}?`);
 }
 
-/** The value stays a string, because a search takes the number 7 and the string "7" alike. */
+/** The value stays a string, because a search treats the number 7 and the string "7" as equal. */
 function parseField(input: string): { readonly path: string; readonly value: string } {
   const [, path, value] = /^([^=]*[^=\s!<>])=(?!=)(.*)$/s.exec(input) ?? [];
   if (path === undefined || value === undefined || !isDottedPath(path)) {
@@ -89,7 +89,7 @@ function parseTime(flag: string, input: string): number {
 
 /** The commands print times in UTC, so they read them as UTC too. @returns NaN if the text is not an ISO time */
 export function isoTimeMs(input: string): number {
-  // The schema wants seconds before an offset.
+  // `IsoTime` requires seconds in a time that has an offset, so add them.
   const time = input.replace(" ", "T").replace(/(T\d\d:\d\d)(?=$|[Z+-])/, "$1:00");
   if (!IsoTime.safeParse(time).success) return Number.NaN;
   return Date.parse(/T[\d:.]+$/.test(time) ? `${time}Z` : time);

@@ -16,12 +16,12 @@ interface GroupsReply extends Progress {
 }
 
 interface Search<Reply> {
-  /** The progress shows it, such as `searching`. */
+  /** The label of the progress bar, such as `searching`. */
   readonly step: string;
   /** The number of items to examine, if it is known. */
   readonly total?: number | undefined;
   request(after: string | undefined): Promise<Reply>;
-  /** Must not print, because the progress is on the terminal meanwhile. @returns false to end the search early */
+  /** Must not print, because the progress bar is using the terminal. @returns false to end the search early */
   take(reply: Reply): boolean;
 }
 

@@ -1,4 +1,7 @@
-/** The lines of `mufakat status` that say which queues and topics hold the space, while memory or a disk is short, and which job queues are full. */
+/**
+ * The lines of `mufakat status` about space: which job queues are full, and, while memory or disk space is short, which
+ * queues and topics use the most.
+ */
 import { shellWord } from "../../../api/text/shell-word.ts";
 import type { Output } from "../../../library/client/operations.ts";
 import { callNode, type NodeTarget } from "../../../node/server/plumbing/outgoing/node-client.ts";
@@ -13,7 +16,7 @@ export type LargestQueues = Output<"queues.largest">["queues"];
 const TIMEOUT_MS = 5_000;
 const MIB = 2 ** 20;
 
-/** Returns null if the node does not tell: it runs an earlier release, lacks a shard, or the token is restricted. */
+/** Returns null if the node cannot say: it runs an earlier release, lacks a shard, or the token is restricted. */
 export function queryLargest(node: NodeTarget): Promise<LargestQueues | null> {
   return callNode(node, "queues.largest", {}, { timeoutMs: TIMEOUT_MS }).then(
     ({ queues }) => queues,
@@ -21,7 +24,10 @@ export function queryLargest(node: NodeTarget): Promise<LargestQueues | null> {
   );
 }
 
-/** The job queues that have reached their bound, or null if the node does not tell. It asks only while every shard has a leader. */
+/**
+ * The job queues that have reached their size limit, or null if the node cannot say. The query is skipped while any
+ * shard has no leader.
+ */
 export async function queryFull({ node, status }: AnsweringNode): Promise<LargestQueues | null> {
   if (!supports(status.feature_level?.current ?? 0, capability.jobBounds)) return [];
   if (status.groups.some(({ leader, in_sync: inSync }) => leader === null || inSync === undefined)) return [];
@@ -49,7 +55,10 @@ export function largestText(queues: LargestQueues | null | undefined): string {
   return lines.length === 0 ? "" : `these queues hold the most space:\n${lines.join("")}`;
 }
 
-/** A node that cannot list topics keeps its queues in Redis, or has a problem that the line about queues already shows. */
+/**
+ * The lines about the largest topics. A failure is ignored: such a node either keeps its queues in Redis, or has a
+ * problem that the line about queues already shows.
+ */
 export async function largestTopicsText({ node, status }: AnsweringNode): Promise<string> {
   if (!supports(status.feature_level?.current ?? 0, capability.search)) return "";
   const listing = { largest: true, limit: limits.maxLargestQueues };

@@ -64,7 +64,7 @@ function countSpareVoters(
   const views = statuses.flatMap(({ groups }) => groups.filter(({ group }) => group === id));
   // A stopped replica votes but serves nothing, so a count would mislead.
   if (views.some(({ stopped }) => stopped !== undefined)) return null;
-  // Nodes that are cut off from the leader know neither it nor its report.
+  // Use the most recent view. A node that is cut off from the leader does not know which replicas are in sync.
   const [newest] = views.toSorted(
     (a, b) =>
       b.term - a.term ||
@@ -81,11 +81,14 @@ function countSpareVoters(
   return followers.length >= quorum ? Math.max(0, spare) : spare;
 }
 
-/** A validator counts only the connected ones that sign, so both counts are upper bounds. */
+/**
+ * How many more validators may fail. The node's own count and the count from the links are both upper bounds, because a
+ * validator counts only the signers that it is connected to.
+ */
 function countSpareValidators(ledger: LedgerStatus, connectivity: Connectivity<string>): number {
   const { reachable, quorum_size: quorum } = ledger;
   const signers = listSigners(ledger);
   if (connectivity.cutLinks(signers).length === 0) return reachable - quorum;
-  // The ledger goes on while enough validators each reach a quorum, even if those differ.
+  // The ledger makes progress while enough validators each reach a quorum, even if they reach different ones.
   return Math.min(reachable - quorum, Math.max(0, connectivity.spareVoters(signers, quorum)));
 }

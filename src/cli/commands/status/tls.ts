@@ -25,7 +25,7 @@ function day(ms: number): string {
   return new Date(ms).toISOString().slice(0, 10);
 }
 
-/** A node of release 0.2.0 does not say when to renew. */
+/** A node of release 0.2.0 reports no renewal time, so it is derived from the expiry. */
 function expiry(expiresAtMs: number, renewAtMs: number | undefined): Expiry {
   return renewAtMs === undefined ? expiryOfPeriod(expiresAtMs) : { expiresAtMs, renewAtMs };
 }

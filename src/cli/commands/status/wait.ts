@@ -1,4 +1,4 @@
-/** `status --wait-for`. Runbooks put it before destructive steps, so whatever is unknown counts as missing. */
+/** `status --wait-for`. Runbooks use it before destructive steps, so a condition that is unknown counts as not met. */
 import { CliError } from "../../support/cli-error.ts";
 import { firstNode } from "../../support/cluster/choose-node.ts";
 import { type ClusterStatus, queryStatus } from "../../support/cluster/cluster-client.ts";
@@ -10,10 +10,13 @@ type Group = ClusterStatus["groups"][number];
 
 const POLL_MS = 500;
 const PROGRESS_MS = 10_000;
-/** A node needs 6 s to notice a silent peer (see `peerTimings`), so one good view proves little. */
+/**
+ * How long the cluster must look healthy. A node needs 6 s to notice a silent peer (see `peerTimings`), so one healthy
+ * status proves little.
+ */
 const STEADY_MS = 7_000;
 
-/** The first of an unbroken series of views in which nothing was missing. */
+/** The start of an unbroken series of polls in which the cluster looked healthy. */
 interface Steady {
   readonly replicas: string;
   /** The commit index by group. Every replica must reach it by the end of the series. */
@@ -41,7 +44,7 @@ export async function waitForCluster(
     let failure: CliError | undefined;
     try {
       const { node, status: local } = await firstNode(target, undefined, (each) => queryStatus(each, SLOW_ANSWER_MS));
-      // A local view may lack a change of members that another node has already confirmed.
+      // Confirm with a linearizable read. A local one may miss a membership change that another node has confirmed.
       const status =
         listMissing(local, size).length > 0 ? local : await queryStatus(node, SLOW_ANSWER_MS, "linearizable");
       missing = listMissing(status, size);
@@ -82,7 +85,7 @@ function replicasOf({ members }: ClusterStatus): string {
   return members.map(({ replica }) => replica).join();
 }
 
-/** A node's commit index is 0 or stale for a shard that it does not hold. */
+/** The highest commit index of each group. Only replicas count, because other nodes report 0 or a stale index. */
 function highestCommits(views: readonly ClusterStatus[]): number[] {
   const highest: number[] = [];
   for (const { group, role, commit_index: index } of views.flatMap(({ groups }) => groups)) {
@@ -97,7 +100,10 @@ function listSilent({ asked, members }: Survey): string[] {
     .map(({ member }) => `${member.node_id} answers neither directly nor through ${asked.node_id}`);
 }
 
-/** Names faults of the members first and alone, because each of them also shows in most shards. */
+/**
+ * Lists what keeps the cluster from being settled. If members have faults, only those are listed, because each of them
+ * would also appear as a fault of most shards.
+ */
 function listMissing(
   { node_id: own, members, groups, expected_nodes: expected }: ClusterStatus,
   size: number,
@@ -118,7 +124,9 @@ function listMissing(
   });
 }
 
-/** @param wanted the nodes that the group belongs on. Until a move begins, only they show that one is due. */
+/**
+ * @param wanted the nodes that should hold the group. A move that has not begun shows only as a difference from them.
+ */
 function describeFault(group: Group, wanted: readonly string[] | undefined, own: string): string | undefined {
   const { learners = [], in_sync: inSync } = group;
   // A joined node of release 0.3.0 lists no voters for a shard that has never moved.
@@ -136,7 +144,10 @@ function describeFault(group: Group, wanted: readonly string[] | undefined, own:
   return behind.length === 0 ? undefined : `is not in sync on ${behind.join(", ")}`;
 }
 
-/** A replica counts as in sync once it has reached its leader's term, so this also compares the indexes that are known. */
+/**
+ * Lists the replicas that have not reached the `earlier` commit indexes. `in_sync` is too weak for this, because a
+ * replica is listed there as soon as it has reached its leader's term.
+ */
 function listLagging({ node_id: own, members, groups }: ClusterStatus, earlier: readonly number[]): string[] {
   return groups.flatMap((group, at) => {
     const committed = earlier[group.group] ?? 0;

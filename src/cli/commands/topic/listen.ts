@@ -80,7 +80,7 @@ async function readAfter(context: ListenContext, topic: string, after: number, s
       return await callTopics(context, "topics.read", input, { signal });
     } catch (error) {
       if (signal.aborted || !(error instanceof CliError) || error.exitCode !== exitCode.unavailable) throw error;
-      // `context.warn` would not report a second outage with the same cause.
+      // Write directly, because `context.warn` prints each sentence only once and would hide a second outage.
       if (failures === 0 && !context.json) {
         context.process.stderr.write(warningLine(`waiting for the cluster: ${error.message}`));
       }

@@ -40,7 +40,10 @@ export function nodeEnvironment(settings: ClusterSettings, environment: Environm
   return { ...Object.fromEntries([...kept, ...forwarded]), ...jitSettings(environment) };
 }
 
-/** Names what the nodes do not get. They report unknown variables themselves. @throws {StartError} */
+/**
+ * Warnings about settings that `up` does not forward. The nodes report unknown variables themselves. @throws
+ * {StartError}
+ */
 export function forwardWarnings(settings: ClusterSettings, environment: Environment): string[] {
   const warnings = [...misplacedVariables("up", environment), ...describeUnused(settings, unusedForStores(settings))];
   const budget = settings.find("memoryMib");
@@ -50,7 +53,7 @@ export function forwardWarnings(settings: ClusterSettings, environment: Environm
   return warnings;
 }
 
-/** Leaves out the unused settings, because every node would repeat the warning of `up`. */
+/** The settings to forward. Unused ones are left out, because every node would repeat the warning that `up` prints. */
 function usedNames(settings: ClusterSettings): typeof NAMES {
   const unused = unusedForStores(settings).flatMap(({ names }) => names);
   return NAMES.filter((name) => !unused.includes(name));

@@ -6,8 +6,8 @@ import type { Environment } from "../../../node/settings/settings.ts";
  */
 const TESTED_BUN = "1.4.5";
 /**
- * How much a function must run before JavaScriptCore's top tier compiles it. At the default of 64,000, many
- * functions qualify in the first seconds of load, and the compiler takes the cores from the requests.
+ * How much a function must run before JavaScriptCore's top tier compiles it. At the default of 64,000, many functions
+ * qualify in the first seconds of load, and the compiler competes with the requests for the CPU.
  */
 const THRESHOLD = { name: "BUN_JSC_thresholdForFTLOptimizeAfterWarmUp", value: "500000" };
 

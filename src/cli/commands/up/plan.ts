@@ -87,9 +87,9 @@ type NodeStart =
   | { readonly type: "join"; readonly through: string };
 
 /**
- * Decides how each node starts. A node without data is an initial member only if no node has data, or if the cluster's first
- * start was interrupted before any peer met it, so it cannot have promised anything. Otherwise it joins. A wiped node
- * also joins, and must wait for `cluster replace`.
+ * Decides how each node starts. A node without data is an initial member in two cases: no node has data, or the
+ * cluster's first start was interrupted before any peer had contact with this node, so it cannot have voted or
+ * acknowledged anything. Otherwise it joins. A wiped node also joins, and must wait for `cluster replace`.
  *
  * @param data each node's data by id, or undefined if it has none
  */
@@ -121,7 +121,7 @@ export function withLedger(plan: ClusterPlan, cluster: string): ClusterPlan {
   const addresses = nodes.map(({ id, peerPort }) => [id, { host: "127.0.0.1", port: peerPort }] as const);
   const genesis = existsSync(path) ? readGenesis(path) : writeGenesis(dataDirectory, cluster, new Map(addresses));
   const withKeys = nodes.map(({ id }) => id).filter((id) => existsSync(join(dataDirectory, secretsFile(id))));
-  // Without any key, the initial members report their missing files.
+  // If no key file exists, pass the flags to the genesis's validators anyway, so that each reports its missing file.
   const validators = withKeys.length > 0 ? withKeys : genesis.nodes;
   return {
     ...plan,

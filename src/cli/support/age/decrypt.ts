@@ -38,7 +38,7 @@ export async function* decrypt(
     yield* whole();
     return onClear();
   }
-  // The library tries the identities in order, so it comes to this one only if no key fits.
+  // The library tries identities in order, so it reaches this last one only if no key fits. It throws a clear error.
   decrypter.addIdentity({ unwrapFileKey: (stanzas) => Promise.reject(wrongKey(stanzas[0]?.args[0] === "scrypt")) });
   try {
     yield* await decrypter.decrypt(streamOf(form === "armored" ? withoutArmor(whole()) : whole()));
@@ -55,7 +55,10 @@ function wrongKey(hasPassphrase: boolean): BackupError {
   return new BackupError("wrong_key", message);
 }
 
-/** The library's decoder takes the whole text at once. This one need not be strict, because the content is authenticated. */
+/**
+ * Decodes ASCII armor as a stream, which the library's decoder cannot do. It need not be strict, because the content is
+ * authenticated.
+ */
 async function* withoutArmor(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
   let rest = "";
   for await (const chunk of chunks) {

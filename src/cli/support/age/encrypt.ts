@@ -1,16 +1,19 @@
 import type { Encrypter } from "age-encryption";
 import type { Encoder } from "../../../node/server/features/backup/save-backup.ts";
 
-/** Encrypts to the recipients, no faster than the output is taken. After an error, the output lacks its last chunk, so age refuses it. */
+/**
+ * Encrypts to the recipients, with backpressure from the output. After an error, the output lacks its last chunk, so
+ * age refuses to decrypt it.
+ */
 export function encryptWith(encrypter: Encrypter): Encoder {
   return async function* (chunks) {
     const source = chunks[Symbol.asyncIterator]();
     try {
-      // The header waits for the first chunk, so that nothing has been written when a node refuses.
+      // Read the first chunk before emitting age's header, so that nothing is written if the node refuses the backup.
       const first = await source.next();
       yield* await encrypter.encrypt(streamOf(source, first));
     } finally {
-      // This waits behind a pending read, which must not delay the report of an error.
+      // Not awaited: `return` queues behind a pending read, and that must not delay the report of an error.
       source.return?.().catch(() => {});
     }
   };

@@ -1,4 +1,4 @@
-/** Says what is wrong with a key file of age. No message repeats a line, which may be a secret. */
+/** Explains what is wrong with an age key file. Error messages must not quote a line, because it may be a secret. */
 import { ageFormOf } from "../../../core/wal/age-form.ts";
 
 export type KeyFlag = "--recipients" | "--identity";
@@ -9,13 +9,16 @@ export const POST_QUANTUM_RECIPIENT = /^age1(tag)?pq1/;
 
 const SECRET = /AGE-SECRET-KEY-|AGE-PLUGIN-/i;
 const SSH_KEY = /(^|\s)(ssh-|ecdsa-sha2-|sk-ssh-|sk-ecdsa-|github:)/;
-/** A plug-in's name stands between two ones. The library implements the names that are excluded here. */
+/** A plug-in's key has the form `age1NAME1…`. The names excluded here are built into the library. */
 const PLUGIN_RECIPIENT = /^age1(?!(pq|tag|tagpq)1)[a-z0-9._+-]+1/;
 const X25519_RECIPIENT_LENGTH = 62;
 const TEXT_AFTER_KEY = /^age(1|-secret-key-)[a-z0-9-]+[\s,;#]/i;
 const ONE_KEY_PER_LINE = "has more text after its key: put each key and each comment on a line of its own";
 
-/** Recognizes a file that is encrypted, or of another format. Its remedy never changes the file, which may be the only copy of a key. */
+/**
+ * Recognizes a file that is encrypted or has another format. The advice never involves changing the file, because it
+ * may be the only copy of a key.
+ */
 export function formatFault(flag: KeyFlag, content: string): string | undefined {
   const text = content.trimStart();
   const form = ageFormOf(Buffer.from(text, "latin1"));
@@ -44,7 +47,7 @@ export function recipientFault(line: string): string {
   if (TEXT_AFTER_KEY.test(key)) return ONE_KEY_PER_LINE;
   if (SSH_KEY.test(key)) return 'names an SSH key, but only keys from "age-keygen" work';
   if (/^age1/i.test(key) && key !== key.toLowerCase()) return "has capitals, but a public key of age is in lower case";
-  // An ordinary key in which an "l" was mistyped as "1" also has two ones.
+  // Check the length too: an ordinary key in which an "l" was mistyped as "1" also matches the plug-in pattern.
   if (PLUGIN_RECIPIENT.test(key) && key.length !== X25519_RECIPIENT_LENGTH) {
     return 'is the key of a plug-in, but only keys from "age-keygen" work';
   }
@@ -65,7 +68,10 @@ export function identityFault(line: string): string {
   return 'is not a secret key of age, which begins with "AGE-SECRET-KEY-", or it is mistyped';
 }
 
-/** Names what the age command does not accept in a file that works here. A restore may need that command to read the file. */
+/**
+ * Says why the `age` command would reject a key file that this program accepts. The user should know, because a restore
+ * may depend on that command.
+ */
 export function differenceFromAge(bytes: Uint8Array, text: string): string | undefined {
   if (bytes[0] === 0xff || bytes[0] === 0xfe) return "it is encoded in UTF-16 instead of UTF-8";
   if (bytes[0] === 0xef) return "it begins with a byte order mark";

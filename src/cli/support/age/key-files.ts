@@ -1,4 +1,7 @@
-/** Reads the key files of age: one key per line, with `#` for comments. No message repeats a line, which may be a secret. */
+/**
+ * Reads age key files: one key per line, with `#` for comments. Error messages must not quote a line, because it may be
+ * a secret.
+ */
 import type { Decrypter, Encrypter } from "age-encryption";
 import { decodeText, TextError } from "../../../api/text/decode.ts";
 import { isPresent, readFileWithin } from "../../../api/text/read-file.ts";
@@ -88,7 +91,7 @@ async function addKeys(
 function readKeyFile(flag: KeyFlag, path: string): KeyFile {
   const bytes = readFileWithin(path, nodeLimits.maxAgeKeyFileBytes);
   const utf16 = utf16Of(bytes);
-  // This comes before strict decoding, whose advice to save the file as UTF-8 would destroy an encrypted key.
+  // Check the format before strict decoding, whose advice to save the file as UTF-8 would destroy an encrypted key.
   const fault = formatFault(flag, utf16 ?? new TextDecoder().decode(bytes));
   if (fault !== undefined) throw new TextError(fault);
   const content = utf16 ?? utf8Of(bytes);

@@ -41,8 +41,8 @@ export async function firstNode(
 }
 
 /**
- * Like {@link firstNode}, for a request that is sent once. It does not probe a single address, so that a slow node gets
- * the whole time of the request.
+ * Like {@link firstNode}, for a request that is sent once. If there is only one address, it is returned without a
+ * probe, so that a slow node gets the request's whole timeout.
  */
 export async function chooseNode(target: ClusterTarget, unwanted?: string): Promise<NodeTarget> {
   const [only, ...others] = nodesOf(target);
@@ -53,7 +53,7 @@ export function nodesOf({ urls, ...credentials }: ClusterTarget): NodeTarget[] {
   return urls.map((url) => ({ url, ...credentials }));
 }
 
-/** A node that is cut off or still joining answers too, but knows no leader. */
+/** Whether the node can serve requests. A node that is cut off or still joining answers too, but knows no leader. */
 function serves({ groups: [control] }: ClusterStatus): boolean {
   return control !== undefined && control.leader !== null && control.stopped === undefined;
 }

@@ -27,7 +27,7 @@ export const ATTEMPT_MS = 10_000;
 const RETRY_WINDOW_MS = 2_000;
 /** Exceeds the node's own timeout for two consecutive membership changes. */
 const CLUSTER_CHANGE_TIMEOUT_MS = 20_000;
-/** A node that has stalled refuses writes for about a tenth of a second. */
+/** Retries of a write that was refused as late. After a stall, a node refuses writes for about a tenth of a second. */
 const LATE = { attempts: 5, pauseMs: 250 };
 
 /**
@@ -53,12 +53,16 @@ async function openLink({ url, ...credentials }: NodeTarget, events: LinkEvents)
   return {
     ...link,
     view: withGuessedAddresses(link.view),
-    // Earlier releases refuse this field. A command's changes to queues have a key or a dedupe id, or are repeatable.
+    // Drop `request_id`, which earlier releases refuse. The commands do not need it: each of their changes to a queue
+    // has an idempotency key or a dedupe id, or is safe to repeat.
     send: (attempt) => link.send({ ...attempt, input: { ...attempt.input, request_id: undefined } }),
   };
 }
 
-/** A wrong guess is harmless: the client sends no request to a node of another cluster. */
+/**
+ * Guesses the missing client addresses. A wrong guess is harmless, because the client sends no request to a node of
+ * another cluster.
+ */
 function withGuessedAddresses(view: ClusterView): ClusterView {
   const members = (view as ClusterStatus).members.map((member) => {
     const address = clientAddress(member);
@@ -114,7 +118,7 @@ export function isApiCode(code: string): code is ErrorCode {
   return Object.hasOwn(errorCodes, code);
 }
 
-/** Says where to look if a leader is missing. A node that knows the cause sends a message of its own, which stays. */
+/** Adds advice to the generic `no_leader` message. A more specific message from the node is left unchanged. */
 export function withLeaderAdvice(message: string): string {
   if (message !== errorCodes.no_leader.message) return message;
   return `${message} "mufakat status" shows whether the cluster or only a shard of its queues lacks a leader.`;
@@ -134,8 +138,8 @@ function unusableText(error: unknown): string {
 }
 
 /**
- * Sends a cluster change to one node. Only a refusal as a late write is retried (rule Q5). After another failure, a retry
- * could find the change already made.
+ * Sends a cluster change to one node. Only a refusal as a late write is retried (rule Q5). After another failure, a
+ * retry could find the change already made.
  *
  * @throws {CliError} with the node's error code, or `unreachable`
  */

@@ -1,4 +1,4 @@
-/** Finds the nodes that run the ledger. The others refuse to read it or to change its validators. */
+/** Finds the nodes that run the ledger. Other nodes refuse to read the ledger or to change its validators. */
 import { messageOf } from "../../../core/kernel/thrown.ts";
 import { callNode, type NodeTarget } from "../../../node/server/plumbing/outgoing/node-client.ts";
 import { CliError } from "../cli-error.ts";

@@ -1,5 +1,6 @@
-// Reads from a node's ledger status which validators can still sign. Released commands refuse new fields in that reply,
-// so only its notices say that the ledger is closed, or that another validator has stopped signing.
+// Works out from a node's ledger status which validators can still sign. This parses the text of `notices`, because the
+// reply has no field for a closed ledger or another validator that has stopped signing. None can be added, since the
+// commands of earlier releases refuse unknown fields.
 import type { Output } from "../../../library/client/operations.ts";
 import { CLOSED } from "../../../node/server/features/ledger/silence.ts";
 

@@ -1,7 +1,7 @@
 import { type ReplicaCount, replicasAmong } from "../../../core/kernel/replica-count.ts";
 import type { ClusterStatus } from "./cluster-client.ts";
 
-/** The count of a node before 0.6.0 is that of the cluster's creation, and before 0.2.0 always 3. */
+/** The queues' replication factor. A node before 0.6.0 reports the initial one, and before 0.2.0 it is always 3. */
 export function countOf(status: ClusterStatus): ReplicaCount {
   return status.current_queue_replicas ?? status.queue_replicas ?? 3;
 }

@@ -17,7 +17,7 @@ export interface MemberAnswer {
   readonly answer: ClusterStatus | CliError;
   /** Its answer through the first node, if it gave none directly. */
   readonly relayed?: AnsweringNode | undefined;
-  /** Whether the first node answered the relayed request itself, as releases before 0.4.0 do. */
+  /** Whether the first node answered the request itself instead of relaying it, as releases before 0.4.0 do. */
   readonly lacksRelay?: boolean;
 }
 
@@ -93,7 +93,7 @@ export function witnessesOf({ answering }: Survey, nodeId: string): string[] {
   const witnesses = answering.flatMap(({ status: { node_id: own, members, groups } }) => {
     const isConnected = (id: string): boolean => members.some((member) => member.node_id === id && member.connected);
     if (isConnected(nodeId)) return [own];
-    // The report of a leader outlives that leader by seconds, so it counts only while the leader is connected.
+    // A leader's `in_sync` report stays visible for seconds after it dies, so trust it only while it is connected.
     const { leader, in_sync: inSync } = groups[0] ?? {};
     return leader && leader !== own && isConnected(leader) && inSync?.includes(nodeId) === true ? [leader] : [];
   });

@@ -14,7 +14,7 @@ import { droppedUrlParts, isLoopbackUrl } from "../../../node/settings/addresses
 
 export interface ClusterTarget extends Credentials {
   readonly urls: readonly string[];
-  /** Receives what a survey of these nodes leaves out. */
+  /** Receives warnings about what a survey of these nodes could not find out. */
   readonly warn?: ((sentence: string) => void) | undefined;
 }
 
@@ -39,7 +39,8 @@ function addressWarnings({ urls, ca }: ClusterTarget, flags: TargetFlags, enviro
   const warnings = droppedUrlParts(
     flags.url === undefined ? findVariable(environment, "MUFAKAT_URL") : { text: flags.url, source: "--url" },
   );
-  // A shell may have MUFAKAT_CA for one cluster while it also uses a local one.
+  // MUFAKAT_CA alone causes no warning for a loopback address. A shell may have it set for a remote cluster while the
+  // user also works with a local one.
   const plain = urls.find((url) => url.startsWith("http:") && (flags.ca !== undefined || !isLoopbackUrl(url)));
   if (plain === undefined || (ca === undefined && urls.every((url) => url.startsWith("http:")))) return warnings;
   const despite = ca === undefined ? "another address has it" : "a CA is given";

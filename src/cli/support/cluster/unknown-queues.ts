@@ -1,6 +1,6 @@
 /**
- * Warns of a name that no queue has. A queue exists from its first use, so the cluster accepts a mistyped name as that
- * of an empty queue. It does the same with the name of a job queue.
+ * Warns about a queue name that is probably mistyped. A queue exists from its first use, so the cluster treats an
+ * unknown name as an empty queue and reports no error. The same holds for job queues.
  */
 import { withPrefix } from "../../../api/job-queue/fields.ts";
 import { shownName } from "../../../api/names.ts";
@@ -11,7 +11,7 @@ import { CliError } from "../cli-error.ts";
 import type { ClientContext } from "../definition/client-command.ts";
 import { validName } from "../definition/names.ts";
 
-/** The most that a check delays its command. A list waits for every shard, also for one without a leader. */
+/** The longest that a check may delay its command. A listing waits for every shard, even one without a leader. */
 const CHECK_MS = 2_000;
 /** How many names are searched for a suggestion. */
 const SEARCHED_NAMES = 1_000;
@@ -36,9 +36,9 @@ export async function warnOfUnknownQueue(
 }
 
 /**
- * Like {@link warnOfUnknownQueue}, for a command that is of no use on a new queue.
+ * Like {@link warnOfUnknownQueue}, for a command that makes no sense on a new queue.
  *
- * @param command does the same for a job queue
+ * @param command the equivalent `jobs` command, to suggest if the name is that of a job queue
  * @throws {CliError} if the name is invalid, or if it is the `PREFIX:NAME` of a job queue and of no message queue
  */
 export async function refuseJobQueue(context: ClientContext, queue: string, command: JobsCommand): Promise<void> {
@@ -46,14 +46,15 @@ export async function refuseJobQueue(context: ClientContext, queue: string, comm
   const unused = await check((options) => findUnused(context, queue, options));
   if (unused === undefined) return;
   const { jobQueue, isListed } = unused;
-  // A script may rightly pause or purge the new message queue `mail` beside the job queue `bull:mail`.
+  // Refuse only an exact `PREFIX:NAME`. A script may really mean to pause or purge a new message queue `mail`, even
+  // though a job queue `bull:mail` exists.
   if (jobQueue !== queue || isListed) return warnOfUnused(context, queue, unused, false, command);
   throw new CliError("not_found", `found no message queue ${shownName(queue)}. ${jobQueueText(jobQueue, command)}`);
 }
 
 /** A queue to which nothing has been published. */
 interface UnusedQueue {
-  /** An earlier command with the same typo may have created it. */
+  /** Whether the queue is listed all the same, perhaps because an earlier command with the same typo created it. */
   readonly isListed: boolean;
   /** A queue with a similar name. */
   readonly meant: string | undefined;
@@ -66,7 +67,7 @@ async function findUnused(
   queue: string,
   options: CallOptions,
 ): Promise<UnusedQueue | undefined> {
-  // This settles the common case with one shard.
+  // In the common case the queue is in use. This finds that out from one shard, whereas a listing needs all of them.
   if ((await context.call("queues.stats", { queue }, options)).published !== 0) return undefined;
   const key = withPrefix(queue);
   const [exact, all, jobs] = await Promise.all([
@@ -119,7 +120,8 @@ export async function warnOfUnknownJobQueue(
     const exact = await context.call("jobs.list", { prefix: queue, limit: 1 }, options);
     if (exact.queues[0]?.queue === queue) return;
     const { queues } = await context.call("jobs.list", { limit: SEARCHED_NAMES }, options);
-    // A common prefix would make unrelated names look alike, and a missing prefix is a likely mistake.
+    // Compare names without their prefixes. A common prefix would make unrelated names look alike, and a missing prefix
+    // is a likely mistake.
     const nameOf = (key: string): string => key.slice(key.lastIndexOf(":") + 1);
     const keysByName = new Map(queues.map((each) => [nameOf(each.queue), each.queue]));
     const meant = keysByName.get(mistypedName(nameOf(queue), [...keysByName.keys()]) ?? "");

@@ -11,13 +11,16 @@ export interface CommandLine {
   readonly target: Target;
   /** Those words, such as `["queue", "publish"]`. */
   readonly path: readonly string[];
-  /** The inputs for the parser, which knows help only as a flag. */
+  /** The arguments for the parser, with the word `help` turned into `--help`, which is the only form that it knows. */
   readonly inputs: readonly string[];
 }
 
 const MIN_ABBREVIATION = 3;
 
-/** `help` may stand wherever it cannot be an argument: `queue stats help` still means the queue of that name. */
+/**
+ * Finds the command that the leading words name. The word `help` requests help wherever it cannot be an argument, so
+ * `queue stats help` still means the queue of that name.
+ */
 export function readCommandLine(root: RouteMap<CliContext>, inputs: readonly string[]): CommandLine {
   let target: Target = root;
   let path: string[] = [];
@@ -28,7 +31,7 @@ export function readCommandLine(root: RouteMap<CliContext>, inputs: readonly str
     if (next !== undefined) [target, path] = [next, [...path, word]];
     else if (word === "help" && !takesArguments(target)) wantsHelp = true;
     else if (path.join(" ") === "cluster" && (word === "ls" || word === "list")) {
-      // `status` lists the members, but the parser has aliases only within a group.
+      // `cluster ls` is an alias of `status`. It is resolved here, because the parser has aliases only within a group.
       [target, path] = [subcommandsOf(root).get("status") ?? target, ["status"]];
     } else break;
     consumed += 1;
@@ -43,7 +46,7 @@ export function isGroup(target: Target): target is RouteMap<CliContext> {
   return "getAllEntries" in target;
 }
 
-/** By name and by alias. Empty for a command. */
+/** A group's subcommands, by name and by alias. Empty if the target is a command. */
 export function subcommandsOf(target: Target): ReadonlyMap<string, Target> {
   const entries = isGroup(target) ? target.getAllEntries() : [];
   return new Map(

@@ -51,7 +51,7 @@ export interface CommandDefinition<Flags, Args extends readonly Argument[], Cont
   readonly flags?: Flags;
   /** Omits `--json`, for a command whose output is another program's. */
   readonly withoutJson?: boolean;
-  /** The command reports ignored variables itself. */
+  /** The command itself warns about ignored environment variables, so the generic check is skipped. */
   readonly checksVariables?: boolean;
   run(context: Context, ...values: ArgumentValues<Args>): void | Promise<void>;
 }
@@ -85,12 +85,12 @@ export function command<const Flags extends FlagDefinitions, const Args extends 
   return buildCommand({ docs, parameters: { flags, positional: positionalOf(args) }, func } as never);
 }
 
-/** The line does not begin with `mufakat:`, because scripts around `lock run` take that for a failure. */
+/** Formats a warning. It must not begin with `mufakat:`, because scripts around `lock run` treat that as a failure. */
 export function warningLine(sentence: string): string {
   return plain`warning: ${sentence}\n`;
 }
 
-/** Warns of those of the flags that were given. @param condition such as `without --pbft` */
+/** Warns that the named flags have no effect, if any was given. @param condition such as `without --pbft` */
 export function warnOfUnused<Flags>(
   { flags, warn }: CommandContext<Flags>,
   names: readonly (keyof Flags & string)[],
@@ -108,10 +108,10 @@ function positionalOf(args: readonly Argument[]): object {
 }
 
 /**
- * `-` means standard input or output wherever the placeholder is FILE.
- * Refuses `-` as a directory, and two inputs that both need standard input.
+ * `-` means standard input or output wherever the placeholder is FILE. This refuses `-` as a directory, and two inputs
+ * that both need standard input.
  *
- * @returns the context's `input`, which also counts the command's own use
+ * @returns a replacement for the context's `input`, which throws if a flag already uses standard input
  */
 function checkDashes(
   context: CliContext,

@@ -9,14 +9,14 @@ import { kebabCase } from "../../../node/settings/setting.ts";
 export interface Argument {
   readonly brief: string;
   readonly placeholder: string;
-  /** Without it, the command gets the text. */
+  /** Without a parser, the command gets the argument as a string. */
   readonly parse?: (input: string) => unknown;
   readonly optional?: boolean;
   /** Makes a command's only argument repeatable. */
   readonly atLeast?: number;
 }
 
-/** By camelCase name, as the functions below return them. */
+/** A command's flags by camelCase name. The functions below create the definitions. */
 export type FlagDefinitions = Readonly<Record<string, { readonly kind: string; readonly placeholder?: string }>>;
 
 /** The flags that say how to reach a cluster. */
@@ -60,7 +60,7 @@ export function defaultedFlag<Value>(
   return { ...requiredFlag(brief, placeholder, parse), default: fallback } as const;
 }
 
-/** An optional, unvalidated flag. Its value is checked later, by the code that also checks its variable. */
+/** An optional, unvalidated flag. Its value is checked later, by the code that also checks its environment variable. */
 export function textFlag(brief: string, placeholder: string) {
   return optionalFlag(brief, placeholder, String);
 }
@@ -100,7 +100,7 @@ export function numberFlag<Shape extends z.core.$ZodLooseShape>(...definition: P
   return { ...flag, parse } as const;
 }
 
-/** The API knows no units, so a duration is converted before the field's schema checks its range. */
+/** The API takes plain seconds, so a duration with units is converted before the field's schema checks its range. */
 function secondsParser(flag: string, field: z.core.SomeType): (input: string) => number {
   return (input) => {
     const ms = durationMsOf(input);
@@ -129,7 +129,10 @@ export function fieldParser(name: string, field: z.core.SomeType): (input: strin
   };
 }
 
-/** Returns a parser that converts decimal seconds, or a duration with units, to milliseconds, or throws {@link StartError}. */
+/**
+ * Returns a parser that converts decimal seconds, or a duration with units, to milliseconds, or throws {@link
+ * StartError}.
+ */
 export function secondsBetween(flag: string, minimum: number, maximum: number): (input: string) => number {
   return (input) => {
     const ms = durationMsOf(/^\d+(\.\d+)?$/.test(input) ? `${input}s` : input) ?? Number.NaN;

@@ -15,7 +15,7 @@ interface Batch<Item> {
 }
 
 interface BatchOptions<Item> {
-  /** The request has the items in a list whose name is the plural. */
+  /** The name of one item. Its plural is the request's field that lists the items. */
   readonly noun: "message" | "job" | "event";
   readonly maxItems: number;
   /** @param line counts from 1 */

@@ -11,7 +11,11 @@ export interface OutputStream extends Disposable {
   write(bytes: Uint8Array): Promise<boolean>;
 }
 
-/** Opening a named pipe waits for its reader. @returns undefined if the path names anything else, or nothing */
+/**
+ * Opens the path as a stream. Opening a named pipe waits for its reader.
+ *
+ * @returns undefined unless the path is standard output, a pipe or a device
+ */
 export function openOutputStream(context: CliContext, path: string): OutputStream | undefined {
   if (isStandardOutput(path)) {
     return {

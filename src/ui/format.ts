@@ -7,12 +7,12 @@ const time = new Intl.DateTimeFormat("en-GB", { timeStyle: "medium" });
 const day = new Intl.DateTimeFormat("en-GB", { day: "numeric", month: "short" });
 const UNITS = Object.entries({ d: 86_400_000, h: 3_600_000, min: 60_000, s: 1_000 });
 
-/** An unknown value is a dash, never a zero. */
+/** Formats an unknown value as a dash, so that it is not mistaken for zero. */
 function known(print: (value: number) => string): Format {
   return (value) => (typeof value === "number" && Number.isFinite(value) ? print(value) : "–");
 }
 
-/** @param units their sizes, ascending */
+/** @param units the size of each unit by its name, in ascending order */
 function scaled(units: Readonly<Record<string, number>>): Format {
   return known((value) => {
     const [unit, size = 1] = Object.entries(units).findLast(([, each], at) => at === 0 || value >= each) ?? [];

@@ -26,7 +26,7 @@ import { SignIn, useToken } from "./parts/sign-in.tsx";
 
 interface Section {
   readonly title: string;
-  /** A path in a square of 24. */
+  /** SVG path data for a 24 × 24 view box. */
   readonly icon: string;
   readonly Page: (props: { place: Place }) => VNode;
   /** The pages of one queue or topic, and of one of its jobs or messages. */
@@ -107,7 +107,7 @@ function pageOf({ Page, Queue, Item }: Section, place: Place): VNode {
   return name && Queue ? <Queue queue={name} place={place} /> : <Page place={place} />;
 }
 
-/** A change of the other parts of a place, such as the search, stays on the page. */
+/** Identifies the page that a place shows. A change of its other parts, such as the search, is not a navigation. */
 function subjectOf({ page, name, id }: Place): string {
   return linkTo({ page, name, id });
 }
@@ -124,7 +124,7 @@ function usePlace(): Place {
   return place;
 }
 
-/** The replies of one frame cause one render. */
+/** Creates the {@link Live} connection. All replies that arrive within one animation frame cause a single render. */
 function useLive(token: string | undefined): Live {
   const [, setFrame] = useState(0);
   const live = useMemo(() => {

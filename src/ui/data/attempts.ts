@@ -20,7 +20,7 @@ export class Attempts {
   failed(error: unknown): void {
     this.isUnderWay = false;
     this.isUncertain ||= !(error instanceof MufakatError && error.outcome === "definite");
-    // The cluster may have stored the refusal under the old key, and would answer the next attempt with it.
+    // Use a new idempotency key, because the cluster may have stored the refusal under the old one and would replay it.
     if (!this.isUncertain) this.key = newKey();
   }
 

@@ -1,4 +1,4 @@
-/** Decides what in the users' work needs attention. */
+/** Finds the concerns that the dashboard lists: the queues, topics and locks that need an operator's attention. */
 import { isFull } from "../../core/kernel/full-queue.ts";
 import { clientOf, duration, percent, plural } from "../format.ts";
 import type { Claims } from "./claims.ts";
@@ -8,13 +8,16 @@ import type { Queue } from "./queue-history.ts";
 
 export const OLD_BACKLOG_MS = 300_000;
 export const LONG_WAIT_MS = 30_000;
-/** A consumer that polls may be away for a while, and two clients may briefly wait for each other by chance. */
+/**
+ * How long a condition must last before it is reported. A polling consumer may be away for a while, and two clients may
+ * briefly wait for each other by chance.
+ */
 const UNATTENDED_MS = 30_000;
 const MUTUAL_WAIT_MS = 5_000;
 /** The fraction of a topic's limit at which the alert `MufakatTopicNearLimit` fires too. */
 const NEARLY_FULL = 0.8;
 
-/** The most urgent first: work that has stopped comes before work that has failed, and that before delays. */
+/** The kinds of concern, the most urgent first: stopped work, then failed work, then delays. */
 export const CONCERNS = {
   node: ["Unhealthy node", "bad"],
   deadlock: ["Possible deadlock", "bad"],
@@ -47,7 +50,8 @@ export function* jobQueueConcerns(queue: JobQueue): Iterable<Concern> {
     weight,
     place: { page: "jobs", name, state },
   });
-  // A delayed job that is overdue waits too, until a worker promotes it.
+  // Chooses the tab to link to. An overdue delayed job also counts as backlog, because it stays `delayed` until a
+  // worker promotes it.
   const state = waiting > 0 ? "waiting" : active > 0 && oldestMs === 0 ? "active" : "delayed";
   const backlog = describeBacklog(waiting, "job", oldestMs);
   if (queue.full) yield concern("full", "all", 0, "New jobs are refused. Remove finished jobs, or raise the bound.");
@@ -68,7 +72,10 @@ export function messageQueueConcerns(queues: readonly Queue[]): Concern[] {
   return queues.flatMap((queue) => [...queueConcerns(queue, deadLetterQueues.has(queue.queue))]);
 }
 
-/** @param holdsDeadLetters SQS moves the dead letters of other queues here, where they are ready messages */
+/**
+ * @param holdsDeadLetters whether this is the SQS dead-letter queue of other queues. Their dead letters are ready
+ * messages here.
+ */
 export function* queueConcerns(queue: Queue, holdsDeadLetters: boolean): Iterable<Concern> {
   const { queue: name, ready, dead, push } = queue;
   const oldestMs = queue.oldest_ready_ms ?? 0;
@@ -92,7 +99,10 @@ export function* queueConcerns(queue: Queue, holdsDeadLetters: boolean): Iterabl
   else if (oldestMs >= OLD_BACKLOG_MS) yield concern("backlog", "ready", oldestMs, backlog);
 }
 
-/** A topic's size says nothing: it drops old events to make room, unless a subscription still needs them. */
+/**
+ * Looks at the subscriptions' backlog and not at the topic's size. A topic drops old events to make room, unless a
+ * subscription still needs them.
+ */
 export function topicConcerns(topic: Omit<Topic, "subscription_count">): Concern[] {
   const { topic: name, backlog_events: events, backlog_age_ms: oldestMs } = topic;
   const found = { name, place: { page: "topics", name } };
@@ -114,8 +124,10 @@ function describeBacklog(waiting: number, noun: string, oldestMs: number): strin
 }
 
 /**
- * The cluster refuses a cycle of owners. A client takes each lock under an owner of its own, so a cycle of clients can
- * still form. It is a deadlock only if each client's holder awaits its waiter, which the cluster cannot know.
+ * Finds long waits and possible deadlocks. The cluster refuses a wait that would close a cycle of owners. But the
+ * client library takes each lock under a separate owner, so a cycle of clients can still form. That is a real deadlock
+ * only if, in each client, the code that holds one lock waits for the code that wants the other. The cluster cannot
+ * know that.
  */
 export function lockConcerns(all: readonly Claims[]): Concern[] {
   // The standbys of an election are meant to wait.

@@ -15,7 +15,7 @@ export function faultsOf({ members, groups }: Pick<View, "members" | "groups">):
     .map(({ group }) => (group === 0 ? "the control group" : `shard ${group}`));
   const notices = members.flatMap(({ feed }) => feed?.figures?.cluster.peer_notices ?? []);
   const ofMembers = members.flatMap((member) => {
-    // Each peer reports the same notice in its own words.
+    // Several peers may report the same notice with different wording, so keep one for each reason.
     const noticed = new Map(
       notices.filter((each) => each.node_id === member.id).map((each) => [each.reason, each.message]),
     );

@@ -8,18 +8,21 @@ import { type Rates, ratesBetween } from "../../core/kernel/rates.ts";
 import type { Figures } from "./rates.ts";
 import { Track } from "./track.ts";
 
-/** A poll is not retried, because the next one follows. A node that is silent for this long loses its figures. */
+/**
+ * The options of a poll. It is not retried, because the next poll follows soon. After a timeout, the page drops that
+ * node's figures.
+ */
 export const POLL = { timeoutMs: 3_000, retryMs: 0 } as const;
-/** A history is a larger reply, and is read only once. */
+/** The options for larger replies, such as a history or a page of a listing, which need a longer timeout. */
 export const HISTORY_READ = { timeoutMs: 10_000, retryMs: 0 } as const;
-/** Rates over a shorter time would jump. */
+/** The shortest interval over which a rate is computed. Over a shorter one, the rates would fluctuate. */
 const MIN_RATE_MS = 450;
 
 /** The page's connection to one node. It has either that node's current figures or none. */
 export class Feed {
   readonly caller: Caller;
   readonly track: Track;
-  /** Both ids are kept after a failure. */
+  /** The node's id and the cluster's id are kept after a failed poll. */
   nodeId: string | undefined;
   clusterId: Figures["cluster"]["cluster_id"] | undefined;
   figures: Figures | undefined;
@@ -62,9 +65,9 @@ export class Feed {
     );
   }
 
-  /** During a poll, this asks for one more after it. */
+  /** Polls the node. If a poll is already in flight, one more follows when it ends. */
   poll(): void {
-    // A refused token stays refused, and each try would count as a denial.
+    // Stop polling after a 401. The token would be refused again, and the audit log would count each denial.
     if (this.error?.status === 401) return;
     const wasIdle = this.state === "idle";
     this.state = wasIdle ? "polling" : "outdated";

@@ -6,7 +6,7 @@ import type { Job } from "./items/jobs.ts";
 import { isGranted } from "./rights.ts";
 import type { View } from "./live.ts";
 
-/** Unfinished and failed children come first, because they hold their parent up. */
+/** Unfinished and failed children come first, because they block their parent. */
 const CHILD_KINDS = ["failed", "unprocessed", "ignored", "processed"] as const;
 export const FIRST_CHILDREN = 10;
 const SMALL_FLOW_JOBS = 10;
@@ -30,7 +30,7 @@ export function keyText({ queue, id }: JobKey): string {
   return JSON.stringify([queue, id]);
 }
 
-/** @param shown by {@link keyText}, how many children to list, where the user has asked for more */
+/** @param shown how many children to list for each job that the user has expanded, keyed by {@link keyText} */
 export async function readFlow(
   caller: Caller,
   token: View["token"],
@@ -43,7 +43,7 @@ export async function readFlow(
     jobs.set(keyText(key), job);
     return job;
   };
-  /** From each ancestor to its child on the way to the current job, which is listed in any case. */
+  /** Maps each ancestor to its child on the path to the current job. That path is always listed. */
   const path = new Map<string, JobKey>();
   let root = current;
   for (let job = await jobOf(root); typeof job !== "string" && job.parent !== undefined; job = await jobOf(root)) {
@@ -58,7 +58,7 @@ export async function readFlow(
     visited.add(text);
     const job = await jobOf(key);
     const onPath = path.get(text);
-    // In a large flow, the other branches open on request.
+    // In a large flow, the branches off the current job's path stay collapsed until the user expands them.
     const isOpen = onPath !== undefined || text === keyText(current) || visited.size <= SMALL_FLOW_JOBS;
     const wanted = shown[text] ?? (isOpen ? FIRST_CHILDREN : 0);
     const found = typeof job === "string" ? { keys: [], total: 0 } : await readChildren(caller, key, wanted);

@@ -9,7 +9,7 @@ export const TYPING_PAUSE_MS = 350;
 
 export const ViewContext = createContext<View | undefined>(undefined);
 
-/** Rises after each of the user's actions, so that slow reads need not wait for their turn. */
+/** Counts the user's actions. Slow reads depend on it, so that they repeat right after an action. */
 export const ActionCount = createContext(0);
 
 export function useView(): View {
@@ -25,7 +25,7 @@ export interface Reading<Value> {
 }
 
 /**
- * Reads at every tick. A failure replaces the value, so that old numbers never look current.
+ * Calls `read` at every tick. A failure replaces the value, so that old numbers never look current.
  *
  * @param subject the inputs of `read`; a change discards the value
  * @param revision if given, a successful read is repeated only when this changes
@@ -69,13 +69,18 @@ export function useReading<Value>(
   return reading.key === key ? reading : {};
 }
 
-/** Keeps a value through a failed read, for a page that would otherwise lose the user's search. It must say so. */
+/**
+ * Returns the last good value during a failed read, so that the page does not lose the user's search. The page must
+ * then show that the value is outdated.
+ */
 export function useLastValue<Value>({ value }: Reading<Value>): Value | undefined {
   const last = useRef(value);
   return (last.current = value ?? last.current);
 }
 
-/** A revision that changes every `intervalMs` and after each action, but not with time while the view is frozen. */
+/**
+ * A revision that changes every `intervalMs` and after each action. While the view is frozen, only actions change it.
+ */
 export function useInterval(intervalMs: number): string {
   return `${Math.floor((useView().history.at(-1)?.atMs ?? 0) / intervalMs)} ${useContext(ActionCount)}`;
 }
@@ -93,7 +98,7 @@ export function usePointed(): [isPointed: boolean, handlers: PointerHandlers] {
   return [isPointed, { onMouseEnter: update, onMouseLeave: update, onFocusIn: update, onFocusOut: update }];
 }
 
-/** The text as it was at the last pause in the typing, for a search that is too costly for each key. */
+/** Debounces typed text, for a search that is too costly to run on each keystroke. */
 export function useSettled(text: string): string {
   const [settled, setSettled] = useState(text);
   useEffect(() => {

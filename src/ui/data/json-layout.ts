@@ -1,4 +1,6 @@
-/** Changes only the white space of valid JSON. Parsing it would round large integers and drop repeated names. */
+/**
+ * Reformats JSON token by token, changing only white space. Parsing would round large integers and drop repeated names.
+ */
 
 const TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|[[{]\s*[\]}]|[[\]{},:]|[^\s"[\]{},:]+/gs;
 /** Deeper levels are not indented further, so that the result stays in proportion to its input. */

@@ -50,7 +50,9 @@ export function listQueues(caller: Caller): Promise<Listing<Queue>> {
   });
 }
 
-/** Only a subscription can hold a topic's events back, and the other topics are often far more. */
+/**
+ * Lists only the topics with subscriptions. Only those can have a backlog, and the others are often far more numerous.
+ */
 export function listSubscribedTopics(caller: Caller): Promise<Listing<Topic>> {
   return readAll(async (page) => {
     const { topics, next } = await caller.call("topics.list", { ...page, subscribed: true }, HISTORY_READ);

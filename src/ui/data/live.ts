@@ -33,7 +33,7 @@ export interface View {
   readonly isPaused: boolean;
   /** Whether the cluster's feature level has the search, the jobs' JSON API and topics. */
   readonly canSearch: boolean;
-  /** Such a cluster has neither jobs nor topics. */
+  /** A cluster that keeps its queues in Redis has neither jobs nor topics. */
   readonly hasQueuesInRedis: boolean;
 }
 
@@ -48,7 +48,7 @@ export class Live {
   private current: Feed;
   private clusterId: string | undefined;
   private ticks = 0;
-  /** Stands still while the view is frozen. */
+  /** Not updated while the view is frozen. */
   private history: readonly Moment[] = [];
   private readonly timer = setInterval(() => this.tick(), TICK_MS);
 
@@ -125,7 +125,7 @@ export class Live {
     this.pollAll();
   }
 
-  /** A node that is gone keeps its past in the charts. */
+  /** Updates the charts' history. It includes the past figures of nodes that are gone. */
   private chart(): void {
     const feeds = [...this.feeds.values()].filter(({ clusterId }) => clusterId === this.clusterId);
     if (!this.isPaused) this.history = momentsOf(feeds, Date.now());
@@ -137,7 +137,8 @@ export class Live {
 
   private changed(): void {
     if (this.feeds.size === 0) return;
-    // From this browser, a member's address may lead to another cluster. Without the id, a purge would hit that one.
+    // Remember the cluster id of the node that served the page. From this browser, a member's address may lead to
+    // another cluster, and without this id an action such as a purge could be sent there.
     this.clusterId = this.home.figures?.cluster.cluster_id ?? this.clusterId;
     const answering = this.answering().sort((a, b) => Number(b === this.current) - Number(a === this.current));
     this.current = answering.find(({ figures }) => figures?.cluster.groups[0]?.leader) ?? answering[0] ?? this.home;

@@ -82,7 +82,10 @@ function fillGaps(own: readonly QueuePoint[], other: readonly QueuePoint[]): Que
 
 /** Turns the page's samples into the points of a chart: one per `historyStepMs`, and one for the latest sample. */
 export class SeenQueues {
-  /** Counts the first sample, and each sample that follows a gap. The page reads the nodes' history when this rises. */
+  /**
+   * Counts the breaks in the series: the first sample, and each sample after a gap. The page reads the nodes' history
+   * again when this rises, to fill the gap.
+   */
   breaks = 0;
   private steps: readonly QueuePoint[] = [];
   private latestPoint: QueuePoint | undefined;

@@ -35,7 +35,7 @@ export function withoutWaits(requests: readonly RouteCounts[]): RouteCounts[] {
   return requests.filter(({ route }) => !WAITS.test(route));
 }
 
-/** The share of reads that a near cache or the node that was asked served from memory. Null without reads. */
+/** The fraction of reads that were served from memory, by a near cache or by the receiving node. Null without reads. */
 export function hitRatio(nodes: readonly Pick<Rates, "hits" | "near_hits" | "misses">[]): number | null {
   const hits = sum(nodes, (node) => node.hits + node.near_hits);
   const reads = hits + sum(nodes, ({ misses }) => misses);

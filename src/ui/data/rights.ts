@@ -1,4 +1,7 @@
-/** What the signed-in token may do. The node enforces it, and audits each refusal, so the page does not try. */
+/**
+ * What the signed-in token may do. The node enforces the rights. The page checks them too, so that it sends no request
+ * whose refusal would be written to the audit log.
+ */
 import type { Role } from "./items/source.ts";
 import type { View } from "./live.ts";
 

@@ -4,7 +4,7 @@ import type { Caller } from "../../library/client/caller.ts";
 import { ActionCount, type Reading, useView } from "./hooks.ts";
 import { TICK_MS } from "./live.ts";
 
-/** After a read, the page rests this many times as long as the read took. This bounds its load on the node. */
+/** After a read, the page waits this many times as long as the read took. This bounds its load on the node. */
 const REST_FACTOR = 20;
 const RETRY_DELAY_MS = 3_000;
 
@@ -19,17 +19,18 @@ export interface Scan<Value> extends Reading<Value> {
 export interface ScanTriggers {
   /** The inputs of the scanner. A change discards the value. */
   readonly subject: unknown;
-  /** A change makes the value outdated, so it is read again after a rest. */
+  /** A change marks the value as outdated. It is read again after the wait that `REST_FACTOR` sets. */
   readonly revision?: string | number | undefined;
-  /** A change reads again at once, and keeps the value until then. */
+  /** A change starts a new read immediately. The old value stays visible until that read completes. */
   readonly demand?: unknown;
   /** Keeps an outdated value, for example while the user selects rows of it. */
   readonly isHeld?: boolean;
 }
 
 /**
- * Shows the partial results of the first read. Later reads replace the value only when they are complete, and run at
- * once after the user's own action. A failure replaces the value, so that old numbers never look current.
+ * Runs a scanner, and repeats it according to the triggers. The first read shows partial results. Later reads replace
+ * the value only when they are complete, and run at once after the user's own action. A failure replaces the value, so
+ * that old numbers never look current.
  */
 export function useScan<Value>(scanner: Scanner<Value>, triggers: ScanTriggers): Scan<Value> {
   const { caller, isPaused } = useView();

@@ -20,7 +20,7 @@ export interface TimeSeries {
 }
 
 const HOUR_MS = 3_600_000;
-/** A node that was away for up to this long adds the counts of that time to its next bucket. */
+/** A node that has missed samples for up to this long adds the counts of that gap to its next bucket. */
 const MAX_CARRY_MS = 90_000;
 const COUNTS = ["added", "completed", "failed"] as const;
 
@@ -42,9 +42,9 @@ export async function readTimeSeries(
 }
 
 /**
- * Takes each bucket from the first node that has all of it. The nodes sample at different moments, so changing between
- * them more often would count some items twice and others never. If no node has all of it, as in a rolling restart,
- * the highest counts are the closest.
+ * Merges the nodes' series. Each bucket comes from the first node that has recorded it completely. The nodes sample at
+ * different moments, so switching between nodes more often would count some items twice and miss others. If no node has
+ * the complete bucket, as in a rolling restart, the highest counts are the best estimate.
  */
 export function mergeReplies(replies: readonly Reply[], range: Range): TimeSeries {
   const { step_ms: stepMs = 1, now_ms: nowMs = 0 } = replies[0] ?? {};
@@ -53,7 +53,7 @@ export function mergeReplies(replies: readonly Reply[], range: Range): TimeSerie
   const times = replies
     .flatMap(({ points }) => points.map((point) => point.at_ms))
     .filter((atMs) => atMs > nowMs - rangeMs && atMs <= nowMs);
-  // The present bucket is no gap while it waits for its first sample.
+  // The current bucket may not have its first sample yet. Leave it out in that case, so that it is not drawn as a gap.
   const lastMs = Math.max(nowMs - stepMs, ...times);
   const slots: Slot[] = [];
   for (let atMs = Math.min(...times); atMs <= lastMs; atMs += stepMs) {
@@ -63,7 +63,10 @@ export function mergeReplies(replies: readonly Reply[], range: Range): TimeSerie
   return { range, stepMs, slots, isBeyondLimit: replies.every((reply) => reply.beyond_limit) };
 }
 
-/** A node's bucket, without the counts that it may have carried over and that the `earlier` slots already have. */
+/**
+ * Returns a node's bucket. After a gap, the node may have added the missed counts to it. Those that the `earlier` slots
+ * already have from other nodes are subtracted.
+ */
 function bucketAt({ points, step_ms: stepMs }: Reply, atMs: number, earlier: readonly Slot[]): Bucket | undefined {
   const index = points.findIndex((point) => point.at_ms === atMs);
   const [previous, bucket] = [points[index - 1], points[index]];

@@ -24,7 +24,8 @@ interface EventQuery {
 }
 
 /**
- * Lets a page explain itself without a request that the node would refuse, and count, at every poll.
+ * Explains why topics are unavailable, without sending a request. The node would refuse that request at every poll, and
+ * count each refusal.
  *
  * @param topic without it, a grant for any topic is enough
  * @returns undefined if the cluster can have topics, and the token may see them
@@ -36,7 +37,10 @@ export function whyNoTopics({ hasQueuesInRedis, canSearch, token }: View, topic?
   return `This page needs a token with the grant topics:${visible(topic ?? "NAME")}.`;
 }
 
-/** Fills a page, oldest first. One reply may hold less, because it examines only so many events and bytes. */
+/**
+ * Reads until a page is full, oldest first. One reply may not fill it, because a node limits the events and bytes that
+ * it examines.
+ */
 export async function* findEvents(caller: Caller, { topic, keys, after }: EventQuery): AsyncIterable<EventPage> {
   const key =
     keys

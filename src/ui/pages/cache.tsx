@@ -112,7 +112,7 @@ function NearCache(): VNode {
     <Card title="Near cache" note="Reads that clients served from their own memory">
       <Stats
         items={[
-          // A client borrows from several nodes, so a sum would count it more than once.
+          // Several nodes track copies for the same client, so a sum would count that client more than once.
           ["Clients", count(Math.max(...trackers.map(({ clients }) => clients))), "the most on one node"],
           [
             "Hits",
@@ -132,7 +132,7 @@ function SlowClients(): VNode {
   const { members } = useView();
   const read = async ({ id, feed }: Member): Promise<SlowClient[]> => {
     if (!feed?.figures?.near_cache?.slow_clients) return [];
-    // A node of 0.3.0 keeps no names, which must not hide those of the other nodes.
+    // A node of 0.3.0 cannot name its slow clients. Ignore its error, so that the other nodes' names still appear.
     const statistics = await feed.caller.call("cache.loans", {}, POLL).catch(() => undefined);
     return statistics?.slow_clients.map((slow) => ({ ...slow, node: id })) ?? [];
   };

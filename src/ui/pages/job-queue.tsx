@@ -75,7 +75,9 @@ function Pause({ queue, isPaused }: { queue: string; isPaused: boolean }): VNode
   );
 }
 
-/** All that a cluster below feature level 17 can tell about single jobs. */
+/**
+ * The fallback below feature level 17, at which the latest failures are the only single jobs that a cluster can list.
+ */
 function LatestFailures({ queue }: { queue: string }): VNode {
   const { caller } = useView();
   const reading = useReading(() => caller.call("jobs.failures", { queue }, POLL), [queue]);

@@ -41,7 +41,7 @@ export function JobsPage(): VNode {
   );
 }
 
-/** Reads all job queues, because the node finds names only by their start, which is `bull:` for most. */
+/** Reads all job queues and filters them here. The node can only match a prefix, which is `bull:` for most names. */
 function JobQueueList(): VNode {
   const [text, setText] = useState("");
   const { after, buttons } = usePaging(text);

@@ -31,7 +31,7 @@ export function LedgerPage(): VNode {
   const validators = [view, ...view.members.map(({ feed }) => feed)].flatMap((node) =>
     node?.figures?.ledger ? [{ caller: node.caller, ledger: node.figures.ledger }] : [],
   );
-  // A faulty validator could hide the evidence against itself.
+  // Read from a validator that no node accuses, because a faulty one could hide the evidence against itself.
   const accused = validators.flatMap(({ ledger }) => ledger.byzantine_nodes);
   const source = validators.find(({ ledger }) => !accused.includes(ledger.node_id)) ?? validators[0];
   if (source === undefined)
@@ -119,7 +119,7 @@ function phaseSteps(ledger: Validator["ledger"]): VNode {
   );
 }
 
-/** Passes over the entries of an earlier ledger that is lost. */
+/** Reads entries, and skips those that belong to an earlier ledger that is lost. */
 function entriesFrom(caller: Caller, from: number): Promise<Output<"ledger.entries">> {
   return caller.call("ledger.entries", { from, limit: LATEST }, POLL).catch((error: MufakatError) => {
     const lostTo = error.details?.["lost_to"];

@@ -16,7 +16,7 @@ export function MessagePage({ queue, id }: { queue: string; id: string }): VNode
   const { canSearch } = useView();
   const reading = useSlowReading(
     async (caller): Promise<Message | null> => {
-      // Only a search tells when a message became a dead letter.
+      // Prefer a search, because only its reply says when a message became a dead letter.
       if (canSearch) return (await caller.call("queues.search", { queue, id }, HISTORY_READ)).messages[0] ?? null;
       return (await caller.call("queues.message", { queue, id }, HISTORY_READ).catch(unlessGone)) ?? null;
     },

@@ -94,7 +94,10 @@ export function OverviewPage(): VNode {
   );
 }
 
-/** A subsystem that the token may not see, or that the cluster's feature level or queue store lacks, has nothing to list. */
+/**
+ * A subsystem that the token may not see, or that the cluster's feature level or queue store lacks, has nothing to
+ * list.
+ */
 function useListing<Row>(subsystem: Subsystem, list: (caller: Caller) => Promise<Listing<Row>>): Scan<Listing<Row>> {
   const view = useView();
   const isWanted = subsystem === "topics" ? whyNoTopics(view) === undefined : isGranted(view.token, subsystem);

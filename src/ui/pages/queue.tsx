@@ -90,10 +90,10 @@ function LivePlots({ queue, reading }: { queue: string; reading: Reading<QueueSa
   );
 }
 
-/** Undefined if the token may not see that queue. */
+/** The number of live messages in a queue, or undefined if the token may not see that queue. */
 function useMessageCount(queue: string | undefined): number | undefined {
   const { caller } = useView();
-  // A listing omits a queue that the token may not see. A refused read would be audited at every poll.
+  // Use a listing, which simply omits a forbidden queue. A direct read would be refused and audited at every poll.
   const read = async () =>
     queue === undefined ? undefined : caller.call("queues.list", { prefix: queue, limit: 1 }, POLL);
   const found = useReading(read, [queue]).value?.queues.find((each) => each.queue === queue);
@@ -120,7 +120,7 @@ function Controls(props: ControlProps): VNode {
   const { queue, paused, ready, delayed, dead } = props.figures;
   const [most, consequence] = describeRedrive(props);
   const plan: Planner = async function* (caller) {
-    // The page's figures may be a second old, or frozen with the view.
+    // Read fresh counts. Those on the page may be a second old, or much older while the view is frozen.
     const figures = await caller.call("queues.stats", { queue }, POLL);
     yield* planRedrive(queue, describeRedrive({ ...props, figures })[0]);
   };

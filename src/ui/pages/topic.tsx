@@ -132,7 +132,8 @@ function Events({ stats: { topic, events: kept, published } }: { stats: TopicSta
   const query = { topic, keys, after };
   const scan = useScan((caller) => findEvents(caller, query), {
     subject: query,
-    // A filter may read the whole topic, and each read of a page that has expired counts as a listener's gap.
+    // Refresh only the unfiltered first page. A filter may scan the whole topic. A later page's events may have
+    // expired, and the node would count each read of them as a listener that has missed events.
     revision: keys === "" && after === undefined ? `${published} ${kept}` : undefined,
     isHeld: isPointed,
   });

@@ -12,7 +12,7 @@ import type { Parent } from "./layout.tsx";
 type Request = SingleAction | BulkAction;
 
 type ActionProps = Request & {
-  /** The node enforces this too. */
+  /** The role that the action needs. The node enforces it too. */
   readonly needs: Role;
   readonly needsAllNames?: boolean;
   /** A grant besides the one that lets the token see the page. */
@@ -41,7 +41,10 @@ export function Action(action: ActionProps): VNode {
   );
 }
 
-/** Keeps the action as it was when its button was pressed, because its row may change or vanish meanwhile. */
+/**
+ * Shows the confirmation dialog. It keeps the action as it was when its button was pressed, because the row may change
+ * or vanish while the dialog is open.
+ */
 export function Confirmations({ children, caller }: Parent & { caller: Caller | undefined }): VNode {
   const [open, setOpen] = useState<{ request: Request; serial: number }>();
   const [result, setResult] = useState("");
@@ -61,7 +64,7 @@ export function Confirmations({ children, caller }: Parent & { caller: Caller | 
       setResult(text);
       setActions((count) => count + 1);
     },
-    // The event comes a frame late, when the next dialog may be open.
+    // The `close` event arrives a frame late, when the next dialog may already be open. Do not close that one.
     onClose: () => setOpen((now) => (now === open ? undefined : now)),
   };
   const request = open?.request;

@@ -11,7 +11,7 @@ export interface BulkAction extends ActionText, BulkWords {
   readonly plan: Planner;
 }
 
-/** Asks with the number of items, and then shows the progress. Closing it stops the action. */
+/** Asks for confirmation with the number of items, and then shows the progress. Closing the dialog stops the action. */
 export function BulkDialog({ action, caller, onResult, onClose }: DialogProps<BulkAction>): VNode {
   const dialog = useRef<HTMLDialogElement>(null);
   const node = useRef(caller);

@@ -5,7 +5,7 @@ import { count, visibleLines } from "../format.ts";
 
 const FIRST_CHARACTERS = 20_000;
 
-/** Text of several lines that a client chose, such as a stack trace. */
+/** Shows untrusted multi-line text from a client, such as a stack trace. */
 export function Code({ text }: { text: string }): VNode {
   const [isWhole, setWhole] = useState(false);
   const isTruncated = !isWhole && text.length > FIRST_CHARACTERS;

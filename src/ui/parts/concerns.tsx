@@ -42,7 +42,9 @@ export function ConcernBadges({ concerns }: { concerns: readonly Concern[] }): V
   return <>{concerns.map(badge)}</>;
 }
 
-/** For a queue's own page, whose tabs already show the failures. */
+/**
+ * The concerns on a queue's own page. Failed jobs and dead letters are left out, because its tabs already show them.
+ */
 export function QueueConcerns({ concerns }: { concerns: readonly Concern[] }): VNode {
   const notice = ({ kind, detail }: Concern): VNode => (
     <Notice key={kind} tone="warn">

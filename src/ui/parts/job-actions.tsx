@@ -59,7 +59,7 @@ export function JobActions({ queue, job }: { queue: string; job: Job }): VNode {
 }
 
 async function saveData(caller: Caller, queue: string, job: Job, { form }: Submission): Promise<string> {
-  // The editor's indentation would enlarge the job, and hide it from a search for `"id":7`.
+  // Compact the JSON. The editor's indentation would enlarge the job, and hide it from a search for `"id":7`.
   const data = new RawJson(compactJson(typedJson(form.get("data") as string).text));
   await caller.call("jobs.setData", { queue, id: job.id, data });
   if (!form.has("retry")) return "Saved the data.";

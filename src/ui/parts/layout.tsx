@@ -60,7 +60,7 @@ export function Loaded<Value>({ from, children }: { from: Reading<Value>; childr
   return from.value === undefined ? <Empty>Loading…</Empty> : children(from.value);
 }
 
-/** Text that a client chose. */
+/** Shows an untrusted name from a client, with control characters spelled out. */
 export function Name({ text }: { text: string }): VNode {
   return (
     <bdi class="name" title={visible(text)}>
@@ -97,7 +97,9 @@ export function when(atMs: number | undefined): VNode | undefined {
   );
 }
 
-/** A client's name wraps instead of being cut, because its end tells the processes of one host apart. */
+/**
+ * Shows a client's name. It wraps instead of being truncated, because its end tells the processes of one host apart.
+ */
 export function ClientName({ text }: { text: string }): VNode {
   return (
     <bdi class="client" title={visible(text)}>

@@ -17,7 +17,9 @@ export function PushBadge({ state }: { state: keyof typeof STATES | undefined })
   return state === "working" ? <Badge>Push</Badge> : <Badge tone={STATES[state][0]}>{`Push ${state}`}</Badge>;
 }
 
-/** Shows nothing for a queue without a push. A cluster that cannot push refuses the read, and shows nothing either. */
+/**
+ * The card about a queue's push. It renders nothing if the queue has no push, or if the cluster does not support them.
+ */
 export function Push({ queue }: { queue: string }): VNode | null {
   const { caller } = useView();
   const push = useReading(() => caller.call("queues.push", { queue }, POLL), [queue]).value?.push;

@@ -131,7 +131,7 @@ function describeBounds({ max_messages: messages = 0, max_bytes: bytes = 0 }: Ou
   return ["Full at", bounds.length === 0 ? "No limit" : bounds.join(" or ")];
 }
 
-/** An expired message becomes a dead letter, but the retention of SQS drops it. */
+/** Describes whichever comes first: expiry, which dead-letters a message, or SQS retention, which drops it. */
 function describeExpiry(expiresMs: number, retentionMs: number): string {
   if (retentionMs > 0 && (expiresMs === 0 || retentionMs < expiresMs)) return `Dropped after ${exact(retentionMs)}`;
   return expiresMs === 0 ? "Never" : `After ${exact(expiresMs)}`;

@@ -69,7 +69,7 @@ export interface Paging {
   readonly buttons: (next: string | undefined) => VNode | null;
 }
 
-/** @param subject a change returns to the first page */
+/** @param subject what is being paged. When it changes, the paging returns to the first page. */
 export function usePaging(subject: string): Paging {
   const [state, setState] = useState({ subject, cursors: [] as string[] });
   const cursors = state.subject === subject ? state.cursors : [];

@@ -9,7 +9,10 @@ import { Card, Notice, Payload } from "./layout.tsx";
 
 const MAX_GENESIS_BYTES = 64 * 1024;
 
-/** Takes the genesis only from the user: a node that supplied the keys could sign anything with them. */
+/**
+ * Verifies a ledger entry in the browser. The genesis file must come from the user, because a node that supplied the
+ * keys could forge any proof.
+ */
 export function Verifier({ caller, last }: { caller: Caller; last: number }): VNode {
   const [verdict, setVerdict] = useState<VNode>();
   const verify = async (form: FormData): Promise<void> => {

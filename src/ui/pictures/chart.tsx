@@ -19,7 +19,7 @@ export interface PlotProps<Point> {
   readonly format: Format;
   /** Keeps the usual values readable beside an outlier. They must be positive. */
   readonly isLogarithmic?: boolean;
-  /** The nodes whose share a point does not include. Such points are hatched. */
+  /** The nodes whose figures are missing from a point. Such points are hatched. */
   readonly lacks?: (point: Point) => readonly string[];
   /** The default suits the live figures. A change needs a new `key`. */
   readonly timeAxis?: TimeAxis;
@@ -86,7 +86,7 @@ export function Plot<Point extends { readonly atMs: number }>(props: PlotProps<P
   }, [points, labels, isDark]);
   const pointed = typeof cursor === "number" ? slots[cursor] : undefined;
   const shown = slots.at(cursor ?? -1);
-  // The first point has no hatching, and nodes that start together can differ in it.
+  // Skip the first point. It is never hatched, and may lack a node only because that node started a moment later.
   const lacking = [...new Set((pointed ? [pointed] : points.slice(1)).flatMap((point) => lacks?.(point) ?? []))];
   const hasData = points.some((point) => series.some(([, read]) => typeof read(point) === "number"));
   const since = points[0] ? `since ${clockTime(points[0].atMs)}` : "over time";
@@ -149,7 +149,7 @@ function optionsOf<Point>(element: HTMLElement, props: PlotProps<Point>): uPlot.
     stroke: colour(name ?? `hue-${at}`),
     ...(at === 0 && { fill: `${colour(name ?? "hue-0")}1a` }),
     width: 1.75,
-    // A value between two gaps has no line.
+    // A value between two gaps has no line, so it is drawn as a dot.
     points: { show: false, size: 3, filter: (self, series) => loneIndexes(self.data[series] ?? []) },
   });
   return {

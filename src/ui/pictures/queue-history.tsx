@@ -61,7 +61,7 @@ export function QueueHistory({ page, queue, live }: Props): VNode {
 
 function Plots({ page, series }: { page: Props["page"]; series: TimeSeries }): VNode {
   const { slots, stepMs, range } = series;
-  // A point at each end draws a bucket as a plateau, and a gap with its true width.
+  // Each bucket gets a point at its start and at its end, so that it is drawn as a plateau and gaps keep their width.
   const points = useMemo(
     () => slots.flatMap((slot) => [slot.at_ms, slot.at_ms + stepMs - 1].map((atMs): Point => ({ ...slot, atMs }))),
     [slots],
@@ -107,7 +107,7 @@ function Plots({ page, series }: { page: Props["page"]; series: TimeSeries }): V
   );
 }
 
-/** The axis of an idle queue has fractions, which `count` would round to equal labels. */
+/** Formats an axis label. An idle queue's axis has fractional ticks, which `count` would round to identical labels. */
 function wholeAmount(value: number | null | undefined): string {
   return Number.isInteger(value) && (value ?? 0) < 100_000 ? count(value) : amount(value);
 }

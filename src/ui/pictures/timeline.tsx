@@ -8,13 +8,13 @@ import { Card, Loaded, type Tone } from "../parts/layout.tsx";
 type TimelineEvent = Output<"node.timeline">["events"][number];
 type Line = TimelineEvent & { readonly shards: number[] };
 
-/** Like events of several shards within this time share a line. */
+/** Events of the same kind and node on several shards are merged into one line if they occur within this time. */
 const MERGE_MS = 2_000;
 const BRIEF_MS = 1_000;
 
 export function Timeline(): VNode {
   const view = useView();
-  // The node that has run longest has seen the most, unless it is cut off.
+  // Use the longest-running node that knows a leader, because it has seen the most events.
   const feeds = view.members.flatMap(({ feed }) => (feed?.figures?.cluster.groups[0]?.leader ? [feed] : []));
   const { caller, figures } =
     feeds.sort((a, b) => (a.figures?.started_at_ms ?? 0) - (b.figures?.started_at_ms ?? 0))[0] ?? view;
@@ -49,11 +49,11 @@ function linesOf(events: readonly TimelineEvent[]): Line[] {
   const lines: Line[] = [];
   for (const event of events) {
     const { group = 0, kind, node, at_ms: atMs } = event;
-    // Every planned transfer leaves its group without a leader for a moment.
+    // Hide a leaderless period that an election ends at once, because every planned transfer causes one.
     const isRefill = (next: TimelineEvent): boolean =>
       next.id > event.id && next.kind === "elected" && next.group === group && next.at_ms - atMs < BRIEF_MS;
     if (kind === "leaderless" && events.some(isRefill)) continue;
-    // The search ends at the shard's previous event, which keeps its events in order.
+    // Find a line to merge into. Stop at this shard's previous event, so that the shard's events stay in order.
     const like = lines.find(
       (line) => line.shards.includes(group) || (line.shards.length > 0 && line.kind === kind && line.node === node),
     );

@@ -56,7 +56,7 @@ export function Latency({ subsystem }: { subsystem?: string }): VNode {
   );
 }
 
-/** Marks the times at which a member's share is missing. */
+/** A chart of the whole cluster, which hatches the times at which a member's figures are missing. */
 function ChartOfAllNodes(props: Omit<ChartProps<Moment>, "points">): VNode {
   const { members, history } = useView();
   const lacks = ({ nodes }: Moment): string[] => members.flatMap(({ id }) => (nodes.has(id) ? [] : id));

@@ -9,7 +9,7 @@ const HEIGHT = 52;
 const ROW = 76;
 const MARGIN = 16;
 
-/** Two columns fit a phone. */
+/** The widths of a box and a column. On a phone they are narrower, so that two columns fit. */
 function widths(): readonly [box: number, column: number] {
   return innerWidth <= 760 ? [144, 176] : [216, 296];
 }
@@ -69,7 +69,7 @@ export function WaitGraph({ claims, graph }: WaitGraphProps): VNode {
   );
 }
 
-/** The end of a client's name has its process id, so that part stays visible. */
+/** Truncates a client's name in the middle, because its end has the process id. */
 function CutInMiddle({ text }: { text: string }): VNode {
   const end = /.{0,8}$/su.exec(text)?.index;
   return (
@@ -80,7 +80,7 @@ function CutInMiddle({ text }: { text: string }): VNode {
   );
 }
 
-/** An arrow that skips columns runs between two rows. */
+/** The SVG path of an arrow. One that skips columns runs between two rows, to avoid the boxes. */
 function arrow(from: { x: number; y: number }, to: { x: number; y: number }): string {
   const [boxWidth, columnWidth] = widths();
   const gap = columnWidth - boxWidth;

@@ -21,7 +21,8 @@ export function layOutWaits(graph: Readonly<Record<string, readonly string[]>>):
   const places = new Map<string, { column: number; row: number }>();
   const freeRows: number[] = [];
   const place = (owner: string): void => {
-    // Anonymous holders share their node's name, so the names can form a cycle although the waits cannot.
+    // Place each owner once, to end the recursion. Anonymous holders share their node's name, so the names can form a
+    // cycle even though the real waits cannot.
     if (!owners.delete(owner)) return;
     const blockers = edges.flatMap(([waiter, blocker]) => (waiter === owner ? [blocker] : []));
     blockers.forEach(place);

@@ -46,7 +46,9 @@ export class BulkRun {
     this.onChange();
   }
 
-  /** Continues after a failure. @param caller gives the node that answers at present */
+  /**
+   * Starts the run, or resumes it after a failure. @param caller returns the client of a node that currently answers
+   */
   async start(caller: () => Caller | undefined): Promise<void> {
     const { step } = this.plan;
     if (!this.canStart || step === undefined) return;
@@ -74,13 +76,13 @@ export class BulkRun {
     }
   }
 
-  /** A step that is under way still takes effect, and counts. */
+  /** Stops after the current step. A step in flight still takes effect, and its items are counted. */
   stop(): void {
     this.isStopped = true;
     if (this.phase === "failed") this.end(`${this.failure} `);
   }
 
-  /** If more items match than the user has confirmed, the run asks again. */
+  /** Counts the matches again. If there are more than the user has confirmed, the user must confirm the new count. */
   private async hasGrown(caller: Caller): Promise<boolean> {
     this.onChange();
     const total = (await this.plan.recount?.(caller)) ?? 0;

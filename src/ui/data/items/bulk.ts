@@ -1,13 +1,15 @@
-/** Actions on many items. Each is counted first, and then runs in steps, so that it can show progress and be stopped. */
+/**
+ * Actions on many items. Each is counted first, and then runs in steps, so that it can show progress and be stopped.
+ */
 import type { Caller } from "../../../library/client/caller.ts";
 import { MufakatError } from "../../../library/client/errors.ts";
 import { countIn, type Filter, hasConditions, type ItemSource, type Seen, type Verb } from "./source.ts";
 
-/** The most that `queues.redrive` takes. */
+/** The largest `max` that `queues.redrive` accepts. */
 const REDRIVE_STEP = 1_000;
-/** A redrive of SQS replies only when its messages have moved. */
+/** The timeout is long because a redrive from an SQS dead-letter queue replies only after its messages have moved. */
 const REDRIVE_TIMEOUT_MS = 60_000;
-/** These refusals concern one item. Any other would meet the remaining items too. */
+/** These errors concern a single item, which is skipped. Any other error would hit the remaining items too. */
 const ITEM_REFUSALS: ReadonlySet<string> = new Set([
   "not_found",
   "wrong_job_state",
@@ -25,13 +27,13 @@ export interface BulkStep {
 
 export interface BulkPlan {
   readonly total: number;
-  /** Absent while the count goes on. After a failure, the next call takes up the same step. */
+  /** Runs the next step. Absent until the count is complete. After a failure, the next call repeats the same step. */
   readonly step?: (caller: Caller) => Promise<BulkStep>;
   /** Present if more items than `total` may match by the time that the user confirms. */
   readonly recount?: ((caller: Caller) => Promise<number>) | undefined;
 }
 
-/** Yields the count so far, and at last the plan. */
+/** Yields the running count, and finally the complete plan. */
 export type Planner = (caller: Caller) => AsyncIterable<BulkPlan>;
 
 export async function* planMatches(
@@ -41,7 +43,7 @@ export async function* planMatches(
   filter: Filter,
 ): AsyncIterable<BulkPlan> {
   let total = 0;
-  /** The real run begins where the count began, so it leaves out what arrives in between. */
+  /** The cursor at which the count began. The real run starts from it, and so skips the items that arrive later. */
   let start: string | undefined;
   for await (const counted of countMatches(caller, source, verb, filter, undefined)) {
     ({ total, start } = counted);
@@ -71,7 +73,8 @@ async function* countMatches(
     const { count, start, next } = await verb.matches.run(caller, filter, { after, dry_run: true });
     total += count;
     after = next;
-    // The queue's own count is much faster. It is read after the start, so it includes all that the action can take.
+    // Without conditions, use the queue's counter, which is much faster than a scan. It is read after `start` was
+    // fixed, so it includes every item that the action can affect.
     if (after !== undefined && !hasConditions(filter) && verb.matches.canGrow?.(filter.state) !== true)
       return yield { total: countIn(await source.readAgain(caller), filter.state), start };
     yield { total, start };

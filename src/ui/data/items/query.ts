@@ -1,4 +1,4 @@
-/** Reads the search box. Plain text is looked for everywhere, and a term such as `name:send` narrows the search. */
+/** Parses the search box. Plain text matches anywhere, and a term such as `name:send` narrows the search. */
 import { durationMsOf } from "../../../api/text/duration.ts";
 import { limits } from "../../../core/kernel/limits.ts";
 import { utf8Length } from "../../../core/kernel/utf8.ts";
@@ -18,7 +18,7 @@ export function parseQuery(typed: string, noun: ItemSource["noun"], nowMs: numbe
     return { fault: `The search is longer than ${limits.maxSearchTextBytes} bytes.` };
   const phrase = /^"([^"]+)"$/.exec(text)?.[1];
   if (phrase !== undefined) return { conditions: { anywhere: phrase } };
-  // The lists print a job's id like this.
+  // The lists show a job's id as `#123`, so accept that form.
   if (noun === "job" && /^#\d+$/.test(text)) return { conditions: { id: text.slice(1) } };
   const conditions: Conditions = {};
   for (const [, key = "", quoted, bare = ""] of text.matchAll(TERM)) {

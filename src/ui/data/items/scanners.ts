@@ -32,7 +32,7 @@ export async function* findPage(
 export interface Failures {
   /** The most frequent first. */
   readonly groups: readonly ErrorGroup[];
-  /** The failures whose error is beyond {@link MAX_ERROR_GROUPS}. */
+  /** The number of failures whose groups did not fit within {@link MAX_ERROR_GROUPS}. */
   readonly ungrouped: number;
   readonly scanned: number;
 }

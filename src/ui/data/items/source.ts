@@ -18,10 +18,10 @@ export interface Item {
   readonly id: string;
   readonly state: string;
   readonly name?: string;
-  /** JSON. */
+  /** The item's data, as JSON text. */
   readonly data: string;
   readonly reason?: string | undefined;
-  /** The time that matters most in its state, and what happens then. */
+  /** The most relevant time for the item's state, with a word for the event, such as `started` or `due`. */
   readonly time: readonly [event: string, atMs: number | undefined];
   readonly attempts: string;
   readonly percent?: number | undefined;
@@ -57,7 +57,7 @@ export interface Verb {
   readonly isDestructive: boolean;
   readonly one: {
     readonly needs: Role;
-    /** Replaces the verb's, for one item and for the selected ones. */
+    /** Overrides the verb's `consequence` when it applies to one item or to the selected ones. */
     readonly consequence?: string;
     /** Refuses if the item is no longer in the state that the user saw. */
     run(caller: Caller, item: Seen): Promise<unknown>;
@@ -65,9 +65,12 @@ export interface Verb {
   readonly matches: {
     /** Whether the action can take a search of all states. */
     readonly spansStates: boolean;
-    /** Whether an item can enter this state after a count, and still be within the count's `start`. */
+    /**
+     * Whether the action may affect more items in this state than were counted, because an item that enters the state
+     * later can still fall within the count's `start` cursor.
+     */
     canGrow?(state: string | undefined): boolean;
-    /** Why a match can be left alone. */
+    /** Why the action may skip a match, as a phrase that follows "They". */
     readonly skipReason: string;
     run(caller: Caller, filter: Filter, request: BulkRequest): Promise<BulkReply>;
   };
@@ -93,7 +96,7 @@ export interface ItemSource {
   /** False while the cluster's feature level allows only plain listings. */
   readonly canSearch: boolean;
   readonly verbs: readonly Verb[];
-  /** The counts of `states` may be a second old, or frozen with the view. */
+  /** Reads the source afresh. The counts in `states` may be a second old, or much older while the view is frozen. */
   readAgain(caller: Caller): Promise<ItemSource>;
   find(caller: Caller, filter: Filter, after: string | undefined, limit: number): Promise<Step & { items: Item[] }>;
   errors(caller: Caller, filter: Filter, after: string | undefined): Promise<Step & { groups: readonly ErrorGroup[] }>;
@@ -102,7 +105,12 @@ export interface ItemSource {
 /** A step of a search may wait for other searches. It is not retried, because the page reads again anyway. */
 export const SEARCH_STEP = { timeoutMs: 15_000, retryMs: 0 } as const;
 
-/** A row may be minutes old. Retrying a job that has completed since would run it twice. @throws {MufakatError} */
+/**
+ * Checks that an item is still in the state that the user saw. The row may be minutes old, and retrying a job that has
+ * completed since would run it twice.
+ *
+ * @throws {MufakatError}
+ */
 export function demandUnmoved(seen: Seen, state: string): void {
   if (state === seen.state) return;
   const [was, is] = [seen.state, state].map((name) => name.replace("_", " "));

@@ -18,9 +18,9 @@ const ALL = "all";
 export function ItemBrowser({ source, place }: { source: ItemSource; place: Place }): VNode {
   const { noun, states, canSearch } = source;
   const text = canSearch ? (place.q ?? "") : "";
-  // The tab stays where it is while the counts change.
+  // Choose the initial tab only once, so that it does not jump when the counts change.
   const [firstTab] = useState(() => mostTelling(source));
-  /** Enter repeats a search. */
+  /** Incremented when the user presses Enter on an unchanged text, to run the same search again. */
   const [round, setRound] = useState(0);
   const query = useMemo(() => parseQuery(text, noun, Date.now()), [text, round]);
   const isAll = canSearch && (place.state === ALL || (place.state === undefined && text.trim() !== ""));
@@ -63,7 +63,7 @@ function Results(props: { source: ItemSource; place: Place; filter: Filter; roun
     async function* (caller) {
       if (isGrouped) yield* groupFailures(caller, source, filter);
     },
-    // A search reads the whole queue, so only the user repeats it.
+    // A search scans the whole queue, so it is not refreshed automatically.
     { subject: [filter, round], revision: place.q ? undefined : countIn(source, source.failedState) },
   );
   const group = isGrouped ? place.error : undefined;
@@ -79,7 +79,7 @@ function Results(props: { source: ItemSource; place: Place; filter: Filter; roun
   );
 }
 
-/** The failures if there are any, or else the first state that has items. */
+/** The state whose tab opens first: the failed state if it has items, or else the first state that has any. */
 function mostTelling({ states, failedState }: ItemSource): string | undefined {
   const filled = states.filter((each) => each.count > 0);
   return (filled.find(({ state }) => state === failedState) ?? filled[0] ?? states[0])?.state;

@@ -18,7 +18,7 @@ interface Props {
   readonly failures: Scan<Failures>;
 }
 
-/** The failures that match the search, by their error. While one group is chosen, it is the only one. */
+/** The failures that match the search, grouped by error. While a group is selected, only that group is shown. */
 export function ErrorGroups({ source, place, filter, failures }: Props): VNode | null {
   const [shown, setShown] = useState(FIRST_GROUPS);
   if (failures.error !== undefined) return <Notice tone="bad">{visible(failures.error)}</Notice>;

@@ -29,7 +29,7 @@ export function Matches(props: Props): VNode {
   const scan = useScan((caller) => findPage(caller, source, filter, after), {
     subject: after ?? "",
     revision: hasConditions(filter) ? undefined : source.revision,
-    // Rows must not move while the user aims at one.
+    // Do not refresh while rows are selected or under the pointer, because a click could then hit the wrong row.
     isHeld: ids.size > 0 || isPointed,
   });
   if (scan.error !== undefined) return <Notice tone="bad">{visible(scan.error)}</Notice>;
@@ -70,7 +70,7 @@ export function Matches(props: Props): VNode {
   );
 }
 
-/** Another page, or an action, ends the selection. */
+/** The ids of the selected rows. The selection is cleared by a change of page, or by an action. */
 function useSelection(after: string | undefined): [ReadonlySet<string>, (ids: ReadonlySet<string>) => void] {
   const key = `${useContext(ActionCount)} ${after}`;
   const [selection, setSelection] = useState<{ key: string; ids: ReadonlySet<string> }>();

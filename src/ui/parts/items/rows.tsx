@@ -7,7 +7,7 @@ import { type Column, Table } from "../table.tsx";
 import { ItemActions } from "./verbs.tsx";
 
 const EXCERPT_LENGTH = 240;
-/** A match that begins later than this would be cut off on a phone. */
+/** The characters of context that an excerpt keeps before its match. With more, a phone would cut the match off. */
 const LEAD_LENGTH = 24;
 
 interface Props {

@@ -1,3 +1,32 @@
+/**
+ * The dispatcher takes every client request from its arrival to its reply, whatever its transport. The transports
+ * (HTTP, SQS and the WebSocket, in `routes/`) only translate: each wraps a request in an {@link Exchange}, and calls
+ * {@link Dispatcher.dispatch}. For the rest of a request's path, see docs/internals/architecture.md.
+ *
+ * A request goes through these steps. The first one that refuses it decides the error.
+ *
+ * 1. `exchange.screen`: the transport's first checks, such as those of `Host` and `Origin`.
+ * 2. `authenticate`: the token and its role. The result is the *requester*, which says who sent the request.
+ * 3. `admit`: the token's quota of concurrent requests, the transport's other checks, and the node's limits on load.
+ *    `admission.ts` lists every check of load that answers 429.
+ * 4. `exchange.read` collects the input, and the operation's schema validates it.
+ * 5. `hold`: a late write is refused, and a write that may turn out to be late is delayed until the node knows.
+ * 6. `execute`: the access gate checks the token's grants and rate, and then the operation's handler runs.
+ * 7. `exchange.succeed` or `exchange.fail` builds the reply, and the dispatcher records the metrics and the span.
+ *
+ * A write is *late* if its client may have timed out and written again, so that applying it would overwrite the newer
+ * value (rule Q5). This can happen after a *stall*: a time in which the node was paused or cut off from the cluster.
+ *
+ * The other files of this folder:
+ *
+ * - `exchange.ts` is the interface that a transport implements.
+ * - `validate.ts` checks an input against its schema.
+ * - `stalls.ts` detects stalls, and decides which writes are late.
+ * - `run.ts` builds `Run`, the function that finds and calls the handler of an operation.
+ * - `socket-budget.ts` keeps clients from using up the node's file descriptors.
+ * - `waits.ts` ends the *waits* when the node stops. A wait is an HTTP request that stays open until something happens,
+ *   such as a long poll or an acquire with a timeout.
+ */
 import { stoppingError } from "../../../../api/connection.ts";
 import { ApiError, throwIfRefused } from "../../../../api/errors.ts";
 import { isLongPoll } from "../../../../api/operation.ts";
@@ -23,11 +52,14 @@ export interface DispatcherDependencies {
   readonly statistics?: HttpStatistics;
   /** Bounds the bytes of the requests under way. The transports consult it, because they know the sizes. */
   readonly intake?: Intake | undefined;
-  /** Bounds the sockets that clients hold. The transports consult it too. */
+  /** Limits the sockets that clients keep open. Like `intake`, it is used by the transports. */
   readonly sockets?: SocketBudget | undefined;
   /** Enables the refusal of late writes. */
   readonly stalls?: Stalls | undefined;
-  /** Is kept equal to the HTTP requests that may wait. A connection ends its own requests when the node stops. */
+  /**
+   * The HTTP requests that may wait. The HTTP transport adds and removes them, and a stopping node cancels them. A
+   * WebSocket connection ends its own requests, so they are not in this set.
+   */
   readonly waits?: ChurnSet<Interrupt>;
   /** Why the node turns requests away, if it does: it was told to stop, or it had a fatal error, such as its removal. */
   readonly stopCause?: () => "planned" | "failed" | undefined;
@@ -35,7 +67,7 @@ export interface DispatcherDependencies {
   readonly tracer?: Tracer | undefined;
   /** Receives unexpected errors. The client sees only `internal`. */
   readonly onInternalError?: (error: unknown, route: string, traceId?: string) => void;
-  /** Receives the other errors of requests that are part of a trace. */
+  /** Receives the expected errors (`ApiError`) of requests that are part of a trace. */
   readonly onTracedError?: ((code: string, route: string, traceId: string) => void) | undefined;
 }
 
@@ -44,11 +76,7 @@ const CLIENT_CLOSED_REQUEST = 499;
 
 type AnyExchange = Exchange<{ readonly status: number }>;
 
-/**
- * Takes every request of every transport from its arrival to its reply. A transport only translates: see
- * {@link Exchange}. The first refusal wins, in this order: the token and its role, the token's quota of the node, the
- * node's limits, the input, a late write, and then the token's grants and rate. `admission.ts` lists every cause of a 429.
- */
+/** Serves the requests of all transports. The overview at the top of this file lists the steps. */
 export class Dispatcher {
   readonly access: AccessGate | undefined;
   readonly statistics: HttpStatistics;
@@ -72,7 +100,7 @@ export class Dispatcher {
     return this.deps.tracer !== undefined;
   }
 
-  /** The waiting HTTP requests and the WebSockets. */
+  /** The number of sockets that clients keep open: one for each waiting HTTP request, and one for each WebSocket. */
   get heldSockets(): number {
     return (this.waits?.size ?? 0) + this.statistics.connections;
   }
@@ -83,8 +111,8 @@ export class Dispatcher {
   }
 
   /**
-   * Serves one request, and never rejects. It awaits only steps that are asynchronous: that saves time, and the
-   * requests of a connection reach their handlers in the order of their arrival.
+   * Serves one request, and never rejects. It awaits a step only if the step returns a promise. That is faster, and it
+   * lets the requests of a connection reach their handlers in the order of their arrival.
    */
   async dispatch<Reply extends { readonly status: number }>(exchange: Exchange<Reply>): Promise<Reply> {
     const { operation, statistics: counters } = exchange.endpoint;
@@ -128,7 +156,7 @@ export class Dispatcher {
     return reply;
   }
 
-  /** Counts a request that a fast path has answered within one call, so that it was never in flight. */
+  /** Records the metrics of a request that a fast path has answered synchronously, without {@link dispatch}. */
   countShortcut({ statistics }: Endpoint, hasToken: boolean, hasTls: boolean, durationMs: number): void {
     statistics.observe(200, durationMs);
     this.statistics.insecureRequests.add(hasToken, hasTls);
@@ -142,13 +170,19 @@ export class Dispatcher {
     }
     if (traceId !== undefined) this.deps.onTracedError?.(thrown.code, request.label, traceId);
     this.statistics.countRefusal(thrown);
-    // A stopping node closes its groups before its port. They then report no leader, although the cluster has one.
+    // A stopping node closes its Raft groups before its client port. The groups then report `no_leader`, although the
+    // cluster has a leader, so the client is told that this node is stopping instead.
     const isTurnedAway =
       thrown.code === "no_leader" && thrown.details === undefined && this.deps.stopCause?.() !== undefined;
     return isTurnedAway ? stoppingError() : thrown;
   }
 
-  /** Stages 3 and 4 of admission control, and the transport's checks. The counts include the request. @throws {ApiError} */
+  /**
+   * Runs stages 3 and 4 of admission control (see `admission.ts`), and the transport's own checks. The counts of
+   * requests already include this one.
+   *
+   * @throws {ApiError}
+   */
   private admit(exchange: AnyExchange, quota: TokenQuota | undefined): void {
     const { access, reserved } = exchange.endpoint.operation;
     const isSpared = access.spared !== undefined || access.role === "none";
@@ -163,7 +197,13 @@ export class Dispatcher {
     return (status === 503 || status === 504) && this.deps.stopCause?.() === "planned";
   }
 
-  /** Gives a write that could undo a later one its `sender` (rule Q5). @throws {ApiError} if it is late already */
+  /**
+   * Guards against late writes (rule Q5): the client may have timed out and written again, and applying this write
+   * would then overwrite the newer value. Such a write gets a `sender`, with which later stages repeat the check.
+   *
+   * @returns a promise if the request must wait until the node knows whether its client has given up
+   * @throws {ApiError} if the write is already late
+   */
   private hold(exchange: AnyExchange, input: unknown): Promise<void> | undefined {
     const { stalls } = this;
     if (stalls === undefined) return undefined;
@@ -193,7 +233,8 @@ export class Dispatcher {
     if (trace !== undefined) return trace.run(this.authenticate.bind(this, exchange, undefined));
     const { operation } = exchange.endpoint;
     const { token, proof } = exchange;
-    // A health check over HTTP needs neither a token nor TLS, so it does not count. Every request of a connection does.
+    // Count the requests that lack a token or TLS. An HTTP request that needs no token, such as a health check, is left
+    // out, because it needs neither. Every request on a WebSocket (which has no `address`) is counted.
     if (exchange.address === undefined || operation.access.role !== "none") {
       this.statistics.insecureRequests.add((token ?? proof) !== undefined, exchange.hasTls);
     }

@@ -38,32 +38,43 @@ export interface Exchange<Reply extends { readonly status: number }> extends Run
   requester: Requester | undefined;
   /** Whether the client has stopped waiting for the reply. */
   readonly isAbandoned: boolean;
-  /** The duration is not latency. The dispatcher sets this for a long poll, and `onWaiting` for a request that queues. */
+  /**
+   * Whether the request waits on purpose, so that the metrics must not count its duration as latency. The dispatcher
+   * sets this for a long poll, and `onWaiting` sets it for a request that joins a wait queue.
+   */
   isWaiting: boolean;
   /** The transport knows that the request may have been sent before the node's last stall ended. */
   readonly isOld?: boolean;
-  /** The dispatcher sets it. */
+  /** Set by the dispatcher for a write that could overwrite a newer one. It tells whether the write is late. */
   sender?: Sender | undefined;
-  /** A fast path serves the request, and it gets no span. `read` may still withdraw this. */
+  /**
+   * Whether a fast path serves the request, which then gets no trace span. `read` may reset this if the request turns
+   * out to need the ordinary path.
+   */
   readonly isShortcut?: boolean;
   /** The input, if the transport has already proven it valid by the end of `read`. */
   readonly validInput?: unknown;
   /** Answers in place of the operation's handler, with a reply that only this transport can build. */
   readonly handler?: Run | undefined;
 
-  /** The transport's checks that precede the token's. */
+  /** Runs the transport's checks that come before authentication, such as those of `Host` and `Origin`. */
   screen?(): void;
-  /** The transport's checks that follow the token's, and precede the node's limit on requests. */
+  /** Runs the transport's checks that come after authentication, and before the node's limit on requests. */
   check(): void;
   /** Collects the fields of the input. */
   read(): RawInput | Promise<RawInput>;
-  /** What the request must wait for, so that the node learns whether its client has given up (rule Q5). */
+  /**
+   * Delays a write until the node has had time to read a cancel or a disconnect that may follow it (rule Q5).
+   *
+   * @param overwrites whether the request could overwrite a newer write
+   * @returns undefined if the request may run at once
+   */
   hold?(stalls: Stalls, overwrites: boolean): Promise<void> | undefined;
   /** Passes the valid input to `run`, which authorizes and executes it. @returns the output, or a promise of it */
   execute(input: unknown, run: Run): unknown;
   succeed(output: unknown): Reply;
   /** Must not throw. */
   fail(error: ApiError, traceId: string | undefined): Reply;
-  /** Returns the memory that the request took from the node's intake. Must not throw. */
+  /** Releases the memory that the node's `Intake` has counted for this request. Must not throw. */
   end(): void;
 }

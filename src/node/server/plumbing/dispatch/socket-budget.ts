@@ -2,28 +2,36 @@ import type { Logger } from "../../../../core/kernel/logger.ts";
 import { descriptorsShort, type Refusal } from "../../../admission.ts";
 import { nodeLimits } from "../../../limits.ts";
 
-/** A shortage lasts until nothing has been refused for this long, so that the log has one line for it. */
+/** A shortage counts as over once nothing has been refused for this long. Each shortage is logged only once. */
 const QUIET_MS = 30_000;
 const RECOUNT_MS = 100;
-/** Most remembered sockets have closed long ago, and `ulimit -n` can be a billion. */
+/**
+ * Caps the set of remembered sockets. The descriptor limit is no useful cap, because `ulimit -n` can be a billion, and
+ * most sockets in the set have closed long ago.
+ */
 const MAX_KNOWN_SOCKETS = 16_384;
 
 /**
- * Keeps file descriptors for the node's files, its peers and short requests, such as health checks. The runtime accepts
- * every socket, so the node can only refuse those that would stay: first HTTP requests that wait, and then WebSockets.
+ * Reserves file descriptors for the node's files, its peers and short requests, such as health checks. The runtime
+ * accepts every socket, so the node can only refuse the requests that would keep their socket open. As descriptors run
+ * out, it first refuses HTTP requests that wait, and then new WebSockets too.
  */
 export class SocketBudget {
   private readonly maxForWaits: number;
   private readonly maxForConnections: number;
-  /** The sockets on which a request has waited, the least recent first. The runtime does not report closed ones. */
+  /**
+   * The sockets on which a request has waited, the least recently used first. Closed sockets stay in the set, because
+   * the runtime does not report them.
+   */
   private readonly known = new Set<string>();
   private refusedAtMs = Number.NEGATIVE_INFINITY;
   private open = 0;
   private countedAtMs = Number.NEGATIVE_INFINITY;
 
   /**
-   * @param limit the most descriptors that the process may have
-   * @param countOpen how many it has, or 0 if the system does not tell. Only this count includes idle sockets
+   * @param limit the most file descriptors that the process may open
+   * @param countOpen returns the number of open descriptors, or 0 if the system does not report it. Unlike the `held`
+   *   argument of the methods, this count includes idle sockets
    */
   constructor(
     readonly limit: number,
@@ -41,9 +49,10 @@ export class SocketBudget {
   }
 
   /**
-   * A client that has waited on this socket before may go on, because it has its descriptor already.
+   * Decides whether an HTTP request may wait. It always may on a socket that has had a waiting request before, because
+   * that socket already has its descriptor.
    *
-   * @param held the waiting requests and the WebSockets
+   * @param held the number of waiting requests and WebSockets
    * @param socket the client's address and port
    */
   refusalOfWait(held: number, socket: string): Refusal | undefined {

@@ -1,29 +1,61 @@
+/**
+ * Detects stalls of this node, and decides which writes are late because of them (rule Q5).
+ *
+ * The danger: a client sends a write to a node that is paused, times out, and writes a newer value through another
+ * node. The first node then resumes, reads the old request from its socket, and overwrites the newer value. Such a
+ * write is *late*. A request does not say when it was sent, so the node judges by its own stalls, and by whether the
+ * client still waits for the reply.
+ *
+ * A *stall* is a *pause*, in which the process did not run, or a time in which the node was *cut off* from the cluster.
+ * The node detects a pause as a gap between two calls of {@link Stalls.tick}. It reacts as follows:
+ *
+ * - After any pause, writes are delayed for a short *grace period*. If a client has given up, its cancel or disconnect
+ *   is right behind its request in the socket, so the node reads it in that time and drops the write.
+ * - After a long pause, every write is refused until the node has *caught up*, which means that it has read what was
+ *   waiting in its sockets.
+ * - When the node learns that it was excluded from the cache's membership, every write that began earlier is refused.
+ * - After a long pause or a time without a leader, TCP may still retransmit old requests, so the node *doubts* its
+ *   sockets for a while. The first write on each HTTP socket gets the grace period. A WebSocket is pinged, and its
+ *   writes are refused until the pong arrives: see `OldFrameDetector`.
+ *
+ * Without any stall, a write is late too if it has waited for {@link WAITED_MS} and its client has given up.
+ * docs/internals/clients.md lists the late writes that a node cannot detect.
+ */
 import { ApiError } from "../../../../api/errors.ts";
 import type { NodeClock } from "../../../io/clocks.ts";
 import type { Sender } from "../../../../core/kernel/interrupt.ts";
 import { nodeLimits } from "../../../limits.ts";
 
-/** How often a node that runs must call {@link Stalls.tick}. */
+/** The interval at which the node must call {@link Stalls.tick}. */
 export const TICK_MS = 50;
-/** After a longer gap between ticks, a client may have given up on a request that is still unread. */
+/** A gap of this length between ticks is a pause: a client may have given up on a request that is still unread. */
 const SHORT_PAUSE_MS = 2 * TICK_MS;
-/** After this long, the cluster may have gone on without the node: its lease is nearly over (rule C2). */
+/**
+ * A pause of this length is long. The node's cache lease is nearly over by then (rule C2), so the cluster may have
+ * continued without the node.
+ */
 const LONG_PAUSE_MS = 750;
-/** A client's cancel or the end of its socket follows its request within this time and these polls for I/O. */
+/**
+ * The grace period: a delay, followed by a number of I/O polls of the event loop. If a client has already given up on a
+ * request that the node has just read, the node reads the cancel or the disconnect within this period.
+ */
 const GRACE = { ms: 25, polls: 2 };
 /**
- * The time and the I/O polls that a resumed node needs to read what waited in its sockets. One poll accepts the
- * backlog, or reads 1,024 sockets.
+ * The delay and the number of I/O polls that a node needs after a long pause to read what was waiting in its sockets.
+ * It takes several polls, because one poll either accepts the pending connections or reads at most 1,024 sockets.
  */
 const CATCH_UP = { ms: 100, polls: 8 };
-/** A request younger than this runs even if its client has left, because that client may never have meant to wait. */
+/**
+ * A request younger than this runs even if its client has left, because the client may have sent it without ever
+ * meaning to wait for the reply.
+ */
 export const WAITED_MS = 50;
 /**
- * A node without a leader for this long counts as cut off, and treats its sockets as possibly holding old requests. It
- * repeats that at this interval, and adds this margin to the length of each stall.
+ * A node without a leader for this long counts as cut off, and doubts its sockets. While it has no leader, it renews
+ * the doubt at this interval. The same time is added as a margin to the length of each doubt.
  */
 const CUT_OFF_MS = 1_000;
-/** Linux's longest timeout before it sends a segment again (`TCP_RTO_MAX`). */
+/** Linux's longest retransmission timeout (`TCP_RTO_MAX`). No doubt needs to last longer. */
 const MAX_RETRANSMIT_MS = 120_000;
 
 /** A request, as its transport knows it. */
@@ -36,30 +68,28 @@ export interface Arrival {
   readonly isOld?: boolean;
 }
 
-/**
- * Notices when this node was paused or cut off, and decides which writes are late because of that (rule Q5). A request
- * does not say when it was sent, so the node judges by its own gaps, and by whether the client still waits.
- *
- * - After a short pause, a write waits a moment, and is dropped if its client turns out to have left.
- * - After a long pause or an exclusion from the cache, every write that waited is refused.
- * - After a long pause or a time without a leader, TCP may still deliver old requests. Each socket is then doubted.
- */
+/** Tracks the stalls of one node. The overview at the top of this file defines the terms. */
 export class Stalls {
   /** Called after a long pause or a time without a leader, when any socket may still deliver old requests. */
   readonly listeners = new Set<() => void>();
-  /** Defined just after a pause. Resolves when the withdrawals that waited in the sockets have been read. */
+  /**
+   * The grace period after a pause, or undefined outside it. It resolves when the node has read the cancels and
+   * disconnects that were waiting in its sockets.
+   */
   settling: Promise<void> | undefined;
   private tickedAtMs: number | undefined;
   private tickedAtWallMs = 0;
   /** Requests that began before this time are late. It is infinite while the node catches up. */
   private lateBeforeMs = Number.NEGATIVE_INFINITY;
+  /** The catch-up after the latest long pause. An earlier one that ends meanwhile must not reset `lateBeforeMs`. */
   private catchingUp: Promise<void> | undefined;
+  /** When the node last knew a leader of the control group. Undefined until it first does. */
   private ledAtMs: number | undefined;
   private doubtedAtMs = Number.NEGATIVE_INFINITY;
   private doubtsUntilMs = Number.NEGATIVE_INFINITY;
   /**
-   * The HTTP sockets that have had a write since the last stall. If the set is full, every write on another socket is
-   * held.
+   * The HTTP sockets that have had a write since the latest doubt began, and so need no further grace period. Once the
+   * set is full, every write on a socket outside it gets the grace period.
    */
   private readonly checked = new Set<string>();
 
@@ -73,18 +103,23 @@ export class Stalls {
     const nowMs = this.clock.monotonicMs();
     const wallMs = this.clock.wallMs();
     if (this.tickedAtMs !== undefined) {
-      // The monotonic clock stops while the machine is suspended.
+      // The monotonic clock stops while the machine is suspended, so only the wall clock shows that kind of pause.
       const gapMs = Math.max(nowMs - this.tickedAtMs, wallMs - this.tickedAtWallMs);
       if (gapMs >= SHORT_PAUSE_MS) this.resumed(nowMs, gapMs);
     }
     this.tickedAtMs = nowMs;
     this.tickedAtWallMs = wallMs;
     const unledMs = nowMs - (this.ledAtMs ?? nowMs);
+    // While the node is cut off, renew the doubt at intervals, and once more when it has a leader again.
     if (unledMs >= CUT_OFF_MS && (hasLeader || nowMs - this.doubtedAtMs >= CUT_OFF_MS)) this.doubt(nowMs, unledMs);
     if (hasLeader) this.ledAtMs = nowMs;
   }
 
-  /** The cluster has gone on without this node. It may take seconds to be readmitted, and writes wait for that. */
+  /**
+   * Call when the node learns that it was excluded from the cache's membership, and again when it is readmitted. On
+   * exclusion, all writes that have begun become late. Readmission can take seconds, during which new writes wait, so
+   * those that have waited for as long as a long pause become late too.
+   */
   missed(event: "excluded" | "readmitted"): void {
     const beforeMs = this.clock.monotonicMs() - (event === "excluded" ? 0 : LONG_PAUSE_MS);
     this.lateBeforeMs = Math.max(this.lateBeforeMs, beforeMs);
@@ -94,23 +129,27 @@ export class Stalls {
     return new RequestSender(this, request);
   }
 
+  /** Whether the request may date from before the end of a stall, or has waited and lost its client. */
   isLate(request: Arrival): boolean {
     const nowMs = this.look();
     if (request.startMs < this.lateBeforeMs || request.isOld === true) return true;
     return nowMs - request.startMs >= WAITED_MS && request.isAbandoned;
   }
 
-  /** Resolves when a withdrawal that directly follows a request has been read. */
+  /** Resolves after the grace period, when the node has read any cancel or disconnect right behind a request. */
   grace(): Promise<void> {
     return this.after(GRACE);
   }
 
-  /** Whether an HTTP request at `startMs` could be one that TCP has sent again. */
+  /** Whether an HTTP request that arrived at `startMs` could be a TCP retransmission from the time of a stall. */
   doubtsSocketsAt(startMs: number): boolean {
     return startMs < this.doubtsUntilMs;
   }
 
-  /** Only a socket's first write after a doubt can be old, because an HTTP client waits for each reply. */
+  /**
+   * Records a write on an HTTP socket, and returns whether it is the first one since the doubt began. Only the first
+   * can be old, because an HTTP client waits for each reply before it sends the next request.
+   */
   isFirstOn(socket: string): boolean {
     if (this.checked.has(socket)) return false;
     if (this.checked.size < nodeLimits.maxConnections) this.checked.add(socket);
@@ -118,7 +157,9 @@ export class Stalls {
   }
 
   /**
-   * Checks for a pause, because a resumed process may read requests before its first tick.
+   * Reads the clock, and checks for a pause as {@link tick} does. A process that resumes may read requests before its
+   * next tick.
+   *
    * @returns the monotonic time
    */
   look(): number {
@@ -128,6 +169,7 @@ export class Stalls {
     return nowMs;
   }
 
+  /** Handles a pause of `gapMs` that has just ended. */
   private resumed(nowMs: number, gapMs: number): void {
     this.tickedAtMs = nowMs;
     this.tickedAtWallMs = this.clock.wallMs();
@@ -147,7 +189,10 @@ export class Stalls {
     this.onPause(Math.round(gapMs));
   }
 
-  /** TCP doubles its timeout, so it sends a lost request again within about the length of the stall. */
+  /**
+   * Begins or extends a doubt. TCP doubles its retransmission timeout with each attempt, so a request that was lost in
+   * a stall can arrive up to about the stall's length after its end. The doubt lasts that long.
+   */
   private doubt(nowMs: number, stalledMs: number): void {
     this.doubtedAtMs = nowMs;
     this.doubtsUntilMs = Math.max(this.doubtsUntilMs, nowMs + Math.min(stalledMs + CUT_OFF_MS, MAX_RETRANSMIT_MS));
@@ -155,7 +200,10 @@ export class Stalls {
     for (const listener of this.listeners) listener();
   }
 
-  /** A timer alone could fire right after another pause, before any socket is read. */
+  /**
+   * Waits for `ms`, and then for `polls` turns of the event loop. A timer alone is not enough: after another pause, it
+   * could fire before any socket has been read.
+   */
   private async after({ ms, polls }: typeof GRACE): Promise<void> {
     await new Promise<void>((resolve) => this.clock.after(ms, resolve));
     for (let left = polls; left > 0; left--) await new Promise<void>((resolve) => this.clock.defer(resolve));
@@ -173,7 +221,10 @@ class RequestSender implements Sender {
   }
 }
 
-/** A definite error that released clients retry. */
+/**
+ * The error for a late write. Its code is `no_leader`, because released clients know that this code means "no effect",
+ * and retry.
+ */
 export function lateError(): ApiError {
   const message =
     "This node was paused or cut off, so the request may be old and could undo a later one. It had no effect: retry.";

@@ -26,7 +26,10 @@ function invalidInput(issues: readonly z.core.$ZodIssue[]): ApiError {
   });
 }
 
-/** A compiled schema builds only the output of a valid input. An invalid one goes through Zod's usual parser. */
+/**
+ * The compiled form of each schema. Compiled code handles only valid input, and leaves invalid input to Zod's ordinary
+ * parser, which reports the issues.
+ */
 const compiledSchemas = new WeakMap<z.ZodType, z.ZodType>();
 
 function compiled<Schema extends z.ZodType>(schema: Schema): Schema {

@@ -32,6 +32,9 @@ import { topicRouter } from "./topics.ts";
  *
  * Each route maps a method and path to an operation of `src/api/`, and hands its requests to the dispatcher. The
  * application uses only Web-standard interfaces, so the edge gateway runs it too.
+ *
+ * The files beside this one hold each feature's table of routes. The three transports are in subfolders: `http/`,
+ * `connection/` for the WebSocket, and `sqs/`. Each implements the dispatcher's `Exchange`.
  */
 export function createApp(deps: ApplicationDependencies): Router {
   const dispatcher = new Dispatcher(deps);
@@ -55,7 +58,7 @@ export function createApp(deps: ApplicationDependencies): Router {
       message: "Unknown path. A name must be a single path segment, with / written as %2F.",
     });
   });
-  // The dispatcher answers every request that has a route, so only the others end here.
+  // The dispatcher handles the errors of every request that has a route, so only requests without one get here.
   app.onError((thrown, c) => {
     const traceId = parseTraceparent(c.req.header("traceparent"))?.traceId;
     const error = dispatcher.report(thrown, { label: `${c.req.method} (none)` }, traceId);

@@ -31,7 +31,7 @@ export const cacheRoutes: readonly Route[] = [
   writeRoute,
   route("PUT", "/cache/:key", writeContent, ["key"], { headers: writeHeaders }),
   route("DELETE", "/cache/:key", deleteEntry, ["key"], { headers: conditionHeaders }),
-  // `/cache/invalidate/:key`: see `routedPath`.
+  // The real path is `/cache/invalidate/:key`. `routedPath` explains the space.
   route("POST", "/cache invalidate/:key", invalidateEntry, ["key"]),
   route("POST", "/cache", runCacheBatch),
   route("GET", "/cache", cacheStatistics),

@@ -63,7 +63,7 @@ function backupRoute({ dispatcher }: Front, backups: NonNullable<ApplicationDepe
       ...NO_STORE,
     };
     if (requester?.rights === undefined) return new Response(stream, { headers });
-    // A download can outlast its token.
+    // The token may expire or be revoked during the download, so it is checked again for each chunk.
     const whileAllowed = new TransformStream<Uint8Array, Uint8Array>({
       transform(bytes, controller) {
         dispatcher.access?.recheck(downloadBackup, requester);
@@ -79,7 +79,8 @@ function metricsRoute({ dispatcher }: Front, metrics: Metrics): Route {
     const chosen = format ?? wanted(request.headers.get("accept") ?? "");
     const rights = requester?.rights;
     if (chosen === "json") {
-      // A node that may have missed a revocation still serves its metrics, but cache keys are data.
+      // A node that cannot verify tokens may have missed a revocation. It still serves its metrics, but hides cache
+      // keys, because those are user data.
       const isVerified = dispatcher.access?.store.obstacle === undefined;
       const figures = metrics.json((key) => rights === undefined || (isVerified && rights.allows("cache", key)));
       return new Response(JSON.stringify(figures), { headers: { "Content-Type": "application/json", ...NO_STORE } });

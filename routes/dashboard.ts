@@ -14,7 +14,7 @@ import type { Front } from "./http/exchange.ts";
 import { documentRoute, type Route, route } from "./http/route.ts";
 import { type Router, routerOf } from "./http/router.ts";
 
-/** The addresses that a Content-Security-Policy can name. Other text could add a directive. */
+/** Matches the addresses that are safe to put in a Content-Security-Policy. Other text could inject a directive. */
 const POLICY_HOST = /^[a-z0-9.-]+(:\d+)?$/i;
 
 export const monitorRoutes: readonly Route[] = [

@@ -23,7 +23,8 @@ const START = `SwaggerUIBundle({ url: "openapi.json", dom_id: "#swagger-ui", val
 
 /** Serves the OpenAPI document and Swagger UI. */
 export function docsRouter(front: Front, offered: readonly Route[], assets: ApplicationDependencies["assets"]): Router {
-  // These routes need no token, so each reply is built once. Slow readers share the bytes of a Blob.
+  // Any client can call these routes without a token, so each reply is built only once. It is kept as a Blob, so that
+  // slow readers share its bytes instead of each holding a copy.
   let described: Blob | undefined;
   const loaded = new Map<string, Blob>();
   const document = documentRoute("/openapi.json", readDocs, async () => {

@@ -45,7 +45,7 @@ export const jobRoutes: readonly Route[] = [
   route("POST", "/jobs/execute", executeJobs),
   route("POST", "/jobs/ask", queryJobs),
 
-  // Jobs as JSON. Below `/jobs/:queue`, they would clash with the two routes above.
+  // The plain JSON API for jobs. Below `/jobs/:queue`, these paths would clash with the two routes above.
   route("POST", "/job-queue/:queue/jobs", addJob, ["queue"]),
   route("POST", "/job-queue/:queue/batch", addJobs, ["queue"]),
   route("GET", "/job-queue/:queue/jobs", browseJobs, ["queue"]),

@@ -31,7 +31,7 @@ import { type Router, routerOf } from "./http/router.ts";
 const withToken = { tail: "ack_token", insteadOfTail: "ack_tokens" };
 
 export const queueRoutes: readonly Route[] = [
-  // `/queue/ack`, optionally followed by a token: see `routedPath`.
+  // The real path is `/queue/ack`, optionally followed by an ack token. `routedPath` explains the space.
   route("POST", "/queue ack", ackMessages, [], { ...withToken, ignoresBodyWithTail: true }),
   route("POST", "/queue nack", nackMessages, [], withToken),
   route("POST", "/queue extend", extendMessages, [], withToken),

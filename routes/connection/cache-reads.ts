@@ -46,6 +46,6 @@ function createReadHandler(
     const hit = cache.peek(key);
     return hit === undefined ? fetch(key, context) : (rememberReply(cache, key, hit) ?? show(key, hit));
   };
-  // The cast is safe: the dispatcher takes an output as well as a promise of one, and only `print` reads it.
+  // The cast is safe: the dispatcher accepts a plain output as well as a promise, and only `print` reads the output.
   return read as Run;
 }

@@ -22,9 +22,9 @@ export function printPayload(output: unknown, isBinary: boolean): Printed {
 
 /** An operation as connections offer it. */
 export interface CallEndpoint extends Endpoint {
-  /** The fields that HTTP takes from the path. */
+  /** The input fields that the operation's HTTP route takes from the URL path. */
   readonly segments: readonly string[];
-  /** @param isBinary the client takes binary frames */
+  /** Serializes the operation's output. @param isBinary whether the client accepts binary frames */
   readonly print: (output: unknown, isBinary: boolean) => Printed;
   /** Answers in place of the operation's handler. */
   readonly handler?: Run;
@@ -41,9 +41,9 @@ export interface CallDependencies {
   readonly doubt: OldFrameDetector | undefined;
   /** @throws {ApiError} if the connection refuses the call */
   check(call: Call, name: string): void;
-  /** Sends the final reply, or the interim one if the call has no status yet. */
+  /** Sends the call's final reply. If the call has no status yet, sends the interim reply that says it is waiting. */
   reply(call: Call): void;
-  /** Returns the call's `workBytes` to the node's intake. */
+  /** Releases the call's `workBytes` in the node's `Intake`. */
   ended(call: Call): void;
 }
 
@@ -60,7 +60,7 @@ export class Call implements Exchange<Call> {
   /** The request had an attachment, so its reply gets one. */
   readonly hasAttachment: boolean;
   sender: Sender | undefined;
-  /** What a call that stores data counts towards the node's intake. */
+  /** The bytes that the node's `Intake` counts for this call. It is 0 unless the call stores data. */
   workBytes = 0;
   /** Set if the call stores data, and the node has no memory for it. */
   shortage: Refusal | undefined;
@@ -142,7 +142,7 @@ export class Call implements Exchange<Call> {
   }
 
   hold(_: Stalls, overwrites: boolean): Promise<void> | undefined {
-    // The dispatcher drops a held write that has been cancelled.
+    // The dispatcher checks for a cancel only after a hold, so a write that is already cancelled gets an empty one.
     if (overwrites && this.isAbandoned) return Promise.resolve();
     return this.deps.doubt?.hold(overwrites, this);
   }
@@ -164,7 +164,10 @@ export class Call implements Exchange<Call> {
     if (this.workBytes > 0) this.deps.ended(this);
   }
 
-  /** Ends a wait, and makes a write late once it has waited (rule Q5). Other operations finish and reply as usual. */
+  /**
+   * Marks the call as given up by its client. This ends a call that is waiting. A write that could overwrite a newer
+   * one is refused as late if it has been delayed (rule Q5). Other operations finish and reply as usual.
+   */
   cancel(): void {
     this.isAbandoned = true;
     (this.interrupt ??= new Interrupt()).abort();
@@ -189,7 +192,7 @@ export class Call implements Exchange<Call> {
 
   private finish(status: number, body: unknown): this {
     clearTimeout(this.timer);
-    // Otherwise the unread replies of a slow client would keep their whole requests in memory.
+    // Drop the request. Otherwise each reply that a slow client has not read would keep its request in memory.
     this.frame = this.options = undefined;
     this.status = status;
     this.body = body;

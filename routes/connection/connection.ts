@@ -24,32 +24,41 @@ import { type FrameTarget, Throttle } from "./throttle.ts";
 export interface ConnectionDependencies {
   readonly dispatcher: Dispatcher;
   readonly endpoints: ReadonlyMap<string, CallEndpoint>;
-  /** Stands for every other name, which is the client's input and so stays out of metrics, spans and logs. */
+  /**
+   * The endpoint for all unknown operation names. Such a name is arbitrary client input, so it must stay out of
+   * metrics, spans and logs.
+   */
   readonly unknown: CallEndpoint;
   /** The connections whose required token has not been accepted yet. */
   readonly greeting: FairPool<Connection>;
-  /** Calls `flush` once the replies of this turn are there. */
+  /** Schedules `flush` to run once all replies of this turn of the event loop have been queued. */
   readonly beforeFlush: (flush: () => void) => void;
-  /** Sends the welcome, and later announcements. */
+  /** Sends the welcome frame to the connection, and subscribes it to announcements of new leaders and members. */
   join(outbox: Outbox): void;
   leave(outbox: Outbox): void;
 }
 
 /** The close codes of a client that has left on purpose: normal, going away, and no code. */
 const CLEAN: ReadonlySet<number> = new Set([1000, 1001, 1005]);
-/** A stopping node takes a request that is unanswered for this long for a waiting one. */
+/** How long a stopping node lets requests finish. It assumes that any still unanswered are waits, as for a lock. */
 const FINISH_MS = 500;
 const POLL_MS = 5;
-/** What a call counts beyond its text, for its objects and promises. */
+/** The estimated memory of a call's objects and promises, which is counted in addition to its text. */
 const CALL_BYTES = 512;
 
 /**
- * One client's WebSocket (docs/reference/connection.md). It is *greeting* until the client's first frame, *verifying* while
- * the node looks up a token that is new to it, then *open*, possibly *stopping* with its node, and finally *closed*.
+ * One client's WebSocket (docs/reference/connection.md). It is *greeting* until the client's first frame, the *hello*,
+ * and *verifying* while the node looks up a token that is new to it. It is then *open*, possibly *stopping* with its
+ * node, and finally *closed*.
  *
- * The dispatcher serves each request as it would over HTTP. The engine's next turn comes after all
- * frames that have arrived, so their requests share one write to the log. While the client does not read, its further
- * frames are held back. While the node has no memory for them, they wait in the {@link Throttle}.
+ * A frame holds a list of requests. Each becomes a {@link Call}, which the dispatcher serves as it would an HTTP
+ * request, and whose reply goes through the {@link Outbox}. The engine's next turn comes after all frames that have
+ * arrived, so their requests share one write to the log.
+ *
+ * A frame *starts* when its requests go to the dispatcher. Two things can delay that. While the client does not read
+ * its replies, its frames are *held back* here. While the node has no memory for them, they wait in the
+ * {@link Throttle}. The {@link OldFrameDetector} keeps writes from running after their client may have given up on
+ * them.
  */
 export class Connection implements SocketHandler, CallDependencies, FrameTarget {
   readonly dispatcher: Dispatcher;
@@ -61,12 +70,12 @@ export class Connection implements SocketHandler, CallDependencies, FrameTarget 
   private readonly calls = new CallTable();
   private readonly outbox: Outbox;
   private readonly throttle: Throttle | undefined;
-  /** Set once the connection counts towards its token. */
+  /** The quota of the connection's token. It is set once the connection has been counted in it. */
   private quota: TokenQuota | undefined;
   private watch: Watch | undefined;
   private heldBack: WireFrame[] = [];
   private heldBackLength = 0;
-  /** The ids that a frame cancels which has arrived, but has not started. */
+  /** The ids of the requests whose `cancel` is in a frame that has arrived, but has not started yet. */
   private readonly withdrawn = new Set<number>();
   /** The deadline for the hello, for a stalled reader, or for the waiters of a broken connection. */
   private timer: ReturnType<typeof setTimeout> | undefined;
@@ -109,7 +118,10 @@ export class Connection implements SocketHandler, CallDependencies, FrameTarget 
     if (this.doubt?.hasBacklog === true) this.cancelEarly(frame);
   }
 
-  /** A cancel does not wait with its frame, because the write that it withdraws could begin meanwhile (rule Q5). */
+  /**
+   * Applies the cancels in a frame at once, even if the frame has to wait. Otherwise the write that the client has
+   * cancelled could begin in the meantime (rule Q5).
+   */
   private cancelEarly(frame: WireFrame): void {
     if (this.state === "closed" || !mayCancel(frame)) return;
     try {
@@ -171,7 +183,11 @@ export class Connection implements SocketHandler, CallDependencies, FrameTarget 
     for (const frame of this.takeHeldBack()) this.take(frame);
   }
 
-  /** Standing receives end at once. After an unclean close, waiters for locks stay until their client can retry. */
+  /**
+   * Cleans up after the socket has closed. Most calls are cancelled at once, including subscriptions to queues. After
+   * an unclean close or during a stop, lock waiters keep their places for `waiterGraceMs`, so that the client can
+   * retry.
+   */
   closed(code: number, limit?: ClientLimit): void {
     if (this.state === "closed") return;
     if (limit !== undefined) this.dispatcher.statistics.countHit(limit);
@@ -196,12 +212,13 @@ export class Connection implements SocketHandler, CallDependencies, FrameTarget 
     if (this.state === "open") this.state = "stopping";
     this.throttle?.flush();
     await this.whileCallsRemain(Math.min(FINISH_MS, graceMs / 2));
-    // A request may still be on its way. This list tells the client that it can safely send that one to another node.
+    // List the requests that have started. Any other may have been in transit, and the list tells the client that it
+    // can safely send that one to another node.
     const started = this.calls.all().map(({ id }) => id);
     if (this.state === "stopping") this.outbox.announce(JSON.stringify({ type: "stopping", started }));
     this.closed(closeCodes.stopping);
     this.socket.close(closeCodes.stopping, "the node is stopping");
-    // Let the client take over its places in wait queues through another node.
+    // Keep the waiters for a moment, so that the client can retry through another node without losing their places.
     await this.whileCallsRemain(Math.min(FINISH_MS, graceMs / 2));
     clearTimeout(this.timer);
     this.abandon(() => true);
@@ -243,13 +260,16 @@ export class Connection implements SocketHandler, CallDependencies, FrameTarget 
     for (const frame of early) this.take(frame);
   }
 
-  /** The gate already refuses new requests and ends waits. Others get their replies, such as the revocation itself. */
+  /**
+   * Closes a connection whose token is no longer valid. The access gate already refuses its new requests and ends its
+   * waits. The remaining calls first get time to reply, because one of them may be the revocation itself.
+   */
   private async expel(refusal: ApiError): Promise<void> {
     await this.whileCallsRemain(nodeLimits.revocationWaitMs + FINISH_MS);
     this.refuse(refusal);
   }
 
-  /** The reason of a close frame is too short for an error, so a frame of its own precedes it. */
+  /** Sends an error and closes the connection. The error gets its own frame, because it does not fit a close frame. */
   refuse(cause: unknown): void {
     if (this.state === "closed" && cause instanceof ApiError) return;
     const error = this.dispatcher.report(cause, { label: greet.name });

@@ -20,7 +20,10 @@ import { type CallEndpoint, printPayload } from "./call.ts";
 import { Connection, type ConnectionDependencies } from "./connection.ts";
 import { afterMicrotasks, type Outbox } from "./outbox.ts";
 
-/** How often the view is compared with the last announcement. Until then a former leader forwards requests. */
+/**
+ * How often the node checks whether leaders or members have changed, and announces that to its clients. Until a client
+ * hears of a new leader, the former leader forwards its requests.
+ */
 const ANNOUNCE_MS = 250;
 
 /** Serves the upgrade. Like every route, it checks `Host` and `Origin` first (rule Q4). */
@@ -39,10 +42,10 @@ export function connectionRouter(front: Front, connections: Connections): Router
   return routerOf(front, [upgrade]);
 }
 
-/** The in-memory node uses `beforeFlush` and `hasFixedLeaders` to do without the global timers, which a test may have faked. */
+/** The in-memory node sets `beforeFlush` and `hasFixedLeaders` to avoid global timers, which a test may have faked. */
 interface ConnectionsOptions extends Partial<Pick<ConnectionDependencies, "beforeFlush">> {
   readonly hasFixedLeaders?: boolean;
-  /** Enables the cheaper path for its reads, and announces its homes. */
+  /** Enables the fast handlers for cache reads, and adds the cache's ring of home nodes to the announcements. */
   readonly cache?: CacheApi | undefined;
 }
 
@@ -86,7 +89,8 @@ export class Connections implements ConnectionDependencies {
   accept(socket: ClientSocket, isEncrypted: boolean): SocketHandler {
     this.dispatcher.statistics.connections++;
     const connection = new Connection(socket, this, isEncrypted);
-    // Refusing the newcomer instead would let silent sockets lock out valid tokens.
+    // If too many connections are not authenticated yet, an older one is closed. Refusing the new one instead would let
+    // silent sockets lock out clients with valid tokens.
     if (this.dispatcher.access?.isRequired === true) {
       this.greeting.add(connection, socket.remoteAddress ?? "")?.refuse(new ApiError("limit", GREETING_DISPLACED));
     }

@@ -41,13 +41,13 @@ type Offered = ReadonlyMap<unknown, { readonly operation: Pick<Operation, "paylo
 
 interface ScannedFrame {
   readonly split: JsonSplit;
-  /** With a {@link JsonText} for each body. */
+  /** The parsed requests, in which each body (the user's own JSON) is left unparsed as a {@link JsonText}. */
   readonly requests: readonly WireRequest[];
 }
 
 /**
- * `JSON.parse` alone is faster for a frame without bodies. This guess affects only speed: a frame that has one under
- * another spelling is scanned when that request is read.
+ * Guesses whether a frame has bodies, because plain `JSON.parse` is faster for a frame without any. A wrong guess costs
+ * only time: if the pattern misses a body, the frame is scanned when that request's input is read.
  */
 const LIKELY_BODY = /"data"|"operation"/;
 const encoder = new TextEncoder();
@@ -66,7 +66,12 @@ export function readHello(text: string): z.output<typeof Hello> {
   throw new ProtocolError(closeCodes.malformed, 'the first frame must be {"version": 1}, with an optional "token"');
 }
 
-/** A frame that arrives before the welcome, which is what offers binary frames. @throws {ProtocolError} */
+/**
+ * Returns the text of a frame that arrived before the welcome. Binary frames are not allowed until the welcome has
+ * offered them.
+ *
+ * @throws {ProtocolError}
+ */
 export function earlyText(frame: WireFrame): string {
   if (typeof frame === "string") return frame;
   throw new ProtocolError(closeCodes.binary, "frames must be text until the welcome");
@@ -78,11 +83,11 @@ export function textLength(frame: WireFrame): number {
   let characters = 0;
   // A byte of the form 10xxxxxx continues a character.
   for (const byte of frame) if (byte >> 6 !== 2) characters++;
-  // An attachment may consist of such bytes alone.
+  // A binary attachment could consist only of continuation bytes, so count at least a third of the bytes.
   return Math.max(characters, Math.ceil(frame.length / 3));
 }
 
-/** False if the frame surely has no `cancel`. */
+/** A cheap test that does not parse the frame. It is false only if the frame certainly contains no `cancel`. */
 export function mayCancel(frame: WireFrame): boolean {
   const searched = typeof frame === "string" ? frame : Buffer.from(frame.buffer, frame.byteOffset, frame.length);
   return searched.includes('"cancel"');
@@ -94,7 +99,7 @@ export class RequestFrame {
   private scanned: ScannedFrame | undefined;
   /** The JSON, until it has been scanned. */
   private json: WireFrame;
-  /** By the request's position. */
+  /** The attachments of a binary frame, indexed by the position of their request. */
   private readonly attachments: readonly (Uint8Array | undefined)[] | undefined;
 
   /** @throws {ProtocolError} */
@@ -134,7 +139,7 @@ export class RequestFrame {
     const input = isKey ? { key: given } : (given ?? {});
     if (!isObject(input)) throw new ApiError("bad_request", { message: "The input must be a JSON object." });
     for (const field of segments) {
-      // No URL can name these, so HTTP clients and the command line could never reach them.
+      // A URL path cannot contain these names, so HTTP clients and the command line could never reach such an object.
       if (input[field] === "." || input[field] === "..") throw badField(field, 'must not be "." or ".."');
     }
     const attachment = this.attachments?.[at];
@@ -154,7 +159,7 @@ export class RequestFrame {
   }
 
   private scan(): ScannedFrame {
-    // The bodies that a binary frame lists are scanned too, because a client is not trusted.
+    // A binary frame lists where its bodies are, but the client is not trusted, so the bodies are scanned anyway.
     const bytes = typeof this.json === "string" ? encoder.encode(this.json) : this.json;
     const split = JsonSplit.frame(bytes, (_, name) => placesOf(this.offered.get(name)?.operation.payload));
     // The frame stays in memory until its last call ends, and only the bytes are still needed.
@@ -211,11 +216,11 @@ function isTextRequest(value: unknown): value is WireRequest {
 function decodeContent(field: string, value: unknown): unknown {
   const { type, base64, ...others } = isObject(value) ? value : {};
   const bytes = Buffer.from(typeof base64 === "string" ? base64 : "", "base64");
-  // The decoder skips invalid characters.
+  // The decoder silently skips invalid characters, so encode the bytes again to detect them.
   if (bytes.toString("base64") !== base64 || Object.keys(others).length > 0) {
     throw badField(field, 'must be {"type": …, "base64": …} with padded base64');
   }
-  // HTTP readers get the type as a header.
+  // The type must be a valid header value, because HTTP clients that read the value get it as `Content-Type`.
   if (typeof type !== "string" || !/^[!-~][ -~]*$/.test(type) || type.length > nodeLimits.maxContentTypeBytes) {
     throw badField(
       `${field}.type`,

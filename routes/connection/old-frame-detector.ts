@@ -33,11 +33,14 @@ export class OldFrameDetector {
   private pings = 0;
   private received = 0;
   private started = 0;
-  /** The number of frames before the last pong. It is infinite while a ping is unanswered. */
+  /**
+   * Frames up to this number are old, because they arrived before the pong that followed the last stall. It is infinite
+   * while that ping is unanswered.
+   */
   private oldFrames = 0;
   /** The promise that held calls wait for. Later calls wait for it too, so that they do not overtake the held ones. */
   private held: Promise<void> | undefined;
-  /** The last wait that {@link held} includes. */
+  /** The promise that was last added to {@link held}. It is remembered so that it is not added twice. */
   private awaited: Promise<void> | undefined;
   /** For how long the socket has been left unread since the last probe. */
   private unreadMs = 0;
@@ -77,7 +80,7 @@ export class OldFrameDetector {
     if (payload === String(this.pings)) this.oldFrames = Math.min(this.oldFrames, this.received);
   }
 
-  /** @returns what the next call must wait for */
+  /** @returns a promise that the call must await before it runs, or undefined if it may run at once */
   hold(overwrites: boolean, call?: HeldCall): Promise<void> | undefined {
     if (!overwrites) return this.held;
     if (this.unreadMs >= WAITED_MS && this.probe === undefined) this.beginProbe();

@@ -7,12 +7,15 @@ import type { Call, Printed } from "./call.ts";
 interface OutboxEvents {
   /** The socket has taken the call's final reply. */
   written(call: Call): void;
-  /** The socket has queued a frame. Nothing more is sent until {@link Outbox.resume}. */
+  /** The socket had to buffer a frame, because the client is slow. Nothing more is sent until {@link Outbox.resume}. */
   paused(): void;
   dropped(): void;
 }
 
-/** A tick that a microtask schedules runs after all microtasks. `setImmediate` could wait behind the next fdatasync. */
+/**
+ * Calls `run` after all pending microtasks, which a `nextTick` from within a microtask achieves. `setImmediate` would
+ * be too late, because it could wait behind the next fdatasync.
+ */
 export function afterMicrotasks(run: () => void): void {
   queueMicrotask(() => process.nextTick(run));
 }
@@ -41,7 +44,10 @@ export class Outbox {
     this.schedule();
   }
 
-  /** Starts the calls of a frame. If `start` says that all have finished, their replies need not wait for others. */
+  /**
+   * Runs `start`, which starts the calls of one frame. If it returns true, all of them have finished synchronously, and
+   * their replies are sent at once instead of at the end of the turn.
+   */
   gather(start: () => boolean): void {
     if (this.isScheduled) return void start();
     this.isScheduled = true;
@@ -53,7 +59,7 @@ export class Outbox {
     }
   }
 
-  /** Sends a frame of its own. While paused, only the newest is kept. */
+  /** Sends a frame that is not a reply, such as the welcome. While paused, only the newest such frame is kept. */
   announce(frame: string): void {
     this.announcement = this.isPaused ? frame : undefined;
     if (!this.isPaused) this.send(frame);

@@ -2,15 +2,19 @@ import { nodeLimits } from "../../src/node/limits.ts";
 import { type Intake, MAX_INSPECTED_BYTES } from "../../src/node/server/plumbing/memory/intake.ts";
 import type { ClientSocket, WireFrame } from "../../src/node/server/plumbing/http/request-controls.ts";
 
-/** The total length of the waiting frames that start in one turn. It is about one read of the socket. */
+/**
+ * The total length of waiting frames that may start each time the connection gets its turn in the `Intake`. It is about
+ * as much as one read of the socket delivers.
+ */
 const TURN_LENGTH = 512 * 1024;
 /** A connection with fewer bytes than this in progress may send small frames without waiting behind heavy producers. */
 const LIGHT_BYTES = 4 * nodeLimits.smallRequestBytes;
 /** If no frame has had to wait for this long, the socket has no backlog in which a renewal could be stuck. */
 const CAUGHT_UP_MS = 20;
 /**
- * Once a connection's pauses have lasted `maxPauseMs`, it catches up for this long. Meanwhile its frames do not wait
- * for room: if there is none, the requests that store data are refused.
+ * Once a connection's socket has been paused for `maxPauseMs`, the connection *catches up* for this long, to reach any
+ * renewals and acks in the socket. During that time its frames do not wait for memory: if there is none, the requests
+ * that store data are refused.
  */
 const CATCH_UP_MS = 500;
 
@@ -24,9 +28,9 @@ export interface FrameTarget {
 }
 
 /**
- * Slows a producer while the node's {@link Intake} has no room: its frames wait in order, and its socket is not read.
- * Renewals and acks can be stuck in that socket too. So after `maxPauseMs` the connection reads on, and refuses the
- * requests that store data.
+ * Applies backpressure to one connection while the node's {@link Intake} has no memory for more work: its frames wait
+ * in order, and its socket is not read. Renewals and acks can be stuck in that socket too. So after `maxPauseMs` the
+ * connection resumes reading, and refuses the requests that store data.
  */
 export class Throttle {
   private isWaiting = false;
@@ -65,7 +69,8 @@ export class Throttle {
       if (this.readsAhead && intake.holdsTooMuch) this.flush();
     } else if (intake.hasRoom || !this.mustWait(frame)) target.start(frame, true);
     else {
-      // A refused producer is paused too. Otherwise the node would spend its time on parsing what it refuses.
+      // Pause the socket even if this frame is refused. Otherwise the node would spend its time parsing frames only to
+      // refuse them.
       this.wait();
       if (intake.tryHold(frame.length)) this.frames.push(frame);
       else target.start(frame, false);
@@ -89,7 +94,7 @@ export class Throttle {
     this.updateSocket();
   }
 
-  /** Ends a wait at once. */
+  /** Starts all waiting frames at once. Their requests that store data are refused. */
   flush(): void {
     if (!this.isWaiting) return;
     this.intake.stopWaiting(this.turn);

@@ -41,7 +41,10 @@ export interface Front {
 
 /** Time allowed on top of the requested wait, for forwarding, an election and reading the reply. */
 const SLACK_SECONDS = 15;
-/** A 503 would claim that the request had no effect, but it may have renewed a hold or acked messages (rule Q2). */
+/**
+ * The messages for a request that a stopping node cuts short. Its error is `outcome_unknown`, because a 503 would claim
+ * that it had no effect, although it may have renewed a lock or acked messages (rule Q2).
+ */
 const STOPPED_WAIT = { message: "The wait was cancelled. This node is stopping: try another node." };
 const STOPPED_WORK = { message: "This node is stopping, and the request may still take effect: ask another node." };
 
@@ -98,7 +101,10 @@ export class HttpExchange implements Exchange<Response> {
   private interrupt: Interrupt | undefined;
   /** Counts the body towards the node's memory for requests. Only a body that may be large is counted. */
   private upload: Upload | undefined;
-  /** Set for an acquire whose socket the node cannot spare. It then succeeds only as a renewal (rule R9). */
+  /**
+   * Set for an acquire that would wait, when the node is short of file descriptors. The acquire then succeeds only if
+   * it is a renewal (rule R9).
+   */
   shortage: Refusal | undefined;
 
   /** @param path as `routedPath` gives it */
@@ -151,7 +157,10 @@ export class HttpExchange implements Exchange<Response> {
     return this.interrupt ?? this.request.signal;
   }
 
-  /** Only acquires get it. A subscription would take it as the promise of an interim reply, which HTTP lacks. */
+  /**
+   * Defined only for acquires, where it marks the request as waiting for the metrics. The handler of a subscription
+   * would conclude from it that the transport can send interim replies, which HTTP cannot.
+   */
   get onWaiting(): (() => void) | undefined {
     return this.endpoint.operation.keepsPlace && (() => void (this.isWaiting = true));
   }
@@ -188,8 +197,8 @@ export class HttpExchange implements Exchange<Response> {
     const input: RawInput = {};
     for (const { field, fromEnd } of endpoint.segments) readSegment(input, field, path, fromEnd);
     if (tail !== undefined) readTail(input, tail, request, path);
-    // This also runs after a validator: Hono's parser accepts bad escapes, skips an empty name, stops at `#`,
-    // and can miss the query of a request without `Host`.
+    // Parse the query even if Hono's validator has accepted it. Hono's parser accepts bad escapes, skips an empty name,
+    // stops at `#`, and can miss the query of a request without `Host`.
     readQuery(input, request.url);
     if (this.validInput !== undefined && ("" in input || /^\/|#/.test(request.url))) this.validInput = undefined;
     if (payload !== undefined) refuseInQuery(input, payload);
@@ -280,11 +289,12 @@ export class HttpExchange implements Exchange<Response> {
   }
 
   private prepareToWait(): void {
-    // An operator's slow request is no wait, and may be the remedy.
+    // A slow administrative request (`takesMs`) is exempt from the socket budget, because it may be what ends the
+    // shortage.
     if (this.endpoint.route.takesMs === undefined) this.claimSocket();
     this.interrupt = new Interrupt();
     this.endpoint.front.dispatcher.waits?.add(this.interrupt);
-    // The request's signal is dear to create, and work that cannot be cancelled has no use for it.
+    // The runtime creates `request.signal` on first use, which is expensive. Work that cannot be cancelled skips it.
     if (this.endpoint.route.takesMs !== undefined) return;
     const { signal } = this.request;
     if (signal.aborted) this.cancel();

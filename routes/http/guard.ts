@@ -29,7 +29,7 @@ const inCluster = /\.[^.]+\.svc(\.cluster\.local)?$/;
 export function createGuard(allowedHosts: Iterable<string>, isExempt?: (request: Request) => boolean): Guard {
   const readNames = (): Set<string> => new Set(Array.from(allowedHosts, plainName));
   let names = readNames();
-  // Nearly all requests use the same host.
+  // Nearly all requests have the same `Host`, so the last accepted one skips the check.
   let lastGoodHost: string | undefined;
   return (request, needsHost = true) => {
     const { headers } = request;
@@ -45,7 +45,9 @@ export function createGuard(allowedHosts: Iterable<string>, isExempt?: (request:
   };
 }
 
-/** Whether the user follows a link. The linking page cannot read the reply. */
+/**
+ * Whether the browser is navigating, as after a click on a link. That is safe: the linking page cannot read the reply.
+ */
 export function isNavigation({ headers }: Request): boolean {
   return headers.get("sec-fetch-mode") === "navigate" && headers.get("sec-fetch-dest") === "document";
 }
@@ -84,7 +86,7 @@ function foreignSender(headers: Headers, host: string): ApiError | undefined {
   return undefined;
 }
 
-/** Another scheme counts as no token, since a proxy in front of the node may use it. */
+/** An `Authorization` scheme other than `Bearer` counts as no token, since it may be meant for a proxy. */
 export function bearerToken({ headers }: Request): string | undefined {
   const value = headers.get("authorization");
   return value !== null && /^bearer(?: |$)/i.test(value) ? value.slice("bearer ".length).trimStart() : undefined;

@@ -154,7 +154,7 @@ export function checkedContent(bytes: Uint8Array, type: string): Content {
   return new Content(json, type);
 }
 
-/** Turns the failure of a reader of JSON into a refusal. */
+/** Calls `read`, and turns an error about malformed JSON into `bad_request`. */
 export function readOrRefuse<Value>(subject: string, read: () => Value): Value {
   try {
     return read();
@@ -187,8 +187,8 @@ export function hasBody(request: Request): boolean {
 /**
  * Reads the whole body.
  *
- * @param hold learns the size so far before the bytes are kept, and may refuse them by throwing
- * @throws {ApiError} if it exceeds `maxBytes`, or the client disconnects
+ * @param hold is called with the size so far before the bytes are buffered, and may throw to refuse them
+ * @throws {ApiError} if the body exceeds `maxBytes`, or the client disconnects
  */
 export async function bodyBytes(
   request: Request,
@@ -208,7 +208,10 @@ export async function bodyBytes(
   return chunkedBytes(request, maxBytes, hold).catch((error: unknown) => Promise.reject(readError(request, error)));
 }
 
-/** The dispatcher counts `outcome_unknown` for a client that has left as 499, and not as a failure of the node. */
+/**
+ * If the client has left, the error becomes `outcome_unknown`, which the dispatcher counts as status 499 and not as a
+ * failure of the node.
+ */
 function readError(request: Request, error: unknown): unknown {
   return request.signal.aborted ? new ApiError("outcome_unknown") : error;
 }

@@ -14,7 +14,10 @@ const BOUNDS = { max_messages: 1, max_bytes: 1 } as const;
 const SQS = { fifo: 1, retention_ms: 1, dead_letter_queue: 1 } as const;
 const STATISTICS: Fields = { ...BOUNDS, ...SQS, push: 1, moved: 1 };
 
-/** The fields that the replies which 0.2.0 parses have gained since. Other new fields appear only on request. */
+/**
+ * The reply fields that were added after 0.2.0, and that its commands would reject. Other new fields need no entry,
+ * because they appear only if the request asks for them.
+ */
 const addedAfterSecondRelease: Readonly<Record<string, Fields>> = {
   "locks.list": { locks: { "*": { election: 1 } } },
   "queues.configure": BOUNDS,
@@ -27,7 +30,10 @@ const addedAfterSecondRelease: Readonly<Record<string, Fields>> = {
 
 export interface AdaptedReply {
   readonly output: unknown;
-  /** The value of `Mufakat-Reply-Version`. It is set if the client did not name its release, so that a wrong guess shows. */
+  /**
+   * The value of the header `Mufakat-Reply-Version`. It is set if the node had to guess the client's release, so that a
+   * user can see why fields are missing after a wrong guess.
+   */
   readonly guessedVersion?: string;
 }
 
@@ -63,7 +69,7 @@ export function readsOnlyFirstBackups(request: Request): boolean {
 
 function mayBeOfFirstRelease({ headers, url }: Request): boolean {
   if (headers.has("user-agent") || headers.has("authorization")) return false;
-  // It uses each connection once. Behind a proxy, the `Connection` header is the proxy's.
+  // Release 0.1.0 always sends `Connection: close`. A proxy replaces that header, so it proves nothing behind one.
   if (headers.get("connection") !== "close" && !headers.has("x-forwarded-for")) return false;
   return !new URL(url).pathname.startsWith("/v1/");
 }

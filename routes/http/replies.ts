@@ -20,7 +20,7 @@ function headersOf(error: ApiError): Record<string, string> {
   return closesSocket(error) ? { ...headers, Connection: "close" } : headers;
 }
 
-/** Makes the response close its socket if the request has no valid token and too many such sockets are open. */
+/** Adds `Connection: close` if the request has no valid token, and too many sockets without one are already open. */
 export function closeIfSurplus(
   { access, statistics }: Dispatcher,
   request: Request,

@@ -23,7 +23,7 @@ interface RouteOptions {
     /** Descriptions by header name, for OpenAPI. */
     readonly known: Readonly<Record<string, string>>;
     readonly read?: (input: RawInput, headers: Headers) => void;
-    /** Calls `run` as often as the headers require. */
+    /** Wraps the call of `run`. It may call it several times, as a conditional write with several ETags needs. */
     readonly run?: (run: Run, operation: Operation, input: unknown, context: RunContext) => Promise<unknown>;
   };
   /** Describes when the reply is not JSON, for OpenAPI. */

@@ -29,7 +29,8 @@ export function routerOf(front: Front, routes: readonly Route[]): Router {
 function addQueryRoute(router: Router, path: string, endpoint: HttpEndpoint): void {
   router.get(
     path,
-    // An invalid query goes on to the dispatcher, which must report a foreign origin or a missing token first.
+    // An invalid query still goes to the dispatcher, because a foreign origin or a missing token must be reported in
+    // preference to the invalid input.
     zValidator("query", endpoint.operation.input, (result, c) => (result.success ? undefined : serve(c, endpoint))),
     (c) => serve(c, endpoint, c.req.valid("query")),
   );

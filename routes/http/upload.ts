@@ -11,8 +11,8 @@ import { bodyBytes } from "./input.ts";
  */
 const RESERVED_FRACTION = 1.25;
 /**
- * Bodies whose signatures are not checked yet may use only this share of the memory for waiting requests. The id of an
- * SQS key is public, so any client can send such bodies.
+ * Bodies whose signatures are not checked yet may use only this fraction of the memory for waiting requests. The id of
+ * an SQS key is public, so any client can send such bodies.
  */
 const UNVERIFIED_FRACTION = 0.5;
 
@@ -37,8 +37,8 @@ export class Upload {
       if (this.operation.stores === undefined || bytes.length <= nodeLimits.smallRequestBytes) return bytes;
       if (this.intake.hasRoom) this.begin(bytes.length);
       else if (this.stores(bytes)) {
-        // The body may have used the reserve for requests that store nothing. It does store data, so it must not wait
-        // there.
+        // The body may have been admitted into the extra memory for requests that store nothing (`RESERVED_FRACTION`).
+        // It turns out to store data, so it must not occupy that memory while it waits.
         if (!this.surelyStores(bytes.length) && this.intake.holdsTooMuch)
           throw new ApiError("limit", this.intake.refusal);
         await this.waitForRoom(request, bytes.length);
@@ -96,7 +96,7 @@ export class Upload {
   private waitForRoom(request: Request, bytes: number): Promise<void> {
     return new Promise((resolve, reject) => {
       this.intake.wait((hasRoom) => {
-        // A write whose client has given up must not take effect now, after that client's later ones.
+        // The client has given up and may have written again. Running this write could overwrite the newer value.
         if (request.signal.aborted) return reject(new ApiError("outcome_unknown"));
         if (!hasRoom) return reject(new ApiError("limit", this.intake.refusal));
         this.begin(bytes);

@@ -33,7 +33,7 @@ export class SqsExchange extends HttpExchange {
   }
 
   override fail(error: ApiError): Response {
-    // The dispatcher counts this status as a client that has left, and not as a failure of the node.
+    // The client has left. Keep the status 504, which the dispatcher then counts as 499 and not as a server error.
     if (error.status === 504 && this.isAbandoned) return new Response(null, { status: 504 });
     return this.limitSockets(sqsErrorResponse(error));
   }

@@ -26,7 +26,7 @@ export const writeHeaders = {
 /** A version that no value has. */
 const NO_VERSION = "0";
 const versionPattern = /^[\w.~-]{1,64}$/;
-/** Every failed try means that another client's write succeeded. */
+/** Bounds the retries of a conditional write. It fails a try only when another client's write has succeeded. */
 const MAX_TRIES = 64;
 
 type Tags = "*" | readonly { readonly tag: string; readonly isWeak: boolean }[];

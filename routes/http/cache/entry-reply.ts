@@ -35,7 +35,7 @@ export class ReadyReply {
 /** Approximate memory overhead of a ready reply. */
 const REPLY_BYTES = 512;
 
-/** The reply that {@link rememberReply} has printed, if the line is unchanged. */
+/** The reply that {@link rememberReply} has kept for the key, if the cached entry has not changed since. */
 export function readyReply({ backend }: CacheApi, key: string): ReadyReply | undefined {
   // The cast is safe: only `rememberReply` calls `remember`.
   return backend.recall(key) as ReadyReply | undefined;

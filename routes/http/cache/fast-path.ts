@@ -91,7 +91,7 @@ export class CacheFastPath {
   }
 }
 
-/** A request of the fast path that must wait, and so counts towards the dispatcher's limits. */
+/** A fast-path request that cannot be answered synchronously. It goes through the dispatcher, whose limits apply. */
 class Shortcut extends HttpExchange {
   isShortcut = true;
 
@@ -152,7 +152,7 @@ class PlainWrite extends Shortcut {
     const fields = bodyFields(body, DATA);
     const { data } = fields;
     const input = { key: this.key };
-    // The token is checked again after the body, which a client could delay until after a revocation.
+    // The token is checked again here, because a client could delay its body until after the token was revoked.
     const isPlain = data instanceof JsonText && Object.keys(fields).length === 1;
     this.isShortcut = isPlain && front.dispatcher.access?.allows(operation, this.requester?.rights, input) !== false;
     if (!isPlain || !this.isShortcut) return addAll(input, fields);

@@ -177,7 +177,8 @@ function readFrame(read: () => unknown): unknown {
 }
 
 function openBinary({ buffer, byteOffset, length }: Uint8Array): BinaryFrame {
-  // The runtime delivers a `Buffer`, whose `slice` does not copy. A stored body would then keep its whole frame in memory.
+  // The runtime delivers a `Buffer`, whose `slice` does not copy. A stored body would then keep its whole frame in
+  // memory.
   return readBinary(closeCodes.binary, () => new BinaryFrame(new Uint8Array(buffer, byteOffset, length)));
 }
 

@@ -90,7 +90,9 @@ export class HttpEndpoint implements Endpoint {
   }
 }
 
-/** Translates one HTTP request. It reads headers and creates the abort signal lazily, since many requests need neither. */
+/**
+ * Translates one HTTP request. It reads headers and creates the abort signal lazily, since many requests need neither.
+ */
 export class HttpExchange implements Exchange<Response> {
   readonly startMs: number = performance.now();
   token: string | undefined;
@@ -184,7 +186,8 @@ export class HttpExchange implements Exchange<Response> {
     if (endpoint.refusesHead && request.method === "HEAD") {
       throw new ApiError("method_not_allowed", { details: { allow: "GET" } });
     }
-    // Otherwise `curl -C 15 -T file`, which sends only the end of a file, would replace the whole value (RFC 9110 §14.5).
+    // Otherwise `curl -C 15 -T file`, which sends only the end of a file, would replace the whole value (RFC 9110
+    // §14.5).
     if (endpoint.route.method === "PUT" && request.headers.has("content-range")) {
       throw badHeader("Content-Range", "partial writes are not supported: send the whole value without this header.");
     }

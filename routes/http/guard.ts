@@ -57,7 +57,8 @@ export function isFromMember({ headers, url }: Request, addresses: readonly stri
   const origin = withoutLocalhost(headers.get("origin") ?? "");
   // A page that arrived without TLS may have been altered, so it cannot use a node with TLS.
   const schemes = url.startsWith("https:") ? ["https"] : ["http", "https"];
-  // Otherwise a remote member that advertises 127.0.0.1:8001 would admit any program on that port of the user's machine.
+  // Otherwise a remote member that advertises 127.0.0.1:8001 would admit any program on that port of the user's
+  // machine.
   if (loopbackUrl.test(origin) && !loopbackUrl.test(withoutLocalhost(url))) return false;
   return schemes.some((scheme) =>
     addresses.some((address) => URL.parse(withoutLocalhost(`${scheme}://${address}`))?.origin === origin),

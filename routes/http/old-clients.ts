@@ -1,6 +1,6 @@
 /**
- * Adapts replies to the commands of releases 0.1.0 and 0.2.0, which reject a reply with an unknown field. Handlers always
- * return the whole reply. Later releases ignore what they do not know, and need nothing here.
+ * Adapts replies to the commands of releases 0.1.0 and 0.2.0, which reject a reply with an unknown field. Handlers
+ * always return the whole reply. Later releases ignore what they do not know, and need nothing here.
  */
 import released from "./replies-of-0.1.json" with { type: "json" };
 

@@ -17,8 +17,8 @@ const RESERVED_FRACTION = 1.25;
 const UNVERIFIED_FRACTION = 0.5;
 
 /**
- * Counts one large body towards the node's {@link Intake}. The body is read before it waits, because the runtime buffers
- * a megabyte of an unread body anyway.
+ * Counts one large body towards the node's {@link Intake}. The body is read before it waits, because the runtime
+ * buffers a megabyte of an unread body anyway.
  */
 export class Upload {
   private heldBytes = 0;

@@ -23,7 +23,7 @@ function isAdministrative({ access, audit }: Operation, rights: Rights | undefin
   if (audit === false) return false;
   const { role, raised } = access;
   if (role === "operator" || role === "admin") return true;
-  // Clients without a token release anonymously as a matter of course.
+  // Ordinary clients without a token routinely release locks anonymously, so that is not worth an audit record.
   if (rights?.hasRole("operator") !== true) return false;
   return (raised?.role === "operator" && raised.when(input as never)) || ownerOf(input)?.includes("/") === true;
 }
@@ -35,11 +35,12 @@ async function reported<Output>(
   input: Fields,
   execute: () => Promise<Output>,
 ): Promise<Output> {
-  // The address is gone once the client has disconnected.
+  // Read the address now, because it is unavailable once the client has disconnected.
   const sender = { tokenId: rights?.token.id, label: rights?.token.label, address: address() };
   const act = { ...sender, operation: operation.name, input: audited(operation, input) };
-  // Otherwise a crash just after a new token is committed would leave no record of its creator. An operator's acts do
-  // not wait, because later requests of the same connection would overtake a purge or a release.
+  // Record an admin's act before it runs. Otherwise a crash just after a new token is committed would leave no record
+  // of its creator. An operator's acts skip this wait, because later requests of the same connection would overtake a
+  // purge or a release.
   if (operation.access.role === "admin") await observer.acted({ ...act, result: "started" });
   const failed = async (error: unknown): Promise<never> => {
     await observer.acted({ ...act, result: resultOf(error) });

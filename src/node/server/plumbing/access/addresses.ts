@@ -1,7 +1,7 @@
 import { nodeLimits } from "../../../limits.ts";
 
-// What one address may use without a valid token. Many clients may share the address of a proxy, so none of these
-// limits refuses a token that the node knows.
+// The limits on what one IP address may use without a valid token. Many clients may share the address of a proxy, so
+// none of these limits applies to a request whose token the node knows.
 
 /** Allows each address a number of events per second. Addresses that do not fit the table share one allowance. */
 export class AddressRate {

@@ -27,19 +27,22 @@ import type { TokenQuota } from "../handlers/token-quota.ts";
 import type { TokenStore, TokenStoreDependencies } from "./token-store.ts";
 import { Watches } from "./watches.ts";
 
-/** What a small body counts towards `maxUnverifiedBytes`, which so bounds the number of requests too. */
+/** Each body counts as at least this size, so that `maxUnverifiedBytes` also bounds the number of requests. */
 const MIN_UNVERIFIED_BYTES = 64 * 1024;
 
 /**
  * Decides requests by the `access` of their operations. The dispatcher calls {@link authenticate} before any input is
- * read, and runs the operation through {@link guard}, which checks the token again together with the names in the input.
- * A node with `--tokens off` has no gate.
+ * read, and runs the operation through {@link guard}, which checks the token again together with the names in the
+ * input. A node with `--tokens off` has no gate.
  */
 export class AccessGate implements RunGate {
   observer: AccessObserver | undefined;
   readonly denials = new Map<DenialReason, number>(DENIAL_REASONS.map((reason) => [reason, 0]));
   readonly watches: Watches = new Watches();
-  /** Requests with a token that continued work from before it, which a node that requires tokens would not allow. */
+  /**
+   * Counts the requests with a token that continued a hold, a wait or a retry that began without one (see
+   * `predatesToken`). A node that requires tokens would not allow that.
+   */
   unlabelledRequests = 0;
   private lookups = 0;
   private readonly lookupRate = new AddressRate(nodeLimits.maxAddressLookups);
@@ -58,7 +61,12 @@ export class AccessGate implements RunGate {
     };
   }
 
-  /** Checks the token and its role. @returns a promise only for a token that this node does not know @throws {ApiError} */
+  /**
+   * Checks the token and its role.
+   *
+   * @returns a promise only for a token that this node does not know
+   * @throws {ApiError}
+   */
   authenticate(
     operation: Operation,
     token: string | undefined,
@@ -106,7 +114,12 @@ export class AccessGate implements RunGate {
     return requester;
   }
 
-  /** Checks everything, and counts the request. @returns false if it may only renew or acknowledge @throws {ApiError} */
+  /**
+   * Checks the token, its role and its grants for this input, and charges the request to the token's rate limit.
+   *
+   * @returns false if the rate is exceeded, and the request may go on only as a renewal or an ack
+   * @throws {ApiError}
+   */
   authorize(operation: Operation, requester: Requester, input: unknown): boolean {
     const { rights } = requester;
     const nowMs = this.clock.monotonicMs();
@@ -125,7 +138,10 @@ export class AccessGate implements RunGate {
     return (token === undefined || rights !== undefined) && this.allows(operation, rights, input);
   }
 
-  /** {@link admits} for a known token. With the input, this is the whole check, and counts the request. */
+  /**
+   * Like {@link admits}, for rights that are already looked up. If `input` is given, this also checks the grants and
+   * charges the request to the token's rate limit, so no further check is needed.
+   */
   allows(operation: Operation, rights: Rights | undefined, input?: unknown): boolean {
     const nowMs = this.clock.monotonicMs();
     if (this.refusalOf(operation, rights, nowMs, input) !== undefined) return false;
@@ -179,7 +195,10 @@ export class AccessGate implements RunGate {
     return rate.spend(address() ?? "", this.clock.monotonicMs());
   }
 
-  /** Another node may have created the token a moment ago, so only a read barrier proves that it is unknown. */
+  /**
+   * Looks up a token that this node does not know. Another node may have created it a moment ago, so the token counts
+   * as unknown only after a read barrier.
+   */
   private async lookUp(
     operation: Operation,
     requester: Requester,

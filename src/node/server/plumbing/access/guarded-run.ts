@@ -53,7 +53,10 @@ export function guardedRun(gate: RunGate, run: Run): Run {
   return guarded as Run;
 }
 
-/** A node that only accepts tokens is ready without them, so that a rolling upgrade can reach their feature level. */
+/**
+ * A node with `--tokens require` is not ready until tokens work. With `--tokens accept` it is ready regardless, so that
+ * a rolling upgrade can go on until the cluster reaches the feature level for tokens.
+ */
 async function checkReadiness({ isRequired, store }: RunGate, run: Run, context: RunContext): Promise<unknown> {
   const output = await run(readiness, {}, context);
   const obstacle = isRequired ? store.obstacle : undefined;
@@ -106,13 +109,19 @@ function explained(gate: RunGate, context: TokenContext, error: ApiError): ApiEr
   return new ApiError("outcome_unknown", { message: `The wait was cancelled. ${why}`, details: refusal.details ?? {} });
 }
 
-/** The transport's context as a handler sees it for a request with a token. It stays as lazy as the original. */
+/**
+ * Wraps the transport's context for a request that has a token. It uses getters, so that the fields which the transport
+ * creates lazily, such as `signal`, are still created only when they are read.
+ */
 class TokenContext implements RunContext, Watch {
   /** Why the gate has ended the request's wait. */
   refusal: ApiError | undefined;
   /** Set if the request exceeds its token's rate or quota. The token then gets only renewals and acks (rule R9). */
   private readonly tokenOverload: Refusal | undefined;
-  /** The request keeps its owner and its key as it sent them. */
+  /**
+   * Set if the request continues work that began without a token. Its owner and idempotency key then stay as the client
+   * sent them, instead of moving into the token's namespace.
+   */
   predatesToken = false;
 
   constructor(

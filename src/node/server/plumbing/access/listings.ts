@@ -71,7 +71,10 @@ export async function grantedTopics(
   return { ...reply, topics: items.map(([, topic]) => topic) };
 }
 
-/** Reads each granted range in turn. Filtering a page of all names instead would reveal a foreign one as `next`. */
+/**
+ * Builds one page by reading each granted range of names in turn. Filtering a page of all names would be simpler, but
+ * its `next` cursor could reveal a name that the token may not see.
+ */
 export async function readRanges<Reply extends { readonly next?: string | undefined }, Item>(
   granted: readonly NameRange[],
   { prefix, after, limit }: Page,
@@ -86,7 +89,7 @@ export async function readRanges<Reply extends { readonly next?: string | undefi
     if (!covers(range, start)) continue;
     reply = await read({ prefix: start, after, limit: range.isPrefix ? Math.max(1, limit - items.length) : 1 });
     const found = itemsOf(reply).filter(([name]) => covers(range, name));
-    // An object lists numeric keys first.
+    // Sort again, because the items may come from a JavaScript object, which lists numeric keys first.
     items.push(...found.sort(([a], [b]) => (a < b ? -1 : 1)));
     hasMore = items.length > limit || (range.isPrefix && reply.next !== undefined);
     if (hasMore) break;
@@ -97,7 +100,7 @@ export async function readRanges<Reply extends { readonly next?: string | undefi
   return { reply: { ...reply, next: hasMore ? shown.at(-1)?.[0] : undefined }, items: shown };
 }
 
-/** Leaves the waits for foreign locks out of a deadlock's cycle. */
+/** Removes from a deadlock's cycle the waits for locks that the token may not see. */
 export function grantedCycle(rights: Rights, deadlock: ApiError): ApiError {
   const whole = deadlock.details?.["cycle"] as readonly { lock_name?: string; semaphore?: string }[];
   const cycle = whole.filter((edge) => rights.allows("locks", edge.lock_name ?? edge.semaphore));

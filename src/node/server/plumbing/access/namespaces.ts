@@ -14,7 +14,9 @@ import type { TokenStore } from "./token-store.ts";
 
 const OWNER = "owner:";
 
-/** The fields of validated inputs that have a namespace, or name what an owner holds. An operation has a few of them. */
+/**
+ * The fields of validated inputs that have a namespace, or name what an owner holds. An operation has a few of them.
+ */
 export interface Fields {
   readonly owner?: string;
   readonly session?: string;
@@ -41,7 +43,7 @@ export function ownInput(rights: Rights, input: Fields): Fields {
   return input.owner === undefined ? { ...input, session: OWNER + name } : { ...input, owner: name };
 }
 
-/** Replies show the full name, so a client may send that too. */
+/** Prefixes the owner with the token's label, unless the client has sent the prefixed name that replies show. */
 function ownName({ token }: Rights, owner: string): string {
   const prefix = `${token.label}/`;
   return owner.startsWith(prefix) ? owner : prefix + owner;

@@ -26,7 +26,7 @@ export function isWellFormed(text: string): boolean {
   return TOKEN.test(text);
 }
 
-/** The record of an admin token that comes from an access file, a restore or a recovery. */
+/** Builds the record of an admin token that comes from an access file, a restore or a recovery. */
 export function adminToken({ id, hash }: HashedToken, wallMs: number): AccessToken {
   return {
     id,

@@ -44,9 +44,10 @@ const FAULTS: Readonly<Record<string, string>> = {
 /**
  * One node's view of the cluster's tokens.
  *
- * The view is *current* for ten seconds from the start of a successful read barrier, and the node passes one every
- * second. A heartbeat would not do: a node may hear its leader and still be far behind. After each change the node
- * confirms the table's revision through the log, which shows where a revocation is in force.
+ * The view is *current* for ten seconds from the start of a successful read barrier, and the node runs one every
+ * second. Heartbeats would not prove enough: a node may hear its leader and still be far behind. After each change to
+ * the tokens, the node writes the revision that it has applied to the log. These confirmations show on which nodes a
+ * revocation is in force.
  */
 export class TokenStore {
   onAdopted: (id: string) => void = () => {};
@@ -91,7 +92,7 @@ export class TokenStore {
     return this.deps.clock.wallMs();
   }
 
-  /** The hash is the key, so the time of a lookup reveals nothing about a secret. */
+  /** Looks a token up by its hash, so that the timing of the lookup reveals nothing about any secret. */
   find(hash: string): Rights | undefined {
     this.follow();
     return this.byHash.get(hash);
@@ -113,8 +114,9 @@ export class TokenStore {
   }
 
   /**
-   * The cluster has never had a token, so the access file's cannot have been revoked, and may read the status.
-   * Otherwise the operator could not see which missing initial member keeps the feature level too low for tokens.
+   * Whether the cluster has never stored a token. The token of the access file then cannot have been revoked, so it may
+   * read the status, though nothing else. An operator needs that to see which missing initial member keeps the feature
+   * level too low for tokens.
    */
   get isProvisional(): boolean {
     return this.revision === 0;
@@ -173,7 +175,7 @@ export class TokenStore {
       const result = await this.deps.group.submit({ type: "access", change: { kind: "create", token } });
       const isFull = result.type === "error" && result.code === "limit" && result.limit === "maxAccessTokens";
       if (isFull && (await this.makeRoom())) continue;
-      // The table stays unchanged only if the random id is taken.
+      // Revision 0 means that the table did not change, which happens only if the random id is taken. Try another.
       if (expectResult(result, "accessChanged").revision > 0) return { text, token };
     }
   }
@@ -236,7 +238,7 @@ export class TokenStore {
       this.fault = error instanceof GroupError || error instanceof ApiError ? FAULTS[error.code] : undefined;
       return false;
     }
-    // From the first barrier on, the saved copy no longer counts, whatever revision it claims.
+    // After the first barrier, the applied state replaces the saved copy, even if that claims a higher revision.
     if (this.verifiedAtMs === Number.NEGATIVE_INFINITY) {
       const { revision, tokens } = machine.access.table;
       this.index({ revision, tokens: revision === 0 && first !== undefined ? [first] : tokens });

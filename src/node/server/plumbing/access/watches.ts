@@ -9,7 +9,9 @@ export interface Watch {
   end(refusal: ApiError): void;
 }
 
-/** Groups watches by token and operation, so that a check of 10,000 idle connections costs as much as a check of one. */
+/**
+ * Groups watches by token and operation, so that a check of 10,000 idle connections costs as much as a check of one.
+ */
 export class Watches {
   size = 0;
   private readonly groups = new Map<Rights, Map<Operation, Set<Watch>>>();

@@ -26,13 +26,19 @@ export const DEFAULT_IDLE_SECONDS = 240;
 
 export const DEFAULT_METRICS_QUEUES = 100;
 
-/** The paths of `--client-cert` and `--client-key`, or of `--redis-cert` and `--redis-key`. They may name the same file. */
+/**
+ * The files of an *outside* certificate, which is one that the cluster's CA did not issue: `--client-cert` and
+ * `--client-key`, or `--redis-cert` and `--redis-key`. Both paths may name the same file.
+ */
 export interface OutsideFiles {
   readonly cert: string;
   readonly key: string;
 }
 
-/** How a node protects its ports. A running cluster moves through the values of each step from left to right. */
+/**
+ * How a node protects its ports. `peerTls`, `clientTls` and `tokens` are each turned on in *steps*: a running cluster
+ * moves through their values from left to right.
+ */
 export interface SecurityConfiguration {
   readonly peerTls: "off" | "accept" | "dial" | "require";
   readonly clientTls: "off" | "accept" | "require";
@@ -69,7 +75,7 @@ export function tlsFileName(nodeId: string): string {
   return `${nodeId}.tls.pem`;
 }
 
-/** The settings that need no type of a feature. `NodeConfiguration` adds the rest. */
+/** The settings whose types do not come from `features/`. `NodeConfiguration` adds the rest. */
 export interface BaseConfiguration {
   readonly nodeId: string;
   /** If undefined, the name in the data directory or the default name applies. */
@@ -108,7 +114,7 @@ export interface BaseConfiguration {
   readonly cache?: CacheConfiguration;
   /** Defaults to {@link NO_SECURITY}. */
   readonly security?: SecurityConfiguration;
-  /** Where the numbers of a cluster that this node creates start. Defaults to `clock`. */
+  /** Where fencing tokens and lock revisions start, if this node creates the cluster. Defaults to `clock`. */
   readonly numbersFrom?: "clock" | "1";
   /** The feature level past which this node keeps the cluster from rising. */
   readonly holdLevel?: number;
@@ -125,7 +131,10 @@ export interface BaseConfiguration {
   readonly electionTimeoutMs: number;
 }
 
-/** The count that a new cluster's id contains. `all` is set through the log instead. Undefined means the default. */
+/**
+ * The replica count that is hashed into a new cluster's id, or undefined for the default. `all` also gives undefined,
+ * because it is set later through the log.
+ */
 export function initialReplicaCount({ queueReplicas }: Pick<BaseConfiguration, "queueReplicas">): number | undefined {
   return queueReplicas === "all" ? undefined : queueReplicas;
 }

@@ -14,7 +14,8 @@ export function openDiskReserve(context: NodeContext, directory: string): Subsys
   let reserve = NO_RESERVE;
 
   function tick(): void {
-    // Earlier releases take no snapshot on demand, so the space of a drained backlog might never come back.
+    // The reserve needs `capability.diskReserve`. Earlier releases cannot take a snapshot on demand, so the space of a
+    // drained backlog might never be freed.
     const space = supports(groups.control.machine.featureLevel, capability.diskReserve)
       ? diskSpaceOf(directory)
       : undefined;
@@ -28,16 +29,18 @@ export function openDiskReserve(context: NodeContext, directory: string): Subsys
       const isWanted = wantedBytes > 0 && fitsCheckpoint(space, snapshots.checkpointSize);
       snapshots.reclaiming.want(isWanted ? wantedBytes : 0, missingBytes > 0);
     }
-    // One file shrinks in each tick, because the copying blocks the loop.
+    // Shrink at most one page file per tick, because that copies data and blocks the event loop.
     if (wantedBytes > 0) hosts.some(({ machine }) => machine.pageFile?.shrink?.());
     const needing = hosts.filter(({ disks, raft }) => disks.needsThisDisk(raft.leader !== 0, engine.nowMs()));
-    // A majority goes on without a disk that other files have filled, but waits for one that a drain would free.
+    // A disk that has only its reserve left makes the cluster refuse new data in two cases: a group's majority needs
+    // this node, or draining the queues would free the space. Otherwise the other nodes continue without it.
     const canDrain = isBacklogLarge && engine.disk.state === "ok";
     const refusal =
       reserve.isSpent && supports(groups.control.machine.featureLevel, capability.lockQuota) ? "spent" : "refusing";
     const stateIfMissing = needing.length > 0 || canDrain ? refusal : "reached";
     engine.disk.reserve = { state: missingBytes > 0 ? stateIfMissing : "kept", missingBytes };
-    // A disk that the others can do without must not slow them.
+    // Limit the growth of the log only if the cluster refuses data for this disk. A disk that the other nodes can do
+    // without must not slow them down.
     const maxLogBytes = missingBytes > 0 && stateIfMissing !== "reached" ? logAllowance(space) : Infinity;
     for (const { snapshots } of hosts) snapshots.reclaiming.maxLogBytes = maxLogBytes;
     engine.disk.spareBytes = Math.max(0, space.freeBytes - bytes);

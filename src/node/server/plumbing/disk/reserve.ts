@@ -10,23 +10,35 @@ export interface Reserve {
   readonly wantedBytes: number;
   /** Whether the queues take so much of the disk that a drain would free it. */
   readonly isBacklogLarge: boolean;
-  /** Whether what is left must be kept for the drain, so that locks get none of it. */
+  /** Whether so little is free that all of it is needed to drain the queues, so that new locks are refused too. */
   readonly isSpent: boolean;
 }
 
-/** Two checkpoints are kept while the next is written. They share their pages, but each has its own copy of the rest. */
+/**
+ * Two checkpoints are kept while a third is written. They share their pages, but each has its own copy of the rest of
+ * the state.
+ */
 const STATE_COPIES = 3;
-/** Without this cap, a very small volume would never take any data. */
+/**
+ * The largest fraction of a disk that is reserved for draining. Without a cap, a very small volume would never accept
+ * any data.
+ */
 const MAX_DRAIN_FRACTION = 1 / 4;
-/** Locks may use this much of the space for the log of a drain. */
+/** New locks may use this fraction of the space that is reserved for the log entries of a drain. */
 const LOCK_FRACTION = 3 / 4;
 const LARGE_BACKLOG_FRACTION = 1 / 4;
-/** A refusal ends only this far above the reserve, so that it does not begin and end with every check. */
+/** Hysteresis: new data is accepted again only at this multiple of the reserve, so that the state does not flap. */
 const RESUME_FACTOR = 1.125;
-/** Reclaiming begins early, so that unused space rarely causes a refusal, and aims beyond the point at which it began. */
+/**
+ * The node starts to give unused space back when the free space falls below the first multiple of the reserve, and aims
+ * for the second. It starts early, so that space which it could free rarely causes a refusal.
+ */
 const RECLAIM_FROM_FACTOR = 2;
 const RECLAIM_TO_FACTOR = 3;
-/** A job's result is on disk several times before it is freed: in the log, the working pages, a replay and the checkpoints. */
+/**
+ * The fraction of the free space that a shard's log may take on a nearly full disk. It is small because a job's result
+ * is stored several times before it is freed: in the log, the working pages, a replay and the checkpoints.
+ */
 const LOG_FRACTION = 1 / 8;
 /** Without this floor, an ordinary drain would pause on the last megabytes of a disk. */
 const MIN_LOG_BYTES = 4 * 1024 * 1024;
@@ -50,9 +62,11 @@ export function reserveOf(
 }
 
 /**
- * Whether the new pages fit into the checkpoint and a replay's temporary file. A build that does not would stop the log.
- * The state in memory is left out: it reuses the space of the checkpoint that the build deletes first. Counting it could
- * block the only build that frees the disk.
+ * Whether the disk has room to build a checkpoint. The new pages are written twice: to the checkpoint, and to the
+ * replay's temporary file. A build that ran out of space would block the writes to the log too.
+ *
+ * The rest of the state is not counted, because it reuses the space of the old checkpoint that the build deletes first.
+ * Counting it could block the only build that would free the disk.
  */
 export function fitsCheckpoint({ freeBytes }: DiskSpace, { newPageBytes }: CheckpointSize): boolean {
   return 2 * newPageBytes <= freeBytes;

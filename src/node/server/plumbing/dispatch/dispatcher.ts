@@ -61,7 +61,9 @@ export interface DispatcherDependencies {
    * WebSocket connection ends its own requests, so they are not in this set.
    */
   readonly waits?: ChurnSet<Interrupt>;
-  /** Why the node turns requests away, if it does: it was told to stop, or it had a fatal error, such as its removal. */
+  /**
+   * Why the node turns requests away, if it does: it was told to stop, or it had a fatal error, such as its removal.
+   */
   readonly stopCause?: () => "planned" | "failed" | undefined;
   /** Enables spans. */
   readonly tracer?: Tracer | undefined;

@@ -18,8 +18,8 @@ export interface Endpoint {
 
 /**
  * One request and its reply, as a transport presents them to the dispatcher. The dispatcher calls the methods in the
- * order of this list, and any of them may refuse the request by throwing an `ApiError`. The same object is the handler's
- * context, so a request needs no other allocation.
+ * order of this list, and any of them may refuse the request by throwing an `ApiError`. The same object is the
+ * handler's context, so a request needs no other allocation.
  */
 export interface Exchange<Reply extends { readonly status: number }> extends RunContext, TransportLoad {
   readonly endpoint: Endpoint;

@@ -14,7 +14,7 @@ export interface ShardBehind {
 const MAJORITY_TIMEOUT_FACTOR = 8;
 
 interface Watched {
-  /** The end of its log at the start, lowered if a leader cuts the log. */
+  /** The shard's last log index when the node started. It is lowered if a leader truncates the log. */
   startIndex: number;
   /** Set when the node has stopped waiting for it. Only a replay then makes the node unready again. */
   isGivenUp: boolean;
@@ -25,9 +25,12 @@ interface Watched {
 }
 
 /**
- * Tells which shards a restarted node still replays or catches up on (rule D11). A shard is done once it has applied this
- * process's registration, which follows every earlier entry. One that makes no progress does not count: it lacks a
- * majority or disk space on other nodes, and this node serves the rest meanwhile.
+ * Tracks the shards that a restarted node is still replaying or catching up on (rule D11). At its start, a process
+ * proposes a *registration* entry to each group. A shard is done once it has applied that entry, because all earlier
+ * entries precede it.
+ *
+ * The node stops waiting for a shard that makes no progress. Such a shard lacks a majority, or disk space on other
+ * nodes, and this node can serve the other shards meanwhile.
  */
 export class CatchUp {
   private readonly watched = new Map<GroupId, Watched>();
@@ -53,7 +56,7 @@ export class CatchUp {
     return this.watched.size === 0;
   }
 
-  /** Call it several times within the timeout, because it notices the progress. */
+  /** Returns the shards that are still behind. Call it several times per timeout: only these calls observe progress. */
   behind(nowMs: number): ShardBehind[] {
     if (this.isDone) return [];
     const [control, ...shards] = this.hosts();
@@ -71,7 +74,7 @@ export class CatchUp {
       if (seen.isGivenUp && !(host.isApplying && appliedIndex < seen.startIndex)) continue;
       const isWorking = host.isApplying || (leader !== 0 && snapshots.receiving !== undefined);
       const hasChanged = appliedIndex !== seen.appliedIndex || (leader !== 0 && leader !== seen.leader);
-      // Until the control group serves, the other nodes may not be up yet.
+      // The timeout does not run until the control group works, because the other nodes may not be up before then.
       if (isWorking || hasChanged || control?.ingress.isRegistered !== true) {
         Object.assign(seen, { appliedIndex, leader, changedAtMs: nowMs });
       }

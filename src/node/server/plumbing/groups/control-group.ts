@@ -44,7 +44,7 @@ export interface SubmitOptions {
   /** Aborts when the client disconnects. A log entry then cancels the waiter (rule L7). */
   readonly signal?: CancelSignal | undefined;
   readonly sender?: Sender | undefined;
-  /** Receives a function that takes the grant back, for a transport that then cannot deliver it (rule L7). */
+  /** Called with a function that revokes the grant. A transport uses it if it cannot deliver the reply (rule L7). */
   readonly onGranted?: ((revoke: () => void) => void) | undefined;
   /** Set if only reserved capacity is left (rule R9). An acquire gets this refusal unless it is a renewal. */
   readonly overload?: Refusal | undefined;
@@ -78,8 +78,9 @@ export interface ControlGroup {
    */
   submit(command: ControlCommand, options?: SubmitOptions): Promise<ControlResult>;
   /**
-   * Renews a session; all keepalives of a turn share one entry. @returns the remaining ms, or undefined for an unknown
-   * session
+   * Renews a session. All keepalives of one turn of the event loop share one log entry.
+   *
+   * @returns the session's remaining time in ms, or undefined for an unknown session
    */
   keepalive(session: string): Promise<number | undefined>;
   /**
@@ -192,7 +193,7 @@ export interface NodeStatus extends GroupStatus {
   /** The value of `--hold-level`. */
   readonly holdLevel?: number | undefined;
   readonly isShortOfMemory?: boolean | undefined;
-  /** The limit on file descriptors, while it makes the node refuse waits. */
+  /** The process's limit on file descriptors. Set only while a shortage of them makes the node refuse waits. */
   readonly shortDescriptors?: number | undefined;
   readonly healthProblem?: HealthProblem | undefined;
   readonly missingDiskBytes?: number | undefined;
@@ -219,7 +220,7 @@ export interface NodeStatus extends GroupStatus {
   readonly nextReplica: number;
   /** The node has caught up after its start, knows the control group's leader, and has no {@link shortfall}. */
   readonly ready: boolean;
-  /** What another node serves and this one does not (rule R11). */
+  /** Why this node is not ready: it describes something that another node can serve and this one cannot (rule R11). */
   readonly shortfall?: string | undefined;
   /** The peers that this node hears, and those that each of them hears. */
   readonly hears?: readonly { readonly nodeId: string; readonly peers: readonly string[] }[] | undefined;

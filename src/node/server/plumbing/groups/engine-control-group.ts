@@ -145,7 +145,7 @@ export class EngineControlGroup implements ControlGroup {
     return this.memoryRefusal() ?? this.diskRefusal();
   }
 
-  /** Call regularly. */
+  /** Tells the lock quota whether memory or disk space is short. Call it regularly, so that it sees a shortage end. */
   followShortage(): void {
     this.lockQuota.follow(this.isShort, this.state.records);
   }
@@ -154,7 +154,10 @@ export class EngineControlGroup implements ControlGroup {
     return !this.engine.memory.allHaveRoom || this.engine.disk.isAnyRefusing;
   }
 
-  /** Without `capability.lockQuota`, a node cannot report that its reserve is spent, so locks get no share of it. */
+  /**
+   * During a shortage of memory or disk space, new locks are still allowed within the {@link LockQuota}. Without
+   * `capability.lockQuota` they are all refused, because a node cannot report that its disk reserve is used up.
+   */
   private refusalOfNewLocks(): ApiError | undefined {
     if (!this.isShort) return undefined;
     const { state, engine, lockQuota } = this;
@@ -163,7 +166,10 @@ export class EngineControlGroup implements ControlGroup {
     return hasQuota ? undefined : this.refusalOfNewData();
   }
 
-  /** The refusal of new work while a member is short of memory. Every release's client knows its code, and retries. */
+  /**
+   * The error for new work while a member is short of memory. Its code is `limit`, which clients of every release know
+   * and retry.
+   */
   private memoryRefusal(): ApiError | undefined {
     const reports = this.engine.memory;
     if (reports.allHaveRoom) return undefined;
@@ -174,7 +180,7 @@ export class EngineControlGroup implements ControlGroup {
     return new ApiError("limit", memberMemoryShort(nodes, holders));
   }
 
-  /** The refusal of new data for the sake of a disk that has only its reserve left (rule D12). */
+  /** The error for new data while a member's disk has only its reserve left (rule D12). */
   private diskRefusal(): ApiError | undefined {
     const disks = this.engine.disk;
     if (!disks.isAnyRefusing) return undefined;
@@ -188,8 +194,8 @@ export class EngineControlGroup implements ControlGroup {
   }
 
   /**
-   * Retries an acquire that was rejected for load, memory or disk space, if it turns out to be a renewal after a read barrier.
-   * The original grant may have gone through another node and not been applied here yet.
+   * Retries an acquire that was rejected for load, memory or disk space, if a read barrier shows that it is a renewal.
+   * The original grant may have gone through another node, and may not have been applied here yet.
    */
   private async submitRenewal(
     command: ControlCommand,

@@ -80,7 +80,7 @@ const CANCEL_POLL_MS = 5;
 export class HostedGroups {
   readonly control: GroupHost<ControlCommand, ControlResult>;
   private readonly groups: GroupId[] = [];
-  /** Keyed by host, so that a replacement host does not inherit the stop. */
+  /** Keyed by `GroupHost` and not by group, so that a new host of the same group does not count as stopped. */
   private readonly stops = new Map<AnyHost | undefined, StoppedGroup>();
 
   /** Loads the control group's newest state. @throws {SnapshotFormatError} if this version cannot read it */

@@ -35,7 +35,7 @@ export class ExistingCluster {
     private readonly urls: readonly string[],
     private readonly log: Logger,
     private readonly signal: AbortSignal | undefined,
-    /** Called only when needed, because a member may have lost the token with which it joined. */
+    /** Read lazily, because a node that is already a member may no longer have the token with which it joined. */
     private readonly credentials: () => Credentials = () => ({}),
   ) {}
 
@@ -66,7 +66,11 @@ export class ExistingCluster {
     return undefined;
   }
 
-  /** Like {@link look}, but fails where {@link status} would give up. @throws {StartError} */
+  /**
+   * Tries each address once like {@link look}, but throws on a permanent failure, as {@link status} does.
+   *
+   * @throws {StartError}
+   */
   async probe(): Promise<ClusterStatus | undefined> {
     const credentials = this.credentials();
     const faults: string[] = [];
@@ -104,7 +108,10 @@ export class ExistingCluster {
     return { replica: added.replica, membership: { voters: [], learners: [], facts } };
   }
 
-  /** Tries the addresses in turn without a deadline, and logs each new reason, because the remedy may need an operator. */
+  /**
+   * Tries the addresses in turn, without a deadline. It logs each new cause of failure, because an operator may have to
+   * fix it.
+   */
   private async call<Name extends OperationName, Reply>(
     name: Name,
     input: Input<Name>,
@@ -131,9 +138,9 @@ export class ExistingCluster {
   }
 
   /**
-   * Says why an address failed, if waiting or another address may help.
+   * Returns why an address failed, if waiting or trying another address may help. Otherwise it throws.
    *
-   * @param faults collects the incurable failures of one round through the addresses
+   * @param faults collects the permanent failures of one round through the addresses
    * @throws {StartError}
    */
   private failure(url: string, error: unknown, faults: string[]): string {

@@ -60,7 +60,7 @@ interface NodeGroups {
   readonly group: ControlGroup;
 }
 
-/** Passes once every node has the level, which the control group's own level proves (rule R7). */
+/** A gate that opens once the control group has reached `level`, which proves that every node supports it (rule R7). */
 export function clusterLevel({ engine, groups, group }: NodeGroups, level: number): LevelGate {
   const isKnown = (): boolean => groups.control.machine.featureLevel >= level;
   return new LevelGate({

@@ -1,13 +1,13 @@
 import { nodeLimits } from "../../../limits.ts";
 
 /**
- * Lets locks and sessions go on while a backlog has used up memory or disk space, but grow only by so much (rule D12). The
- * growth counts from the start of the shortage, because the reserves already allow for the state of that moment.
+ * Allows a limited number of new locks and sessions while a backlog has used up memory or disk space (rule D12). Their
+ * growth is counted from the start of the shortage, because the reserves already cover the state at that moment.
  */
 export class LockQuota {
   private recordsAtStart: number | undefined;
 
-  /** Call regularly, so that a shortage does not inherit the start of an earlier one. */
+  /** Call regularly. It forgets the baseline when a shortage ends, so that the next shortage gets its own. */
   follow(isShort: boolean, records: number): void {
     this.recordsAtStart = isShort ? (this.recordsAtStart ?? records) : undefined;
   }

@@ -10,7 +10,7 @@ export interface Member {
   readonly url: string;
 }
 
-/** Its message is a sentence that names the member, the URL and the cause. */
+/** A request to a member has failed. The message is a sentence that names the member, the URL and the cause. */
 export class MemberError extends Error {
   override name = "MemberError";
 

@@ -27,8 +27,8 @@ interface Watch {
 const PER_TURN = 256;
 
 /**
- * Long-poll requests that wait for a lock, a job queue or a topic to change. Locally applied entries wake them, so an observer needs no log
- * entry, survives a leader change and works on any node.
+ * Long-poll requests that wait for a lock, a job queue or a topic to change. Locally applied entries wake them, so an
+ * observer needs no log entry, survives a leader change and works on any node.
  */
 export class Observers {
   /** Invariant: each name has an observer. */
@@ -126,7 +126,7 @@ export class Observers {
     for (const name of this.changedNames) {
       this.changedNames.delete(name);
       for (const observer of this.watches.get(name)?.observers ?? []) {
-        // A free lock may have been acquired and released in the meantime, which leaves its revision at 0.
+        // Compare the revision again: a free lock that was acquired and released meanwhile is back at revision 0.
         if (this.closed || this.observed.revision(name) !== observer.after) observer.end();
         yield;
       }

@@ -16,7 +16,10 @@ export interface Requester {
   readonly address: () => string | undefined;
 }
 
-/** A signature, with which a request acts as a token without sending it. A `fault` has the cause and the remedy. */
+/**
+ * A request signature, as SQS clients send it. It proves that the client has a token without sending the token. A
+ * malformed signature has only a `fault`: a message with the cause and the remedy.
+ */
 export type TokenProof =
   | { readonly fault: string }
   | {
@@ -33,9 +36,14 @@ export interface RunContext {
   readonly idempotencyKey?: string | undefined;
   /** Aborts when the client disconnects. */
   readonly signal?: CancelSignal | undefined;
-  /** Aborts `signal`. A request that has a token and may wait must have it. */
+  /**
+   * Aborts `signal`. A transport must provide it for a request that may wait, so that revoking the token ends the wait.
+   */
   cancel?(): void;
-  /** Defined if the request `overwrites`. The handler passes it on with the change. */
+  /**
+   * Set if the request could overwrite a newer write (see `Operation.overwrites`). The handler passes it on with the
+   * change, so that later stages can refuse the write if it is late.
+   */
   readonly sender?: Sender | undefined;
   /** Undefined if the node does not check tokens. */
   readonly requester?: Requester | undefined;
@@ -43,7 +51,7 @@ export interface RunContext {
   readonly overload?: Refusal | undefined;
   /** Tells the client that the request was applied and now waits. Absent if the transport has only final replies. */
   readonly onWaiting?: (() => void) | undefined;
-  /** Receives a function that takes the grant back, for a transport that then cannot deliver it (rule L7). */
+  /** Called with a function that revokes the grant. A transport uses it if it cannot deliver the reply (rule L7). */
   readonly onGranted?: ((revoke: () => void) => void) | undefined;
   /** The HTTP request, if there is one. Its body has been consumed. */
   readonly request?: Request | undefined;

@@ -16,7 +16,10 @@ export class Rights {
   isRevoked = false;
   readonly quota: TokenQuota = new TokenQuota();
   readonly isRestricted: boolean;
-  /** Equal for a token and its replacement: see namespaces.ts. */
+  /**
+   * The token's label, role and grants. It is the same for a token and its replacement, so both get the same namespace:
+   * see `access/namespaces.ts`.
+   */
   readonly identity: string;
   private readonly ranges = new Map<string, NameRange[]>();
   /** A token bucket that holds one second of requests. */

@@ -5,6 +5,9 @@ export class TokenQuota {
   connections = 0;
   /** The frames that its connections hold back because their clients do not read. */
   heldBackBytes = 0;
-  /** The bodies of requests that name the token, and have not proven it yet. They count nowhere else. */
+  /**
+   * The body bytes of signed requests that claim this token, and whose signatures are not verified yet. Any client can
+   * send those, so they count towards none of the token's other limits.
+   */
   unverifiedBytes = 0;
 }

@@ -33,7 +33,7 @@ type Presented = Pick<OutsideCertificate, "pem" | "certificate" | "hosts">;
 export class ClientPort {
   /** The names in the certificate, which the node accepts as `Host`. */
   hosts: readonly string[] = [];
-  /** The host that the node advertises, as its first certificate allows. */
+  /** The host that the node advertises. It may be shortened to a name that the certificate at startup covers. */
   readonly host: string;
   private readonly security: SecurityConfiguration;
   private readonly advertisedHost: string;
@@ -83,7 +83,10 @@ export class ClientPort {
     return this.trusted?.latest;
   }
 
-  /** A member that is one step ahead or behind may lack the second port. A failed handshake never falls back. */
+  /**
+   * Sends a request to another member's client port. During a rollout of TLS, that member may not have the second port,
+   * so a refused connection falls back to the main port. A failed TLS handshake never does.
+   */
   readonly dial: DialMember = async (plainUrl, attempt) => {
     const address = plainUrl.slice("http://".length);
     const main = memberUrl(address, this.security.clientTls === "require", {});
@@ -138,7 +141,7 @@ export class ClientPort {
     return { outside, trusted };
   }
 
-  /** Tries a refused certificate again only if forced to. */
+  /** Switches the port to the newest certificate. If that has failed before, it is tried again only with `isForced`. */
   private presentNewest({ log, isForced = false }: RefreshOptions): void {
     const { newest, served } = this;
     if (newest === undefined || served === undefined) return;
@@ -172,7 +175,7 @@ export class ClientPort {
   }
 }
 
-/** A node's own file also holds the CA, with which the port would ask clients for certificates. */
+/** Keeps only the key and the certificate. If the port got the CA too, it would ask clients for certificates. */
 function pemOf({ pem: { key, cert } }: Presented): ClientTls["pem"] {
   return { key, cert };
 }

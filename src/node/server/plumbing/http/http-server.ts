@@ -27,15 +27,17 @@ export interface HttpServer {
   present(pem: ClientTls["pem"]): boolean;
 }
 
-/** One `Bun.serve`, which keeps its certificate. */
+/** One `Bun.serve` server. Its certificate cannot change, so a renewal needs a new listener. */
 export interface Listener extends Omit<HttpServer, "present"> {
   /** Binds the same port with `SO_REUSEPORT`. */
   successor(pem: ClientTls["pem"]): Listener;
   /** Asks each HTTP client to use a new connection after its next request. */
   dismissClients(): void;
-  /** Whether no HTTP request is under way, and none has begun for so long. */
+  /** Whether no HTTP request is under way, and none has begun in the last `ms` milliseconds. */
   isIdleFor(ms: number): boolean;
-  /** Closes the socket and the idle connections. Resolves when the others have ended, and their waiters are cancelled. */
+  /**
+   * Closes the socket and the idle connections. Resolves when the others have ended, and their waiters are cancelled.
+   */
   close(): Promise<void>;
 }
 
@@ -176,7 +178,10 @@ function openListener(
   };
 }
 
-/** The handler of a broken connection stays for `waiterGraceMs`, so looking more often would gain little. */
+/**
+ * Resolves when all WebSocket handlers are gone. The handler of a broken connection stays for `waiterGraceMs`, so
+ * polling more often than that would gain little.
+ */
 async function untilEmpty(sockets: ReadonlySet<SocketHandler>): Promise<void> {
   while (sockets.size > 0) await new Promise((done) => setTimeout(done, limits.waiterGraceMs).unref());
 }
@@ -187,7 +192,7 @@ async function lastOfConnection(reply: Response | Promise<Response>): Promise<Re
   return response;
 }
 
-/** @param sockets is kept equal to the handlers that a stopping node must stop */
+/** @param sockets tracks the handlers of the open connections, which a stopping node must stop */
 function socketEvents(sockets: Set<SocketHandler>): WebSocketHandler<SocketData> {
   return {
     maxPayloadLength: limits.maxRequestFrameBytes,
@@ -207,7 +212,8 @@ function socketEvents(sockets: Set<SocketHandler>): WebSocketHandler<SocketData>
     close({ data: { handler } }, code, reason) {
       if (handler === undefined) return;
       handler.closed(code, code === NO_CLOSE_FRAME ? LIMIT_BY_REASON.get(reason) : undefined);
-      // If the node exited without cancelling these waiters, they would hold their locks for a whole TTL (rule L7).
+      // Keep the handler while its lock waiters outlive the socket, so that a stopping node still cancels them.
+      // Otherwise they could be granted locks that no client uses, and hold them for a whole TTL (rule L7).
       if (handler.hasCalls) setTimeout(() => sockets.delete(handler), limits.waiterGraceMs).unref();
       else sockets.delete(handler);
     },
@@ -277,7 +283,10 @@ async function stopServer(
   await server.stop(true);
 }
 
-/** Waits until no request has arrived for {@link QUIET_MS}. A stall does not count, because the node has not read its sockets. */
+/**
+ * Waits until no request has arrived for {@link QUIET_MS}. Time in which the process was paused does not count as
+ * quiet, because the node has not read its sockets then.
+ */
 async function untilQuiet(lastRequestMs: () => number, maxMs: number): Promise<void> {
   let quietMs = 0;
   let waitedMs = 0;

@@ -10,7 +10,7 @@ type Pem = ClientTls["pem"];
  */
 const SETTLE_MS = 3_000;
 const POLL_MS = 250;
-/** The time that requests get to finish if their listener must make room. */
+/** The time that requests get to finish when their listener is stopped because too many old listeners remain. */
 const EVICTION_GRACE_MS = 2_000;
 
 /** The listener with the former certificate, while its socket is open. It gets no new connections. */
@@ -65,7 +65,8 @@ export class RenewablePort implements HttpServer {
     });
     listener.dismissClients();
     const sinceMs = performance.now();
-    // Closing ends the idle connections, and a request could be on its way over one. So it waits until they time out.
+    // Closing the old listener ends its idle connections, and a request could be in transit on one of them. So the
+    // listener stays open until those connections have timed out.
     const quietMs = Math.max(SETTLE_MS, this.idleMs);
     const timer = setInterval(() => {
       if (performance.now() - sinceMs >= quietMs && listener.isIdleFor(quietMs)) this.closeFormer();
@@ -96,7 +97,8 @@ export class RenewablePort implements HttpServer {
     try {
       afterClose();
     } catch (error) {
-      // The remaining listener gets the connections without a filter too.
+      // Only log the error. `afterClose` updates the kernel's filter that steers new connections, and the remaining
+      // listener gets them even without that filter.
       this.onInternalError(error);
     }
     const [oldest] = this.retired;

@@ -1,17 +1,27 @@
-/** A shortage begins at the first share of the budget and ends below the second. The rest is left for running work. */
+/**
+ * A shortage begins at the first fraction of the budget, and ends below the second. The memory above the first is
+ * headroom for the work that is already running.
+ */
 const SHORT_FRACTION = 0.8;
 const RECOVERED_FRACTION = 0.7;
-/** Above this share, a node does not wait for a collection before its cache gives way or it refuses work. */
+/** Above this fraction of the budget, a node shrinks its cache or refuses work without waiting for a collection. */
 const URGENT_FRACTION = 0.9;
-/** The cache may grow up to the first share. It shrinks back to that if a collection leaves more than the second. */
+/**
+ * The cache may grow until the process uses the first fraction of the budget. If the process still uses more than the
+ * second after a collection, the cache shrinks until the process is back at the first.
+ */
 const CACHE_FRACTION = 0.65;
 const CACHE_YIELDS_FRACTION = RECOVERED_FRACTION;
 /**
- * Bun 1.4.5 returns freed memory to the system within this time after a collection. After a blocking one it usually does so
- * at once, but not always. Without that wait, "a full cache gives way" in test/integration/cluster/memory-budget.test.ts fails often.
+ * Bun 1.4.5 returns freed memory to the system within this time after a collection. After a blocking collection it
+ * usually does so at once, but not always. Without this wait, the test "a full cache gives way" in
+ * test/integration/cluster/memory-budget.test.ts often fails.
  */
 const SETTLE_MS = 500;
-/** A collection takes a core, so it is followed by a pause of this length, or of several times its own duration. */
+/**
+ * A collection occupies a CPU core, so the next one waits for this long, or for a multiple of the last one's duration
+ * if that is longer.
+ */
 const MIN_PAUSE_MS = 1_000;
 const PAUSE_FACTOR = 4;
 
@@ -32,7 +42,7 @@ export interface SnapshotCopy {
 
 export interface ProcessMemory {
   residentBytes(): number;
-  /** Frees all garbage, or starts to. @param isUrgent the result is worth a short stop of the loop */
+  /** Runs or starts a full collection. @param isUrgent whether it may block the event loop to finish sooner */
   collectAll(isUrgent: boolean): void;
   /** Whether a collection continues in the background. */
   isCollecting(): boolean;
@@ -41,7 +51,7 @@ export interface ProcessMemory {
 /** The cache, as memory that the budget can take back. */
 export interface YieldingCache {
   readonly bytes: number;
-  /** Whether it holds more than its least size. */
+  /** Whether the cache is larger than its minimum size. */
   readonly canShrink: boolean;
   /** Whether it is still evicting to reach its limit. */
   readonly isShrinking: boolean;
@@ -50,27 +60,31 @@ export interface YieldingCache {
 }
 
 /**
- * Keeps a node within its memory. Near the budget it takes three steps, in this order: it collects garbage, it shrinks
- * the cache, and it reports a shortage. An idle runtime may keep garbage indefinitely, so it also collects repeatedly
- * during a shortage.
+ * Keeps a node within its memory budget (docs/internals/memory.md). Near the budget it takes three steps, in this
+ * order: it collects garbage, it shrinks the cache, and it reports a shortage. An idle runtime may keep garbage
+ * indefinitely, so it also collects repeatedly during a shortage.
  *
- * It keeps room for the next snapshot. Otherwise a backlog that grew between two snapshots could make every later one
- * end the process, also after a restart.
+ * The resident size includes garbage, so it is reliable only once a collection has *settled*: it has ended, and the
+ * freed memory has gone back to the system. The last two steps wait for that, unless memory is nearly exhausted. They
+ * are decided by the *lasting* memory, which leaves out the requests under way, because those will end by themselves.
+ *
+ * Room for the next snapshot counts as used. Otherwise a backlog could grow so much between two snapshots that every
+ * later snapshot would run the process out of memory, even after a restart.
  */
 export class MemoryBudget {
   pressure: Pressure = "none";
   /** The start of the last collection, until a check notices its end. */
   private startedAtMs: number | undefined;
   private collectAtMs = Number.NEGATIVE_INFINITY;
-  /** When the result of the last collection will show. Undefined once it has been judged. */
+  /** When the last collection will have settled. Undefined once {@link check} has acted on its result. */
   private settledAtMs: number | undefined;
   /** Whether the last collection ran on the loop. */
   private wasBlocking = false;
-  /** The least lasting memory, without the cache, since a blocking collection that has not been judged yet. */
+  /** The minimum of the lasting memory, excluding the cache, while a blocking collection settles. */
   private leastBytes = 0;
   /** What the last collection left resident. Growth is measured from here. */
   private collectedBytes = 0;
-  /** What the cache evicts stays resident until a later collection, so nothing is judged before that one has ended. */
+  /** Evicted values stay resident until a later collection, so no new decision is made until that one has settled. */
   private eviction: "none" | "evicting" | "collecting" = "none";
   /** The cache's size when the last eviction began. */
   private evictedFromBytes = 0;
@@ -87,10 +101,15 @@ export class MemoryBudget {
     return this.pressure === "short";
   }
 
-  /** @param requestBytes the memory of the requests under way, which ends with them and so is no shortage */
+  /**
+   * Measures the process, collects or resizes the cache if needed, and updates {@link pressure}.
+   *
+   * @param requestBytes the memory of the requests under way. It is freed when they end, so it never causes a shortage
+   */
   check(nowMs: number, copy: SnapshotCopy, requestBytes: number): void {
     const { cache, isShort, bytes } = this;
-    // A build that has only begun to load its copy must not end a shortage.
+    // The copy of a running snapshot build is already in the resident size. During a shortage it is added anyway,
+    // because a build that has only begun to load its copy must not end the shortage.
     const copyBytes = copy.isLoaded && !isShort ? 0 : copy.bytes;
     const limitBytes = (isShort ? RECOVERED_FRACTION : SHORT_FRACTION) * bytes;
     const residentBytes = this.collect(nowMs, limitBytes - copyBytes);
@@ -102,9 +121,11 @@ export class MemoryBudget {
       // Garbage that has appeared since the collection is not part of its result.
       this.leastBytes = Math.min(this.leastBytes, lastingBytes - cache.bytes);
       if (!isUrgent) lastingBytes = this.leastBytes + cache.bytes;
-      // Waiting for more memory to return serves only to avoid an eviction or a shortage, and needs room.
+      // The wait for the collection to settle only serves to avoid a needless eviction or shortage. It ends early if
+      // neither threatens, if the shortage has already begun, or if too little memory is left to wait.
       const isHarmless = lastingBytes < (cache.canShrink ? CACHE_YIELDS_FRACTION * bytes : limitBytes);
-      // Without the wait, evicted bytes that are still resident would make the cache give way a second time.
+      // After an eviction, wait even if memory is nearly exhausted. Otherwise the evicted bytes that are still resident
+      // would make the cache shrink a second time.
       const awaitsEvicted = this.eviction === "collecting" && cache.canShrink;
       isSettled ||= isHarmless || isShort || (isUrgent && !awaitsEvicted);
     }
@@ -113,7 +134,8 @@ export class MemoryBudget {
     if (isSettled) this.startedAtMs = this.settledAtMs = undefined;
     const isEvictionOver = isSettled && this.eviction === "collecting";
     if (isEvictionOver || (usedBytes < limitBytes && !cache.isShrinking)) this.eviction = "none";
-    // An eviction that freed nothing waits for someone else. Repeating it must not hold off the refusal.
+    // An eviction that freed nothing is blocked, for example by a near cache that does not answer. Repeating it must
+    // not postpone the shortage.
     const isStuck = isEvictionOver && cache.bytes >= this.evictedFromBytes;
     const isCertain = this.eviction === "none" && (isSettled || isUrgent);
     const cacheBytes = cache.bytes + CACHE_FRACTION * bytes - lastingBytes;
@@ -143,7 +165,8 @@ export class MemoryBudget {
     const hasGrown = residentBytes >= this.collectedBytes + this.growthBytes;
     if (this.settledAtMs !== undefined) {
       if (!this.wasBlocking || !hasGrown) return residentBytes;
-      // Peers keep sending during the wait. It does not begin again, or it might never end.
+      // The process has grown while the last collection settles, because peers keep sending. Collect again, but do not
+      // restart the wait, or it might never end.
       memory.collectAll(true);
     } else {
       if (this.eviction === "evicting" && !this.cache.isShrinking) this.eviction = "collecting";

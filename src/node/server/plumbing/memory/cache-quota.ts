@@ -2,7 +2,7 @@ import type { CacheHost } from "../../../engine/cache/cache-host.ts";
 import { nodeLimits } from "../../../limits.ts";
 import type { YieldingCache } from "./budget.ts";
 
-/** Eviction that has freed nothing for this long waits for something else, such as a near cache that does not answer. */
+/** An eviction that has freed nothing for this long is blocked, for example by a near cache that does not answer. */
 const STUCK_MS = 2_000;
 
 /** Moves the cache's limit between `minCacheBytes` and `--cache-mib`, as the budget asks. */

@@ -9,7 +9,7 @@ export interface MemoryUse {
   readonly residentBytes: number;
   /** An estimate for the shards: their messages, jobs and remembered results. */
   readonly queueBytes: number;
-  /** An estimate for the control group. */
+  /** An estimate for the control group: mostly its locks and sessions. */
   readonly lockBytes: number;
   readonly cacheBytes: number;
   readonly requestBytes: number;

@@ -3,7 +3,7 @@ import { type Refusal, requestMemoryFull } from "../../../admission.ts";
 import { nodeLimits } from "../../../limits.ts";
 import type { Pressure } from "./budget.ts";
 
-/** The shares of the budget for the bytes of held requests, of those at work, and of unsent cached values. */
+/** The fractions of the memory budget for held requests, for requests at work, and for unsent cached values. */
 const HELD_FRACTION = 1 / 8;
 const WORK_FRACTION = 1 / 96;
 const UNSENT_FRACTION = 1 / 32;
@@ -18,11 +18,12 @@ export type Turn = (hasRoom: boolean) => void;
 
 /**
  * Bounds the memory of a node's requests by their bytes. A request is *held* while it arrives or waits, and *at work*
- * from when it is parsed until it is answered. Requests that store data take turns to work, which slows their producers.
- * They are refused only if the node cannot hold them either, or if their turn does not come.
+ * from when it is parsed until it is answered. Requests that store data wait in a FIFO queue until there is room to
+ * work, which slows their producers. They are refused only if there is no room to hold them either, or if their wait
+ * times out.
  */
 export class Intake {
-  /** What a request gets that can neither work nor wait. */
+  /** The refusal for a request that the node has no memory to work on or to hold. */
   readonly refusal: Refusal;
   /** The requests and frames that have had to wait. */
   delays = 0;
@@ -41,7 +42,7 @@ export class Intake {
   private isScheduled = false;
   private isRefusalScheduled = false;
 
-  /** @param began learns the size of each request whose work begins */
+  /** @param began is called with the size of each request whose work begins */
   constructor(
     nodeId: string,
     private readonly budgetBytes: number,
@@ -65,7 +66,11 @@ export class Intake {
     return this.heldBytes > this.maxHeldBytes;
   }
 
-  /** @param unsentBytes the cached values that earlier writes have sent to other nodes, and that have not arrived */
+  /**
+   * Adjusts the limits to the node's memory pressure.
+   *
+   * @param unsentBytes the cached values that earlier writes have sent to other nodes, and that have not arrived
+   */
   follow(pressure: Pressure, unsentBytes: number = 0): void {
     const { budgetBytes } = this;
     const minWorkBytes = limits.maxBodyBytes;
@@ -105,7 +110,10 @@ export class Intake {
     this.schedule();
   }
 
-  /** `turn` must call {@link begin} before it returns, or the next in line takes the same room. */
+  /**
+   * Queues `turn` until there is room, for at most `maxMs`. If `turn` starts work, it must call {@link begin} before it
+   * returns. Otherwise the next waiter would be given the same room.
+   */
   wait(turn: Turn, maxMs: number): void {
     this.delays++;
     const giveUp = (): void => {
@@ -140,8 +148,9 @@ export class Intake {
   }
 
   /**
-   * A refused connection parses what it has read, and reads on. If all did so in one turn of the event loop, that turn
-   * could last for seconds, in which the node would answer neither renewals nor its peers.
+   * Refuses the timed-out waiters, one per turn of the event loop. A refused connection parses all that it has
+   * buffered, and resumes reading. If all did so in one turn, that turn could last for seconds, in which the node would
+   * answer neither renewals nor its peers.
    */
   private scheduleRefusal(): void {
     if (this.overdue.size === 0 || this.isRefusalScheduled) return;

@@ -12,16 +12,19 @@ import { Intake } from "./intake.ts";
 import { budgetBytesOf, memoryLimitBytes } from "./limit.ts";
 
 const MIB = 2 ** 20;
-/** Caps the estimate of a record, because the heap also holds the cache and the connections. */
+/**
+ * Caps the estimated size of one record of a state machine. The estimate divides the heap by the number of records,
+ * which overstates it, because the heap also holds the cache and the connections.
+ */
 const MAX_RECORD_BYTES = 1024;
-/** Below this share of its budget, a process has room even for a snapshot's copy of its whole heap. */
+/** Below this fraction of its budget, a process has room even for a snapshot's copy of its whole heap. */
 const SMALL_FRACTION = 0.3;
 /** Up to this size of the heap's objects, a full collection is short enough to run on the loop. */
 const MAX_BLOCKING_HEAP_BYTES = 48 * MIB;
 /** The next check comes before a process that grows at this rate can reach `NEAR_FRACTION` of its budget. */
 const GROWTH_BYTES_PER_MS = MIB;
 const NEAR_FRACTION = 0.75;
-/** Near its budget, a process collects whenever it has grown by this share of it. */
+/** Near its budget, a process collects garbage whenever it has grown by this fraction of the budget. */
 const GROWTH_FRACTION = 1 / 24;
 const MIN_INTERVAL_MS = 10;
 const TICK_MS = 250;
@@ -121,9 +124,10 @@ class MemoryWatch {
 
   tick(): void {
     const { budget, collector } = this;
-    // Notice the end of a collection now. Later, a heap that has grown again would look like a failed one.
+    // Called for its side effect: the collector notices that a collection has ended. If it noticed only later, the heap
+    // might have grown again, and the collection would seem to have failed.
     collector.isCollecting();
-    // The checks cost a tenth of an idle node's time. They can find nothing while a small process keeps its size.
+    // The checks would take a tenth of an idle node's CPU time, so skip them while the process is small and steady.
     const residentBytes = collector.residentBytes();
     const isSteady = Math.abs(residentBytes - this.checkedBytes) < MIB;
     if (isSteady && residentBytes < SMALL_FRACTION * budget.bytes && this.intake.hasRoom) return;
@@ -165,7 +169,7 @@ class MemoryWatch {
     this.checkedBytes = residentBytes;
     const untilNearMs = (NEAR_FRACTION * budget.bytes - residentBytes - copyBytes) / GROWTH_BYTES_PER_MS;
     clearTimeout(this.timer);
-    // An idle node is left to the ticks, because a timer would wake it.
+    // Set a timer only if a check may be needed before the next tick. An idle node sets none, to avoid the wake-ups.
     if (untilNearMs >= TICK_MS || !(isChanging || requestBytes > 0 || this.isApplying())) return;
     this.timer = setTimeout(() => this.check(), Math.max(MIN_INTERVAL_MS, untilNearMs));
   }

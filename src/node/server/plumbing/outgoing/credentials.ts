@@ -32,7 +32,7 @@ export function trustedByNode({ tlsFile, caFile, outsideFiles }: SecurityConfigu
   return [...own, certificatesPem(chain.slice(1)), ...rootCertificates].join("\n");
 }
 
-/** A pipe is empty when it is read a second time. */
+/** Whether the path can be read again. A pipe cannot: it is empty the second time. */
 function isRereadable(path: string | undefined): path is string {
   return (
     path === STANDARD_STREAM || (path !== undefined && statSync(path, { throwIfNoEntry: false })?.isFile() === true)

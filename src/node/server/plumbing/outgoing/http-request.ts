@@ -31,7 +31,7 @@ export type DialMember = <Answer>(
 
 export const dialPlainly: DialMember = (url, attempt) => attempt(url, undefined);
 
-/** Releases before 0.4.0 ignore this header, and answer for themselves. */
+/** Asks a node to pass a request on to the named member. Releases before 0.4.0 ignore it, and answer themselves. */
 export const RELAY_HEADER = "mufakat-relay-to";
 
 interface Dialing extends Credentials {
@@ -51,8 +51,8 @@ const MAX_REPLY_BYTES = 16 * 1024 * 1024;
 let localhostAnswer: Parameters<Parameters<LookupFunction>[2]> | undefined;
 
 /**
- * Asks the system's resolver for `localhost` only once. A few lookups of advertised names that hang occupy
- * all its threads, and would block the requests to a port forward too.
+ * Resolves `localhost` only once, and caches the answer. A few hanging lookups of advertised names can occupy all
+ * threads of the system's resolver, which would also block requests to a port that is forwarded to `localhost`.
  */
 const lookUpLocalhost: LookupFunction = (host, options, done) => {
   const known = localhostAnswer;

@@ -85,7 +85,10 @@ function namesSameDeployment(former: RedisAddress, present: RedisAddress): boole
   return kindOf(former) === kindOf(present) && seedsOf(former).some(isShared);
 }
 
-/** A node that joins takes over the deployment of the cluster, whatever its own URL leads to. */
+/**
+ * Asks the cluster which Redis deployment it uses. A joining node adopts that answer as its record, even if its own URL
+ * leads to another deployment.
+ */
 async function queryCluster(configuration: BaseConfiguration, log: Logger): Promise<KnownDeployment> {
   if (configuration.join === undefined) return NO_DEPLOYMENT;
   const cluster = new ExistingCluster(configuration.join.split(","), log, undefined, () =>
@@ -118,7 +121,7 @@ class StoredMemory implements DeploymentMemory {
     this.latest = known;
     // A start with a mistyped URL reaches no Redis, and must not erase the record.
     if (known.markId === undefined && known.shards.length === 0) return;
-    // Servers list their replicas in different orders, which is no reason to write.
+    // Sort the replicas. Servers list them in different orders, and a change of order alone must not rewrite the file.
     const shards = known.shards.map((servers) => [...servers.slice(0, 1), ...servers.slice(1).toSorted(byAddress)]);
     const text = `${JSON.stringify({ version: 1, url: this.url, epoch: known.epoch, ...identityView({ ...known, shards }) })}\n`;
     if (text === this.written) return;

@@ -5,9 +5,12 @@ import { nodeLimits } from "../../../limits.ts";
 
 /** On a busy node, the pause after a step is this many times as long as the step. */
 const MAX_PAUSE_FACTOR = 15;
-/** Each entry that the node applies meanwhile earns this much pause, so 200 entries a second count as busy. */
+/**
+ * The pause may last this long for each log entry that the node has applied since the previous step. An idle node
+ * therefore does not pause, and one that applies 200 entries a second counts as fully busy.
+ */
 const PAUSE_PER_ENTRY_MS = 5;
-/** A step that has waited for another node has not kept this one busy for all that time. */
+/** Caps the pause, because a long step may only have waited for another node, without keeping this one busy. */
 const MAX_PAUSE_MS = 200;
 
 /** Runs the steps of all searches on a node one at a time, with pauses that grow with the node's other work. */

@@ -1,6 +1,7 @@
 /**
- * The worker thread that builds snapshots, one at a time. It reads the previous snapshot, and the log or the loop's pages,
- * all pinned, and writes a new snapshot. It is the executable's second entry point, next to `main.ts`.
+ * The worker thread that builds snapshots, one at a time. It reads the previous snapshot, and either the log after it
+ * or the state that the main thread has captured. The main thread pins those files until the build ends. This file is
+ * the executable's second entry point, next to `main.ts`.
  */
 import { getPriority, setPriority } from "node:os";
 import { SnapshotBuild } from "../../../engine/snapshots/snapshot-build.ts";
@@ -26,7 +27,7 @@ export interface WorkerOrder {
   readonly snapshotDirectory: string;
   /** The memory budget of the whole process. */
   readonly budgetBytes: number | undefined;
-  /** The build keeps the loop's priority, and does not rest. */
+  /** Whether the build is urgent. It then runs at the main thread's priority, and does not pause. */
   readonly hurries: boolean;
 }
 
@@ -39,7 +40,10 @@ export interface WorkerAnswer {
 /** Lowers this thread's priority below the main loop's. Only Linux has per-thread niceness. */
 const NICE = 10;
 
-/** A long build rests after each stretch of work, since niceness does not help against a neighbour on the same core. */
+/**
+ * A long build pauses after each stretch of work, because a low priority alone does not keep it from slowing the main
+ * thread when both share a core.
+ */
 const WORK_MS = 12;
 const REST_MS = 4;
 
@@ -85,7 +89,7 @@ self.onmessage = ({ data }: MessageEvent<WorkerOrder>): void => {
   while (build.step()) pace();
 };
 
-/** Returns a function that bounds the garbage and rests, if a stretch of work is over. */
+/** Returns a function to call between steps. After each `WORK_MS`, it collects garbage if needed, and pauses. */
 function pacer({ budgetBytes, hurries }: WorkerOrder): () => void {
   const garbage = new GarbageLimit(blockingCollector, budgetBytes);
   let restAtMs = performance.now() + WORK_MS;

@@ -43,7 +43,7 @@ interface Maker {
 const DEADLINE_MS = 600_000;
 /** How long an idle worker is kept. Under load the next order arrives sooner. */
 const IDLE_MS = 60_000;
-/** The worker is terminated after it has loaded more, because only that returns its memory. */
+/** A worker that has loaded more than this is terminated after its build, because only that frees its memory. */
 const MAX_KEPT_BYTES = 32 * 1024 * 1024;
 
 /**
@@ -62,9 +62,10 @@ export class WorkerSnapshotMaker implements SnapshotMaker {
     const { logDirectory, snapshotDirectory, budgetBytes, deadlineMs = DEADLINE_MS } = this.deps;
     const kind = (this.deps.kindOf ?? kindOf)(order.group);
     clearTimeout(this.retiring);
-    // At a low priority, a large capture's build falls behind under load, and a restart replays the difference.
+    // At a low priority, the build of a large captured state falls behind under load. A restart would then have to
+    // replay all the entries since the last finished snapshot.
     const isLargeCapture = order.captured !== undefined && (order.base?.totalBytes ?? 0) > MAX_KEPT_BYTES;
-    // On a nearly full disk, the builds must keep up with the log of the drain.
+    // On a nearly full disk, snapshots must free the log as fast as draining the queues adds to it.
     const hurries = isLargeCapture || order.isUrgent === true || (order.wantedBytes ?? 0) > 0;
     // A thread that has lowered its priority may not raise it again.
     if (hurries && this.maker?.hasLowPriority === true) this.shrink();
@@ -83,7 +84,8 @@ export class WorkerSnapshotMaker implements SnapshotMaker {
       done(failure, snapshot);
     };
     const told: WorkerOrder = { order, kind, logDirectory, snapshotDirectory, budgetBytes, hurries };
-    // Each block of a capture has a buffer of its own, which the loop does not read again.
+    // Transfer the captured blocks instead of copying them. Each has its own buffer, which the main thread does not
+    // read again.
     const blocks = order.captured?.pieces.filter((piece) => piece instanceof Uint8Array) ?? [];
     maker.worker.postMessage(
       told,

@@ -12,19 +12,25 @@ import type { Handlers } from "../handlers/handler.ts";
 import type { DialMember } from "../outgoing/http-request.ts";
 import type { SubsystemMetrics } from "../telemetry/exposition.ts";
 
-/** What a subsystem's `open(context)` returns. A stopping node calls `finish`, `refuse`, `leave` and `close` in this order. */
+/**
+ * What a subsystem's `open(context)` returns. A stopping node calls `finish`, `refuse`, `leave` and `close`, in this
+ * order.
+ */
 export interface Subsystem extends Partial<Handlers> {
   readonly metrics?: SubsystemMetrics | undefined;
   /** Does periodic work outside the engine's loop, four times a second unless `tickMs` gives the interval. */
   readonly tick?: (() => void) | undefined;
   readonly tickMs?: number;
-  /** The wall time at which the next {@link tick} has work, as the last one found. */
+  /** The wall time at which {@link tick} will next have work, as computed by the last tick. */
   dueAtMs?(): number;
-  /** Finishes the work that the subsystem does by itself, while the others still serve it. */
+  /** Finishes the subsystem's background work, while the other subsystems are still available to it. */
   finish?(): Promise<void>;
   /** Ends the requests that wait, so that the connections can close. */
   refuse?(): void | Promise<void>;
-  /** Hands over to the other nodes. The engine still runs, and no request does. A broken node skips this. */
+  /**
+   * Hands the subsystem's duties over to the other nodes. The engine still runs, but all requests have ended. A node
+   * skips this after a fatal error.
+   */
   leave?(): Promise<void>;
   /** Waits until the cluster can do without a member that is about to be removed. @throws {ApiError} */
   beforeRemoval?(nodeId: string): Promise<void>;
@@ -32,8 +38,8 @@ export interface Subsystem extends Partial<Handlers> {
 }
 
 /**
- * What a node gives to every subsystem. A feature that needs more extends this in its `open.ts`. The in-memory node omits
- * every part that needs a file or a socket.
+ * What a node gives to every subsystem. A feature that needs more extends this in its `open.ts`. The in-memory node
+ * omits every part that needs a file or a socket.
  */
 export interface NodeContext {
   readonly configuration: Pick<

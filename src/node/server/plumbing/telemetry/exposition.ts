@@ -25,8 +25,8 @@ export function seriesBy<Value>(label: string, values: Iterable<readonly [string
 }
 
 /**
- * The text of one scrape. Both formats yield the same series. In particular a bound stays `le="1"`, although OpenMetrics
- * prefers "1.0": Prometheus asks for OpenMetrics by default, and a changed label would start a new series.
+ * The text of one scrape. Both formats yield the same series. In particular a bound stays `le="1"`, although
+ * OpenMetrics prefers "1.0": Prometheus asks for OpenMetrics by default, and a changed label would start a new series.
  */
 export class Exposition {
   private text = "";

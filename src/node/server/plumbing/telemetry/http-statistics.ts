@@ -59,7 +59,7 @@ export class RequestDurations {
 /** Request counters of one route. They are plain numbers, which get their labels only in a scrape. */
 export class RouteStatistics {
   private readonly byStatus = new Float64Array(600);
-  /** The requests whose duration is latency. */
+  /** The requests that did not wait on purpose, so that their duration measures latency. */
   readonly prompt: RequestDurations = new RequestDurations();
   /** The requests that queued for a lock or permits, or asked to wait for a message or a change. */
   readonly waiting: RequestDurations = new RequestDurations();

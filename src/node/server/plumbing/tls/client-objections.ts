@@ -1,4 +1,7 @@
-/** Predicts why clients will reject the certificate of a client port. A node starts regardless: some clients may not. */
+/**
+ * Predicts why clients will reject the certificate of a client port. These *objections* are only warnings, because some
+ * clients may accept the certificate anyway.
+ */
 import type { X509Certificate } from "node:crypto";
 import { isIP } from "node:net";
 import { canonicalHost, certifiedHosts, issuerAmong, validityFault } from "../../../io/crypto/certificates.ts";
@@ -15,7 +18,10 @@ function covers(certificate: X509Certificate, given: string): boolean {
   return isIP(host) === 0 && certificate.checkHost(host, { subject: "never" }) !== undefined;
 }
 
-/** The host to advertise. Up to 0.4.0, pods advertised no namespace, so their certificates may cover only that short name. */
+/**
+ * The host to advertise. Up to release 0.4.0, Kubernetes pods advertised their name without the namespace, so an
+ * existing certificate may cover only that short name.
+ */
 export function coveredHost(certificate: X509Certificate, host: string): string {
   const short = host.replace(/(?<=-nodes)\.[^.]+\.svc$/, "");
   return !covers(certificate, host) && covers(certificate, short) ? short : host;

@@ -24,7 +24,11 @@ export interface CertificateDescription {
 
 const REMEDY = 'Give a directory or a .pem file that "mufakat init" wrote.';
 
-/** Describes the certificates of a file, a key directory or a directory for `--tls`. @throws {StartError} if there are none */
+/**
+ * Describes the certificates of a file, a key directory or a directory for `--tls`.
+ *
+ * @throws {StartError} if there are none
+ */
 export function describeCertificates(path: string): CertificateDescription[] {
   const { isDirectory } = tlsPaths(path);
   const described = isDirectory ? describeDirectory(path) : describeFile(path);
@@ -42,7 +46,10 @@ function describeDirectory(path: string): CertificateDescription[] {
     : [{ ...first, problem: startProblem(path, first.node ?? "NODE") ?? null }, ...others];
 }
 
-/** The value of `--tls` that includes the file: its directory for tls.crt or ca.crt beside tls.key, and otherwise the file. */
+/**
+ * The value of `--tls` that includes the file: its directory for tls.crt or ca.crt beside tls.key, and otherwise the
+ * file.
+ */
 export function tlsSourceOf(file: string): string {
   const { key, files } = tlsPaths(dirname(file));
   return files.includes(normalize(file)) && existsSync(key) ? dirname(file) : file;

@@ -9,7 +9,9 @@ export interface RefreshOptions {
   readonly isForced?: boolean;
 }
 
-/** What a running node reads from files that may be replaced. It keeps the last good content if they become unusable. */
+/**
+ * What a running node reads from files that may be replaced. It keeps the last good content if they become unusable.
+ */
 export class FollowedFiles<Content> {
   latest: Content;
   /** Why the present content of the files was not loaded. */

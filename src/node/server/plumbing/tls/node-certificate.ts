@@ -64,7 +64,8 @@ export function readNodeCertificate(path: string, nodeId: string, nowMs: number 
     const fault = validityFault(each, nowMs, renewalAdvice(path));
     if (fault !== undefined) throw new StartError(`The ${each.ca ? "CA " : ""}certificate in ${path} ${fault.text}.`);
   }
-  // Earlier releases start with such a file, so only a directory is refused.
+  // Only a directory gets this check. Earlier releases started with a single file that fails it, and an upgrade must
+  // not break those nodes.
   const unmet = isDirectory ? unmetPeerNeed(certificate) : undefined;
   if (unmet !== undefined) throw refusal("has a certificate that peers would refuse", `Get one with ${unmet}.`);
   const presented = [certificate, ...issuers.filter((each) => !isRoot(each))];

@@ -4,7 +4,10 @@ import { StartError } from "../../../../core/kernel/start-error.ts";
 import type { OutsideFiles } from "../base/configuration.ts";
 import { certificatesPem, checkKeyFileMode, keyPem, readPemFile } from "./pem-file.ts";
 
-/** A certificate for the client port or for Redis that the cluster's CA did not issue. It holds the key, so it must never be logged. */
+/**
+ * A certificate for the client port or for Redis that the cluster's CA did not issue. It holds the private key, so it
+ * must never be logged.
+ */
 export interface OutsideCertificate {
   readonly pem: { readonly key: string; readonly cert: string };
   readonly certificate: X509Certificate;

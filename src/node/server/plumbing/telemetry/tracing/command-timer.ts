@@ -2,8 +2,8 @@ import type { DurationHistogram } from "../../../../engine/duration-histogram.ts
 import { currentTrace, type RequestTrace, type Step } from "./trace.ts";
 
 /**
- * Times one command for the replication histogram and for its request's trace. A command *replicates* until its entry is
- * committed and applied. It may then *wait* in the state machine, which does not count as replication.
+ * Times one command for the replication histogram and for its request's trace. A command *replicates* until its entry
+ * is committed and applied. It may then *wait* in the state machine, which does not count as replication.
  */
 export class CommandTimer {
   private readonly trace: RequestTrace | undefined = currentTrace();

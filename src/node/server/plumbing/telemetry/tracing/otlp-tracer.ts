@@ -32,7 +32,7 @@ export interface SpanCounts {
 
 /** How long a shutdown waits for the collector. */
 const FLUSH_MS = 2_000;
-/** Listing queues on Redis makes a call per queue. */
+/** The most child spans of one request. Without a cap, listing the queues in Redis would add one for each queue. */
 const MAX_STEPS = 32;
 
 const requests = new AsyncLocalStorage<RequestTrace>();
@@ -107,7 +107,7 @@ export class OtlpTracer implements Tracer {
     if (this.isFailing === (error !== undefined)) return;
     this.isFailing = error !== undefined;
     if (error === undefined) return this.log.info({}, "the trace collector accepts spans again");
-    // A code is enough where there is one. The text of a network error may quote the URL.
+    // Prefer the error's code to its message, which may quote the collector's URL and any secret in it.
     const cause = ("code" in error ? error.code : undefined) ?? error.message;
     this.log.warn(
       { error: cause },

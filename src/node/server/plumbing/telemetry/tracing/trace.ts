@@ -42,7 +42,7 @@ export function parseTraceparent(value: unknown): TraceParent | undefined {
   return version === "00" && more !== "" ? undefined : { traceId, spanId, traceFlags: Number.parseInt(flags, 16) };
 }
 
-/** Health checks and scrapes would outnumber the other traces. */
+/** Whether an operation is traced. Health checks and scrapes are not, because they would outnumber all other traces. */
 export function hasSpans(operation: string): boolean {
   return !operation.startsWith("node.");
 }
@@ -54,7 +54,10 @@ export function findTracesWith(find: () => RequestTrace | undefined): void {
   findTrace = find;
 }
 
-/** The trace of the request that the caller serves. Call it before entering the loop, whose turns serve all requests. */
+/**
+ * The trace of the request that the caller serves. Call it before handing work to the engine, whose turns serve many
+ * requests at once and so have no current trace.
+ */
 export function currentTrace(): RequestTrace | undefined {
   return findTrace?.();
 }

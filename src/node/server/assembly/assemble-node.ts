@@ -22,7 +22,7 @@ export type NodeServiceDependencies = Omit<AssemblyContext, keyof NodeCore | key
 /** The part of a node's status that its engine does not know. */
 export type NodeReport = Omit<ReportSources, "identity" | "members" | "groups" | "disk" | "shards" | "isConnected">;
 
-/** `Pause` is what the steps of a start yield: a promise to wait for, or nothing. */
+/** A start runs as a generator. `Pause` is the type that it yields: a promise to wait for, or nothing. */
 export interface AssemblyDependencies<Pause> extends Basics {
   readonly configuration: AssemblyContext["configuration"] &
     Pick<NodeConfiguration, "heartbeatIntervalMs" | "electionTimeoutMs">;
@@ -79,7 +79,8 @@ export function* assembleNode<Pause>(deps: AssemblyDependencies<Pause>): Steps<A
   try {
     return { context, subsystems, opened: yield* subsystems.open(context) };
   } finally {
-    // The subsystems close before the stores that they open, also after a failed start.
+    // Cleanups run in reverse order, so registering this one last closes the subsystems before the stores that they
+    // use. That must also happen after a failed start.
     onClose(() => subsystems.close());
   }
 }

@@ -73,7 +73,7 @@ export async function startNode(configuration: NodeConfiguration, deps: NodeDepe
   }
 }
 
-/** The files and sockets of a node. {@link ServingNode} runs on them. */
+/** Opens and owns the files and sockets of a node. {@link ServingNode} runs the engine and serves requests on them. */
 class Node implements RunningNode {
   private readonly failure = Promise.withResolvers<Error>();
   readonly failed: Promise<Error> = this.failure.promise;

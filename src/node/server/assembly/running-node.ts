@@ -7,7 +7,7 @@ export interface Reloaded {
   readonly reloaded: readonly string[];
   /** These have changed, but take effect only at the next start. */
   readonly needsRestart: readonly string[];
-  /** The files of these are unusable, and the log has said why. */
+  /** The settings whose files are unusable. The node has logged why. */
   readonly failed: readonly string[];
 }
 
@@ -18,7 +18,10 @@ export interface RunningNode {
   readonly peerAddress: HostPort;
   /** Reads the certificate files again. */
   reload(): Reloaded;
-  /** Keeps serving while a stop would cost a majority, for at most `limitMs`. Call {@link stop} next, or to end the wait. */
+  /**
+   * Keeps serving while stopping now would lose a quorum, for at most `limitMs`. Call {@link stop} afterwards, or
+   * earlier to end the wait.
+   */
   waitToStop(limitMs: number): Promise<void>;
   /** Rejects new requests, lets those in flight finish, and releases ports and files. Idempotent. */
   stop(): Promise<void>;

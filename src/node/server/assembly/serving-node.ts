@@ -67,7 +67,11 @@ export interface ServingDependencies extends Omit<
   services(core: NodeCore): StartSteps<Omit<NodeServiceDependencies, "counters">>;
   /** May add subsystems, whose handlers and metrics the application then includes. */
   application(node: AssembledNode): OwnApplication;
-  /** Called after a fatal error. The node must then be stopped. @param source set if the error lacks advice */
+  /**
+   * Called after a fatal error. The node must then be stopped.
+   *
+   * @param source where the error arose, if its message does not yet tell the operator what to do
+   */
   fail(error: Error, source?: "disk" | "turn"): void;
 }
 
@@ -90,21 +94,23 @@ interface Running extends AssembledNode {
 const SUBSYSTEM_TICK_MS = 250;
 /** How long a shutdown lets requests in flight finish before it closes their connections. */
 const STOP_GRACE_MS = 2_000;
-/** After this much of that time, it cancels the requests that still wait. The rest is for their replies. */
+/**
+ * This far into `STOP_GRACE_MS`, a shutdown cancels the requests that still wait, which leaves time for their replies.
+ */
 const WAIT_MS = 1_500;
 /** A restarted node waits this many election timeouts for a shard's leader before it is ready without that shard. */
 const CATCH_UP_ELECTION_TIMEOUTS = 4;
 
 /**
- * Runs an assembled node on the event loop, behind its HTTP application, until it stops gracefully. It opens no file and
- * no socket itself, so the simulated cluster runs it too.
+ * Runs an assembled node on the event loop, behind its HTTP application, until it stops gracefully. It opens no file
+ * and no socket itself, so the simulated cluster runs it too.
  */
 export class ServingNode {
   private readonly turns = new EventLoopTurns();
   private readonly waits = new ChurnSet<Interrupt>();
   private readonly counters: NonNullable<AssemblyContext["counters"]>;
   private readonly leaderChanges: LeaderChangeLogger;
-  /** Set once a stop turns requests away. */
+  /** Set once the node is stopping and refuses new requests. */
   private stopCause: "planned" | "failed" | undefined;
   private core: NodeCore | undefined;
   private running: Running | undefined;
@@ -162,15 +168,16 @@ export class ServingNode {
     turns.start(() => this.turn(node));
   }
 
-  /** Keeps serving while a stop would cost a majority, for at most `limitMs`. */
+  /** Keeps serving while stopping now would lose a quorum, for at most `limitMs`. */
   async waitToStop(limitMs: number): Promise<void> {
     await this.running?.stopWait.begin(limitMs);
   }
 
   /**
-   * Transfers leadership, lets the requests finish and ends the turns. The caller then closes what `onClose` has collected.
+   * Transfers leadership, lets the requests finish and stops the engine's turns. The caller then runs the cleanups that
+   * were registered with `onClose`.
    *
-   * @param isBroken whether the node has had a fatal error, after which it hands nothing over
+   * @param isBroken whether the node has had a fatal error, after which it hands nothing over to other nodes
    */
   async stop(isBroken: () => boolean): Promise<void> {
     this.leaderChanges.stop();
@@ -293,7 +300,9 @@ export class ServingNode {
     return catchUp;
   }
 
-  /** Stops the node on a broken invariant, so that it cannot give wrong answers. */
+  /**
+   * Runs one turn of the engine. If it throws, an invariant is broken, so the node stops before it gives wrong answers.
+   */
   private turn({ context, subsystems }: AssembledNode): number {
     try {
       return context.engine.pacedTurn();

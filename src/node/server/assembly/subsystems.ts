@@ -18,7 +18,7 @@ import { type MonitorContext, type MonitorSubsystem, openMonitor } from "../feat
 import { openTimeSeries } from "../features/monitor/time-series/open.ts";
 import { openTopics } from "../features/topics/open.ts";
 
-/** Everything that any feature needs. Only the assembly sees it whole. */
+/** The union of what the features need. Each feature sees only its own part, and only the assembly sees all of it. */
 export type AssemblyContext = CacheContext & LedgerContext & MonitorContext & PushContext & QueueContext;
 
 /** The subsystems that other parts of a node use directly. */
@@ -34,7 +34,7 @@ export class Subsystems {
   /** The subsystems in the order of opening. After a failed start, the list holds those that need closing. */
   readonly all: Subsystem[] = [];
 
-  /** Pauses while it loads the queues' shards. */
+  /** Opens all subsystems. It is a generator, so that loading the queue shards can yield to the event loop. */
   *open(context: AssemblyContext): Steps<OpenSubsystems> {
     this.add(openCluster(context, (nodeId) => this.beforeRemoval(nodeId)));
     this.add(openReplicaCount(context, context.queueStore !== undefined));

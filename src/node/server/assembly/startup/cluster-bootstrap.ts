@@ -79,7 +79,7 @@ export class ClusterBootstrap {
     if (url === undefined && replicaOf(this.first, nodeId) === undefined && !hasNodeData(dataDirectory)) {
       throw new StartError(`The node ${nodeId} is not among the peers: add it to --peers.`);
     }
-    // A restore into the parent of the node's directory would otherwise leave the node empty without a word.
+    // If a backup was restored into the parent directory by mistake, the node would otherwise silently start empty.
     const outer = resolve(dataDirectory, "..");
     if (hasIdentity(outer)) {
       log.warn(
@@ -223,7 +223,11 @@ export class ClusterBootstrap {
     return { ...identity, replica: undefined, membership: NO_MEMBERS };
   }
 
-  /** Once the count has been changed, the flag only causes a warning. A node that still joins may not know of a change. */
+  /**
+   * Refuses a `--queue-replicas` that differs from the count with which the cluster was created. If the count has been
+   * changed since, the flag only causes a warning elsewhere. A node that is still joining skips the check, because it
+   * may not know of such a change yet.
+   */
   private checkReplicas({ path, identity }: InspectedDirectory, { voters, facts }: Configuration): void {
     const { replica = 0, shardReplicas = SHARD_REPLICAS } = identity;
     const wanted = initialReplicaCount(this.configuration) ?? shardReplicas;
@@ -241,7 +245,8 @@ export class ClusterBootstrap {
   private checkNamed({ path, identity }: InspectedDirectory, known: KnownNodes): void {
     const { members = new Map<string, HostPort>(), join: url } = this.configuration;
     const unknownNodes = [...members.keys()].filter((nodeId) => !known.all.has(nodeId));
-    // A successor genesis names this very cluster, and may list validators that have yet to join it.
+    // The genesis file of a successor ledger names the cluster that it runs in. If that is this cluster, the unknown
+    // nodes are validators that have yet to join, and no sign of another cluster.
     const isOwn = this.configuration.ledger?.genesis.predecessor?.runsIn === identity.clusterId;
     if (
       url === undefined &&

@@ -13,12 +13,17 @@ export interface FirstContactDependencies {
 }
 
 /**
- * Keeps an initial member with an unused data directory out of all groups until every other initial member has accepted it or is
- * unreachable (rule M1). Such an initial member cannot tell a new cluster from a lost disk. Two of them would otherwise elect a
- * leader before the third refuses them, and their directories would then hold votes.
+ * Keeps an initial member whose data directory is unused out of all Raft groups, until every other initial member has
+ * accepted it or is unreachable (rule M1). It does so by holding back the peers' events from the engine.
+ *
+ * Such a node cannot tell whether the cluster is new or its own disk was lost. Without the wait, two nodes with lost
+ * disks could elect a leader before the third refuses them, and their directories would then hold votes.
  */
 export class FirstContact implements PeerEvents {
-  /** The last one admitted for each peer. Kept in memory while no frame passes, so that the directory stays unused. */
+  /**
+   * The latest incarnation of each peer. They stay in memory while frames are held back, so that the data directory
+   * remains unused.
+   */
   readonly incarnations = new Map<ReplicaId, number>();
   private state: "waiting" | "accepted" | "refused" = "waiting";
   private readonly connected = new Map<ReplicaId, NodeFacts>();
@@ -34,12 +39,17 @@ export class FirstContact implements PeerEvents {
     return this.state !== "accepted";
   }
 
-  /** A peer sends frames only after it has recorded this node's incarnation. */
+  /**
+   * Whether a peer has recorded this node's incarnation. A held frame proves that, because a peer sends none before.
+   */
   get isKnown(): boolean {
     return this.held.size > 0;
   }
 
-  /** A peer that has sent a frame may have voted. Any other may return with a new directory. */
+  /**
+   * The incarnation that a peer must keep. A peer that has sent a frame may have voted, so it is bound to its data
+   * directory. Any other peer may still come back with a new one.
+   */
   boundIncarnation(peer: ReplicaId): number | undefined {
     return this.senders.has(peer) ? this.incarnations.get(peer) : undefined;
   }

@@ -10,7 +10,10 @@ import { NodeTls } from "../../plumbing/tls/node-tls.ts";
 
 const REFRESH_MS = 1_000;
 
-/** The access file, the SQS key and the certificates of a node. A start and `serve --check` both read them through this class. */
+/**
+ * The access file, the SQS key and the certificates of a node. A start and `serve --check` both read them through this
+ * class.
+ */
 export class NodeFiles {
   readonly firstToken: AccessToken | undefined;
   readonly sqsKey: SqsKey | undefined;

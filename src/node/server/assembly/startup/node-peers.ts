@@ -69,7 +69,8 @@ export class NodePeers {
         rememberAlone: (alone) => directory.rememberAlone(alone),
         knownAddress: (peer) => directory.knownAddress(peer),
         rememberAddress: (peer, address) => this.rememberAddress(peer, address),
-        // After a rollback, release 0.3.0 would trust a guess like an advertised address.
+        // Guessed addresses are stored only from this level on. After a rollback, release 0.3.0 would trust a stored
+        // guess as if the peer had advertised it.
         remembersGuesses: () => supports(owner.control()?.machine.featureLevel ?? 0, capability.rememberedAddresses),
         onQueueStore: (peer, store) => this.stores.heard(peer, store),
         onSqsKey: (peer, fingerprint) => this.sqsKeys.heard(peer, fingerprint),
@@ -78,7 +79,8 @@ export class NodePeers {
         progressOf: (peer) => owner.engine()?.progress.recordOf(peer) ?? [],
         checkProgress: (positions) => {
           const proof = owner.engine()?.progress.check(positions);
-          // This ends the turns at once, and leads to `leaveAsReverted`.
+          // The peer has proof that this node's data was rolled back. Failing the engine stops its turns at once, and
+          // the node then calls `leaveAsReverted`.
           if (proof !== undefined) owner.engine()?.fail(proof);
         },
       },
@@ -185,7 +187,8 @@ export class NodePeers {
     if (STOPPING.has(code) || (code === "wrong_cluster" && !this.hasJoined())) {
       const remedy = code === "wrong_cluster" ? ` If ${peer} was restored, start with an empty --data and --join.` : "";
       this.firstContact?.onRefused();
-      // If only this peer's address is wrong, the other initial members may have recorded the incarnation and will expect it.
+      // After `wrong_cluster`, keep the incarnation. Perhaps only this peer's address is wrong, and the other initial
+      // members have already recorded the incarnation and will expect it.
       this.directory.abandon({ keepsIncarnation: code === "wrong_cluster" });
       this.owner.fail(new StartError(`${peer} refused this node: ${sentence}.${remedy}`));
     }

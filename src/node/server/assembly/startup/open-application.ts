@@ -1,4 +1,4 @@
-/** Adds what only a node with files and sockets has to its subsystems and to its HTTP application. */
+/** Adds the parts that the in-memory node lacks, because they need files or sockets, such as tokens and backups. */
 import { systemClock } from "../../../io/clocks.ts";
 import { AccessGate } from "../../plumbing/access/gate.ts";
 import { TokenStore } from "../../plumbing/access/token-store.ts";

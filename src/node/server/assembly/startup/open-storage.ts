@@ -86,7 +86,8 @@ export function openJournal({ directory, log, onClose }: Opening): ApplyJournalF
 }
 
 /**
- * Opens the snapshot store and verifies the snapshots in use. `verifyPages` later verifies the older pages of large ones.
+ * Opens the snapshot store and verifies the snapshots in use. `verifyPages` later verifies the older pages of large
+ * ones.
  *
  * @param opened registers a cleanup function
  * @param log receives a warning for each damaged file

@@ -4,7 +4,10 @@ import type { NodeConfiguration } from "../configuration.ts";
 
 const DIGEST_BYTES = 2;
 
-/** Warns about peers that differ in a setting which must match. They are admitted, so that a rollout can change it. */
+/**
+ * Warns about peers that differ in a setting which must match on all nodes. Such peers are still admitted, so that a
+ * rolling restart can change the setting.
+ */
 export class SettingAgreement {
   /** The digests by flag, as a query string. Peers of other releases compare them, so their inputs must not change. */
   readonly own: string;

@@ -1,7 +1,7 @@
 import type { Logger } from "../../../../core/kernel/logger.ts";
 
 const REPORT_MS = 2_000;
-/** The catch-up is looked at this often, because it times how long a shard makes no progress. */
+/** How often the progress is polled. `CatchUp` needs frequent polls to measure how long a shard makes no progress. */
 const LOOK_MS = 100;
 
 /** Logs what a slow start is doing, every two seconds, and when it has ended. A quick start logs nothing. */

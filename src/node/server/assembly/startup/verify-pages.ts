@@ -6,10 +6,10 @@ const WORK_MS = 2;
 const REST_MS = 18;
 
 /**
- * Verifies the pages that the start has left out, while the node serves.
+ * Verifies in the background the checkpoint pages that the start has skipped, while the node serves.
  *
- * @param isReplaying the verification waits while this is true, because it would delay the readiness
- * @param fail stops the node, whose next start verifies the damaged database whole, and uses only its intact checkpoints
+ * @param isReplaying the verification waits while this is true, so that the node becomes ready sooner
+ * @param fail stops the node. Its next start verifies the whole damaged database, and uses only its intact checkpoints
  * @returns a function that ends the verification
  */
 export function verifyPages(

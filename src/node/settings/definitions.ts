@@ -200,7 +200,7 @@ export const nodeSettings = {
   cacheMib: {
     type: "integer",
     placeholder: "MIB",
-    // `LogMemory` can address no more.
+    // The maximum is the most that the cache's `LogMemory` can address.
     range: [1, 8_192],
     default: DEFAULT_CACHE.maxBytes / 2 ** 20,
     up: "flag",

@@ -7,11 +7,13 @@ import { type LedgerGenesis, readGenesis, readLedgerIdentity, secretsFile } from
 import { parseHostPort } from "./addresses.ts";
 import type { NodeSettings } from "./settings.ts";
 
-/** The honest replicas' request timeout. A slow primary stays just below it. */
+/**
+ * The request timeout of honest validators. With `--chaos`, a simulated slow primary delays for just less than this.
+ */
 const REQUEST_TIMEOUT_MS = 1_000;
 
 interface LedgerSettings extends Pick<NodeConfiguration, "ledger" | "chaos"> {
-  /** Also set on a node that has no key. */
+  /** The content of the genesis file. Unlike `ledger`, it is also set on a node that has no validator key. */
   readonly genesis: LedgerGenesis | undefined;
 }
 
@@ -64,7 +66,10 @@ export function keyNotices(genesis: LedgerGenesis | undefined, nodeId: string, s
   ];
 }
 
-/** Without `--peers` the genesis file lists the nodes of a new cluster. A validator that was added is not among them. */
+/**
+ * The initial members according to the genesis file, which apply if `--peers` is not given. Undefined for a node that
+ * joins, or that the file does not list, such as a validator that was added later.
+ */
 export function genesisMembers(
   genesis: LedgerGenesis | undefined,
   nodeId: string,

@@ -137,7 +137,8 @@ export function localTlsFile(settings: NodeSettings): string | undefined {
   const isExposed = !settings.value("insecure") && !isLoopback(listenAddress(settings.find("listen")).host);
   const step = settings.value("clientTls") ?? (isExposed ? "require" : "off");
   const path = step === "require" ? tlsFileOf(settings, settings.value("id")) : undefined;
-  // The node may have got --insecure as a flag, which this process cannot see.
+  // Check that the file exists: the node may run without TLS because of an `--insecure` flag, which this process cannot
+  // see.
   return path !== undefined && existsSync(path) ? tlsPaths(path).ca : undefined;
 }
 
@@ -149,7 +150,9 @@ function pathOf(settings: NodeSettings, name: keyof typeof nodeSettings): string
   return settings.find(name)?.text || undefined;
 }
 
-/** Returns `path`, unless only the directory of `--tls` has a file of that name. */
+/**
+ * Returns `path`. If that does not exist, but the directory of `--tls` has a file of the same name, returns that file.
+ */
 function orInside(path: string | undefined, tls: string | undefined): string | undefined {
   if (path === undefined || tls === undefined || existsSync(path)) return path;
   const inside = join(tls, basename(path));
@@ -173,7 +176,7 @@ function differ(path: string, other: string): boolean {
   try {
     return Buffer.compare(readFileWithin(other, MAX_KEY_FILE_BYTES), readFileWithin(path, MAX_KEY_FILE_BYTES)) !== 0;
   } catch {
-    // Usually there is only one file. The start reports a fault of the one that it uses.
+    // Usually one of the two files does not exist. If the one in use is unreadable, the start reports that.
     return false;
   }
 }

@@ -27,9 +27,15 @@ interface Common {
   readonly brief: string;
   /** Further sentences for the reference and the example file. */
   readonly note?: string;
-  /** The field that gets the value as it is. Without one, `nodeConfiguration` must read the setting. */
+  /**
+   * The field of `NodeConfiguration` that gets the parsed value unchanged. Without one, `nodeConfiguration` must read
+   * the setting itself.
+   */
   readonly field?: keyof NodeConfiguration;
-  /** `up` has the setting too, and forwards it. A variable keeps a password out of the process list. */
+  /**
+   * Set if `mufakat up` has the setting too. It says how `up` forwards the value to its nodes: as a flag, or as an
+   * environment variable, which keeps a password out of the process list.
+   */
   readonly up?: "flag" | "variable";
   /** A legacy environment variable that is also accepted. */
   readonly alias?: string;
@@ -44,7 +50,7 @@ interface Valued<Value> {
   readonly example?: Value;
 }
 
-/** Such as `Heartbeat interval in ms: 5 to 10000 (default 50)`. */
+/** The setting's line in `--help`, such as `Heartbeat interval in ms: 5 to 10000 (default 50)`. */
 export function helpOf(definition: SettingDefinition): string {
   if (definition.type === "switch") return definition.brief;
   const { brief, unset, default: value } = definition;

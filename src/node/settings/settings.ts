@@ -71,7 +71,7 @@ export class Settings<Definitions extends SettingDefinitions> {
     );
   }
 
-  /** Like {@link find}, but an empty value counts as unset, as in a template that leaves it open. */
+  /** Like {@link find}, but an empty value counts as unset, because deployment templates often leave one blank. */
   findNonEmpty(name: keyof Definitions & string): Setting | undefined {
     const setting = this.find(name);
     return setting?.text === "" ? undefined : setting;

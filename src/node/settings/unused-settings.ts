@@ -43,7 +43,7 @@ function unusedForSecurity({ security = NO_SECURITY, insecure, join }: NodeConfi
       : "on loopback, add --peer-tls require --client-tls require --tokens require";
     return [...unused, { names: ["tls", "ca", "access", "sqsKey"], remedy }];
   }
-  // A move to TLS begins to use the files one by one.
+  // With `--insecure`, the cluster may be turning on TLS and tokens step by step, so some unused files are expected.
   if (insecure) return unused;
   if (security.tokens === "off") unused.push({ names: ["access", "sqsKey"], remedy: "add --tokens require" });
   if (!dialsTls) unused.push({ names: ["ca"], remedy: "add --client-tls require" });

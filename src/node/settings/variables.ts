@@ -42,8 +42,8 @@ export function unknownVariables(environment: Environment): string[] {
 }
 
 /**
- * Warns only of a name that resembles an unset variable of the commands. Compose and users' scripts have variables
- * with the same prefix.
+ * Warns about a variable only if its name resembles one that the commands read, and that one is unset. Other unknown
+ * names are accepted silently, because Compose and users' scripts have variables with the same prefix.
  */
 export function misspelledVariables(environment: Environment): string[] {
   return givenNames(environment).flatMap((name) => {
@@ -57,7 +57,7 @@ export function misspelledVariables(environment: Environment): string[] {
 function closestSuffix(suffix: string): string | undefined {
   const stem = suffix.replace(/_(?:DIR|FILE|PATH|CERT)$/, "");
   if (stem === "TOKEN" && stem !== suffix) return "TOKEN_FILE";
-  // Too many names are one letter away from CA.
+  // `CA` must match exactly, because too many unrelated names are only one letter away from it.
   return stem === "CA" ? stem : closestSpelling(stem, ["URL", "TOKEN", "TOKEN_FILE", "CONFIG", "DATA", "GENESIS"]);
 }
 

@@ -111,7 +111,7 @@ export function memoryCluster(options?: MemoryClusterOptions): MemoryCluster {
   };
   const close: Cluster["close"] = (given) =>
     (closing ??= Promise.all(closers.map((closeClient) => closeClient(given))).then(stop, (error: unknown) => {
-      // The clients have refused the options, and are still open.
+      // The clients have rejected the options of `close` and are still open, so allow another call.
       closing = undefined;
       throw error;
     }));
@@ -153,7 +153,10 @@ export function memoryCluster(options?: MemoryClusterOptions): MemoryCluster {
   }
 }
 
-/** Skips from one event to the next. A running handler's time limit is a timer, so timers count while there is one. */
+/**
+ * Advances the clock by `ms`, skipping from one due event to the next. While a handler is running, each skip also stops
+ * at the next timer, because the handler's time limit is one.
+ */
 async function advance(clock: MemoryClock, node: MemoryNode, handlers: RunningHandlers, ms: number): Promise<void> {
   for (let restMs = Math.ceil(ms); ;) {
     do await clock.settled();

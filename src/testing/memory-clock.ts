@@ -16,18 +16,22 @@ export interface Driven {
   dueInMs(): number;
 }
 
-/** Timers wait until the node has answered what it can, but a client that never rests delays them only this long. */
+/**
+ * Due timers run only after the pending work is done, so that replies arrive before timeouts fire. A client that keeps
+ * sending requests can delay the timers by at most this many steps.
+ */
 const MAX_STEPS_BEFORE_TIMERS = 20;
 const TIMER_BATCH_MS = 50;
 /** `setTimeout` takes 31 bits. */
 const MAX_DELAY_MS = 2 ** 30;
 
 /**
- * The time and the event loop of an in-memory cluster and its clients. The time is `Date.now()`, real or fake, plus all
- * skips.
+ * The clock and the event loop of an in-memory cluster and its clients. The time is `Date.now()`, real or fake, plus
+ * all the time that the test has skipped.
  *
- * Steps run from a message port, the one source of turns that Jest and Vitest do not fake. Promises alone would keep
- * the test's own timers from ever running. Between bursts of steps, one global timer waits for the next due time.
+ * The loop runs in *steps*, each of which runs either the deferred callbacks or the due timers. A `MessageChannel`
+ * schedules the steps, because it is the only source of event loop turns that Jest and Vitest do not fake. A loop of
+ * promises would starve the test's own timers. When there is no work, one global timer waits for the next due time.
  */
 export class MemoryClock implements Clock {
   private readonly channel = new MessageChannel();
@@ -65,7 +69,7 @@ export class MemoryClock implements Clock {
     return this.node !== undefined;
   }
 
-  /** Ignores a date that goes back, as it does when a test returns to real timers. */
+  /** Never decreases, even if `Date.now()` jumps back, as it does when a test returns from fake to real timers. */
   monotonicMs(): number {
     const nowMs = Date.now();
     this.elapsedMs += Math.max(0, nowMs - this.readAtMs);
@@ -86,7 +90,10 @@ export class MemoryClock implements Clock {
     };
   }
 
-  /** It works after `stop` too, so that a late call fails instead of hanging. */
+  /**
+   * Runs `run` in a later step. It still works after `stop`, so that a call on a closed cluster fails and does not
+   * hang.
+   */
   defer(run: () => void): void {
     if (this.isStopped) return systemClock.defer(run);
     this.deferred.push(run);
@@ -130,7 +137,8 @@ export class MemoryClock implements Clock {
     if (this.deferred.length === 0 && !isTimerDue) return this.rest(node);
     // The promises that this step resolves run before the next step.
     this.wake();
-    // After a jump in time, a poll must get its reply before its client gives up on it.
+    // Deferred work goes before timers: after a jump in time, a long poll must get its reply before its client's
+    // timeout fires.
     if (isTimerDue && (this.deferred.length === 0 || ++this.stepsSinceTimers > MAX_STEPS_BEFORE_TIMERS)) {
       this.runTimers(nowMs);
     } else for (const run of this.deferred.splice(0)) run();

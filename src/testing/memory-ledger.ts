@@ -90,7 +90,7 @@ class MemoryLedgerStore implements LedgerStore {
     return this.kept.find((kept) => kept.batch >= batch && kept.executed !== undefined)?.executed;
   }
 
-  /** Saved states only shorten a restart. */
+  /** Does nothing: a saved state only speeds up a restart, and this node never restarts. */
   saveState(): void {}
 
   stateUpTo(): undefined {

@@ -25,11 +25,17 @@ const CLUSTER = "memory";
 const NODE: NodeFacts = { nodeId: "node1", incarnation: 1, peerAddress: ADDRESS, clientAddress: ADDRESS };
 const REPLICA = 1;
 const SHARDS = 2;
-/** A sole voter need not wait for another leader. */
+/** Both are 0, because the only voter can elect itself at once. */
 const TIMING = { heartbeatIntervalMs: 0, electionTimeoutMs: 0 };
-/** A century. No other node could take over the cache, and a lease that ended in a jump would hide its values. */
+/**
+ * A century, so that the cache's lease never ends. That is safe, because no other node could take over the cache. If a
+ * jump in time ended the lease, the node would stop serving its cached values.
+ */
 const CACHE_LEASE_MS = 100 * 365 * 86_400_000;
-/** A leap may go all the way to a lock's deadline that is this near. */
+/**
+ * The clock skips only halfway to a lease's deadline, so that its holder can renew. Once the deadline is this near, the
+ * clock skips all the way.
+ */
 const NEAR_MS = 200;
 const MAX_BOOT_TURNS = 100;
 
@@ -64,7 +70,10 @@ export interface MemoryNode {
   readonly cache: CacheApi;
   readonly status: () => NodeStatus;
   readonly genesis: string;
-  /** The longest skip that passes no message's time, and leaves holders time to renew. Idle polls do not limit it. */
+  /**
+   * How far the clock may skip in one step: not past the due time of any message, and not so far that a lock's holder
+   * misses its renewal. The timeouts of idle long polls do not limit it.
+   */
   leapMs(): number;
   stop(): Promise<void>;
 }
@@ -78,7 +87,7 @@ export function startMemoryNode(clock: MemoryClock, endpoints: Endpoints): Memor
       services({ engine, groups }) {
         const made = openMemoryLedger(engine, clock, CLUSTER, NODE, () => groups.control.followMembers().replicas);
         genesis = made.genesis;
-        // The cache asks for its lease once, so the control group must be ready for it.
+        // The cache requests its lease only once, so the control group must have a leader before the cache opens.
         boot(engine, groups, () => true);
         const push = { endpoints, clock };
         return finished({
@@ -140,7 +149,7 @@ function halfwayMs(leftMs: number): number {
   return leftMs > NEAR_MS ? leftMs / 2 : leftMs;
 }
 
-/** Elects the leaders and raises the feature levels now. Under fake timers, no time would pass for it. */
+/** Elects the leaders and raises the feature levels synchronously. Waiting for that would hang under fake timers. */
 function boot(engine: Engine, { all }: HostedGroups, isReady: () => boolean): void {
   for (let turn = 0; !isReady() || all.some(({ machine }) => machine.featureLevel < FEATURE_LEVEL); turn++) {
     assert(turn < MAX_BOOT_TURNS, "a sole voter starts without waiting");
@@ -181,7 +190,8 @@ function basePorts(clock: MemoryClock): Omit<AssemblyDependencies<undefined>, "s
     onClose: ignore,
     hosting(created) {
       engine = created;
-      // A sole voter's lease clock may follow any jump in time.
+      // Lease time normally advances only in small steps. With a single voter it can safely follow any jump of the
+      // clock.
       return finished({ journal, snapshotLimits, suspectsFile: "", maxLeaseStepMs: Infinity });
     },
     report: () => report,

@@ -9,7 +9,7 @@ interface Running {
   readonly queue: string;
   /** Resolves when the handler has returned, or its signal has aborted. */
   readonly ended: Promise<void>;
-  /** Whether the handler has outlasted one wait of the clock, which then does not wait for it again. */
+  /** Set once `advance` has waited `MAX_WAIT_MS` for this handler. It then does not wait for the handler again. */
   isSlow: boolean;
 }
 
@@ -87,7 +87,10 @@ export class RunningHandlers {
   }
 }
 
-/** Fake timers leave `Atomics.waitAsync` alone, and it does not keep a process alive. */
+/**
+ * Sleeps in real time. It uses `Atomics.waitAsync`, which fake timers do not replace, and which does not keep the
+ * process alive.
+ */
 export async function realDelay(ms: number): Promise<void> {
   await Atomics.waitAsync(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms).value;
 }

@@ -1,6 +1,6 @@
 /**
- * An anchor is a ledger entry with the number and hash of an audit line. The node submits it as a signing client whose key
- * is its validator key, so no other client or node can forge one.
+ * An anchor is a ledger entry with the number and hash of an audit line. The node submits it as a signing client whose
+ * key is its validator key, so no other client or node can forge one.
  */
 import { z } from "zod";
 import type { Logger } from "../../../../core/kernel/logger.ts";
@@ -26,7 +26,7 @@ export class Anchors {
     private readonly log: Logger,
   ) {}
 
-  /** Never rejects. */
+  /** Anchors `head` in the ledger, unless it is already anchored or another anchor is in flight. Never rejects. */
   async follow(head: Head): Promise<void> {
     if (this.isBusy || head.seq === this.seq) return;
     this.isBusy = true;
@@ -79,7 +79,8 @@ export async function readAnchors(
   let source: LogSource | undefined;
   const proven = await new TextVerifier(genesis, true).verify(chunks, ({ batch, bundles }, from) => {
     source = from;
-    // Only the key of the time counts, so that a retired one cannot discredit the log.
+    // Accept only anchors signed with the node's key as of this batch. Otherwise someone with a retired key could
+    // submit false anchors, and make the log look tampered with.
     const set = setOfBatch(from.sets, batch);
     const key = set && keyOf(set, node)?.toHex();
     // The verifier has checked each client's signature.

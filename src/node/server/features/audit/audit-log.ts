@@ -10,12 +10,16 @@ import type { AuditEvent, Head } from "./line.ts";
 import { AuditWriter, type WriterOptions } from "./writer.ts";
 
 const MINUTE_MS = 60_000;
-/** Keeps a write of the largest acts, which name 64 locks each, within what `readAuditFile` accepts. */
+/**
+ * Bounds the size of one write, so that even the largest events, which name 64 locks each, cannot grow a file beyond
+ * what `readAuditFile` accepts.
+ */
 const EVENTS_PER_WRITE = 48;
 
 /**
- * A node's audit log. No method throws or waits for a disk to recover. After a failed write the log is *failing*: events
- * go to the process log and wait in memory, and each tick retries them. Events that do not fit become a `gap` line.
+ * A node's audit log. No method throws or waits for a disk to recover. After a failed write the log is *failing*:
+ * events go to the process log and wait in memory, and each tick retries them. Events that do not fit become a `gap`
+ * line.
  */
 export class AuditLog implements AccessObserver {
   isFailing = false;
@@ -54,7 +58,10 @@ export class AuditLog implements AccessObserver {
     return this.writer.head;
   }
 
-  /** Resolves once the act is durable or its write has failed. The acts of one event-loop turn share an fdatasync. */
+  /**
+   * Records an administrative act. Resolves once it is durable or its write has failed. The acts of one event-loop turn
+   * share an fdatasync.
+   */
   acted(act: AdministrativeAct): Promise<void> {
     this.add(actEvent(act, this.now()));
     this.flushing ??= new Promise((resolve) => {
@@ -113,7 +120,7 @@ export class AuditLog implements AccessObserver {
   }
 
   private flush(): void {
-    // The node may have released its data directory.
+    // Do not write after closing, because the node may have released its data directory.
     if (this.isClosed) return;
     const { writer, pending } = this;
     const time = this.now();

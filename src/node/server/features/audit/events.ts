@@ -37,7 +37,8 @@ export class DenialSums {
     this.total++;
     const key = `${tokenId} ${address} ${operation} ${reason}`;
     const sum = this.sums.get(key);
-    // Half of the places are reserved, so that requests without a valid token cannot hide the misuse of one.
+    // Half of the entries are reserved for valid tokens, so that a flood of requests without one cannot hide the misuse
+    // of a token.
     const places = tokenId === undefined ? nodeLimits.maxAuditDenialSums / 2 : nodeLimits.maxAuditDenialSums;
     if (sum !== undefined) sum.count++;
     else if (this.sums.size < places) this.sums.set(key, { token_id: tokenId, address, operation, reason, count: 1 });

@@ -7,7 +7,10 @@ import { nodeLimits } from "../../../limits.ts";
 import { isTorn } from "./line.ts";
 
 export const AUDIT_FOLDER = AUDIT;
-/** Exists while events wait in memory. It is empty, so most file systems can create it on a full disk. */
+/**
+ * A marker file that exists while events wait in memory after a failed write. It is empty, so most file systems can
+ * create it on a full disk.
+ */
 export const UNWRITTEN_MARK = "unwritten";
 
 export interface AuditFile {
@@ -34,7 +37,7 @@ export function fileNumbers(folder: string): number[] {
 
 /** @throws {TextError} */
 export function readAuditFile(folder: string, number: number): AuditFile {
-  // The write that fills a file may exceed the limit.
+  // A file may exceed `auditFileBytes`, because it is rotated only after the write that fills it.
   const content = Buffer.from(readFileWithin(join(folder, fileName(number)), 4 * nodeLimits.auditFileBytes));
   const end = content.lastIndexOf("\n") + 1;
   const lines = content.toString("utf8", 0, end).split("\n").slice(0, -1);

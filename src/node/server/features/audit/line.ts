@@ -37,7 +37,8 @@ const Event = z.discriminatedUnion("type", [
   z.object({ time, type: z.literal("denials"), total: Count, sums: z.array(DenialSum) }),
   z.object({ time, type: z.literal("torn"), bytes: Count }),
   z.object({ time, type: z.literal("damage"), file: Count }),
-  // `lost` is null if the count was lost with the process.
+  // Events could not be written. `lost` is their number, or null if the process ended before it could record the
+  // number.
   z.object({ time, type: z.literal("gap"), lost: Count.nullable() }),
 ]);
 export type AuditEvent = z.output<typeof Event>;
@@ -50,7 +51,10 @@ export const Head = z.object({ seq: Count, hash: z.string() });
 export type Head = z.output<typeof Head>;
 export const EMPTY_HEAD: Head = { seq: 0, hash: "" };
 
-/** The keys also sign ledger messages or TLS handshakes, none of which begins with this text. */
+/**
+ * A prefix for domain separation. The same keys also sign ledger messages or TLS handshakes, none of which begins with
+ * this text.
+ */
 const DOMAIN = "mufakat audit 1\n";
 const OPENING = '{"seq":';
 const SIGNATURE = /,"sig":"[0-9a-f]*"\}$/;

@@ -26,7 +26,7 @@ export function openAudit(
   const options = { folder: join(dataDirectory, AUDIT_FOLDER), nodeId, signer: signerOf(configuration, log) };
   const audit = new AuditLog(options, log, () => systemClock.wallMs());
   const anchors = ledger && new Anchors(ledger, log);
-  // An anchor is signed with the validator's key (rule P5).
+  // A silenced validator does not anchor, because an anchor is signed with its ledger key (rule P5).
   const isAnchoring = (): boolean => ledger?.host.replica.isSilent === false;
   access.observer = audit;
   const timer = setInterval(() => {

@@ -32,7 +32,10 @@ export function verifyAudit(folder: string, node: string, trust: Trust, anchors:
   return new Verification(folder, node, trust, anchors).run();
 }
 
-/** After a finding, it continues from the line that it found, so that one edit does not hide the next. */
+/**
+ * One verification of an audit log. After a finding, it resynchronizes at the next valid line, so that one edit does
+ * not hide later ones.
+ */
 class Verification {
   private readonly report: AuditReport;
   private readonly anchors: Map<number, Head[]>;

@@ -25,8 +25,8 @@ export interface WriterOptions {
 }
 
 /**
- * Appends lines to the newest file of the audit log, and rotates the files. It removes a torn line, but leaves a damaged
- * file as evidence and continues in a new one. It records both in the log.
+ * Appends lines to the newest file of the audit log, and rotates the files. It removes a torn line, but leaves a
+ * damaged file as evidence and continues in a new one. It records both in the log.
  */
 export class AuditWriter {
   /** The last durable line. */
@@ -157,7 +157,10 @@ function readIfPossible(folder: string, number: number): AuditFile | undefined {
   }
 }
 
-/** Checks one file quickly: through the hashes, the last signature covers all lines. */
+/**
+ * Checks one file quickly. Only the last signature is verified, because the hash chain makes it cover all earlier
+ * lines.
+ */
 function followChain(lines: readonly string[]): { head: Head; isIntact: boolean } {
   let head = EMPTY_HEAD;
   let key: AuditKey | undefined;

@@ -1,4 +1,7 @@
-/** What a backup may lack, as the node, `backup` and `restore` say it. Each text continues a sentence about the backup. */
+/**
+ * Warnings about what a backup may lack, shared by the node and the `backup` and `restore` commands. Each text
+ * completes a sentence that begins with "the backup".
+ */
 import { BackupError } from "../../../../core/wal/backup-error.ts";
 import { capability } from "../../../../core/kernel/feature-level.ts";
 import { type BackupHead, PARTIAL } from "../../../../core/wal/backup-format.ts";

@@ -37,11 +37,11 @@ export interface BackupRequest {
   readonly signal: AbortSignal;
   /** A single local group or part, for another node's backup. It is served while a whole backup is in progress. */
   readonly only?: GroupId | PartName | undefined;
-  /** The consistent snapshot of that other node's backup. */
+  /** With `only`: the id of the consistent snapshot that the other node's backup is based on. */
   readonly snapshotId?: number | undefined;
-  /** The client's token, with which the other nodes are asked. */
+  /** The client's bearer token, which is passed on in the requests to other nodes. */
   readonly token?: string | undefined;
-  /** Whether the client cannot read the format with parts. */
+  /** Whether the client can read only format 1, which has no ledger and no audit logs. */
   readonly needsFirstFormat?: boolean;
 }
 
@@ -53,7 +53,7 @@ export interface OpenBackup {
   readonly unaudited: readonly string[];
 }
 
-/** What a backup will consist of. Without `parts` it has the first format. */
+/** What a backup will consist of. Without `parts` it is written in format 1, which holds only groups. */
 interface Contents extends Partial<HeldParts> {
   readonly groups: readonly HeldGroup[];
   /** Whether it leaves out a part of the cluster's state. */
@@ -61,9 +61,13 @@ interface Contents extends Partial<HeldParts> {
 }
 
 /**
- * Streams cluster backups, one at a time. A backup holds an ordinary snapshot of each group, and all of them show the
- * same moment (rule M3). The ledger (rule M4) and the audit logs of all reachable nodes follow. What this node lacks is
- * fetched from the others.
+ * Streams cluster backups, one at a time. A backup holds an ordinary snapshot of each Raft group, and all of them show
+ * the same moment (rule M3). They are followed by the *parts*: the ledger (rule M4) and the audit logs of all reachable
+ * nodes.
+ *
+ * A backup is made in two phases. First `open` *holds* the contents: it pins each local snapshot, and finds a reachable
+ * node for everything that this node lacks (`held-groups.ts`, `held-parts.ts`). An error in this phase still reaches
+ * the client. Then the contents are streamed, and those of other nodes are downloaded on the way.
  */
 export class Backups {
   private inProgress = false;
@@ -113,7 +117,8 @@ export class Backups {
     const snapshots = await groups.fix();
     if (parts?.areKnown() !== true) return { groups: await snapshots(), isPartial: false };
     if (request.needsFirstFormat === true) return { groups: await snapshots(), isPartial: await parts.exist() };
-    // The ledger's end is fixed soon after the groups' moment, and not only when their snapshots are built.
+    // Building the snapshots can take long. Fix the ledger's end before waiting for them, so that it is close in time
+    // to the state of the groups.
     const held = await holdParts(parts, group, reach);
     return { groups: await snapshots(), ...held, isPartial: false };
   }

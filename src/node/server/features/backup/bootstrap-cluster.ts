@@ -51,12 +51,13 @@ export interface InheritedGroup {
 }
 
 /**
- * The state that a new cluster inherits from the one it replaces (rule M2). The base fields describe the control group.
+ * The state that a new cluster inherits from the one it replaces (rule M2). The fields of `InheritedGroup` describe the
+ * control group.
  */
 export interface InheritedState extends InheritedGroup {
-  /** Its generation is raised by {@link raiseTokens}. */
+  /** {@link raiseTokens} must already have raised its token generation. */
   readonly machine: ControlMachine;
-  /** Groups 1, 2, … */
+  /** The shards in group order, starting with group 1. */
   readonly shards: readonly InheritedGroup[];
   /** The old cluster's configuration. Its replica ids are not reused. */
   readonly configuration: Configuration;
@@ -66,7 +67,7 @@ export interface InheritedState extends InheritedGroup {
   readonly shardReplicas?: number | undefined;
   /** See `ConfigurationFacts`. */
   readonly replicaCount?: ReplicaCount | undefined;
-  /** Its databases are already in the new directory. */
+  /** The old cluster's ledger, if any. Its databases must already be in the new directory. */
   readonly ledger?: KeptLedger | undefined;
 }
 
@@ -77,7 +78,7 @@ export interface Bootstrapped {
   readonly point: LogPoint;
   readonly generation: number;
   readonly queueReplicas: ReplicaCount;
-  /** All tokens of the new cluster are above this value, and none of the old cluster's are. */
+  /** All fencing tokens of the new cluster are above this value, and none of the old cluster's are. */
   readonly tokenFloor: number;
   /** Why the token floor could not be recorded for the next restore from the same source. */
   readonly unnoted?: string | undefined;
@@ -110,8 +111,8 @@ export function requireKnownLevels({ machine, shards }: States): void {
 }
 
 /**
- * Moves tokens, message numbers and all other numbers above those that the old cluster issued, including those issued
- * after this state, and records the restore.
+ * Raises fencing tokens, message numbers and all other counters above any value that the old cluster issued, even after
+ * this state was saved, and records the restore.
  *
  * @throws {StartError} if this release cannot continue from the state
  */
@@ -133,8 +134,8 @@ export function keepMessageIds({ shards }: States, oldClusterId: string): void {
 }
 
 /**
- * Warns of the messages that {@link keepMessageIds} cannot help. A shard without `capability.fullSqs` has no field for the old
- * cluster's id, and must keep its level, because a restore is the way back to 0.3.0.
+ * Warns if SQS messages will get new ids despite {@link keepMessageIds}. A shard below `capability.fullSqs` has no
+ * field for the old cluster's id. Its level cannot be raised here, because a restore is how users downgrade to 0.3.0.
  */
 export function messageIdWarnings({ shards }: States): string[] {
   const losesIds = shards.some(({ machine }) => {
@@ -276,7 +277,11 @@ async function writeState(
   await promise;
 }
 
-/** Writes a log as if the snapshots had just been installed: terms but no entries. @param points indexed by group */
+/**
+ * Writes a log as if the snapshots had just been installed: it has terms but no entries.
+ *
+ * @param points the last applied entry of each group, indexed by group
+ */
 async function writeLog(path: string, points: readonly LogPoint[], ledger: KeptLedger | undefined): Promise<void> {
   const volume = new FileVolume(path);
   try {

@@ -39,7 +39,7 @@ export function describeBackup(directory: string, name: string): ListedBackup | 
   return { name, taken_at: new Date(head.wallMs).toISOString(), bytes: stats.size };
 }
 
-/** Warns of the clear backups in a directory that now gets encrypted ones. */
+/** Warns of unencrypted backups that remain in a directory to which encrypted ones are written. */
 export function clearBackupWarnings(directory: string): string[] {
   const clear = readdirSync(directory).filter((name) => name.endsWith(".backup"));
   if (clear.length === 0) return [];

@@ -1,4 +1,7 @@
-/** Keeps a running node in the cluster while no other has its ledger entries. A removed node can never pass them on. */
+/**
+ * Delays the removal of a running node until another node has its ledger entries. Once removed, the node could never
+ * pass them on.
+ */
 import { ApiError } from "../../../../api/errors.ts";
 import { capability, supports } from "../../../../core/kernel/feature-level.ts";
 import { nodeLimits } from "../../../limits.ts";
@@ -11,9 +14,13 @@ import type { PartSources } from "./part-sources.ts";
 
 const POLL_MS = 100;
 
-/** Returns at once for a node that is down or runs no ledger. @throws {ApiError} */
+/**
+ * Waits until no ledger entry exists only on the leaving node. Returns at once if that node is down or runs no ledger.
+ *
+ * @throws {ApiError} if the other nodes do not catch up in time
+ */
 export async function awaitHandOver(sources: PartSources, group: ControlGroup, leaving: string): Promise<void> {
-  // Below this level the peers do not say what they have, and would seem to have nothing.
+  // Below this level the peers do not report which entries they have, so they would seem to have none.
   if (!supports(group.state.featureLevel, capability.consistentBackups)) return;
   const { members, nodeId } = group.status();
   const peers = members.filter((member) => member.nodeId !== nodeId);
@@ -23,7 +30,8 @@ export async function awaitHandOver(sources: PartSources, group: ControlGroup, l
       : peers.some((peer) => peer.nodeId === leaving && peer.connected && sources.validators.has(peer.replica));
   if (!isValidator || peers.length === 0) return;
   const untilMs = performance.now() + nodeLimits.ledgerHandOverMs;
-  // The others need only reach the leaving node's first report. On a busy ledger they might never reach its latest.
+  // The others only have to catch up with the leaving node's first report. On a busy ledger they might never catch up
+  // with its latest one.
   let held: HeldLedger | undefined;
   for (;;) {
     const answers = await sources.query(peers.map(({ replica }) => replica));

@@ -23,7 +23,7 @@ export interface HeldGroupsDependencies {
   readonly sources: readonly BackupSource[];
   readonly store: Pick<SnapshotStore, "pin" | "read">;
   readonly consistentSnapshots: Pick<ConsistentSnapshots, "start" | "snapshot">;
-  /** How long to try for a common moment. Defaults to `nodeLimits.maxBackupAttemptsMs`. */
+  /** How long to keep retrying for a consistent snapshot. Defaults to `nodeLimits.maxBackupAttemptsMs`. */
   readonly attemptsMs?: number;
 }
 
@@ -32,14 +32,17 @@ interface Place extends SnapshotGroup {
   readonly peer: Peer | undefined;
 }
 
-/** The least time between two attempts, in which writes go on. */
+/** The minimum delay between two attempts. An attempt pauses writes, and they proceed during this delay. */
 const RETRY_MS = 250;
-/** After this many failed consistent snapshots, the cluster counts as slow and gets the longest pause. */
+/**
+ * After this many failed attempts, the cluster is assumed to be slow, and further attempts may pause writes for
+ * `maxBackupPauseMs` instead of `backupPauseMs`.
+ */
 const SHORT_PAUSES = 4;
 
 /** The groups of one backup. Its `signal` must abort when the backup ends, which releases them. */
 export class HeldGroups {
-  /** The consistent snapshot that has given all groups the same moment, if any. */
+  /** The id of the consistent snapshot that all groups are taken from, if there is one. */
   private snapshotId: number | undefined;
   private failedAttempts = 0;
 
@@ -65,15 +68,19 @@ export class HeldGroups {
     await group.readBarrier();
     if (!hasMoments()) {
       const held = await this.snapshots(await this.withRetries(() => this.places()));
-      // Readers infer from a backup's feature level that it shows one moment. If the level has risen meanwhile, the
-      // snapshots must be taken again with a consistent snapshot.
+      // A restore infers from a backup's feature level that the backup is consistent across groups. If the level has
+      // risen meanwhile, these independent snapshots would be mistaken for that, so take a consistent snapshot instead.
       if (!hasMoments()) return () => Promise.resolve(held);
     }
     const places = await this.withRetries(() => this.tryConsistentSnapshot());
     return () => this.snapshots(places);
   }
 
-  /** Holds one local group for another node's backup. @param snapshotId that backup's consistent snapshot, if it has one */
+  /**
+   * Pins one local group's snapshot for another node's backup.
+   *
+   * @param snapshotId the consistent snapshot that the other backup is based on, if any
+   */
   async one(group: GroupId, snapshotId: number | undefined): Promise<HeldGroup> {
     this.snapshotId = snapshotId;
     if (snapshotId !== undefined) return this.snapshot(group);
@@ -82,7 +89,7 @@ export class HeldGroups {
     return this.snapshot(group);
   }
 
-  /** Repeats an attempt that a change of leader may have spoilt. */
+  /** Retries an attempt until it succeeds or the time is up. A change of leader can make an attempt fail. */
   private async withRetries(attempt: () => Promise<Place[] | ApiError>): Promise<Place[]> {
     const untilMs = performance.now() + (this.deps.attemptsMs ?? nodeLimits.maxBackupAttemptsMs);
     for (;;) {
@@ -90,12 +97,16 @@ export class HeldGroups {
       const result = await attempt();
       if (!(result instanceof ApiError)) return result;
       if (performance.now() >= untilMs) throw result;
-      // The delay is random, so that two nodes that take backups do not keep refusing each other's consistent snapshots.
+      // The delay is random, so that two nodes that take backups do not keep refusing each other's consistent
+      // snapshots.
       await Bun.sleep(RETRY_MS * (1 + Math.random()));
     }
   }
 
-  /** Finds a source for each group. Doing so before a consistent snapshot avoids pausing all groups while one has no leader. */
+  /**
+   * Finds the node that will supply each group. This runs before a consistent snapshot starts, which would otherwise
+   * pause all groups in vain while one of them has no leader.
+   */
   private async places(): Promise<Place[] | ApiError> {
     const found = await Promise.all(this.deps.sources.map((source) => this.placeOf(source)));
     const places = found.filter((place): place is Place => !(place instanceof ApiError));
@@ -110,7 +121,8 @@ export class HeldGroups {
     try {
       return { group, leader, isHere: false, peer: await this.reach(leader) };
     } catch (error) {
-      // A node that has just stopped closes its client port before its peers notice.
+      // A node that is stopping closes its client port before its peers notice. Wait to see whether the leader changes,
+      // in which case the attempt can be retried.
       await Bun.sleep(RETRY_MS);
       if (error instanceof MemberError && source.leader() !== leader) return elsewhere(group);
       throw error;
@@ -174,7 +186,7 @@ async function isCurrentHere(source: BackupSource): Promise<boolean> {
   return source.isHere();
 }
 
-/** Fails the whole backup, because one that lacks a group would look complete. */
+/** The error for a group that no node can supply. It fails the whole backup, which would otherwise look complete. */
 function elsewhere(group: GroupId): ApiError {
   const message = `This node has no replica of group ${group} and does not know its leader: retry later.`;
   return new ApiError("backup_failed", { message, details: { reason: "elsewhere", group } });

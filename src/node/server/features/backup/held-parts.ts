@@ -16,7 +16,10 @@ export type PartName = "ledger" | "audit";
 export type HeldPart = Iterable<BackupPart> | { readonly name: PartName; readonly peer: Peer };
 
 export interface HeldParts {
-  /** The ledger comes first, so that every line that it anchors is in the audit logs. */
+  /**
+   * The ledger comes first. Its entries anchor lines of the audit logs, and reading the logs later ensures that they
+   * contain all those lines.
+   */
   readonly parts: readonly HeldPart[];
   /** The nodes whose audit logs are left out, with the reasons. A node that is down must not prevent a backup. */
   readonly unaudited: readonly { readonly nodeId: string; readonly why: string }[];
@@ -26,7 +29,12 @@ type Answers = ReadonlyMap<ReplicaId, Holdings>;
 
 const POLL_MS = 10;
 
-/** @throws {ApiError} if the ledger would not be whole @throws {MemberError} */
+/**
+ * Chooses the nodes that will supply the ledger and the audit logs.
+ *
+ * @throws {ApiError} if the backup would lack ledger entries
+ * @throws {MemberError}
+ */
 export async function holdParts(sources: PartSources, group: ControlGroup, reach: Reach): Promise<HeldParts> {
   const { members, nodeId } = group.status();
   const others = members.filter((member) => member.nodeId !== nodeId);
@@ -55,7 +63,11 @@ export async function holdParts(sources: PartSources, group: ControlGroup, reach
   return { parts: [...parts, ...(await Promise.all(logs))], unaudited };
 }
 
-/** Prefers this node, because a download from another may fail. @returns undefined if the cluster has no ledger */
+/**
+ * Chooses a node that has the whole ledger. Prefers this node, because a download from another may fail.
+ *
+ * @returns undefined if the cluster has no ledger
+ */
 async function chooseLedger(
   sources: PartSources,
   nodeId: string,
@@ -82,7 +94,7 @@ async function chooseLedger(
 }
 
 export function reportsOf(sources: PartSources, others: readonly MemberStatus[], answers: Answers): LedgerReport[] {
-  // This node may have joined after a validator went down.
+  // Also use the peers' lists of validators: this node may have joined after a validator went down, and never seen it.
   const known = new Set([sources.own(), ...answers.values()].flatMap(({ ledgerPeers }) => ledgerPeers));
   return others.map(({ nodeId, replica }) => ({
     nodeId,
@@ -90,7 +102,10 @@ export function reportsOf(sources: PartSources, others: readonly MemberStatus[],
   }));
 }
 
-/** Without `capability.consistentBackups` the peers cannot be asked, so any connected validator serves, preferably one that signs. */
+/**
+ * Chooses the ledger's source below `capability.consistentBackups`, where peers cannot report their entries. It takes
+ * this node's ledger, or that of any connected validator, preferably one that signs.
+ */
 function announcedLedger(sources: PartSources, others: readonly MemberStatus[]): MemberStatus | "here" | undefined {
   if (sources.ledger !== undefined) return "here";
   const validators = others.filter(({ replica, connected }) => connected && sources.validators.has(replica));

@@ -1,4 +1,4 @@
-/** Asks the other nodes what they could add to a backup besides the groups. */
+/** Queries other nodes for their *holdings*: the ledger entries and the audit log that they could add to a backup. */
 import { z } from "zod";
 import type { Engine } from "../../../engine/engine.ts";
 import { capability } from "../../../../core/kernel/feature-level.ts";

@@ -14,7 +14,10 @@ import { sha256 } from "../ledger/sha256.ts";
 export interface LedgerExtent {
   /** The last batch that the node executed. */
   readonly batches: number;
-  /** The last batch whose entries it can prove. Without `capability.signingReports` a node stores only its checkpoints' proofs. */
+  /**
+   * The last batch whose entries it can prove. Without `capability.signingReports` a node stores only its checkpoints'
+   * proofs.
+   */
   readonly certified: number;
 }
 
@@ -24,14 +27,20 @@ export interface KeptLedger extends LedgerExtent {
   readonly records: readonly LedgerRecord[];
 }
 
-/** A survivor's ledger, whose databases are still in its directory. */
+/** The ledger of a node that a cluster is recovered from. Its databases are still in that node's directory. */
 export interface SurvivingLedger extends KeptLedger {
   readonly directory: string;
-  /** When the database last changed. The keys are older, whatever this machine's clock says now. */
+  /**
+   * When the database last changed. The ledger's keys were created before this time, even if this machine's clock has
+   * since been set back.
+   */
   readonly changedAtMs: number;
 }
 
-/** With `capability.keyClaims`, validators claim their keys in the control group. An earlier state cannot rule a ledger out. */
+/**
+ * Whether any node of the cluster may have run a ledger. With `capability.keyClaims`, validators record their keys in
+ * the control group. Below that level nothing is recorded, so a ledger cannot be ruled out.
+ */
 export function mayHaveHadLedger({ featureLevel, keyClaims }: ControlMachine): boolean {
   return !supports(featureLevel, capability.keyClaims) || keyClaims.length > 0;
 }
@@ -65,7 +74,7 @@ export function copyLedgerFiles({ directory }: SurvivingLedger, to: string): voi
   }
 }
 
-/** The records for a new log. The last one keeps the replica from signing. */
+/** The ledger's records for the new log, followed by a `silenced` record, which keeps the replica from signing. */
 export function closedRecords({ records }: KeptLedger, log: SegmentedLog): LogRecord[] {
   return new RecordLog(log, LEDGER_GROUP).append([...records, { type: "silenced" }]);
 }

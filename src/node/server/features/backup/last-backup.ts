@@ -7,8 +7,8 @@ import type { NodeContext, Subsystem } from "../../plumbing/subsystem/subsystem.
 import type { Exposition } from "../../plumbing/telemetry/exposition.ts";
 
 /**
- * The time of the last backup. A node cannot know what became of a download, so the command reports a backup once it
- * has verified the stored copy.
+ * Records the time of the last successful backup. A node cannot know whether a download was stored, so the backup
+ * command reports it after verifying the stored copy.
  */
 export function openLastBackup(context: NodeContext): Subsystem {
   const { group, identity, clock } = context;
@@ -28,7 +28,10 @@ export function openLastBackup(context: NodeContext): Subsystem {
   };
 }
 
-/** A lower level records no backup, so a 0 would be untrue there. */
+/**
+ * Adds the backup metrics. They are omitted below `capability.fullBackups`, where backups are not recorded and a 0
+ * would wrongly say that none was taken.
+ */
 function addLastBackup(page: Exposition, { group: { state } }: NodeContext): void {
   if (!supports(state.featureLevel, capability.fullBackups)) return;
   page.add(

@@ -44,8 +44,9 @@ export function wholeLedger(reports: readonly LedgerReport[]): WholeLedger | und
   const current = holders.filter((holder) => genesisIdOf(holder) === id);
   const predecessors = newest.chain.slice(0, -1).filter((each) => holders.some((holder) => has(holder, each)));
   if (absent === undefined) return { id, predecessors, batch: Math.max(...current.map(({ certified }) => certified)) };
-  // A quorum has voted for each confirmed batch, so one of that quorum must be among those that answer. A validator
-  // that does not sign may have lost its records.
+  // Some node is absent. A quorum voted for each confirmed batch, so if the responding validators intersect every
+  // quorum, one of them knows the last such batch. Validators that do not sign are not counted, because they may have
+  // lost their records.
   const meetsEveryQuorum = ({ validators, quorum }: Holder): boolean =>
     current.filter(({ signs }) => signs).length > validators - quorum;
   const isAccounted = (each: string): boolean =>
@@ -71,7 +72,10 @@ export function mayExceed(peer: Holdings["ledger"], own: Holdings["ledger"]): bo
   return !isWhole(own, { id: genesisIdOf(peer), predecessors, batch: peer.certified });
 }
 
-/** The entries that a node has and the others lack. One that is away or locked may have left the validators long ago. */
+/**
+ * The entries that `node` has and the others lack. Nodes that are `away` or `locked` do not count as having any,
+ * because they may have stopped being validators long ago.
+ */
 export function entriesOnlyOn(node: HeldLedger, others: readonly LedgerReport["ledger"][]): EntryRange[] {
   const running = others.filter((other) => typeof other !== "string");
   return node.chain.flatMap((id, i) => {
@@ -82,7 +86,7 @@ export function entriesOnlyOn(node: HeldLedger, others: readonly LedgerReport["l
       genesisIdOf(other) !== id ||
       (genesisIdOf(node) === id ? other.certified >= node.certified : (other.ends[i] ?? 0) >= all.to);
     if (holders.some(hasAll)) return [];
-    // A node that lists the last entry may still lack its proof.
+    // A node that reports the last entry may still lack its proof, so that entry always stays in the range.
     const next = holders.map(({ ends }) => Math.min((ends[i] ?? 0) + 1, all.to));
     return { from: Math.max(all.from, ...next), to: all.to };
   });

@@ -5,8 +5,9 @@ import type { ReplicaId } from "../../../../core/raft/types.ts";
 const FILE = "ledger-peers";
 
 /**
- * The peers that may have ledger entries which this node lacks. A file in the data directory lists their replica ids. Otherwise a node that restarts
- * while all validators are down would take the cluster for one without a ledger, and leave that out of its backups.
+ * The peers that may have ledger entries which this node lacks. Their replica ids are saved in the data directory.
+ * Otherwise a node that restarts while all validators are down would conclude that the cluster has no ledger, and would
+ * leave the ledger out of its backups.
  */
 export class LedgerPeers {
   readonly all: Set<ReplicaId>;
@@ -27,7 +28,7 @@ export class LedgerPeers {
       writeFileDurably(this.path, text);
       this.saved = text;
     } catch {
-      // The list in memory still holds.
+      // The list in memory is still correct, and the next call retries the write.
     }
   }
 }

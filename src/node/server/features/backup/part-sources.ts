@@ -19,13 +19,13 @@ import { type HeldLedger, type Holdings, HoldingsExchange } from "./holdings.ts"
 import { mayExceed } from "./ledger-choice.ts";
 import { LedgerPeers } from "./ledger-peers.ts";
 
-/** How often a node renews what it knows of a connected peer's ledger. */
+/** How often a node queries each connected peer for the state of its ledger. */
 const SURVEY_EVERY_MS = 10_000;
 
 export interface PartSources {
   /** Whether every node has the feature level to send parts and to restore them. */
   areKnown(): boolean;
-  /** Whether a backup without parts may lack something. */
+  /** Whether the cluster may have ledger entries or audit logs, which a backup without parts would lack. */
   exist(): Promise<boolean>;
   /** Undefined if this node runs no ledger. @throws {ApiError} */
   readonly ledger: (() => Promise<Iterable<BackupPart>>) | undefined;
@@ -34,7 +34,7 @@ export interface PartSources {
   own(): Holdings;
   /** @returns the holdings of the peers that answer */
   query(peers: readonly ReplicaId[]): Promise<ReadonlyMap<ReplicaId, Holdings>>;
-  /** Whether each peer signs, if it has announced that it runs a ledger. */
+  /** The peers that have announced that they run a ledger, each with whether it signs. */
   readonly validators: ReadonlyMap<ReplicaId, boolean>;
 }
 
@@ -59,7 +59,7 @@ export function openPartSources(context: LedgerContext, { service, past }: Ledge
     }
     return answers;
   };
-  /** When each connected peer is asked next. */
+  /** When each connected peer is queried next. */
   const surveyAtMs = new Map<ReplicaId, number>();
   const detach = engine.addComponent({
     messageTypes: ["holdings"],
@@ -68,7 +68,7 @@ export function openPartSources(context: LedgerContext, { service, past }: Ledge
   const sources: PartSources & Subsystem = {
     areKnown: () => supports(group.state.featureLevel, capability.fullBackups),
     async exist() {
-      // This node may not have received the ledger's entries yet.
+      // Query the peers too, because this node may not have received the ledger's entries yet.
       const answers = await query([...engine.peers()]);
       if ([own(), ...answers.values()].some(hasParts)) return true;
       return source === undefined && [...peers.all].some((peer) => !answers.has(peer));

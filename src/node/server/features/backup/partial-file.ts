@@ -13,8 +13,9 @@ import { unfinishedFile } from "../../../io/disk/durable-file.ts";
 import { StartError } from "../../../../core/kernel/start-error.ts";
 
 /**
- * `FILE.partial`, to which a backup is downloaded. An existing one may be a leftover, or belong to another command that
- * still runs. It is replaced only when a node has begun to send, and that other command then fails.
+ * `FILE.partial`, to which a backup is downloaded. An existing file of that name may be a leftover, or belong to
+ * another backup command that is still running. It is replaced only once this download has data to write, and the other
+ * command then fails.
  */
 export class PartialFile implements Disposable {
   readonly path: string;
@@ -22,7 +23,7 @@ export class PartialFile implements Disposable {
 
   constructor(private readonly file: string) {
     this.path = `${file}.partial`;
-    // A directory that cannot be written is reported before the cluster takes its snapshots.
+    // Create the file at once, so that an unwritable directory is reported before the cluster takes its snapshots.
     if (!existsSync(this.path)) this.open();
   }
 
@@ -42,7 +43,8 @@ export class PartialFile implements Disposable {
   /** Gives the download its final name. @throws {StartError} */
   finish(target: string): void {
     this.requireOwn();
-    // No other command touches this name, so the file cannot be replaced between the check and the rename.
+    // First move the file to a unique name. No other command can replace it there between the ownership check and the
+    // final rename.
     const taken = `${this.path}.${crypto.randomUUID().slice(0, 8)}`;
     renameSync(this.path, taken);
     const isOwn = this.isAt(taken);
@@ -60,7 +62,7 @@ export class PartialFile implements Disposable {
   }
 
   private open(): number {
-    // A backup contains session ids, which are secrets.
+    // Only the owner may read the file, because a backup contains session ids, which are secrets.
     return (this.descriptor ??= openSync(unfinishedFile(this.path), "wx", 0o600));
   }
 

@@ -17,8 +17,9 @@ const PROBE_MS = 5_000;
 const SILENCE_MS = 120_000;
 
 /**
- * Checks a node and the token before the reply begins, while an error can still reach the client. The download starts only when its
- * turn comes, because the node would close it if it waited for too long.
+ * Checks that a node is reachable and accepts the token. This runs before the backup's reply begins, while an error can
+ * still reach the client. The download itself starts only when its data is needed, because the other node would close a
+ * download that stays idle for too long.
  *
  * @throws {MemberError}
  */
@@ -31,8 +32,8 @@ export function probe(dial: DialMember, member: Member, token: string | undefine
 }
 
 /**
- * Fetches a backup of one group or part from another node, verifies it while streaming, and re-encodes it as part of this
- * node's backup. It reads no faster than its consumer.
+ * Fetches a backup of one group or part from another node, verifies it while streaming, and re-encodes it as part of
+ * this node's backup. It reads no faster than its consumer.
  *
  * @throws {MemberError} if the download fails or is incomplete
  */

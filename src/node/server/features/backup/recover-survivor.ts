@@ -44,7 +44,7 @@ export interface Survey {
   /** Set if the log is damaged and unrepaired: acknowledged entries up to this point are lost. */
   readonly missing: Floor | undefined;
   readonly counts: ControlMachine["locks"]["counts"];
-  /** Groups 1, 2, … */
+  /** The shards in group order, starting with group 1. */
   readonly shards: readonly ShardSurvey[];
   /** Undefined if the node was no validator. */
   readonly ledger: LedgerExtent | undefined;
@@ -81,7 +81,7 @@ export interface RecoverOptions {
 export interface Recovered extends Bootstrapped, Pick<Survey, "warnings"> {
   /** The folder with the survivor's original files. */
   readonly keptAt: string;
-  /** What the survivor had. */
+  /** The state of each shard on the surviving node. */
   readonly shards: readonly ShardSurvey[];
 }
 
@@ -118,7 +118,10 @@ export function surveySurvivor(path: string, progress: Progress, machineFor?: Ma
   });
 }
 
-/** The states are measured by serializing them, because the old snapshots say nothing of what the log has added. */
+/**
+ * Checks whether the disk has room for the recovered files. The states are serialized to measure them, because the old
+ * snapshots' sizes do not include what the log has added since.
+ */
 function shortageOf(path: string, survivor: Survivor): Survey["shortage"] {
   let neededBytes: number = nodeLimits.recoveryLogBytes;
   for (const name of databaseFiles(path)) neededBytes += statSync(join(path, name)).size;
@@ -131,8 +134,8 @@ function shortageOf(path: string, survivor: Survivor): Survey["shortage"] {
 
 /**
  * Creates a single-node cluster from a survivor's data (rule M2). A new cluster id keeps the old nodes out. The
- * original files move to another folder, with a note of the new token floor. After an interruption, another call puts
- * them back and starts over, so that the caller always learns the new admin token.
+ * original files move to another folder, with a note of the new token floor. If a recovery is interrupted, the next
+ * call puts the original files back and starts over, so that the caller always learns the new admin token.
  *
  * @throws {StartError}
  */
@@ -226,13 +229,13 @@ function shardSurvey(
   { last, missing, configuration }: SurvivingGroup,
   replica: ReplicaId,
 ): ShardSurvey {
-  // A node that has left a shard keeps only its floor.
+  // A node that has left a shard keeps only its floor (`missing`) and no entries. That is not data loss.
   const hasLeft = last.index === 0 && missing !== undefined;
   if (hasLeft) return { group, last, missing: undefined, isMember: false };
   return { group, last, missing, isMember: roleIn(configuration, replica) !== "none" };
 }
 
-/** Leaves a whole data directory where an interrupted recovery left a partial one. */
+/** Cleans up after an interrupted recovery, so that `path` is a complete data directory again. */
 function settleInterruption(path: string): void {
   if (!existsSync(path) && isSealed(path + ASIDE)) {
     renameSync(path + ASIDE, path);

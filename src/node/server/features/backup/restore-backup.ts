@@ -57,7 +57,7 @@ export interface RestoreOptions extends BackupInput {
   readonly clusterName: string | undefined;
   /** Defaults to the number that the backup's shards had. */
   readonly queueReplicas?: ReplicaCount | undefined;
-  /** The setting of the nodes. It counts only if no operator has changed the count of the backup's cluster. */
+  /** The nodes' configured replica count. It is ignored if an operator changed the count in the backed-up cluster. */
   readonly configuredReplicas?: ReplicaCount | undefined;
   /** The largest fencing token that resources are known to have seen. All new tokens will be larger. */
   readonly tokensAbove?: number | undefined;
@@ -75,7 +75,10 @@ export interface Restored extends Bootstrapped, Pick<ReadBackup, "backlog" | "au
 
 /** The suffix of the file that records the token floor: see {@link notedToken}. */
 const NOTE = ".tokens";
-/** A backup records only a count that was changed. A shard of three replicas has four voters during a move, but not five. */
+/**
+ * A backup records the replica count only if an operator changed it. Otherwise the count is inferred from the voters: a
+ * shard of three replicas has four voters during a move, but never this many.
+ */
 const MORE_REPLICAS = 5;
 
 /** The contents of a verified backup. */
@@ -84,7 +87,7 @@ export interface ReadBackup {
   /** The control group's snapshot. */
   readonly snapshot: Snapshot;
   readonly machine: ControlMachine;
-  /** Groups 1, 2, … */
+  /** The shards in group order, starting with group 1. */
   readonly shards: readonly InheritedGroup[];
   /** Undefined if the shards had the default number of replicas. */
   readonly shardReplicas: number | undefined;
@@ -93,7 +96,7 @@ export interface ReadBackup {
   readonly ledger: RestoredLedger | undefined;
   /** The nodes whose audit logs it holds. */
   readonly audited: readonly string[];
-  /** What it may lack. */
+  /** Warnings about what the backup may lack. */
   readonly warnings: readonly string[];
 }
 
@@ -247,7 +250,10 @@ function inheritedFrom(machine: StateMachine<unknown>, snapshot: Snapshot): Inhe
   return { machine, point: { index, term, leaseTimeMs }, stateBytes };
 }
 
-/** A backup without `capability.replicaCount` must keep its level, so it cannot record `all`. */
+/**
+ * Chooses the new cluster's replica count. A restore keeps the backup's feature level, and below
+ * `capability.replicaCount` the value `all` cannot be recorded, so it becomes five replicas.
+ */
 function replicasOf({ machine, snapshot, shardReplicas }: ReadBackup, options: RestoreOptions) {
   const changed = snapshot.configuration.facts?.replicaCount;
   const count = options.queueReplicas ?? changed ?? options.configuredReplicas ?? shardReplicas;
@@ -274,7 +280,10 @@ class BackupContents {
   private shardReplicas: number | undefined;
   /** The restoration of the group being read. */
   private restoration: StateRestoration | undefined;
-  /** Reported only after the whole file is read, because only the checksum tells corruption from an unknown format. */
+  /**
+   * The first decoding error. It is reported only after the whole file is read, because only the checksum can
+   * distinguish corruption from an unknown format.
+   */
   private refusal: DecodeError | undefined;
 
   constructor(

@@ -30,7 +30,7 @@ export interface RestoredLedger extends KeptLedger {
   readonly genesis: LedgerGenesis;
   /** The number of its last entry. */
   readonly sequence: number;
-  /** The nodes of its last set. */
+  /** The node ids of its last validator set. */
   readonly validators: readonly string[];
 }
 
@@ -95,7 +95,7 @@ export class RestoredParts {
     this.close();
     const { clusterId } = genesis;
     this.store = this.directory && new SqliteLedger(ledgerPath(this.directory(), clusterId), clusterId, sha256);
-    // The key stays silent even if the log with its `silenced` record is lost (rule P5).
+    // Keeps the key from signing again, even if the log with its `silenced` record is lost (rule P5).
     this.store?.markSigned();
     this.copy = new LedgerCopy(genesis, this.store);
     this.ledgers.push(genesis);
@@ -135,8 +135,9 @@ export class RestoredParts {
   }
 
   /**
-   * The records of a replica that has executed all batches, so that it can pass them on to joining nodes. An export has
-   * no checkpoint. Its last certificate then takes that place, which only this replica accepts.
+   * Builds the log records of a replica that has executed all batches, so that the restored node can pass the batches
+   * on to joining nodes. An export has no stable checkpoint. The last batch's certificate then stands in for one,
+   * although only this replica accepts it as such.
    */
   private records(sets: readonly ValidatorSet[]): LedgerRecord[] {
     const last = this.tail.at(-1)?.executed;
@@ -159,7 +160,7 @@ export class RestoredParts {
     const number = reader.varint();
     const content = reader.blob();
     reader.finish();
-    // The name becomes a path.
+    // The node name becomes a folder name, so it must not be able to escape the directory.
     demand(/^[^/\0]{1,255}$/.test(node) && !/^\.\.?$/.test(node), "an audit log has an invalid node name");
     demand(this.audited.add(node).size <= nodeLimits.maxBackupAuditLogs, "there are too many audit logs");
     if (this.directory === undefined) return;

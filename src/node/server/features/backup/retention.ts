@@ -1,6 +1,7 @@
 /**
- * The files of a nightly job. A backup that must leave the site first waits in the folder `outbox`, where a later run
- * replaces it. So a copy that keeps failing neither fills the disk nor displaces the earlier backups.
+ * Names, stages and prunes the files of a scheduled backup job. A backup that is to be copied off site first waits in
+ * the folder `outbox`, where the next run replaces it. An upload that keeps failing therefore neither fills the disk
+ * nor pushes the earlier backups out of retention.
  */
 import { existsSync, mkdirSync, readdirSync, renameSync, rmSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
@@ -42,7 +43,12 @@ export function clearOutbox(kept: string): void {
   }
 }
 
-/** Moves a backup from the outbox into the directory, unless an earlier attempt has. @returns its new path @throws {StartError} */
+/**
+ * Moves a backup from the outbox into the directory, unless an earlier attempt has.
+ *
+ * @returns its new path
+ * @throws {StartError}
+ */
 export function takeFromOutbox(directory: string, head: BackupHead): string {
   for (const name of [true, false].map((isEncrypted) => backupName(head, isEncrypted))) {
     const [staged, file] = [join(directory, OUTBOX, name), join(directory, name)];
@@ -54,15 +60,17 @@ export function takeFromOutbox(directory: string, head: BackupHead): string {
 
 function moveDurably(source: string, file: string): string {
   renameSync(source, file);
-  // Otherwise a power failure could undo the rename but not the deletions, and the next run would replace this backup.
+  // Otherwise a power failure could undo the rename but keep the deletion of older backups, and the next run would
+  // overwrite this one.
   syncDirectory(dirname(file));
   return file;
 }
 
 /**
- * Deletes the oldest backups beside one that {@link nameBackup} has named, and returns their paths.
+ * Deletes the oldest backups in the directory of `file`, which {@link nameBackup} has named, and returns their paths.
  *
- * It deletes none of another cluster. Otherwise a cluster that came back empty would replace the backups of the lost one.
+ * Backups of other clusters are never deleted. Otherwise the backups of a cluster that was recreated empty would push
+ * out those of the lost one.
  *
  * @param keep how many remain. `file` is always among them, even if a wrong clock makes it look old.
  */

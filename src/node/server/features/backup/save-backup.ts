@@ -44,7 +44,7 @@ export interface SavedBackup {
   readonly snapshot: Snapshot;
   /** The file size. */
   readonly bytes: number;
-  /** What the backup lacks. Some of that only the node can say, during a download. */
+  /** What the backup lacks. Some warnings come from the node's response headers, so only a download has them. */
   readonly warnings: readonly string[];
 }
 
@@ -84,7 +84,10 @@ export function copyBackup(
   return writeVerified(target, (write) => passThrough(chunks, write, progress, target.encoder), progress);
 }
 
-/** `fill` verifies the backup. The file is read back by checksum, because only a public key may be at hand. */
+/**
+ * Writes a backup to a partial file, checks it, and renames it. `fill` verifies the backup as it writes. The file is
+ * then read back and compared only by checksum, because it may be encrypted to a key that is not available here.
+ */
 async function writeVerified(
   target: Pick<SaveOptions, "file" | "replaces">,
   fill: (write: Write) => Promise<SavedBackup>,
@@ -124,8 +127,8 @@ function requireNew({ file, replaces }: Pick<SaveOptions, "file" | "replaces">):
 }
 
 /**
- * Downloads a backup no faster than `write` takes it. Each chunk is checked first, so the output of a damaged download
- * lacks its end.
+ * Downloads a backup no faster than `write` takes it. Each chunk is verified before it is written, so a damaged
+ * download yields truncated output, which cannot pass for a complete backup.
  *
  * @throws {NoBackupError} if the node delivers no backup
  * @throws {BackupError} if the download is damaged
@@ -180,7 +183,12 @@ function warningsOf(headers: IncomingHttpHeaders): string[] {
   ];
 }
 
-/** Verifies that a stored backup is intact and whole. @throws {BackupError} @throws {StartError} if the file cannot be read */
+/**
+ * Verifies that a stored backup is intact and whole.
+ *
+ * @throws {BackupError}
+ * @throws {StartError} if the file cannot be read
+ */
 export async function verifyStored(
   source: string | AsyncIterable<Uint8Array>,
   progress: Progress,
@@ -198,7 +206,7 @@ export async function verifyStored(
 }
 
 interface Reading {
-  /** @returns the bytes so far, and an estimate of all */
+  /** @returns the bytes read so far, and an estimate of the total */
   take(chunk: Uint8Array): [bytes: number, total: number];
   finish(): SavedBackup;
 }
@@ -232,7 +240,10 @@ function startReading(): Reading {
   };
 }
 
-/** The genesis of a later release must not keep this command from saving the backup. */
+/**
+ * Returns nothing for a genesis that cannot be parsed. One from a later release must not keep the backup from being
+ * saved.
+ */
 function readableGenesis(bytes: Uint8Array): LedgerGenesis[] {
   return unlessMalformed(() => [readEmbeddedGenesis(bytes)]) ?? [];
 }

@@ -50,11 +50,11 @@ export interface SurvivingGroup {
   readonly stateBytes: number;
 }
 
-/** One node's data for all groups. The base fields describe the control group. */
+/** One node's data for all groups. The fields of `SurvivingGroup` describe the control group. */
 export interface Survivor extends SurvivingGroup {
   readonly identity: DirectoryIdentity;
   readonly machine: ControlMachine;
-  /** Groups 1, 2, … A shard that this node never replicated is empty. */
+  /** The shards in group order, starting with group 1. A shard that this node never replicated is empty. */
   readonly shards: readonly SurvivingGroup[];
   readonly ledger: SurvivingLedger | undefined;
 }
@@ -131,7 +131,7 @@ export function readMembership(path: string): Configuration | undefined {
     const isInLog = inLog !== undefined && inLog.index > (inSnapshot?.index ?? 0);
     return isInLog ? inLog.configuration : inSnapshot?.configuration;
   } catch {
-    // The real start reports the damage and repairs what it can.
+    // When the node starts, it reports the damage and repairs what it can.
     return undefined;
   } finally {
     for (const reads of [snapshots, segments, votes]) reads.close();

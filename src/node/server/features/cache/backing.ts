@@ -53,7 +53,8 @@ async function saveTo(store: CacheStore, key: string, version: string, { value, 
   try {
     const end = await store.save?.(key, value, version, ttlMs);
     if (end === undefined) return "unsaved";
-    // The store has seen a later version, so this node is no longer the owner and must drop its copy.
+    // `superseded` means that the store has seen a later version, so this node is no longer the owner. `unsure` makes
+    // it drop its copy.
     return end === "saved" ? "saved" : "unsure";
   } catch (error) {
     const isDefinite = error instanceof CacheError && error.code === "store_unavailable";

@@ -21,11 +21,11 @@ export interface CacheApiDependencies {
   readonly clock?: NodeClock;
   /** The backend caches a read-only origin, so it never holds a placeholder. */
   readonly isReadOnly?: boolean;
-  /** Whether all nodes support fills. Defaults to true. */
+  /** Whether all nodes support fills (see `Fills`). Defaults to true. */
   readonly mayFill?: () => boolean;
   /** Whether all nodes accept a `fill_id`, so that a reply may offer one. Defaults to true. */
   readonly namesFills?: () => boolean;
-  /** Tells clients which nodes are homes. */
+  /** The hash ring, from which clients learn the home node of each key. */
   readonly ring?: () => CacheRing;
 }
 
@@ -55,7 +55,8 @@ export class CacheApi {
     }: CacheApiDependencies = {},
   ) {
     this.filter = new PlaceholderFilter(backend);
-    // The filter reads before it deletes, which would send a request to the origin.
+    // Bypass the filter for an origin. The filter reads a key before it deletes it, which would send a request to the
+    // origin.
     this.backend = isReadOnly ? backend : this.filter;
     this.fills = new Fills(this.filter, mayFill, clock);
     this.namesFills = namesFills;
@@ -79,7 +80,7 @@ export class CacheApi {
     return this.filter.peekUncounted(key);
   }
 
-  /** The backend's figures, without the reads that no application made. */
+  /** The backend's statistics, without internal reads. */
   statistics(): CacheStatistics {
     return this.filter.statistics();
   }

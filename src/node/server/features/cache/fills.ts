@@ -11,10 +11,15 @@ import type { NodeClock } from "../../../io/clocks.ts";
 import { kindOfKey } from "../../../../core/kernel/namespace-keys.ts";
 import { contended, isMismatch, MAX_ATTEMPTS, placeholder, type PlaceholderFilter, tokenIn } from "./placeholders.ts";
 
-/** The bounds of the interval at which a node checks a placeholder. A check is local while the line is unchanged. */
+/**
+ * The bounds of the interval at which a node polls a placeholder. Polling is cheap, because it is a local hit until the
+ * key changes.
+ */
 const MIN_POLL_MS = 2;
 const MAX_POLL_MS = 50;
-/** A fill's id is this much of its token. The rest is still too long to guess. */
+/**
+ * A fill's public id is this many leading characters of its token. The rest of the token is still too long to guess.
+ */
 const ID_LENGTH = 8;
 
 export interface FillRequest {
@@ -155,7 +160,10 @@ export class Fills {
   }
 }
 
-/** A request with a `fillId` continues a read that has counted already. A namespace, too, reads before it fills. */
+/**
+ * Whether the request should count as a read in the statistics. A request with a `fillId` continues a read that has
+ * already been counted, and for a namespace's key the client reads before it fills.
+ */
 export function isNewRead(key: string, fillId: string | undefined): boolean {
   return fillId === undefined && kindOfKey(key) === "plain";
 }

@@ -14,7 +14,10 @@ import {
 } from "../../../engine/cache/cache-backend.ts";
 import { ReadCounts } from "./read-counts.ts";
 
-/** A header cannot contain a line feed, so no client's value has this type. */
+/**
+ * The content type that marks a placeholder. No client's value can have it, because a header cannot contain a line
+ * feed.
+ */
 const PLACEHOLDER_TYPE = "\nfill";
 /** Attempts of one compare-and-set. Every failed attempt means that another change of the key succeeded. */
 export const MAX_ATTEMPTS = 64;
@@ -123,8 +126,8 @@ export class PlaceholderFilter implements CacheBackend {
       );
       return existed && wanted !== "none";
     }
-    // Queue both at once, so that the delete keeps its timeout and its place among this node's changes. The read only
-    // decides the reported status.
+    // Issue the read and the delete together, so that the read neither extends the delete's timeout nor lets later
+    // changes overtake it. The read only decides the reported status.
     const [before, existed] = await Promise.all([
       this.inspect(key).catch(() => undefined),
       this.inner.remove(key, options),

@@ -14,7 +14,10 @@ export class ReadCounts {
   private hits = 0;
   private misses = 0;
   private reportedHits = 0;
-  /** The hits of the entries that were read lately. When `recent` is full, it replaces `older`. */
+  /**
+   * The hit counts of recently read entries, in two generations to bound memory. When `recent` is full, it replaces
+   * `older`.
+   */
   private recent = new Map<string, number>();
   private older = new Map<string, number>();
 
@@ -45,7 +48,7 @@ export class ReadCounts {
   removedVersion(key: string): void {
     if (kindOfKey(key) !== "entry") return;
     const hits = this.hitsOf(key);
-    // A near cache may have read the entry without asking this node.
+    // No read is recorded, so a near cache may have served it without contacting this node. Count the miss anyway.
     if (hits === undefined) this.misses++;
     else if (hits > 0) {
       this.hitWasMiss();
@@ -53,15 +56,22 @@ export class ReadCounts {
     }
   }
 
-  /** Records the write of an entry that {@link hasHit}. A new mark shows that an invalidation lies in between. */
+  /**
+   * Records the write of an entry that {@link hasHit}. If the entry's mark has changed, it was invalidated in between,
+   * so the hit was really a miss.
+   */
   replaced(key: string, old: CachedValue | undefined, { body }: CachedValue): void {
-    // An entry begins with its mark: the members `generation` and `since`.
+    // An entry's JSON begins with its mark, the two members `generation` and `since`, so the mark ends at the second
+    // comma.
     const markLength = body.indexOf(COMMA, body.indexOf(COMMA) + 1);
     if (old?.body.subarray(0, markLength + 1).some((byte, at) => byte !== body[at]) === true) this.hitWasMiss();
     this.setHits(key, 0);
   }
 
-  /** Prometheus takes a falling counter for a restart, so a hit that was already reported cancels a later one. */
+  /**
+   * Applies the corrections. The hit count never falls, because Prometheus would treat that as a restart. If a hit was
+   * already reported, its correction is deducted from later hits.
+   */
   corrected(counted: CacheStatistics): CacheStatistics {
     this.reportedHits = Math.max(this.reportedHits, counted.hits + this.hits);
     return { ...counted, hits: this.reportedHits, misses: counted.misses + this.misses };

@@ -37,7 +37,8 @@ export class RedisCacheStore implements CacheStore {
   ) {}
 
   async load(key: string, fence: string): Promise<StoredValue | undefined> {
-    // Setting a fence is idempotent, so a load counts as a read when its reply is lost. But replicas must keep it.
+    // A load writes a fence. That is idempotent, so the call can be treated as a read when its reply is lost. But if
+    // Redis has replicas, they must confirm the fence, or a failover could lose it.
     const effect = this.router.replicas === undefined ? "read" : "kept";
     const found = (await this.run("load", key, [fence], effect)) as readonly [Buffer, Buffer, Buffer, number] | [];
     if (found.length === 0) return undefined;
@@ -62,7 +63,8 @@ export class RedisCacheStore implements CacheStore {
     const send = (): Promise<unknown> =>
       this.run("save", key, [version, startMs + this.aheadMs + TRAVEL_MS, ...inputs], "kept");
     let reply = (await send()) as number;
-    // A write that was quick and yet too late shows that Redis's clock is ahead.
+    // A reply above 1 is Redis's time, and means that the write missed its deadline. If the call was quick, Redis's
+    // clock must be ahead, so adjust the deadline and retry.
     if (reply > 1 && this.wallMs() - startMs < TRAVEL_MS / 2) {
       this.aheadMs = Math.max(this.aheadMs, reply - this.wallMs());
       reply = (await send()) as number;

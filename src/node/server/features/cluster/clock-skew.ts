@@ -13,8 +13,8 @@ const STALE_MS = 60_000;
 const WARN_MS = 1_000;
 
 /**
- * How far this node's clock is ahead of the median of the others'. Of two middle values it takes the closer one, so that
- * one wrong clock among three does not show on the two right ones.
+ * How far this node's clock is ahead of the median of the others'. Of two middle values it takes the one closer to
+ * zero, so that one wrong clock among three does not make the two correct nodes report skew.
  *
  * @param aheadMs how far this node's clock is ahead of each peer's
  */
@@ -39,7 +39,7 @@ export class ClockSkew implements Subsystem {
     },
   };
   private readonly samples = new Map<ReplicaId, { readonly aheadMs: number; readonly atMs: number }>();
-  /** The id of the last request is its time on the monotonic clock. */
+  /** When the last query was sent, on the monotonic clock. This also serves as the query's id. */
   private queriedAtMs = 0;
   private hasWarned = false;
 

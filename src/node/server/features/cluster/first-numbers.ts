@@ -3,10 +3,10 @@ import type { Logger } from "../../../../core/kernel/logger.ts";
 const CHECK_MS = 1_000;
 
 /**
- * Warns once if the cluster's numbers are large although this node has `--numbers-from 1`. A node learns that only by
- * applying its log, so it cannot say so at startup.
+ * Warns once if the cluster's fencing tokens start high although this node has `--numbers-from 1`. A node learns that
+ * only by applying its log, so it cannot warn at startup.
  *
- * @returns a function that stops it
+ * @returns a function that stops the check
  */
 export function warnOfLargeNumbers(control: { readonly generation: number }, log: Logger): () => void {
   const timer = setInterval(() => {

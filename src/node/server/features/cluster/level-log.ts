@@ -5,10 +5,10 @@ import { FIRST_FEATURE_LEVEL } from "../../../../core/kernel/feature-level.ts";
 const CHECK_MS = 250;
 
 /**
- * Logs how the cluster's feature level relates to this node's hold, whenever the level changes. A node learns the level
- * only by applying its log, so it cannot refuse a late hold at startup.
+ * Logs how the cluster's feature level relates to this node's `--hold-level`, whenever the level changes. A node learns
+ * the level only by applying its log, so at startup it cannot refuse a hold that the cluster has already passed.
  *
- * @returns a function that stops it
+ * @returns a function that stops the logging
  */
 export function logLevelHold({ policy, own }: FeatureLevels, log: Logger): () => void {
   if (policy?.hold === undefined) return () => {};

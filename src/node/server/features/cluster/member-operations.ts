@@ -68,7 +68,10 @@ export function memberOperations(
   shardOperations(register, group);
 }
 
-/** A joining node of 0.1.0, which sends no `User-Agent`, or of 0.2.0 would sign with the closed ledger's keys (rule P5). */
+/**
+ * Refuses to let a node of release 0.1.0 or 0.2.0 join a restored cluster, because it would sign with the closed
+ * ledger's keys (rule P5). Release 0.1.0 is recognized by sending no `User-Agent`.
+ */
 function refuseEarlierRelease(request: Request | undefined): void {
   if (!/^(mufakat\/0\.2\.|$)/.test(request?.headers.get("user-agent") ?? "")) return;
   throw new ApiError("bad_request", {

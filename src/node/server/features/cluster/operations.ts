@@ -159,7 +159,7 @@ function fullView({ clientPort, tls }: NodeStatus) {
   };
 }
 
-/** Its callers ignore unknown fields, so any release may add some. */
+/** The details for `detail=all`. Clients that request them ignore unknown fields, so any release may add some. */
 function allView(status: NodeStatus, lastBackupAtMs: number) {
   const { clientPort, tls, security, featureLevel, supportedLevel = featureLevel, holdLevel = null } = status;
   const { peerTls, clientTls, tokens } = security ?? NO_SECURITY;

@@ -1,17 +1,23 @@
 /**
- * Decides whether another node serves more than this one, which makes this one unready (rule R11). Every node reports its
- * *unserved* services. A failure that all nodes share is in every list, and so leaves all of them ready.
+ * Decides whether another node serves more than this one, which makes this one unready (rule R11). Every node reports
+ * its *unserved* services. A failure that all nodes share is in every list, and so leaves all of them ready.
  *
  * With several cut links, each node may lack something that another serves. The lists therefore have a total order, and
  * the nodes with the best one stay ready. Otherwise a load balancer would be left with no node at all.
  */
 
-/** The only entry of a node that is unready by itself, as while it starts or knows no leader. */
+/**
+ * The sole entry in the list of a node that is unready regardless of its peers, for example while it starts or knows no
+ * leader.
+ */
 export const EVERYTHING = "everything";
 export const LOCKS = "locks";
 export const CACHE = "the cache";
 
-/** Whether a node with the first list is to be preferred. Equal lists are in the same order. */
+/**
+ * Whether a node that lacks `unserved` ranks strictly better than one that lacks `than`. Equal sets of services must be
+ * listed in the same order.
+ */
 export function servesMore(unserved: readonly string[], than: readonly string[]): boolean {
   for (const service of [EVERYTHING, LOCKS, CACHE]) {
     if (unserved.includes(service) !== than.includes(service)) return than.includes(service);

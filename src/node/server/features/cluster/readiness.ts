@@ -5,11 +5,19 @@ import type { AnyGroup } from "../../../engine/consensus/group-host.ts";
 import type { NodeContext, Subsystem } from "../../plumbing/subsystem/subsystem.ts";
 import { CACHE, EVERYTHING, LOCKS, servesMore } from "./readiness-rule.ts";
 
-/** Nodes learn of a failure, and of the new leader, at different times. A shorter difference between them is ignored. */
+/**
+ * How long another node must serve more before this one turns unready. Nodes learn of a failure, and of the new leader,
+ * at different times, so a brief difference is normal.
+ */
 const GRACE_MS = 3_000;
-/** A leader reports at least once a second. */
+/**
+ * A group counts as leaderless after this long without a report from its leader, which reports at least once a second.
+ */
 const LEADERLESS_MS = 1_500;
-/** The cache greets every peer four times a second. The report of a peer that is silent for longer may be outdated. */
+/**
+ * A peer that has been silent for this long is ignored, because its report may be outdated. A live peer is heard more
+ * often, since the cache sends to every peer four times a second.
+ */
 export const SILENT_PEER_MS = 1_000;
 
 export class Readiness implements Subsystem {
@@ -43,7 +51,8 @@ export class Readiness implements Subsystem {
       .filter((host) => !this.serves(host, nowMs))
       .map(({ group }) => (group === CONTROL_GROUP ? LOCKS : `shard ${group}`));
     if (!this.cache.hasLease) unserved.push(CACHE);
-    // The cache's Redis does not count. A key's home writes to it, whichever node gets the request.
+    // The cache's Redis is ignored: each key's home node writes to it, so sending clients to another node would not
+    // help.
     const reports = redisHealth.map((health) => health.report());
     if (reports.some(({ keeps, isUp }) => keeps === "queues" && !isUp)) unserved.push("the queues in Redis");
     return unserved;

@@ -1,6 +1,7 @@
 /**
- * Passes a request on to the member that its `Mufakat-Relay-To` header names, for an operator who reaches only this node.
- * That member checks the client's token itself. It does not get the header, so a request cannot circle.
+ * Relays a request to the member that its `Mufakat-Relay-To` header names, for an operator who can reach only this
+ * node. That member checks the client's token itself. The header is not passed on, so a request cannot be relayed in a
+ * loop.
  */
 import { Agent } from "node:https";
 import { ApiError, type ErrorBody, throwIfRefused } from "../../../../api/errors.ts";
@@ -14,7 +15,7 @@ import { type DialMember, httpRequest, RELAY_HEADER } from "../../plumbing/outgo
 import type { ControlGroup } from "../../plumbing/groups/control-group.ts";
 import { callMember, type MemberError } from "../../plumbing/groups/member-requests.ts";
 
-/** The operations of the commands whose result depends on the node that is asked. */
+/** The operations that may be relayed: those used by CLI commands whose result depends on which node answers. */
 const RELAYED: ReadonlySet<string> = new Set([
   "cluster.status",
   "cache.statistics",
@@ -28,7 +29,10 @@ const RELAYED: ReadonlySet<string> = new Set([
   "ledger.evidence",
 ]);
 
-/** @param linkedIp where a host name is connected as a peer, which is known seconds before DNS has a new pod's address */
+/**
+ * @param linkedIp the IP address of the peer connection to a host name. It is known seconds before DNS has a new pod's
+ * address
+ */
 export function withRelay(
   run: Run,
   group: Pick<ControlGroup, "status">,
@@ -61,7 +65,8 @@ export function withRelay(
       const options = { timeoutMs, ip, token: context.requester?.token, body: content };
       const { status, body, text } = await callMember(dial, { nodeId, url: `http://${address}` }, (url, ca) => {
         const hasTls = url.startsWith("https:");
-        // During a move to TLS, `dial` falls back to the plain port. The client did not agree to that for its token.
+        // While a cluster migrates to TLS, `dial` falls back to the plain port. A token that arrived over TLS must not
+        // be sent on in clear text.
         if (!hasTls && request.url.startsWith("https:")) throw withoutTls(nodeId);
         return httpRequest(method, url + path, { ...options, ca, ...(method === "GET" && hasTls && { agent }) });
       }).catch((error: unknown) => {
@@ -69,7 +74,8 @@ export function withRelay(
         throw cause instanceof ApiError ? cause : new ApiError(failure, { message: messageOf(error) });
       });
       if (status === 200 && body !== undefined) {
-        // Printing the parsed reply could change the text of a ledger entry.
+        // Pass payloads on verbatim, because serializing the parsed reply again could change the text of a ledger
+        // entry.
         const headers = { "Content-Type": "application/json", "Cache-Control": "no-store" };
         return operation.returnsPayload === true ? new Response(text, { headers }) : body;
       }

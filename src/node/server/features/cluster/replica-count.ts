@@ -25,7 +25,7 @@ export function openReplicaCount(context: NodeContext, areQueuesInRedis: boolean
     await level.pass();
     await group.readBarrier();
     const isSame = group.status().replicaCount === count;
-    // The entry is written even then, so that no node's flag changes the count later.
+    // The log entry is written even if the count is unchanged, so that no node's `--queue-replicas` overrides it later.
     if (!isSame) refuseUnready(context, count);
     await changeMembers(group, { type: "replicas", count, isDefault });
     await group.readBarrier();
@@ -46,7 +46,12 @@ export function openReplicaCount(context: NodeContext, areQueuesInRedis: boolean
   };
 }
 
-/** Only a node that would get more shards needs room, so a full cluster can still lower its count. @throws {ApiError} */
+/**
+ * Refuses a change of the replica count while a node is down, or lacks room for the shards that it would gain. Nodes
+ * that gain none need no room, so a full cluster can still lower its count.
+ *
+ * @throws {ApiError}
+ */
 function refuseUnready({ engine, group }: NodeContext, count: ReplicaCount): void {
   const { members, groups } = group.status();
   const down = members.filter(({ connected }) => !connected).map(({ nodeId }) => nodeId);
@@ -72,8 +77,9 @@ function refused(reason: string, message: string, nodes: readonly string[]): Api
 }
 
 /**
- * A number in `--queue-replicas` counts only when the cluster is created, because the cluster's id contains it. `all` goes
- * through the log instead, unless an operator has set a count. A flag that has no effect causes a warning.
+ * Applies `--queue-replicas` to a running cluster. A number takes effect only when the cluster is created, because the
+ * cluster's id is derived from it. `all` is submitted through the log instead, unless an operator has set a count. A
+ * flag that has no effect causes a warning.
  */
 class FlagFollower {
   private isAsking = false;

@@ -18,7 +18,10 @@ interface Wait {
   readonly resolve: () => void;
 }
 
-/** Delays a stop that would cost a majority (`--stop-wait`). Every node has one, because it also answers the peers. */
+/**
+ * Delays this node's shutdown while stopping would lose quorum (`--stop-wait`). It runs on every node, even without the
+ * flag, because it also answers the peers that are about to stop.
+ */
 export class StopWait implements Subsystem {
   readonly tickMs = 1_000;
   readonly tick = (): void => this.watch.refresh();

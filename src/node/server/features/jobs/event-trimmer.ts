@@ -9,13 +9,13 @@ import type { QueueSubsystem } from "../queues/open.ts";
 
 type Shard = QueueSubsystem["shards"][number];
 
-/** An event survives at least one such interval, in which a running listener reads it. */
+/** The interval between trims. An event survives at least one interval, so that a running listener can read it. */
 export const TRIM_EVERY_MS = 1_000;
 const WARN_EVERY_MS = 60_000;
 
 /**
  * Drops the oldest job events of the shards that this node leads, while a disk is short of space (rule D12). An event
- * holds a copy of its job's result, so the events can keep a disk full that has no job left.
+ * holds a copy of its job's result, so events alone could keep the disk full after all jobs are removed.
  */
 export class EventTrimmer {
   /** The number of each job queue's newest event at the last tick. */

@@ -9,7 +9,7 @@ import type { JobShards } from "./job-shards.ts";
 
 export type JobQueueFigures = OperationOutput<typeof listJobQueues>["queues"][number];
 
-/** A listing asks for the workers of this many queues at once, so that it leaves room for other requests. */
+/** A listing queries the workers of at most this many queues at once, so that it leaves room for other requests. */
 const QUEUES_AT_ONCE = 50;
 
 export async function listFigures(
@@ -51,7 +51,10 @@ export function figuresOfOverview({ summary, added, retried, isFull, workers }: 
   };
 }
 
-/** An active job counts too: if its worker has died, only another worker can take it over. */
+/**
+ * Whether the queue has work for a worker. An active job counts too: if its worker has died, only another worker can
+ * take it over.
+ */
 export function needsWorker({ paused, waiting, active, oldest_waiting_ms: oldestMs }: JobQueueFigures): boolean {
   return !paused && (waiting > 0 || active > 0 || oldestMs > 0);
 }

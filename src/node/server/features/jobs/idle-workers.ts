@@ -8,7 +8,10 @@ import { GroupError } from "../../plumbing/groups/control-group.ts";
 
 /** If a woken worker has not claimed its job after this time, the next worker is woken. */
 const HANDOVER_MS = 100;
-/** While a job is delayed, workers report their time this often, because a clock can jump, as a test's does. */
+/**
+ * While a job is delayed, waits end after this long, so that each worker sends its current time again. The worker's
+ * clock decides which jobs are due, and it can jump, for example in a test.
+ */
 const CLOCK_REPORT_MS = 2_000;
 
 /** A job queue, as this node sees it. */
@@ -45,9 +48,13 @@ export class IdleWorkers {
   constructor(private readonly clock: NodeClock) {}
 
   /**
-   * @param seen what the queue has just answered for this worker
+   * Waits until the worker should try to claim a job.
+   *
+   * @param seen the queue's latest answer for this worker
    * @returns how many jobs were waiting when the worker was woken, or 0 if it should not claim
-   * @throws {ApiError} `limit` @throws {GroupError} `aborted` @throws {QueueError}
+   * @throws {ApiError} `limit`
+   * @throws {GroupError} `aborted`
+   * @throws {QueueError}
    */
   async wait(
     queue: string,
@@ -96,10 +103,10 @@ export class IdleWorkers {
   }
 
   /**
-   * Watches the queue for the whole line, so a change costs one look however many workers wait.
+   * Watches the queue on behalf of all its waiting workers, so a change costs one query however many wait.
    *
-   * Each new job wakes one worker. An older job has woken one already, or a limit holds it back. So the older jobs
-   * together wake one worker, whose claim is the next change.
+   * Each new job wakes one worker. An older job has either woken one already or is held back by a limit, so all older
+   * jobs together wake just one more. That worker's claim changes the queue, which starts the next round.
    */
   private async serve(line: Line, source: WorkSource, seen: AnswerOf<"work" | "backlog">): Promise<void> {
     const { workers, emptied } = line;

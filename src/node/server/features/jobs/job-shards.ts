@@ -12,14 +12,19 @@ import { hasLevel, queryShard, reachLevel, submit } from "../queues/embedded/sha
 import type { HostedShard } from "../queues/embedded/shard-machines.ts";
 import { IdleWorkers, type WorkSource } from "./idle-workers.ts";
 
-/** A node without a replica applies no entry that could wake a wait, so it asks the leader this often. */
+/**
+ * A node without a replica of the shard applies no entries that could wake a wait, so it polls the leader this often.
+ */
 const POLL_MS = 100;
-/** Nothing wakes a wait if its replica installs a snapshot or leaves the shard, so it also looks this often. */
+/**
+ * Nothing wakes a wait if the local replica installs a snapshot or leaves the shard, so each wait also rechecks this
+ * often.
+ */
 const RECHECK_MS = 1_000;
 
 /** The job queues in the shards, as one node reaches them. A prefix decides the shard. */
 export class JobShards {
-  /** The node stops, so no request may wait any longer. */
+  /** Set when the node is stopping. No request may wait after that. */
   isClosed = false;
   /** The queues that requests wait for, by `PREFIX:QUEUE`. */
   private readonly watched = new Map<string, { revision: number; readonly listener: () => void }>();
@@ -74,7 +79,7 @@ export class JobShards {
 
   /** @throws {QueueError} @throws {ApiError} `feature_level` if a shard cannot keep jobs yet */
   async allHaveLevel(level: number): Promise<boolean> {
-    // A new shard rises to all its levels at once, so the first wait is for that.
+    // A new shard starts at a low level and soon jumps to its highest. Wait for that jump before checking `level`.
     const check = (shard: HostedShard): Promise<boolean> =>
       reachLevel(shard, capability.jobs).then(() => hasLevel(shard, level));
     return !(await Promise.all(this.shards.map(check))).includes(false);
@@ -92,18 +97,22 @@ export class JobShards {
     shard: HostedShard = this.shard(prefix),
   ): Promise<AnswerOf<Query["type"]>> {
     await reachLevel(shard, capability.jobs);
-    // A worker concludes from an answer to this query that it may claim shares.
+    // A worker takes any answer to this query as proof that the shard supports fair claims, so refuse it below that
+    // level.
     if (query.type === "backlog" && !(await hasLevel(shard, capability.fairClaims)))
       throw new ApiError("feature_level");
     return (await queryShard(shard, { type: "jobs", prefix, query }, "jobs")).answer as AnswerOf<Query["type"]>;
   }
 
-  /** Puts the query to every shard. */
+  /** Sends the query to every shard. */
   queryAll<Query extends JobQuery>(query: Query): Promise<AnswerOf<Query["type"]>[]> {
     return Promise.all(this.shards.map((shard) => this.query("", query, shard)));
   }
 
-  /** Asks until the answer is not empty. After the first read barrier, the entries that this node applies wake it. */
+  /**
+   * Repeats the query until the answer is not empty or the wait ends. Only the first query needs a read barrier. The
+   * later ones are triggered by the entries that this node applies.
+   */
   async wait(
     prefix: string,
     query: JobQuery & { readonly queue: string },

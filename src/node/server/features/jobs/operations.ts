@@ -24,7 +24,8 @@ export function jobOperations(register: Register, { shards, admit, wallMs }: Job
   register(executeJobs, async ({ prefix, commands, request_id }, context) => {
     const { overload } = context;
     if (overload !== undefined && !isReservedBatch({ commands })) throw new ApiError("limit", overload);
-    // A scheduler needs no admission, because an application sets it at startup, before its workers can free memory.
+    // Check for room only if the batch adds jobs. Setting a scheduler is exempt, because an application does that at
+    // startup, before its workers can free any memory.
     if (commands.some((each) => "jobs" in each || (each.type === "transfer" && !isDrop(each.step)))) admit();
     try {
       const results = await shards().execute({ prefix, commands }, changeOptions(request_id, context));
@@ -70,8 +71,8 @@ export function jobOperations(register: Register, { shards, admit, wallMs }: Job
 }
 
 /**
- * Refuses a command or query of a later level as a node of 0.3.0 does. The client would repeat a `feature_level`
- * until its timeout, instead of falling back at once.
+ * Turns `feature_level` into `bad_request` for a command or query above `capability.jobs`, which is how a node of 0.3.0
+ * refuses it. The client would retry `feature_level` until its timeout, instead of falling back at once.
  */
 function toFinalRefusal(error: unknown, field: string, level: number): unknown {
   if (level <= capability.jobs || !(error instanceof ApiError) || error.code !== "feature_level") return error;

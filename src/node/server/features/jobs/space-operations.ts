@@ -9,7 +9,8 @@ import { QueueError } from "../queues/backend.ts";
 import { hasLevel, queryShard, type QueueShard, reachLevel, submit } from "../queues/embedded/shard-client.ts";
 
 /**
- * The bound of job queues, of which every shard has a copy, and the largest queues of all shards.
+ * Registers the handlers that read and change the size bound of job queues, of which every shard has a copy, and that
+ * list the largest queues of all shards.
  *
  * @param requireJobs throws if the cluster keeps no jobs
  */
@@ -18,7 +19,7 @@ export function spaceOperations(register: Register, shards: readonly QueueShard[
 
   register(changeJobBound, async ({ max_bytes: maxBytes }, { sender }) => {
     requireJobs();
-    // The reads refuse the change as a whole if a shard is down or below the level.
+    // Read from all shards first. If one is down or below the level, the request then fails before any shard changes.
     await Promise.all(shards.map((shard) => reachLevel(shard, capability.jobBounds)));
     await readBound(shards);
     const ends = await Promise.allSettled(shards.map((shard) => submit(shard, setJobBound, { maxBytes }, { sender })));

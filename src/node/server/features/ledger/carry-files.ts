@@ -12,7 +12,10 @@ export interface CarriedFiles {
   readonly failed: readonly string[];
 }
 
-/** Copies the files that exist, and replaces none. The CA goes along, so that renewals reach the files in use. */
+/**
+ * Copies the files that exist, and overwrites none. The CA is copied too, so that certificates can be renewed in the
+ * new directory, which is the one in use.
+ */
 export function carryFiles(from: string, to: string): CarriedFiles {
   const names = [...certifiedNodes(from).map(tlsFileName), ACCESS_FILE, SQS_KEY_FILE, CA_FILE, CA_KEY_FILE];
   const copied: string[] = [];

@@ -50,12 +50,16 @@ export class SubmitForwarder {
       .catch((error: MemberError) => Promise.reject(toForwardingError(error)))
       .finally(() => this.pending--);
     const reply = parseSubmitReply(nodeId, answer);
-    // The validator is not asked to leave the certificate out, because one before 0.7.0 would refuse that field.
+    // Remove the certificate here instead of passing the flag on, because a validator before 0.7.0 would reject the
+    // flag.
     return certificate === false ? { ...reply, certificate: undefined } : reply;
   }
 }
 
-/** Only a refused connection or certificate proves that the request was not sent. */
+/**
+ * Only a refused connection or a rejected TLS certificate proves that the request was not sent. After any other error
+ * the outcome is unknown.
+ */
 function toForwardingError({ message: what, cause }: MemberError): ApiError {
   const code = errorCode(cause) ?? "";
   const message = `This node cannot sign, and tried to pass the request on: ${what}`;

@@ -47,9 +47,9 @@ const SuccessorFile = FirstFile.extend({
   format: z.literal(SUCCESSOR_FORMAT),
   runs_in: z.string(),
   cut: z.strictObject({ sequence: Count, batch: Count, chain_hash: Key }),
-  /** The predecessor's operator signs `cluster_id`. */
+  /** The signature of `cluster_id` by the predecessor's operator. */
   signature: z.string().regex(/^[0-9a-f]{128}$/, { error: "must be 128 hexadecimal digits" }),
-  /** The whole earlier file. */
+  /** The predecessor's complete genesis file. */
   predecessor: z.looseObject({ cluster_id: Key }),
 });
 const GenesisFile = z.discriminatedUnion("format", [FirstFile, SuccessorFile]);
@@ -68,7 +68,7 @@ export interface LedgerGenesis extends Genesis {
   readonly file?: object;
 }
 
-/** Where a ledger ends: its last entry, its last batch and the root of its history. */
+/** Where a ledger ends: its last entry, its last batch and the Merkle root of its history. */
 export interface LedgerEnd {
   readonly sequence: number;
   readonly batch: number;

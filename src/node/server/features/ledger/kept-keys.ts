@@ -1,4 +1,6 @@
-/** Compares the files that `init --if-missing` has kept with what its flags ask for. */
+/**
+ * Warns where the existing key files, which `init --if-missing` leaves unchanged, differ from what its flags ask for.
+ */
 import type { X509Certificate } from "node:crypto";
 import { existsSync } from "node:fs";
 import { join } from "node:path";

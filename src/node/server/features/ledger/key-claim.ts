@@ -1,4 +1,7 @@
-/** Asks the cluster whether an earlier data directory has run with this node's key. Read-only keys have no mark (rule P5). */
+/**
+ * Finds out from the control group whether another data directory has already run with this node's key. This covers
+ * keys on a read-only mount, beside which no `.used` file can be written (rule P5).
+ */
 import { ApiError } from "../../../../api/errors.ts";
 import type { KeyClaim } from "../../../../core/control/key-claims.ts";
 import { capability, supports } from "../../../../core/kernel/feature-level.ts";
@@ -12,11 +15,11 @@ export interface ClaimDependencies {
 }
 
 export class OwnKeyClaim {
-  /** A linearizable read has shown that the cluster cannot record claims yet. */
+  /** Set once a linearizable read has shown that the cluster's feature level is too low to record claims. */
   private isUnrecorded = false;
   private isAsking = false;
 
-  /** @param mayFollowOthers whether this cluster can have had another directory with the key */
+  /** @param mayFollowOthers whether another data directory of this cluster may have used the key before */
   constructor(
     private readonly own: KeyClaim,
     private readonly mayFollowOthers: boolean,
@@ -34,7 +37,10 @@ export class OwnKeyClaim {
     return this.deps.control.keyClaims.find(({ key }) => key === this.own.key);
   }
 
-  /** A node that already signs makes its claim too, once the feature level allows that. */
+  /**
+   * Submits this node's claim until one is recorded. A node that already signs does so too, as soon as the feature
+   * level allows it.
+   */
   tick(): void {
     if (this.isAsking || this.first !== undefined) return;
     if (!supports(this.deps.control.featureLevel, capability.keyClaims) && this.isFirst !== undefined) return;
@@ -45,14 +51,14 @@ export class OwnKeyClaim {
   private async request(): Promise<void> {
     const { group, control, log } = this.deps;
     try {
-      // A node that has just joined still applies old entries, and so sees a level that is too low.
+      // A node that has just joined may still be applying old entries and see too low a level, so catch up first.
       if (!supports(control.featureLevel, capability.keyClaims)) await group.readBarrier();
       this.isUnrecorded = !supports(control.featureLevel, capability.keyClaims);
       if (this.isUnrecorded) return;
       await group.submit({ type: "claimLedgerKey", ...this.own });
       log.debug({}, "the cluster has recorded the use of this node's ledger key");
     } catch (error) {
-      // The cluster has no leader, or the node is stopping. The next tick asks again.
+      // The cluster has no leader, or the node is stopping. The next tick retries.
       if (!(error instanceof GroupError || error instanceof ApiError)) throw error;
     }
   }

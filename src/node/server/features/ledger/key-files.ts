@@ -1,6 +1,7 @@
 /**
- * A node's key files during a change of validators. A new key is durable before the ledger hears of it, and an old one
- * is set aside before its file is replaced, so a command can be killed at any point and run again.
+ * Manages a node's key files during a change of validators. A new key is durable before it is submitted to the ledger,
+ * and the old key is copied aside before its file is replaced. The command can therefore be killed at any point and run
+ * again.
  */
 import { closeSync, existsSync, fsyncSync, openSync, renameSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -31,7 +32,7 @@ export class KeyFiles {
     return this.read(this.path)?.keys.publicKey.toHex();
   }
 
-  /** The public key that an earlier run has made. */
+  /** The public key that an interrupted run generated but did not install. */
   get pending(): string | undefined {
     return this.read(this.pendingPath)?.keys.publicKey.toHex();
   }
@@ -57,7 +58,7 @@ export class KeyFiles {
     return keys.publicKey.toHex();
   }
 
-  /** Makes the pending key the node's. @returns the file with its former key */
+  /** Makes the pending key the node's key. @returns the path of the copy of its former key */
   install(): string | undefined {
     const retired = this.copyAside(this.path);
     const text = this.read(this.pendingPath);
@@ -65,14 +66,14 @@ export class KeyFiles {
     this.writing(() => {
       const target = replaceableFile(this.path);
       if (target === this.path) return renameSync(this.pendingPath, target);
-      // A link may lead to another file system.
+      // The node's file is a symbolic link, whose target may be on another file system, where a rename would fail.
       writeFileDurably(target, secretsText(text.node, text.clusterId, text.keys));
       rmSync(this.pendingPath);
     });
     return retired;
   }
 
-  /** Moves a key that no longer counts out of the way. @returns its new file */
+  /** Moves a key that is no longer valid out of the way. @returns its new path */
   retire(path = this.path): string | undefined {
     const retired = this.copyAside(path);
     if (retired !== undefined) this.writing(() => rmSync(path));

@@ -1,6 +1,7 @@
 /**
- * Two small files beside the ledger's keys say whether a key may have signed (rule P5). They matter only to a node whose
- * data directory has no ledger yet. The key files themselves stay as earlier releases read them.
+ * Two small files beside the ledger's keys say whether a key may have signed (rule P5). They matter only to a node
+ * whose data directory has no ledger yet. They are separate files so that earlier releases can still read the key
+ * files.
  */
 import { errorCode } from "../../../../core/kernel/thrown.ts";
 import { readFileIfThere, writeFileDurably } from "../../../io/disk/durable-file.ts";
@@ -39,7 +40,7 @@ export function markUsed(secretsPath: string, key: Uint8Array): string | undefin
   }
 }
 
-/** A file that cannot be read has no words. */
+/** Returns the file's whitespace-separated words. An unreadable file is treated as empty. */
 function readWords(path: string): string[] {
   try {
     return (readFileIfThere(path) ?? "").trim().split(/\s+/);

@@ -34,7 +34,10 @@ export function encodeLoggedBatch(batch: LoggedBatch): Uint8Array {
   return writer.written();
 }
 
-/** @param bytes never overwritten, because the batch keeps views of them @throws {DecodeError} */
+/**
+ * @param bytes must not be overwritten later, because the batch keeps views of them
+ * @throws {DecodeError}
+ */
 export function decodeLoggedBatch(bytes: Uint8Array): LoggedBatch {
   const reader = new ByteReader(bytes);
   const content = reader.blob();
@@ -74,7 +77,7 @@ export class LedgerCopy {
     return this.verifier.sets;
   }
 
-  /** Reads the next batch from its JSON form, which names the validators of its time. */
+  /** Parses the next batch from its JSON form, whose node names refer to the validator set that ordered the batch. */
   read(text: z.output<typeof BatchText>): LoggedBatch {
     return new LedgerTexts(this.genesis.nodes, this.sets).readBatch(text, sha256);
   }

@@ -42,7 +42,10 @@ export function databaseFiles(directory: string): string[] {
   return readdirSync(directory).filter((name) => /^ledger\.db(\.[0-9a-f]{64})?(-wal)?$/.test(name));
 }
 
-/** The database must be closed. Its log goes first, because a new database would otherwise take it for its own. */
+/**
+ * Deletes a closed database. Its write-ahead log goes first: if a crash left that behind, SQLite would apply it to a
+ * new database of the same name.
+ */
 export function removeDatabase(path: string): void {
   for (const suffix of ["-wal", "-shm", ""]) rmSync(path + suffix, { force: true });
 }

@@ -140,7 +140,10 @@ export class LedgerService {
     }
   }
 
-  /** The operator's key and this node's are new in each ledger, so their requests need not wait for an earlier one. */
+  /**
+   * Whether the request is signed by the operator or by this node. Both get new keys with each ledger, so the request
+   * cannot be a retry of an earlier ledger's entry, and need not wait for those ledgers.
+   */
   private isLedgersOwn({ client }: WantedEntry): boolean {
     if (client?.type !== "signed") return false;
     return [this.operatorKey, this.keys?.publicKey].some((key) => toHex(key) === toHex(client.publicKey));
@@ -165,7 +168,10 @@ export class LedgerService {
     return this.submit(wanted);
   }
 
-  /** A set's end needs more signatures than a result, so the operator must keep the old keys until then. */
+  /**
+   * Waits until the new validator set has taken over. Ending a set takes more signatures than certifying the change's
+   * entry, and the operator must keep the old keys until then.
+   */
   private async handedOver({ sequence }: EntryProof): Promise<void> {
     const untilMs = performance.now() + HAND_OVER_MS;
     while (this.host.term.set.change < sequence) {
@@ -177,7 +183,7 @@ export class LedgerService {
     }
   }
 
-  /** Refuses what the validators would refuse, and what they would accept although it stalls the ledger. */
+  /** Refuses a change that the validators would refuse, or that they would accept but that would stall the ledger. */
   private checkChange(change: Change): void {
     const { mayChange, sets, term, peers, settings } = this.host;
     if (!mayChange) throw new ApiError("feature_level");
@@ -214,7 +220,10 @@ export class LedgerService {
     throw new ApiError("disk_full", { message, details: { nodes: [node] } });
   }
 
-  /** Resolves once a node or a validator set that has just started knows whether a quorum signs, or after a few seconds. */
+  /**
+   * After a start or a change of validators, waits a few seconds at most to learn whether a quorum signs. Otherwise the
+   * first requests would be refused only because the validators have not connected yet.
+   */
   async started(): Promise<void> {
     const untilMs = (this.waitsUntilMs ??= performance.now() + QUORUM_WAIT_MS);
     const { peers } = this.host;
@@ -251,7 +260,7 @@ export class LedgerService {
     if (end.type === "refused") throw refusalError(end.reason);
     const proof = this.host.archive.prove(end.sequence);
     if (proof === undefined) throw new ApiError("outcome_unknown");
-    // The timestamp was used before, either by this request or by a different one.
+    // The client has used this timestamp before. That is a valid retry only if the operation is the same.
     if (end.type === "repeated" && Buffer.compare(proof.request.operation, operation) !== 0) {
       throw new ApiError("timestamp_reused", { details: { sequence: end.sequence } });
     }

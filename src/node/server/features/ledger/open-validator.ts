@@ -63,16 +63,18 @@ export function openValidator(
   const signing = (): void => mark(ownKeys.present.publicKey);
   const silenced = (): void => {
     log.error({ ledger: genesis.clusterId }, silence.reason);
-    // The key may have signed before it had a mark, and the mark outlasts this directory. A later key may still be new.
+    // Mark the key as used: it may have signed before it had a mark, and the mark outlives this data directory. Only a
+    // genesis key is marked, because a key from a later rotation may still be unused.
     if (isGenesisKey) mark(identity.keys.publicKey);
   };
   const { maySign } = silence;
-  // A directory that is older than a key holds every vote that the key signed on this node. A copied directory gets a
-  // new file time, so it does not pass as old.
+  // A data directory that is older than a key holds every vote that this node signed with the key, so signing with it
+  // is safe. A copied directory gets a new file time, so it does not pass as old.
   const createdAtMs = statSync(join(directory, IDENTITY_FILE)).mtimeMs;
   const mayUseNewKey = (set: ValidatorSet): boolean => {
     const key = keyOf(set, owner.nodeId);
-    // The mark of a used key does not depend on clocks. A read-only key has no mark, so the times are compared too.
+    // The `.used` mark does not depend on clocks, but a key on a read-only mount has none, so the times are compared
+    // too.
     const isUsed = key === undefined || isMarkedUsed(identity.secretsPath, key);
     return !isUsed && !silence.isClosed && createdAtMs < set.sinceMs;
   };
@@ -97,7 +99,7 @@ export function openValidator(
   return new LedgerService(host, checks, chaos, silence, ownKeys, claim);
 }
 
-/** A cluster's id is a hash of its initial members' names. */
+/** Whether exactly these nodes were the cluster's initial members. Its id is a hash that covers their names. */
 function wasCreatedBy(
   nodes: readonly string[],
   { clusterId, clusterName, shards, shardReplicas }: DirectoryIdentity,

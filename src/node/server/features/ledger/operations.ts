@@ -133,7 +133,8 @@ function submitOrForward(deps: LedgerDependencies, forwarder: SubmitForwarder): 
     try {
       if (other === undefined) return await own();
     } catch (error) {
-      // A change of validators took this node's key while the request waited, so it had no effect.
+      // A change of validators retired this node's key while the request waited. The request had no effect, so it is
+      // safe to forward.
       other = error instanceof ApiError && error.code === "cannot_sign" ? otherValidator(deps) : undefined;
       if (other === undefined) throw error;
     }
@@ -159,8 +160,9 @@ async function append(service: LedgerService, input: OperationInput<typeof submi
 }
 
 /**
- * Picks a validator to take a submit in place of this node. A node without keys also picks one that does not sign, which
- * then says why. Only validators that have announced themselves are picked, so a request cannot circle.
+ * Picks a validator to take a submit in place of this node. A node without keys falls back to a validator that does not
+ * sign, whose error then tells the client why. Only nodes that have announced themselves as validators are picked, so a
+ * request cannot be forwarded in a loop.
  */
 function otherValidator({ group, ledger, validators }: LedgerDependencies): MemberStatus | undefined {
   if (ledger !== undefined && (ledger.host.signs || ledger.isClosed)) return undefined;

@@ -6,9 +6,12 @@ import { type LedgerIdentity, readSecrets } from "./genesis.ts";
 
 const REREAD_MS = 250;
 
-/** The keys that a node has found in its secrets file. It looks again while it lacks one, so a rotation needs no restart. */
+/**
+ * The keys that a node has found in its secrets file. The file is read again whenever a needed key is missing, so a
+ * rotation needs no restart.
+ */
 export class OwnKeys {
-  /** The key pair that a validator set asked for last, or the one that the node started with. */
+  /** The key pair that a validator set most recently required, or the one that the node started with. */
   present: Ed25519KeyPair;
   private readonly pairs = new Map<string, Ed25519KeyPair>();
   private readAtMs = Number.NEGATIVE_INFINITY;

@@ -35,11 +35,14 @@ export interface PastLedger {
   archive: Archive | undefined;
   /** Undefined as long as `archive` is. */
   identities: PastIdentities | undefined;
-  /** Whether this node and every other validator have lacked the ledger. The node still asks for it. */
+  /** Whether this node and every other validator were found to lack the ledger. The node still keeps requesting it. */
   isLost: boolean;
 }
 
-/** A ledger on its way to this node. It is executed piece by piece, because doing so at its end would stall the node. */
+/**
+ * A ledger that this node is fetching. Its batches are executed as they arrive, because executing all of them at the
+ * end would block the event loop.
+ */
 interface Fetch {
   readonly past: PastLedger;
   readonly copy: LedgerCopy;
@@ -60,8 +63,9 @@ interface PastLedgerDependencies {
 }
 
 /**
- * A message names a ledger and a batch. Without batches it asks for those from there on. Only a node with the whole
- * ledger sends batches, and any other says that it lacks them. The receiver trusts no peer: it checks every signature, and the last entry against the end that the genesis records.
+ * Each peer message names a ledger and a batch number. A message without batches requests those from that number on.
+ * Only a node with the whole ledger replies with batches, and any other replies with `LACKING`. The receiver trusts no
+ * peer: it checks every signature, and checks the last entry against the end that the genesis records.
  */
 export class PastLedgers {
   /** Oldest first. */
@@ -107,17 +111,26 @@ export class PastLedgers {
     return this.all.find(({ ledgerEnd }) => sequence <= ledgerEnd.sequence);
   }
 
-  /** Whether another node is sending a ledger. A fetch whose sender has fallen silent keeps its batches, but does not count. */
+  /**
+   * Whether another node is actively sending a ledger. False once the sender has been silent for a while, although the
+   * batches received so far are kept.
+   */
   get isFetching(): boolean {
     return this.fetch !== undefined && this.deps.monotonicMs() - this.lastPieceAtMs < nodeLimits.pastLedgerSilenceMs;
   }
 
-  /** From feature level 14 on, a backup can take the ledger from another node, or learn that it is lost. */
+  /**
+   * Whether a backup must wait for the fetch. With `capability.lostLedgers` it waits only while batches keep arriving,
+   * because it can otherwise take the ledger from another node, or learn that the ledger is lost.
+   */
   get delaysBackups(): boolean {
     return !supports(this.deps.level?.() ?? 0, capability.lostLedgers) ? this.fetch !== undefined : this.isFetching;
   }
 
-  /** A ledger that this node lacks and can still expect. Without it, the node could take a retry for a new request. */
+  /**
+   * A ledger that this node lacks and can still expect to receive. Until it arrives, the node could mistake a retry for
+   * a new request.
+   */
   get awaited(): PastLedger | undefined {
     // Below this level no peer says that it lacks a ledger, so a node would wait indefinitely for one that is lost.
     if (!supports(this.deps.level?.() ?? 0, capability.lostLedgers))
@@ -258,7 +271,11 @@ function emptyState({ genesis }: PastLedger): Ledger {
   return new Ledger({ sha256, initialValidators: genesis, program: appendProgram, onExecuted: () => {} });
 }
 
-/** @param state the state at the ledger's end. It is saved, so that a later start need not execute the ledger again */
+/**
+ * Makes a complete past ledger available for reads.
+ *
+ * @param state the state at the ledger's end. It is saved, so that a later start need not execute the ledger again
+ */
 function serve(past: PastLedger, store: SqliteLedger, state: Ledger): void {
   const { batch } = past.ledgerEnd;
   if (store.stateUpTo(batch)?.batches !== batch) unlessFull(() => store.saveState(batch, state.save()));

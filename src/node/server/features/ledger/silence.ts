@@ -4,7 +4,7 @@ import type { LedgerIdentity } from "./genesis.ts";
 import type { OwnKeyClaim } from "./key-claim.ts";
 import { isCreatedAfter, isMarkedUsed, USED } from "./key-use.ts";
 
-/** Begins the notice of a closed ledger. */
+/** The first words of the status notice for a closed ledger. */
 export const CLOSED = "The ledger is closed";
 
 export class SigningPolicy {
@@ -12,7 +12,8 @@ export class SigningPolicy {
   private closure = { restoredAtMs: 0, isClosed: false };
 
   /**
-   * @param isReplacement the node has just joined a cluster that it helped to found
+   * @param isReplacement the node was an initial member of the cluster, and has just rejoined it with an empty
+   * directory
    * @param clusterId the id of the node's cluster, not of its ledger
    * @param claim undefined for a key that is not in the genesis
    */
@@ -27,13 +28,15 @@ export class SigningPolicy {
   }
 
   /**
-   * A restored cluster's log begins with a snapshot, so any applied entry tells whether the cluster was restored.
+   * Decides whether this node may sign. It must first know whether the cluster was restored. A restored cluster's log
+   * begins with a snapshot, so that is known as soon as anything has been applied.
    *
    * @returns undefined until then, and until the cluster has said whether another directory has had the key
    */
   readonly maySign = (): boolean | undefined => {
     if (this.isReplacement) return false;
-    // A used key waits too. Otherwise the node of a closed ledger would log that a rotation helps.
+    // Wait even if the key is known to be used. Otherwise, if the ledger turns out to be closed, the node would already
+    // have logged the wrong advice to rotate its key.
     if (this.control.appliedIndex === 0) return undefined;
     if (this.wasUsed || this.isClosed) return false;
     return this.claim === undefined || this.claim.isFirst;

@@ -63,11 +63,14 @@ export async function succeedLedger(
   notePresentLedger(directory.path, { clusterId: identity.genesis.clusterId, closedAtMs: 0 });
 }
 
-/** Moves the batches after the last checkpoint from the log to the database. A node that lacks some fetches them later. */
+/**
+ * Moves the batches after the last checkpoint from the log to the database. A node that lacks some fetches them later.
+ */
 function seal(directory: string, { genesis, ledgerEnd }: Predecessor, engine: Engine): void {
   const store = new SqliteLedger(ledgerPath(directory, genesis.clusterId), genesis.clusterId, sha256);
   try {
-    // The key never signs again, also if the records are gone and the node returns to the earlier genesis (rule P5).
+    // Keeps the key from ever signing again, even if the log records are gone and the node is restarted with the
+    // earlier genesis (rule P5).
     store.markSigned();
     if (store.batches === ledgerEnd.batch && reachesEnd(store, ledgerEnd)) return;
     const archive = readArchive(genesis, store, engine);

@@ -25,7 +25,7 @@ import type {
   SignedVote,
 } from "../../../../core/pbft/types.ts";
 
-/** The names of a validator set, which orders the batches after `start`. */
+/** The node names of a validator set. The set orders the batches after batch `start`. */
 export type NamedSet = Pick<ValidatorSet, "nodes" | "start">;
 
 /** Converts certificates to and from their JSON form, which has node names for replica ids and strings for bytes. */
@@ -56,7 +56,7 @@ export class LedgerTexts {
     return { ...new LedgerTexts(this.initialValidators, changes.map(setAfter)).readEntry(text), changes };
   }
 
-  /** Each change names the signers of the next. */
+  /** Parses a chain of validator changes in order, because each change defines the set that signs the next one. */
   readChanges(changes: readonly z.output<typeof EntryText>[]): EntryProof[] {
     const sets: NamedSet[] = [];
     const texts = new LedgerTexts(this.initialValidators, sets);

@@ -32,7 +32,7 @@ export function validatorOperations(register: Register, served: () => LedgerServ
     const operation = changeBytes({ replaces, nodes: validators.map(({ node }) => node), keys });
     const client = { type: "signed", publicKey, signature: fromHex(signature) } as const;
     const wanted = { operation, client, timestamp };
-    // Another validator would append a malformed change as an ordinary entry.
+    // Validate before forwarding: another validator would append a malformed change as an ordinary entry.
     if (readChange(operation) === undefined) {
       throw new ApiError("bad_request", { message: "validators: must name each node and each key once" });
     }
@@ -47,7 +47,10 @@ export function validatorOperations(register: Register, served: () => LedgerServ
   });
 }
 
-/** The field that leads from the genesis to the present set. A reply about the first set has none. */
+/**
+ * The reply's `changes` field, which proves each step from the genesis to the present validator set. It is omitted
+ * while the first set is still in place.
+ */
 export function changesText({ changes, texts }: LedgerService) {
   return changes.length === 0 ? {} : { changes: changes.map((change) => texts.entry(change)) };
 }

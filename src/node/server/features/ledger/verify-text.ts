@@ -32,7 +32,7 @@ export type Proven =
 /** The ledger that a batch belongs to. */
 export interface LogSource {
   readonly genesis: LedgerGenesis;
-  /** The validator sets up to the batch, and the one that it begins. */
+  /** The validator sets up to the batch, including the new set if the batch changes the validators. */
   readonly sets: readonly ValidatorSet[];
 }
 
@@ -202,7 +202,10 @@ function finishLog({ genesis, ledgerEnd, verifier, batches, chainHash }: Log): P
   return { type: "log", batches, entries: verifier.entries - (genesis.sequenceBefore ?? 0) };
 }
 
-/** Honest validators refuse such a change, so only a quorum of stolen keys can have certified it. */
+/**
+ * Rejects a validator set that reuses a key. Honest validators refuse such a change, so only a quorum of stolen keys
+ * can have certified it.
+ */
 function checkChange(sets: readonly ValidatorSet[], { number, nodes, keys }: ValidatorSet): void {
   if (refusalOfChange(sets, { replaces: number - 1, nodes, keys }) !== "used_key") return;
   throw new NotProvenError(`validator set ${number} has a key that was retired, or that another node had.`);

@@ -30,8 +30,8 @@ import { randomId } from "../../plumbing/base/random-id.ts";
 
 /**
  * Registers the handlers for locks, semaphores, sessions and fences. A handler decides nothing: it submits one command
- * to the control group, `ControlMachine` in `src/core/locks/` decides it when the entry is applied, and `replies.ts` turns
- * the result into the reply.
+ * to the control group, `ControlMachine` in `src/core/locks/` decides it when the entry is applied, and `replies.ts`
+ * turns the result into the reply.
  */
 export function lockOperations(register: Register, group: ControlGroup): void {
   singleLockOperations(register, group);
@@ -52,7 +52,8 @@ function singleLockOperations(register: Register, group: ControlGroup): void {
   });
 
   register(releaseLock, async (input, { idempotencyKey, sender }) => {
-    // A release outlives its client, unless it could free a later hold. Only then does it have a `sender` (rule Q5).
+    // A release normally proceeds even if its client has gone. It has a `sender`, and can be refused as late, only if
+    // it could free a hold that the client has acquired since (rule Q5).
     const result = await group.submit(
       {
         type: "release",
@@ -89,7 +90,8 @@ function semaphoreOperations(register: Register, group: ControlGroup): void {
   });
 
   register(releasePermits, async (input, { idempotencyKey, sender }) => {
-    // A release outlives its client, unless it could free a later hold. Only then does it have a `sender` (rule Q5).
+    // A release normally proceeds even if its client has gone. It has a `sender`, and can be refused as late, only if
+    // it could free a hold that the client has acquired since (rule Q5).
     const result = await group.submit(
       {
         type: "releasePermits",
@@ -137,7 +139,8 @@ const SESSION = "ses_";
 
 function sessionOperations(register: Register, group: ControlGroup): void {
   register(openSession, async ({ ttl, name }, context) => {
-    // Otherwise the replicas of an earlier release would give the session another public name (rule R7).
+    // Put the name in the id only once all nodes support that. Replicas of an earlier release would derive a different
+    // public name from such an id (rule R7).
     const isNamed = name !== undefined && supports(group.state.featureLevel, capability.namedWorkers);
     const id = SESSION + randomId() + (isNamed ? `@${name}` : "");
     const result = await group.submit({ type: "openSession", session: id, ttlMs: ttl }, context);

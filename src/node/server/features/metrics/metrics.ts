@@ -52,7 +52,9 @@ export class Metrics {
     return page.finish();
   }
 
-  /** The metrics as JSON, without histograms. Top-level group metrics describe the control group; `groups` has them all. */
+  /**
+   * The metrics as JSON, without histograms. Top-level group metrics describe the control group; `groups` has them all.
+   */
   json(mayShow: MayShow = () => true): Record<string, unknown> {
     const status = this.sources.status();
     const { nodeId, role, leader, version, groups } = status;

@@ -24,7 +24,7 @@ export interface MonitorSources {
   readonly published: ReadonlyMap<string, HostPort> | undefined;
 }
 
-/** The timeline can miss a shorter fault, unless that changes a leader. */
+/** How often the timeline samples the node. It can miss a shorter fault, unless the fault changes a leader. */
 const OBSERVE_MS = 1_000;
 /** The series for each scope that an operation can declare. Health checks and administration are not charted. */
 const SUBSYSTEMS: Readonly<Record<Access["scope"], RouteCounts["subsystem"] | undefined>> = {
@@ -38,7 +38,10 @@ const SUBSYSTEMS: Readonly<Record<Access["scope"], RouteCounts["subsystem"] | un
   status: undefined,
   all: undefined,
 };
-/** The dashboard polls these, and would otherwise chart itself. */
+/**
+ * The read-only operations that the dashboard polls. They are left out of the charts, which would otherwise show the
+ * dashboard's own traffic.
+ */
 const INSPECTION =
   /\.(overview|history|timeSeries|line|list|stats|settings|workers|browse|entries|evidence|failures|push|search|errors|schedulers|children|logs|message)$/;
 /** A near cache sends these by itself, so they are not part of an application's throughput. */
@@ -56,7 +59,10 @@ export class Monitor {
     this.observeIn(0);
   }
 
-  /** The engine reports a change in the middle of a turn, so the status is read after it. */
+  /**
+   * Updates the timeline. The engine calls this in the middle of a turn, so reading the status is deferred until after
+   * it.
+   */
   leaderChanged(): void {
     if (this.timer !== undefined) this.observeIn(0);
   }
@@ -102,7 +108,7 @@ export class Monitor {
     };
   }
 
-  /** Neither unpacks the line nor sets its reference bit, so eviction is unaffected. */
+  /** Describes a cache line without unpacking it or setting its reference bit, so that eviction is unaffected. */
   line(key: string): OperationOutput<typeof cacheLine> {
     const cache = this.sources.cache.host;
     const { lines } = cache.node;

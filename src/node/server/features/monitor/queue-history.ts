@@ -18,7 +18,10 @@ interface Sample {
   readonly names: readonly string[];
   /** One row of `FIELDS` for each queue, in the order of `names`. */
   readonly values: Float32Array;
-  /** The name of the last recorded queue, if the cluster has more queues than the history covers. */
+  /**
+   * The name of the last recorded queue, if the listing was truncated because the cluster has more queues than the
+   * history covers.
+   */
   readonly cutAt: string | undefined;
 }
 
@@ -37,8 +40,8 @@ export class QueueHistory {
     const known = new Map(previous.queues.map((queue) => [queue.queue, queue]));
     const values = new Float32Array(queues.length * FIELDS.length);
     for (const [at, queue] of queues.entries()) {
-      // A queue that the previous listing cut off is not new. Compare it with itself, so that its lifetime totals do
-      // not count as work done in this span.
+      // A queue beyond the end of the previous, truncated listing is not new. Compare it with itself, so that its
+      // lifetime totals do not count as work done in this span.
       const wasBeyond = previous.next !== undefined && queue.queue > previous.next;
       const rates = queueRatesBetween(wasBeyond ? queue : known.get(queue.queue), queue, atMs - previous.atMs);
       const { ready, in_flight, delayed, dead } = queue;
@@ -55,7 +58,10 @@ export class QueueHistory {
     while ((samples[0]?.atMs ?? Infinity) <= atMs - limits.historyMs) samples.shift();
   }
 
-  /** Adds up the granted queues of a range. A sample that lacks a part of the range is left out. */
+  /**
+   * Sums the queues in a range of names that the token may read. A sample that does not cover the whole range is left
+   * out.
+   */
   read({ prefix, after, until }: Range, isGranted: (queue: string) => boolean, nowMs: number): Reply {
     const isWanted = (name: string): boolean =>
       name.startsWith(prefix) && name > after && (until === undefined || name <= until) && isGranted(name);

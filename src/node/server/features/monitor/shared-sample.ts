@@ -12,7 +12,7 @@ export class SharedSample<Value> {
   read(): Promise<Value> {
     if (this.latest !== undefined && this.nowMs() < this.latest.untilMs) return this.latest.value;
     const untilMs = this.nowMs() + limits.sampleMs;
-    // A slow sample is shared until it ends.
+    // All readers share a sample while it is being taken, even if that outlasts the interval.
     const sample = { value: this.take().finally((): void => void (sample.untilMs = untilMs)), untilMs: Infinity };
     this.latest = sample;
     return sample.value;

@@ -9,7 +9,7 @@ export async function bundlePage(): Promise<{ script: string; style: string }> {
 async function bundle(entry: string): Promise<string> {
   const command = [process.execPath, "build", "--production", "--target=browser", `src/ui/${entry}`];
   const cwd = join(import.meta.dir, "../../../../..");
-  // A node of `up` has no console, so Windows would open a window for its child.
+  // A node started by `mufakat up` has no console, so without `windowsHide` Windows would open a window for the child.
   const child = Bun.spawn(command, { cwd, windowsHide: true, stdout: "pipe", stderr: "pipe" });
   const [text, errors, code] = await Promise.all([
     new Response(child.stdout).text(),

@@ -24,7 +24,8 @@ export function dashboardPage(): Promise<DashboardPage> {
 }
 
 async function buildPage(): Promise<DashboardPage> {
-  // From the sources, the macro would block the node's loop while it bundles.
+  // A built release embeds the page through a macro. When running from source, bundle it here instead, because the
+  // macro would block the event loop.
   const { script, style } = await (typeof MUFAKAT_COMMIT === "string"
     ? (await import("./embedded.ts")).embeddedPage
     : (await import("./bundle.ts")).bundlePage());

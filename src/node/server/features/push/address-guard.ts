@@ -12,12 +12,15 @@ export interface GuardDependencies {
   readonly localAddresses: () => readonly string[];
 }
 
-/** Its message is a whole sentence without secrets. */
+/** A push target is not allowed. The message is a complete sentence without secrets, so it may be shown to clients. */
 export class TargetRefusal extends Error {}
 
 /** Decides which addresses a push may dial. The caller must dial exactly those, and not resolve the name again. */
 export class AddressGuard {
-  /** A name has one lookup at a time, because lookups that hang occupy the threads that also resolve the peers. */
+  /**
+   * The lookups in progress, at most one per name. Lookups that hang would otherwise fill the thread pool, which also
+   * resolves the peers' names.
+   */
   private readonly lookups = new Map<string, Promise<readonly string[]>>();
 
   constructor(private readonly deps: GuardDependencies) {}

@@ -29,7 +29,10 @@ const SPECIAL = rangesOf([
 ]);
 const GLOBAL_IPV6 = rangesOf(["2000::/3"]);
 
-/** The entries of `--push-to`: the origins that a push may name, and the addresses besides global ones that it may reach. */
+/**
+ * The entries of `--push-to`: the origins that a push may name, and the addresses besides global ones that it may
+ * reach.
+ */
 export class AllowedTargets {
   private readonly origins: OriginRule[] = [];
   private readonly addresses = new BlockList();
@@ -87,7 +90,7 @@ export class AllowedTargets {
     const host = hostOf(url);
     if (contains(NEVER, address)) return "is link-local or serves a cloud's metadata, and is never allowed";
     const isGlobal = !contains(SPECIAL, address) && (isIP(address) === 4 || contains(GLOBAL_IPV6, address));
-    // An origin that spells the address out is that address's own entry.
+    // If the allowed origin is a literal address, the operator has already listed that address explicitly.
     const isSpelledOut = isIP(host) !== 0 || (host === "localhost" && isLoopbackAddress(address));
     if (isGlobal || isSpelledOut || contains(this.addresses, address)) return undefined;
     return "is not a global address, so it needs its own entry in --push-to";

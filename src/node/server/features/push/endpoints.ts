@@ -24,5 +24,8 @@ export interface PushRequest {
 export type PushReply =
   /** `body` is the start of the body. */
   | { readonly status: number; header(name: string): string | undefined; readonly body: string }
-  /** `unsent`: the endpoint has got nothing. `late` and `cut`: it may have run its handler. `invalid`: its answer is not HTTP. */
+  /**
+   * No valid reply arrived. `unsent`: the endpoint received nothing. `late` (timeout) and `cut` (connection broken): it
+   * may have run its handler. `invalid`: its answer is not HTTP.
+   */
   | { readonly status: "unsent" | "late" | "cut" | "invalid"; readonly why: string };

@@ -12,11 +12,14 @@ import type { Endpoints, PushReply, PushRequest } from "./endpoints.ts";
 
 /** Shorter than the five seconds after which Node's server closes an idle connection. */
 const IDLE_MS = 4_000;
-/** The time for each address of a host but the last, so that a dead one leaves time for the next. */
+/** The connect timeout for each address of a host except the last, so that a dead address leaves time for the next. */
 const NEXT_ADDRESS_MS = 1_500;
-/** How long a reply's body may take after its status, which already decides. */
+/** How long to wait for a reply's body. It is short, because the status and headers already decide the outcome. */
 const BODY_MS = 1_000;
-/** After a stall, timers run before sockets are read. So a request waits this much longer, for an answer that has arrived. */
+/**
+ * An extra delay before a request times out. After an event loop stall, timers run before sockets are read, so an
+ * answer that has already arrived would otherwise be missed.
+ */
 const LAST_READ_MS = 20;
 /** How long the check of a new target waits for DNS. */
 const CHECK_MS = 2_000;
@@ -38,7 +41,10 @@ class GuardedAgent extends Agent {
     callbackify(this.open)(url, (error, socket) => done?.(error, socket));
   }
 
-  /** The inherited method would replace the dialler's TCP keep-alive, and parse each reply's headers for a timeout. */
+  /**
+   * Overrides the inherited method, which would replace the TCP keep-alive that `dial` has set, and would parse each
+   * reply's headers for a timeout.
+   */
   override keepSocketAlive(socket: Socket): boolean {
     // The agent destroys a free socket that times out.
     socket.setTimeout(IDLE_MS).unref();
@@ -46,7 +52,10 @@ class GuardedAgent extends Agent {
   }
 }
 
-/** It uses `node:http`, because `fetch` resolves names itself, follows `HTTP_PROXY` and does not tell when it has sent. */
+/**
+ * Sends pushes over the network. It uses `node:http`, because `fetch` resolves names itself (bypassing the address
+ * guard), follows `HTTP_PROXY`, and does not tell whether a request was sent.
+ */
 export class NetworkEndpoints implements Endpoints {
   private readonly agents = {
     plain: new GuardedAgent("http", (url) => this.connect(url)),
@@ -103,7 +112,8 @@ export class NetworkEndpoints implements Endpoints {
       const cause = error.code ?? error.name;
       if (error instanceof TargetRefusal) fail(error.message);
       else if (status === "cut" && /^HPE_(?!INVALID_EOF_STATE)/.test(cause)) {
-        // Repeating it without a failure would run the handler without end.
+        // Report this as `invalid`, which counts as a failure. Otherwise the message would be retried, and the handler
+        // run, indefinitely.
         fail(`The endpoint's answer is not valid HTTP, or its headers are too large (${cause}).`, "invalid");
       } else fail(`The endpoint ${status === "unsent" ? "cannot be reached" : "broke off"} (${cause}).`);
     });
@@ -135,13 +145,15 @@ export class NetworkEndpoints implements Endpoints {
   }
 }
 
-/** Lets IPv6 and IPv4 take turns, as RFC 8305 does. Otherwise a broken route of one could use up the time to connect. */
+/**
+ * Lets IPv6 and IPv4 take turns, as RFC 8305 does. Otherwise a broken route of one could use up the time to connect.
+ */
 function alternating(addresses: readonly string[]): string[] {
   const [first = [], second = []] = Map.groupBy(addresses, (address) => address.includes(":")).values();
   return [...first.flatMap((address, at) => [address, ...second.slice(at, at + 1)]), ...second.slice(first.length)];
 }
 
-/** Reads the start of the body. A longer or slower one costs its connection. */
+/** Reads the start of the reply's body. If the body is too long or too slow, the connection is closed. */
 function readReply(request: ClientRequest, response: IncomingMessage, done: (reply: PushReply) => void): void {
   const chunks: Buffer[] = [];
   let size = 0;

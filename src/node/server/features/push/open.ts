@@ -49,7 +49,8 @@ function pushMetrics(
   return {
     text(page, mayShow) {
       const pushes = shards.flatMap((shard) => (shard.leads() ? shard.machine.pushes() : []));
-      // An endpoint that failed is tried again only with a message, so the state of an empty queue may be outdated.
+      // A failed endpoint is probed only when there is a message to send, so an empty queue's stalled state may be
+      // outdated and is not reported.
       const stalled = pushes
         .filter(
           ({ queue, health, hasMessages }) => isStalled(health.state) && (hasMessages || pushers.isDelaying(queue)),

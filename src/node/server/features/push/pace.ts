@@ -2,22 +2,44 @@ import { limits } from "../../../../core/kernel/limits.ts";
 import type { Trouble } from "./retry-decision.ts";
 
 const FIRST_PROBE_MS = 250;
-/** A rate limit that also counts refused requests recovers only if the probes become rarer. */
+/**
+ * While throttled, the interval between probes doubles after this many probes with untried messages. An endpoint whose
+ * rate limit also counts refused requests recovers only if the probes become rarer.
+ */
 const THROTTLED_PROBES_TO_DOUBLE = 32;
-/** Without a gap between requests, an endpoint that allows only small bursts would get one burst for each pause. */
+/**
+ * Tunes the minimum gap between two requests. It widens when the endpoint sends `Retry-After` (`asked`) or a 503
+ * without it (`refused`), and narrows with each answer. Without a gap, an endpoint that allows only small bursts would
+ * accept just one burst per pause.
+ */
 const GAP = {
   maxMs: 250,
   asked: { factor: 2, minMs: 20 },
-  /** A bare 503 may have nothing to do with the rate. Ten answers undo its factor, so occasional ones do not add up. */
+  /**
+   * A 503 without `Retry-After` may be unrelated to the rate. Ten answers undo this factor, so occasional 503s do not
+   * add up.
+   */
   refused: { factor: 1.1, minMs: 5 },
   answered: { factor: 0.99, stepMs: 0.2 },
 };
-/** Requests that began this far apart, and break off this close together, show a crash of the endpoint. */
+/**
+ * The endpoint is assumed to have crashed if two requests that began at least `apartMs` apart break off within
+ * `togetherMs` of each other.
+ */
 const CRASH = { apartMs: 5_000, togetherMs: 1_000 };
 
-/** Decides when the next request to an endpoint may begin (rule U8). It knows nothing of messages. Times are monotonic. */
+/**
+ * Decides when the next request to an endpoint may begin (rule U8). It knows nothing of individual messages, and all
+ * its times are monotonic.
+ *
+ * While the state is `working`, requests go out at full concurrency, or spaced by a gap after throttling. A request
+ * that ends without a verdict (a `Trouble`) starts a *pause*, in the state `throttled` or `down`. During a pause,
+ * single requests called *probes* go out with exponential backoff, until an answer shows that the endpoint works again.
+ * An *untried* message is one that has not had a trouble yet. It makes the best probe, because a tried message may
+ * itself be the cause of the troubles.
+ */
 export class Pace {
-  /** Numbers the requests in the order in which they began. */
+  /** The number of requests begun so far. Each request is numbered with this count. */
   begun = 0;
   /** The highest number of a request that has got the endpoint's verdict. */
   answered = 0;
@@ -26,24 +48,33 @@ export class Pace {
   /** When the latest request or the pause began. */
   private lastAtMs = Number.NEGATIVE_INFINITY;
   private gapMs = 0;
-  /** The present pause: `begun` at its start, its probes, and those of them that had an untried message. */
+  /**
+   * The present pause. `after` is the value of `begun` at its start. `probes` counts its probes, and `untried` those
+   * that carried an untried message.
+   */
   private pause = { after: 0, probes: 0, untried: 0, jitter: 1, isUnreachable: false };
   private troubledAtMs = 0;
-  /** The present pause rests on a single request that broke off. */
+  /** Whether the only evidence for the present pause is a single request that broke off. */
   private isUnconfirmed = false;
   /** The crashes since the last answer. */
   private crashes = 0;
-  /** The first of the requests that last broke off together. */
+  /** The first request of the latest group of requests that broke off together. */
   private lastBreak = { fromMs: 0, toMs: Number.NEGATIVE_INFINITY, isCrash: false };
 
   constructor(public state: "working" | "throttled" | "down") {}
 
-  /** One 502 slows the push for a moment, but is no reason to report an outage. */
+  /**
+   * The state to show to operators. A single broken request, such as one 502, pauses the push briefly but is not
+   * reported as an outage.
+   */
   get reportedState(): Pace["state"] {
     return this.isUnconfirmed ? "working" : this.state;
   }
 
-  /** An untried message goes sooner, because the tried ones may be at fault. */
+  /**
+   * When the next request may begin. A probe with an untried message goes sooner, because the tried messages, and not
+   * the endpoint, may be at fault.
+   */
   dueAtMs(hasUntried: boolean): number {
     if (this.state === "working") return Math.max(this.heldUntilMs, this.lastAtMs + this.gapMs);
     const { probes, untried, jitter, isUnreachable } = this.pause;
@@ -56,7 +87,8 @@ export class Pace {
   /** How many requests may begin at `dueAtMs`. */
   room(concurrency: number, open: number, hasUntried: boolean): number {
     if (this.state === "working" && this.gapMs === 0) return concurrency - open;
-    // The probes may be causing the crashes. A message that outlasts the gap between them would then never finish.
+    // After repeated crashes, the probes themselves may be the cause, so send one at a time. Otherwise a slow message
+    // would never finish before the next probe crashed the endpoint again.
     if (this.state !== "working" && !hasUntried && this.crashes > 1 && open > 0) return 0;
     return Math.min(1, concurrency - open);
   }
@@ -75,12 +107,17 @@ export class Pace {
     this.answered = Math.max(this.answered, request);
     this.crashes = 0;
     this.gapMs = Math.max(0, this.gapMs * GAP.answered.factor - GAP.answered.stepMs);
-    // An endpoint that shuts down finishes its old requests too, but its probes keep returning.
+    // An answer to a request from before the pause does not normally end it, because an endpoint that is shutting down
+    // still finishes its old requests. But such an endpoint keeps failing the probes, so the answer does count if they
+    // have stopped failing.
     const isQuiet = this.state === "down" && this.lastAtMs > this.troubledAtMs + 2 * FIRST_PROBE_MS;
     if (request > this.pause.after || this.isUnconfirmed || isQuiet) this.state = "working";
   }
 
-  /** Takes the start and the end of a request that the endpoint or its proxy has ended without a verdict. */
+  /**
+   * Records the start and end times of a request that the endpoint or its proxy ended without a verdict, to detect
+   * crashes.
+   */
   brokeOff(fromMs: number, toMs: number): void {
     const first = this.lastBreak;
     if (toMs - first.toMs > CRASH.togetherMs) this.lastBreak = { fromMs, toMs, isCrash: false };
@@ -90,7 +127,11 @@ export class Pace {
     }
   }
 
-  /** @param random in [0, 1); it keeps the pushes of one endpoint from probing in step */
+  /**
+   * Starts or continues a pause after a request has ended without a verdict.
+   *
+   * @param random in [0, 1); its jitter keeps several pushes to one endpoint from probing at the same time
+   */
   trouble(request: number, { type, waitMs = 0 }: Trouble, nowMs: number, random: () => number): void {
     this.troubledAtMs = nowMs;
     this.isUnconfirmed = this.state === "working" && type === "cut";

@@ -34,7 +34,7 @@ export interface PusherDependencies {
   isStopping: boolean;
 }
 
-/** The most messages to take, and those to pass over: see `takePush`. */
+/** The arguments of `takePush`: the most messages to take, and the already tried messages to pass over. */
 interface Take {
   readonly max: number;
   readonly tried: readonly number[];
@@ -42,7 +42,7 @@ interface Take {
 
 /** The pause after a command has failed, or after a take got nothing although the replica showed a message. */
 const RETRY_MS = 50;
-/** The least time between two reports, unless a stall begins, changes or ends. */
+/** The minimum time between two health reports to the shard, unless a stall begins, changes or ends. */
 const REPORT_MS = 1_000;
 /** A push is failing after this many failures with no ack between them. Fewer are usual for a healthy endpoint. */
 const FAILURES_IN_A_ROW = 3;
@@ -61,10 +61,16 @@ const RESULTS = {
 /**
  * Pushes the messages of one queue to one version of its target (rule U8). It takes messages only while this node leads
  * the shard, but finishes the requests that it has begun.
+ *
+ * A *take* is a log entry (`takePush`) that puts messages in flight for this pusher. Each message is then sent in its
+ * own HTTP request, and settled by another entry. `Pace` decides when requests may begin, `Troubles` remembers the
+ * messages that got no verdict, and `retry-decision.ts` decides what follows each reply. That file also defines
+ * *verdict*, *trouble* and *miss*. A *retry* is a message with two or more misses, and a *slot* is one unit of the
+ * push's concurrency.
  */
 export class Pusher {
   readonly version: number;
-  /** When the pusher has work without a further entry or reply, on the monotonic clock. */
+  /** When the pusher must wake even if no log entry or reply arrives, on the monotonic clock. */
   wakeAtMs: number = Number.POSITIVE_INFINITY;
   /** When the last message that it has delayed is ready again. */
   delaysUntilMs = 0;
@@ -80,7 +86,10 @@ export class Pusher {
   private failures: number;
   private reportAtMs = 0;
   private takeAtMs = 0;
-  /** With a single slot, retries get half of its time: after this message's miss, they yield to other messages. */
+  /**
+   * With a concurrency of 1, retries get at most half of the time. After this message's miss, they yield to other
+   * messages for as long as its request took.
+   */
   private yielding = { message: 0, untilMs: 0 };
   private isTaking = false;
   private isDeferred = false;
@@ -115,10 +124,11 @@ export class Pusher {
     return !this.deps.isStopping && this.shard.leads() && this.view !== undefined;
   }
 
-  /** Whether it can be dropped, and made again when a message arrives. */
+  /** Whether the pusher can be discarded. A new one is created when a message arrives. */
   get isIdle(): boolean {
     if (this.isBusy) return false;
-    // On a quiet queue, a new pusher for each message would never count enough failures.
+    // Keep the pusher while it counts failures. Otherwise, on a quiet queue, each message would get a new pusher, and
+    // the count would never reach `FAILURES_IN_A_ROW`.
     const isCounting = this.failures > 0 && this.failures < FAILURES_IN_A_ROW;
     const isWaiting =
       isCounting || this.pace.dueAtMs(true) > this.deps.clock.monotonicMs() || this.health !== this.reported;
@@ -126,7 +136,7 @@ export class Pusher {
     return !this.isInCharge || (!isWaiting && view?.waiting === 0 && (this.troubles.isBlank || view.isEmpty));
   }
 
-  /** Looks for work at the end of this turn, so that the replies of one turn share their entries. */
+  /** Looks for work at the end of this turn, so that all replies of one turn are settled in shared log entries. */
   wake(): void {
     if (this.isDeferred) return;
     this.isDeferred = true;
@@ -164,9 +174,15 @@ export class Pusher {
     if (wakeAtMs !== Infinity) this.stopTimer = this.deps.clock.after(wakeAtMs - nowMs, () => this.step());
   }
 
-  /** @param freed the acks that have just been submitted @returns when to look again */
+  /**
+   * Takes messages if the pace and the free slots allow it.
+   *
+   * @param freed the number of acks that have just been submitted
+   * @returns when to check again
+   */
   private takeIfDue(view: PushView, freed: number, nowMs: number): number {
-    // A take right behind the acks gets their slots and the next messages of their groups, and shares their commit.
+    // If acks were just submitted, take without waiting for them to commit. The take follows them in the log, so it
+    // gets the slots and the message groups that they free, and is committed together with them.
     if (this.isTaking || (view.available <= 0 && (freed === 0 || view.waiting === 0))) return Infinity;
     const { pace, troubles, shard } = this;
     const isProbing = pace.state !== "working";
@@ -174,7 +190,8 @@ export class Pusher {
     const hasUntried = isProbing && shard.machine.hasUntried(this.queue, tried);
     const dueAtMs = Math.max(this.takeAtMs, pace.dueAtMs(hasUntried), nowMs + view.dueAtMs - shard.leaseTimeMs());
     if (dueAtMs > nowMs) return dueAtMs;
-    // A probe waits for the settlements, so that it can choose among their messages.
+    // Delay a probe until the pending settlements are applied, so that it can also choose among the messages that they
+    // return.
     if (isProbing && this.commands > 0) return Infinity;
     const paceRoom = pace.room(view.target.concurrency, this.use.requests, hasUntried);
     const room = Math.min(paceRoom, roomFor(this.use, this.deps.use));
@@ -184,16 +201,17 @@ export class Pusher {
     return Infinity;
   }
 
-  /** Changes a take so that the messages that are likely to hang leave slots to the others. */
+  /** Adjusts a take so that messages which are likely to hang cannot occupy all slots. */
   private keepSlotsFree(take: Take, { slots }: PushView, nowMs: number): Take {
     const { troubles, yielding } = this;
     const isProbing = this.pace.state !== "working";
-    // The shard keeps the retries that it knows within their slots, but it knows neither probes nor unstored counts.
+    // The shard itself limits retries to their share of the slots. The pusher must do so instead while it probes, which
+    // the shard does not know of, and while the shard cannot store miss counts.
     const isLeftToShard = !isProbing && this.storesMisses;
     const retryRoom = isLeftToShard || troubles.isBlank ? Infinity : slotsForRetries(slots) - troubles.hanging.size;
     const isYielding = slots === 1 && !isProbing && nowMs < yielding.untilMs;
     if (retryRoom <= 0 || isYielding) {
-      // The shard takes all its retries last if a take names any message.
+      // Naming one message is enough: if `tried` is not empty, the shard takes all retries last.
       const tried = isLeftToShard ? [yielding.message] : troubles.likelyToHang;
       if (this.shard.machine.hasUntried(this.queue, tried)) return { max: take.max, tried };
     }
@@ -202,12 +220,14 @@ export class Pusher {
 
   private async take({ max, tried }: Take, expectsSome: boolean): Promise<void> {
     const { shard, queue, version, deps } = this;
-    // The delivery begins later than this, however long this process is paused before it learns of the result.
+    // Start the deadline before proposing the take. The delivery begins later than this, so the deadline stays safe
+    // however long this process is paused before it learns the result.
     const startByMs = deps.clock.monotonicMs() + limits.maxPushStartMs;
     const fields = { queue, version, max, nonce: randomNonce(), tried };
     this.isTaking = true;
     this.count(max, 0);
-    // If the outcome is unknown, any deliveries return by themselves, without a failure.
+    // If the outcome is unknown, any messages that were taken time out and return to the queue, without counting as
+    // failures.
     const result = await submit(shard, takePush, fields).catch(() => undefined);
     this.count(-max, 0);
     this.isTaking = false;
@@ -312,7 +332,7 @@ export class Pusher {
     else if (health.state === "down") deps.log.info({ queue, target }, "the endpoint of a push answers again");
   }
 
-  /** @returns when to look again */
+  /** Writes the push's health to the shard if it has changed. @returns when to check again */
   private reportIfDue(nowMs: number): number {
     const { shard, queue, version, health, reported } = this;
     if (health === reported) return Infinity;
@@ -321,7 +341,7 @@ export class Pusher {
     this.reported = health;
     this.reportAtMs = nowMs + REPORT_MS;
     submit(shard, reportPush, { queue, version, health }).catch(() => {
-      // A copy counts as not reported yet.
+      // Copy the object so that it differs from `this.reported`, which makes the next step report it again.
       this.health = { ...this.health };
       this.wake();
     });

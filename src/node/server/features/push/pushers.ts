@@ -28,7 +28,10 @@ export class Pushers {
     return (this.byQueue.get(queue)?.delaysUntilMs ?? 0) > this.deps.clock.monotonicMs();
   }
 
-  /** Finds the work that no entry announces: after a change of leader, and when other queues have made room. */
+  /**
+   * Discards idle pushers, and finds work that no log entry announces: after a change of leader, or when other queues
+   * have freed some of the node's request quota.
+   */
   tick(): void {
     for (const pusher of this.all) {
       if (!pusher.isIdle) continue;
@@ -57,7 +60,7 @@ export class Pushers {
     this.deps.endpoints.close();
   }
 
-  /** A pusher that has a request, a command or a timer wakes by itself. */
+  /** Wakes the queue's pusher, unless it has a pending request, command or timer that will wake it anyway. */
   private wakeIfStuck(shard: PushedShard, queue: string): void {
     const known = this.byQueue.get(queue);
     if (known === undefined || !known.isInCharge || (!known.isBusy && known.wakeAtMs === Infinity))

@@ -7,8 +7,8 @@ export interface Use {
 }
 
 /**
- * How many more requests a queue may open. It may hold no more than the node has left, so slow endpoints always leave
- * room for the other queues (Choudhury & Hahne, "Dynamic queue length thresholds", 1998).
+ * How many more requests a queue may open. A queue may use no more of the node's quota than remains free, so slow
+ * endpoints always leave room for the other queues (Choudhury & Hahne, "Dynamic queue length thresholds", 1998).
  */
 export function roomFor(queue: Use, node: Use): number {
   if (queue.bytes >= nodeLimits.maxPushBytes - node.bytes) return 0;

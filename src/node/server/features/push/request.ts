@@ -11,7 +11,7 @@ import type { PushRequest } from "./endpoints.ts";
 
 /** How much of a reply's body a reason quotes. */
 const QUOTED_CHARACTERS = 300;
-/** Shorter pieces of a secret would match ordinary text. */
+/** The minimum length of a piece of a secret that is redacted. Shorter pieces would match ordinary text. */
 const MIN_HIDDEN = 4;
 
 /** The URL as replies, logs and pages may show it. */
@@ -20,7 +20,7 @@ export function shownUrl(href: string): string {
   return origin + pathname;
 }
 
-/** Builds the signed requests for one target, and keeps its secrets out of the reasons. */
+/** Builds the signed requests for one target, and redacts its secrets from the replies that failure reasons quote. */
 export class RequestBuilder {
   private readonly url: URL;
   private readonly keys: readonly Uint8Array[];
@@ -49,7 +49,8 @@ export class RequestBuilder {
     const query = url.search.slice(1);
     const whole = [...secrets, ...target.headers.map(({ value }) => value), basic, credentials, url.password];
     whole.push(query, unescape(query));
-    // An endpoint may escape what it quotes, which leaves only the runs of letters and digits as they were.
+    // An endpoint may escape a secret that it echoes, which leaves only the runs of letters and digits unchanged. So
+    // redact each such run too.
     const pieces = whole.flatMap((text) => [text, ...text.split(/[^\p{L}\d]+/u)]);
     this.hidden = [...new Set(pieces)].filter((piece) => piece.length >= MIN_HIDDEN);
     url.username = url.password = "";
@@ -60,7 +61,8 @@ export class RequestBuilder {
     const { queue, url, target } = this;
     // The cast is safe: only validated JSON is published.
     const body = nativeData(taken.body as JsonBytes).bytes;
-    // The receiver compares this with its own date, so the in-memory cluster's advanced time must not be used.
+    // Use the real clock, because the receiver compares this with its own. The in-memory cluster's clock may have been
+    // advanced by a test.
     const timestamp = String(Math.floor(Date.now() / 1000));
     const sign = (key: Uint8Array): string =>
       `v1,${createHmac("sha256", key).update(`${id}.${timestamp}.`).update(body).digest("base64")}`;
@@ -80,10 +82,13 @@ export class RequestBuilder {
     return { queue, url, headers, body, startByMs, timeoutMs: target.timeoutMs };
   }
 
-  /** Returns the start of a reply's body on one line. It is cut only after the secrets are found, so that none is cut in two. */
+  /**
+   * Returns the start of a reply's body on one line, with secrets redacted. They are searched in the whole body, so
+   * that one which straddles the truncation point is also hidden.
+   */
   quote(body: string, { headers }: PushRequest): string {
     const units = body.slice(0, QUOTED_CHARACTERS).replaceAll("\0", " ").split("");
-    // An echoed signature would let a reader repeat the request.
+    // Redact the signature too, because anyone who read it could replay the request.
     const signatures = headers["webhook-signature"]?.split(/[^\p{L}\d]+/u) ?? [];
     for (const piece of [...this.hidden, ...signatures.filter(({ length }) => length >= MIN_HIDDEN)]) {
       for (let at = body.indexOf(piece); at >= 0 && at < units.length; at = body.indexOf(piece, at + 1)) {

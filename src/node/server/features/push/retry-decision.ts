@@ -1,9 +1,14 @@
 /**
- * Decides whether and when a pushed message is tried again (rule U8). `outcomeOf` reads the reply. If the endpoint has
- * judged the message, that settles it, and a nack follows the queue's retry settings. Otherwise `decideRetry` decides.
+ * Decides whether and when a pushed message is tried again (rule U8). `outcomeOf` classifies the reply as one of two
+ * kinds:
  *
- * A *miss* is a timeout, a reset, a proxy's error or a bare 503. Nothing tells whether the message or the endpoint is at
- * fault, so the message is retried on a long schedule, and only its later misses are failures.
+ * - A *verdict* is the endpoint's judgement of the message: ack, nack or dead letter. It settles the message, and a
+ *   nack follows the queue's retry settings.
+ * - A *trouble* is any other end of a request. `decideRetry` decides what follows.
+ *
+ * A *miss* is a trouble that may be the message's fault: a timeout, a reset, a proxy's error or a 503 without
+ * `Retry-After`. The endpoint may equally be at fault, so the message is retried on a long schedule. Its first misses
+ * are *free*, and only later ones count as failures.
  */
 import { pushHeaders } from "../../../../library/client/push/headers.ts";
 import { limits } from "../../../../core/kernel/limits.ts";
@@ -16,20 +21,25 @@ import type { PushReply } from "./endpoints.ts";
 
 /** A request that ended without the endpoint's verdict on its message. */
 export interface Trouble {
-  /** `refused`: a 503 without `Retry-After`. `throttled`: any other 429 or 503. `late` and `cut` include a proxy's answers. */
+  /**
+   * `unsent`: the endpoint received nothing. `refused`: a 503 without `Retry-After`. `throttled`: any other 429 or 503.
+   * `late`: a timeout. `cut`: a broken connection. The last two include a proxy's error replies for those cases.
+   */
   readonly type: "unsent" | "throttled" | "refused" | "late" | "cut";
   readonly reason: string;
-  /** The time of `Retry-After`. */
+  /** The delay that `Retry-After` asks for. */
   readonly waitMs?: number | undefined;
 }
 
 type Verdict = Exclude<Settlement, { type: "extend" }>;
 export type Outcome = Verdict | Trouble;
 
-/** What follows a miss that counts. `reason` is set if the miss is a failure. */
+/**
+ * The decision for a miss that raises the message's miss count. `reason` is set if the miss also counts as a failure.
+ */
 export interface Miss {
   readonly type: "miss";
-  /** The message's new count. */
+  /** The message's new miss count. */
   readonly misses: number;
   readonly delayMs: number;
   readonly reason: string | undefined;
@@ -40,15 +50,15 @@ export type RetryDecision = Verdict | Miss | { readonly type: "return"; readonly
 
 /** What a pusher remembers about a message that has had a trouble. */
 export interface TroubleFacts {
-  /** The message's count before this request. */
+  /** The message's miss count before this request. */
   readonly misses: number;
-  /** The trouble is a miss that raises the count. */
+  /** Whether the trouble is a miss that raises the count. A miss that an outage may have caused does not. */
   readonly isCounted: boolean;
-  /** The message had returned before, and this request was no probe. */
+  /** Whether the message has had a trouble before, and this request was not a probe. */
   readonly isRepeated: boolean;
-  /** The message waits by itself, instead of pausing the push. */
+  /** Whether only this message is delayed, instead of the whole push being paused. */
   readonly waitsAlone: boolean;
-  /** The number of messages that have returned and have no answer yet. */
+  /** The number of messages that have had a trouble and no verdict since. */
   readonly crowd: number;
 }
 
@@ -60,18 +70,30 @@ export interface RetryFacts extends TroubleFacts {
   readonly backOff: BackOff;
 }
 
-/** The delay after the second miss, and the longest. With an hour, good messages waited too long after an outage. */
+/**
+ * The backoff between misses: the delay after the second miss, and the maximum. A maximum of an hour would make good
+ * messages wait too long after an outage.
+ */
 const SCHEDULE: BackOff = { backoffMs: 5_000, maxBackoffMs: 600_000 };
 /** A miss that takes this long counts twice, because it has kept a slot from other messages. */
 const SLOW_MISS_MS = 10_000;
-/** A timeout has fewer, because each one may have run the handler for the whole time limit. */
+/**
+ * The default number of misses that do not count as failures, by type. Timeouts (`late`) get fewer, because each may
+ * have run the handler for the whole time limit.
+ */
 const FREE_MISSES = { late: 7, cut: 20, refused: 20 };
-/** Answers to slow requests end each pause at once, so a message that always breaks off would be sent in a loop. */
+/**
+ * The delay for a message whose request breaks off repeatedly. Answers to other, slower requests end each pause at
+ * once, so without this delay the message would be resent in a tight loop.
+ */
 const LOOP_GUARD_MS = 1_000;
-/** Throttled messages come back at random times. Each message of the crowd widens the span by a step, up to `crowdMs`. */
+/**
+ * Throttled messages are retried at random times within a span. Each message that has had a trouble widens the span by
+ * `stepMs`, up to `crowdMs`.
+ */
 const SPREAD = { stepMs: 1_000, crowdMs: 60_000 };
 const NUMBER = /^\d+(\.\d+)?$/;
-/** A `Retry-After` that cannot be read still asks for a pause. */
+/** The pause for a `Retry-After` that cannot be parsed. */
 const UNREADABLE_WAIT_MS = 1_000;
 /** A proxy gives these when the application behind it does not answer. Those from 520 on are Cloudflare's. */
 const PROXY_TIMEOUTS = [504, 522, 524];
@@ -99,7 +121,10 @@ export function outcomeOf(reply: PushReply, quote: (body: string) => string, wal
   return { type: "throttled", reason, waitMs };
 }
 
-/** `Retry-After` is seconds or a date. A date counts from the reply's own, because the two clocks may differ. */
+/**
+ * `Retry-After` is seconds or a date. A date is compared with the reply's `Date` header, because the endpoint's clock
+ * may differ from this node's.
+ */
 function retryAfterMs(value: string, dateMs: number): number {
   const waitMs = NUMBER.test(value) ? Math.ceil(Number(value) * 1000) : Date.parse(value) - dateMs;
   return Number.isNaN(waitMs) ? UNREADABLE_WAIT_MS : Math.min(Math.max(0, Math.ceil(waitMs)), limits.maxPushPauseMs);
@@ -119,8 +144,8 @@ export function decideRetry(trouble: Trouble, facts: RetryFacts, random: () => n
     return { type: "return", delayMs: facts.waitsAlone ? throttledDelayMs(trouble, facts.crowd, random()) : 0 };
   const guardMs = trouble.type === "cut" && facts.isRepeated ? LOOP_GUARD_MS : 0;
   if (!facts.isCounted) {
-    // A retry has already waited for its count, and may be needed for the next probe. A delay that is not random could
-    // keep it in step with a message that crashes the endpoint.
+    // Keep the delay short: a retry has already served the backoff for its miss count, and may be needed for the next
+    // probe. The delay is random, so that the message does not keep coinciding with one that crashes the endpoint.
     const delayMs = isRetry(facts) ? Math.ceil(limits.maxPushBackOffMs * (1 - random())) : guardMs;
     return { type: "return", delayMs };
   }
@@ -133,7 +158,9 @@ export function decideRetry(trouble: Trouble, facts: RetryFacts, random: () => n
   return { type: "miss", misses, delayMs: Math.max(delayMs, failureDelayMs), reason: trouble.reason };
 }
 
-/** The same decision for a shard without `capability.pushMisses`, whose commands store no count and take shorter delays. */
+/**
+ * The same decision for a shard without `capability.pushMisses`, whose commands store no count and take shorter delays.
+ */
 export function withoutCount({ delayMs, reason }: Miss): RetryDecision {
   if (reason !== undefined) return { type: "nack", delayMs, reason };
   return { type: "return", delayMs: Math.min(delayMs, limits.maxPushPauseMs) };

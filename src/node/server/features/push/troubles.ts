@@ -16,34 +16,48 @@ export interface Try {
 }
 
 interface Troubled {
-  /** An answer to a request with a higher number shows that the endpoint has worked since this message's trouble. */
+  /**
+   * The number of requests begun when the trouble was recorded. An answer to a request with a higher number shows that
+   * the endpoint has worked since.
+   */
   readonly since: number;
   readonly type: Trouble["type"];
-  /** The message has used an answer's permit, so its repeated troubles do not pause the push. */
+  /**
+   * Whether the message has used a permit (see `Troubles.permits`), so that its repeated troubles do not pause the
+   * push.
+   */
   readonly hasPermit: boolean;
   /** The message's count of misses while the shard's feature level is too low to store it. Otherwise 0. */
   unstoredMisses: number;
 }
 
 /**
- * One outage cannot give a message this count, so its further misses need no answers between them. Otherwise a bad
- * message that outlasts the rest of its batch would look like an outage, and be sent as a probe indefinitely.
+ * From this miss count on, every miss counts, even during a suspected outage. A single outage cannot raise a count this
+ * high, so the message is probably at fault. Otherwise a bad message that is the last one left would look like an
+ * outage, and be sent as a probe indefinitely.
  */
 const ALWAYS_COUNTED_FROM = 5;
 const MAX_PERMITS = 100;
-/** The share of messages that go first again. With strict turns, a good message could always meet the restart after a bad one. */
+/**
+ * The probability that a message keeps its place in the order of probes after a trouble, instead of moving to the back.
+ * In a strict rotation, a good message could always be sent just after a bad one has crashed the endpoint.
+ */
 const KEPT_TURNS = 0.5;
 
 /**
- * Remembers the messages of one push that came back without a verdict, and tells its {@link Pace} how each request ended
- * (rule U8). Only the leader has this memory, so its successor starts empty.
+ * Remembers the messages of one push whose requests ended without a verdict, and tells its {@link Pace} how each
+ * request ended (rule U8). From that history it judges whether a trouble is the message's fault or an outage. This
+ * state is not replicated, so a new leader starts empty. `retry-decision.ts` defines the terms.
  */
 export class Troubles {
   /** The messages whose open requests are likely to hang: retries, and probes that have timed out before. */
   readonly hanging: Set<number> = new Set();
-  /** By message, in the order of their turns as probes. */
+  /** The messages that have had a trouble, by message number, in the order of their turns as probes. */
   private readonly troubled = new Map<number, Troubled>();
-  /** Each answer permits one more message to wait alone. Otherwise a whole backlog could evade the pause of a rate limit. */
+  /**
+   * Each verdict earns a permit, which lets one more message be delayed on its own instead of pausing the push. Without
+   * this limit, a whole backlog could keep hitting a rate-limited endpoint without ever causing a pause.
+   */
   private permits = 0;
 
   constructor(private readonly pace: Pace) {}
@@ -63,7 +77,7 @@ export class Troubles {
     return found.slice(-limits.maxPushConcurrency).map(([message]) => message);
   }
 
-  /** @param storedMisses the shard's count */
+  /** Records the start of a request. @param storedMisses the miss count that the shard has stored for the message */
   begin(message: number, storedMisses: number, nowMs: number): Try {
     const { pace } = this;
     const known = this.troubled.get(message);
@@ -87,9 +101,11 @@ export class Troubles {
     const { type } = trouble;
     const known = troubled.get(message);
     this.hanging.delete(message);
-    // Without a record, the pace is the only evidence: outside a probe, the endpoint was last known to work.
+    // Whether the endpoint has answered any request since this message's last trouble. Assume so if none is recorded:
+    // unless this is a probe, the endpoint was last known to work.
     const wasAnswered = known === undefined || pace.answered > known.since;
-    // A stored count stands in for a lost record. Otherwise each retry would pause the push once after a failover.
+    // A new leader has no records, so a stored miss count stands in for one. Otherwise each retry would pause the push
+    // once after a failover.
     const hasPermit = known === undefined ? misses > 0 : known.hasPermit;
     const isAsBefore = known === undefined ? misses > 0 && isMiss(trouble) : known.type === type;
     const waitsAlone = wasAnswered && isAsBefore && pace.state === "working" && (hasPermit || this.permits > 0);
@@ -100,7 +116,8 @@ export class Troubles {
     const facts = { misses, isCounted, waitsAlone, isRepeated: known !== undefined && !isProbe, crowd: troubled.size };
     if (type === "unsent") return facts;
 
-    // A miss that does not count keeps `since`, so that an answer during a probe lets the next miss count.
+    // An uncounted miss leaves `since` unchanged, so that an answer which arrived during the probe still lets the next
+    // miss count.
     const isRenewed = known === undefined || isCounted || (wasAnswered && type === "throttled");
     if (random() >= KEPT_TURNS) troubled.delete(message);
     troubled.set(message, {
@@ -113,7 +130,10 @@ export class Troubles {
     return facts;
   }
 
-  /** Call it after {@link endWithTrouble}, with 0 if the shard stores the count. */
+  /**
+   * Keeps a miss count that the shard cannot store. Call it after {@link endWithTrouble}, with 0 if the shard stores
+   * it.
+   */
   keepUnstored(message: number, misses: number): void {
     const known = this.troubled.get(message);
     if (known !== undefined) known.unstoredMisses = misses;

@@ -89,12 +89,12 @@ interface SqsReceiveRequest extends ReceiveRequest {
   readonly takesRuns: boolean;
 }
 
-/** A worker's request (rule U4). `max` is its credit, and may be 0. */
+/** A worker's request (rule U4). `max` is its credit: how many more messages it can take. It may be 0. */
 export interface SubscribeRequest extends ReceiveRequest {
   readonly subscription: number;
   readonly epoch: number;
   readonly acks: readonly Receipt[];
-  /** Set for a resume: the deliveries of lower epochs that the worker keeps. */
+  /** Set when the worker resumes under a new epoch: the deliveries from earlier epochs that it still holds. */
   readonly held: readonly Receipt[] | undefined;
   /** A shard without `capability.namedWorkers` ignores it. */
   readonly report?: WorkerReport | undefined;
@@ -114,16 +114,16 @@ export interface Subscribed<Body extends Uint8Array = Uint8Array> {
 export interface BrowseRequest {
   readonly state: MessageState;
   /**
-   * Starts after this message id, or at the oldest. Messages are in publish order. Dead letters are in order of failure,
-   * and also take a `deadLetterCursor`.
+   * Starts after this message id, or at the oldest. Messages are in publish order. Dead letters are in order of
+   * failure, and also take a `deadLetterCursor`.
    */
   readonly after: string | undefined;
   readonly limit: number;
 }
 
-/** What a store can do besides the methods of {@link QueueBackend}. `capabilities.ts` refuses the rest by name. */
+/** The features of a store beyond {@link QueueBackend}. `capabilities.ts` refuses requests for those that it lacks. */
 export interface QueueCapabilities {
-  /** The store has the settings and message attributes of all feature levels up to this one. */
+  /** The store supports the queue settings and message attributes of all feature levels up to this one. */
   readonly level: number;
   /** Only the embedded store offers `commands` and `records`. */
   readonly commands?: QueueCommands;
@@ -134,7 +134,7 @@ export interface QueueCapabilities {
 
 /** The steps of one request that searches a queue. The methods throw {@link QueueError}. */
 export interface QueueSearch {
-  /** Whether another process does the work. */
+  /** Whether the scan runs in another process, such as Redis, and not on this node's event loop. */
   readonly isRemote: boolean;
   step(request: Omit<SearchRequest, "queue" | "searchId" | "namedNumber">): Promise<FoundMessages>;
 }
@@ -145,7 +145,12 @@ export interface FoundMessages {
   /** See `SearchStep`. */
   readonly start: SearchCursor;
   readonly next: SearchCursor | undefined;
-  /** Redrives or drops those of `messages` that still have their state. None in flight is changed. @returns how many */
+  /**
+   * Redrives or drops those of `messages` whose state has not changed since they were found. Messages in flight are
+   * skipped.
+   *
+   * @returns how many were changed
+   */
   change(action: "redrive" | "drop", options: Pick<ChangeOptions, "sender">): Promise<number>;
 }
 
@@ -155,7 +160,7 @@ export interface QueueDescription {
   readonly isUsed: boolean;
   readonly settings: QueueSettings;
   readonly statistics: QueueStatistics;
-  /** Set if the cluster was restored or recovered: the id of the cluster with which its queues began. */
+  /** Set if the cluster was restored or recovered: the id of the original cluster in which its queues were created. */
   readonly firstClusterId: string | undefined;
 }
 
@@ -164,7 +169,11 @@ export interface QueueRecords {
   describe(queue: string): Promise<QueueDescription>;
   /** Whether the queue's shard has reached a feature level. */
   hasLevel(queue: string, level: number): Promise<boolean>;
-  /** Sets the record and the settings in one step. @returns false unless the record had `version`, or 0 for none */
+  /**
+   * Sets the record and the settings atomically, if the record's version is still `version` (0 if there is no record).
+   *
+   * @returns false if the version differs
+   */
   setRecord(
     queue: string,
     version: number,
@@ -172,16 +181,27 @@ export interface QueueRecords {
     changes: Partial<QueueSettings>,
     options?: ChangeOptions,
   ): Promise<boolean>;
-  /** Like {@link QueueBackend.list}, for the queues that have a record, and this dead-letter queue if one is given. */
+  /**
+   * Like {@link QueueBackend.list}, but only for queues that have an SQS record. `deadLetterQueue` further restricts
+   * the list to the queues that send their dead letters there.
+   */
   names(request: {
     prefix: string;
     after: string;
     limit: number;
     deadLetterQueue?: string | undefined;
   }): Promise<string[]>;
-  /** A publish that keeps each group's order. Needs `capability.fullSqs`. @returns nothing if the queue has no record */
+  /**
+   * A publish that keeps each group's order. Needs `capability.fullSqs`.
+   *
+   * @returns nothing if the queue has no record
+   */
   send(queue: string, messages: readonly NewMessage[]): Promise<readonly Published[]>;
-  /** Needs `capability.messageMoves`. @returns the task's id, or undefined if the queue has no record or already runs a task */
+  /**
+   * Needs `capability.messageMoves`.
+   *
+   * @returns the task's id, or undefined if the queue has no record or already runs a task
+   */
   startMoveTask(queue: string, terms: MoveTerms, options?: ChangeOptions): Promise<number | undefined>;
   /** @returns whether the task was running */
   cancelMoveTask(queue: string, task: number): Promise<boolean>;
@@ -195,7 +215,10 @@ export interface QueueRecords {
    * A receive that may take several messages of a group, in order. The rest of the group waits until they are settled.
    */
   receiveRuns(queue: string, request: ReceiveRequest, options?: QueryOptions): Promise<readonly Delivery[]>;
-  /** Either kind of receive, with failed messages going behind the waiting ones (rule U10). Needs `capability.sqsReleaseOrder`. */
+  /**
+   * A receive for SQS, with or without runs, whose failed messages are requeued behind the waiting ones (rule U10).
+   * Needs `capability.sqsReleaseOrder`.
+   */
   receiveSqs(queue: string, request: SqsReceiveRequest, options?: QueryOptions): Promise<readonly Delivery[]>;
   /** An ack that also removes a message whose delivery has ended, unless a later one has begun (rule U1). */
   ackLate(queue: string, receipts: readonly Receipt[]): Promise<readonly SettlementResult[]>;
@@ -226,7 +249,7 @@ export interface QueueCommands {
  */
 export interface QueueBackend<Body extends Uint8Array = Uint8Array> {
   readonly durability: Durability;
-  /** How many replicas of Redis have at least confirmed each publish. Undefined without `--redis-wait`. */
+  /** The minimum number of Redis replicas that confirm each publish. Undefined without `--redis-wait`. */
   readonly replicas?: number | undefined;
   readonly capabilities: QueueCapabilities;
 
@@ -273,9 +296,12 @@ export interface QueueBackend<Body extends Uint8Array = Uint8Array> {
 
   /** Changes only the given settings. @returns all settings */
   configure(queue: string, changes: Partial<QueueSettings>, options?: ChangeOptions): Promise<QueueSettings>;
-  /** The bounds of the queues that have none of their own: one copy, or one for each shard. */
+  /** The default bounds for queues that set none. Redis returns one copy, and the embedded store one for each shard. */
   defaultBounds(): Promise<readonly QueueBounds[]>;
-  /** Changes only the given bounds. Needs `capability.queueBounds`. A failed call may have changed some copies, and is safe to repeat. */
+  /**
+   * Changes only the given bounds. Needs `capability.queueBounds`. A failed call may have changed some copies, and is
+   * safe to repeat.
+   */
   setDefaultBounds(changes: Partial<QueueBounds>, options?: Pick<ChangeOptions, "sender">): Promise<void>;
   /** A paused queue delivers nothing. All other operations still work. */
   pause(queue: string, paused: boolean, options?: ChangeOptions): Promise<void>;

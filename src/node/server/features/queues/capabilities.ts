@@ -3,7 +3,7 @@ import { MESSAGE_ATTRIBUTES, type MessageAttributes } from "../../../../core/que
 import { QUEUE_SETTINGS, type QueueSettings, settingKey } from "../../../../core/queue/queue-settings.ts";
 import type { QueueCapabilities, QueueCommands, QueueRecords } from "./backend.ts";
 
-// Refuses what a queue store lacks, and names it.
+// Refuses requests for features that the queue store lacks, with an error that names the feature.
 
 /**
  * The way to run an operation that only the embedded store has.

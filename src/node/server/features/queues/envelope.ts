@@ -26,7 +26,9 @@ const Envelope = z.object({
       sent_at_ms: z.int(),
       /** The reason of its last native nack. */
       reason: z.string().optional(),
-      /** Set if native receivers got it without its trace header, as they will again after a redrive. */
+      /**
+       * Set if the trace header was hidden from native receivers (see `traced-message.ts`). A redrive hides it again.
+       */
       hides_trace: z.boolean().optional(),
     })
     .optional(),
@@ -41,7 +43,10 @@ const JSON_START = /^[ \t\r\n]*(?:[{["]|-?\d+(?:[.eE\s]|$)|(?:true|false|null)\s
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
-/** A message that has only a body is stored bare if a native publisher could have sent that body. */
+/**
+ * Encodes a message for storage. One that has only a body is stored without an envelope if that body is JSON which a
+ * native publisher could have sent.
+ */
 export function encodeEnvelope(envelope: Envelope): JsonBytes {
   const { body, attributes, trace_header, dedupe_id, group, moved } = envelope;
   const isPlain = (attributes ?? trace_header ?? dedupe_id ?? group ?? moved) === undefined;

@@ -16,7 +16,8 @@ export async function sourcesOf(records: QueueRecords, deadLetterQueue: string):
 }
 
 /**
- * Runs a task for up to `max` messages that came from one of `sources`. A retry with the same key waits for the same task.
+ * Runs a task for up to `max` messages that came from one of `sources`. A retry with the same key waits for the same
+ * task.
  *
  * @returns the number of messages moved
  * @throws {ApiError} `change_under_way` while another task runs

@@ -35,7 +35,7 @@ export interface QueueSubsystem extends Subsystem {
   readonly store: QueueStore;
   /** The shards store job queues as well as message queues. */
   readonly shards: readonly (HostedShard & ReportedShard)[];
-  /** The searches of jobs and of messages share it. */
+  /** Paces the searches of both jobs and messages. */
   readonly pacer: SearchPacer;
 }
 

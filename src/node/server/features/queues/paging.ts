@@ -4,8 +4,8 @@
  * Live messages are sorted by number, so an id marks a position even after its message has gone. Dead letters are in
  * order of failure, and only a message that is still in the list marks a position in it. Such a message is an *anchor*.
  * A cursor names two, the last of its page and the first of the next, because a reader that redrives or drops what it
- * has listed removes only the first. Without any anchor, the listing restarts at the oldest dead letter. That may repeat
- * messages, but never skips one.
+ * has listed removes only the first. Without any anchor, the listing restarts at the oldest dead letter. That may
+ * repeat messages, but never skips one.
  */
 import type { MessageView } from "../../../../core/queue/types.ts";
 import type { BrowseRequest } from "./backend.ts";
@@ -35,7 +35,10 @@ interface Anchor {
 
 const CURSOR = /^([\w-]+)\.(\d+)\.([\w-]+)\.(\d+)$/;
 
-/** The position between two adjacent dead letters. Nodes without `capability.deadLetterCursors` take it for the start of the list. */
+/**
+ * Encodes the position between two adjacent dead letters. A node without `capability.deadLetterCursors` treats such a
+ * cursor as the start of the list.
+ */
 export function deadLetterCursor(last: Pick<MessageView, "id" | "attempt">, following: typeof last): string {
   return `${last.id}.${last.attempt}.${following.id}.${following.attempt}`;
 }
@@ -61,7 +64,8 @@ async function readDeadLetters(
 ): Promise<MessageView[]> {
   const page: MessageView[] = [];
   const { last, following } = parseCursor(after);
-  // Messages can also go between two batches. Each is discarded at most once, which bounds the loop.
+  // Messages can also be removed between two batches, so every message read serves as a fallback anchor. Each anchor is
+  // discarded at most once, which bounds the loop.
   const anchors: Anchor[] = last === undefined ? [] : [last];
   while (page.length < limit) {
     const anchor = anchors.at(-1);
@@ -81,9 +85,12 @@ async function readDeadLetters(
   return page;
 }
 
-/** Call after the batch was read: an anchor that is in place now was in place then. */
+/**
+ * Whether the anchor was still at its position when the batch was read. Call this after the read: an anchor that is in
+ * place now was also in place then.
+ */
 async function wasInPlace(source: MessageSource, anchor: Anchor, batch: readonly MessageView[]): Promise<boolean> {
-  // The batch proves that the id was listed, and a bare id has nothing else to check.
+  // A non-empty batch proves that the id was still a dead letter, and a bare id has no attempt to compare.
   if (anchor.attempt === undefined && batch.length > 0) return true;
   return (await findInPlace(source, anchor)) !== undefined;
 }

@@ -45,7 +45,7 @@ export class StoreAgreement {
   }
 }
 
-/** `embedded`, or the scheme of an address. */
+/** The kind of a store: `embedded`, or `redis` for any Redis address. */
 function kindOf(queueStore: string): string {
   return queueStore.startsWith("redis") ? "redis" : queueStore;
 }

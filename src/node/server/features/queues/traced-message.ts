@@ -1,6 +1,6 @@
 /**
- * The stored form of an SQS message that has only a body and the trace header of its request. Tracers and load balancers
- * add that header unasked, so it must not change what native receivers get.
+ * The stored form of an SQS message that has only a body and the trace header of its request. Tracers and load
+ * balancers add that header without the sender's knowledge, so it must not change the data that native receivers get.
  */
 import { type JsonBytes, JsonText, toJsonText } from "../../../../api/json-text.ts";
 import { decodeEnvelope, encodeEnvelope, type Envelope } from "./envelope.ts";

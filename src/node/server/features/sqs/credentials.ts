@@ -14,7 +14,7 @@ const MALFORMED = "The Authorization header must be an AWS Signature Version 4 f
 const MISMATCH =
   "The signature is wrong: get the secret with `mufakat token env`, and let no proxy change Host or the body.";
 
-/** A request whose body is read only for a known key id. */
+/** A request whose body has not been read yet. It is read only if the key id is known. */
 interface Unread extends Omit<SignedRequest, "body"> {
   /** The most bytes that the body may have. */
   readonly maxBytes: number;
@@ -29,7 +29,10 @@ export class SqsCredentials {
     private readonly wallMs: () => number,
   ) {}
 
-  /** An SDK always sends credentials, so those of another issuer count as none. */
+  /**
+   * Returns the session token if it is a mufakat token. An AWS SDK always sends credentials, so those of another issuer
+   * are treated as absent.
+   */
   sessionToken(headers: Headers): string | undefined {
     const token = headers.get("x-amz-security-token");
     return token?.startsWith(PREFIX) === true ? token : undefined;

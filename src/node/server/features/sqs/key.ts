@@ -49,8 +49,8 @@ export function writeSqsKey(path: string): void {
 }
 
 /**
- * The key of a node, unless its file is missing or empty. An unusable file only causes a warning: `init` puts one
- * beside the other keys, and a node that serves no SQS client must still start if it may not read that.
+ * Loads the node's key, unless its file is missing or empty. An unusable file only causes a warning: `init` writes one
+ * for every cluster, and a node that serves no SQS clients must still start if it cannot read the file.
  */
 export function sqsKeyOf({ tokens, sqsKeyFile }: SecurityConfiguration, log: Pick<Logger, "warn">): SqsKey | undefined {
   if (tokens === "off" || sqsKeyFile === undefined || !isPresent(sqsKeyFile)) return undefined;
@@ -63,7 +63,9 @@ export function sqsKeyOf({ tokens, sqsKeyFile }: SecurityConfiguration, log: Pic
   }
 }
 
-/** Compares the nodes' keys. Otherwise a secret would work behind a load balancer only now and then. */
+/**
+ * Compares the nodes' SQS keys. If they differed unnoticed, requests through a load balancer would fail intermittently.
+ */
 export class KeyAgreement {
   private readonly told = new Map<string, string | undefined>();
 

@@ -1,6 +1,9 @@
 import { hash } from "node:crypto";
 
-/** A UUID for a native id, since Spring Cloud AWS refuses any other form. A duplicate gets the first message's. */
+/**
+ * Derives a UUID from a native id, because Spring Cloud AWS refuses a MessageId of any other form. A deduplicated send
+ * gets the UUID of the original message.
+ */
 export function messageIdOf(clusterId: string, nativeId: string): string {
   const hex = hash("md5", `${clusterId} ${nativeId}`, "hex");
   return `${hex.slice(0, 8)}-${hex.slice(8, 12)}-3${hex.slice(13, 16)}-8${hex.slice(17, 20)}-${hex.slice(20)}`;

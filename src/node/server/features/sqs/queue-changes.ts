@@ -112,7 +112,10 @@ function checkTags(tags: Readonly<Record<string, string>>): void {
   }
 }
 
-/** A character takes one or two code units. */
+/**
+ * Whether the text has more than this many code points. Each takes one or two UTF-16 code units, so very long text need
+ * not be counted.
+ */
 function isLonger(text: string, characters: number): boolean {
   return text.length > 2 * characters || Array.from(text).length > characters;
 }

@@ -22,7 +22,7 @@ interface Content {
   readonly modifiedAtMs: number;
 }
 
-/** A queue as SQS sees it. `attributes` has all that have a value, also the defaults. */
+/** A queue as SQS sees it. `attributes` holds every attribute that has a value, including defaults. */
 export interface SqsQueue extends Content {
   readonly name: string;
   /** 0 if the queue has no record, and so does not exist for SQS. */
@@ -40,7 +40,7 @@ export interface SqsQueue extends Content {
   readonly obstacles: Readonly<Record<string, number | boolean | undefined>>;
 }
 
-/** Tags replace the former ones, and attributes are merged with them. */
+/** A change of a queue. `tags` replaces all tags, whereas `attributes` is merged with the existing attributes. */
 export interface QueueChange {
   readonly attributes?: QueueAttributes;
   readonly policies?: GivenPolicies;
@@ -77,7 +77,7 @@ export class SqsQueues {
     return recordsFor(this.store.backend, "SQS");
   }
 
-  /** The queue as it is now, also if it has no record. */
+  /** Reads the queue's current state, even if it has no record. */
   async read(name: string): Promise<SqsQueue> {
     const { record, isUsed, settings, statistics, firstClusterId } = await this.records.describe(name);
     const reordersReleased = await this.records.hasLevel(name, capability.sqsReleaseOrder);

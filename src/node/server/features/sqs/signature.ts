@@ -22,7 +22,10 @@ export interface SignedRequest {
 const AUTHORIZATION =
   /^AWS4-HMAC-SHA256 Credential=(\w{1,128})\/(\d{8}\/[\w-]{1,64}\/sqs\/aws4_request), ?SignedHeaders=([a-z\d_-]{1,64}(?:;[a-z\d_-]{1,64}){0,31}), ?Signature=([\da-f]{64})$/;
 const TIME = /^(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z$/;
-/** Otherwise a captured request could be sent to another host, at another time, or as another action. */
+/**
+ * The headers that a signature must cover. Otherwise a captured request could be replayed to another host, at another
+ * time, or as another action.
+ */
 const MUST_BE_SIGNED = ["host", "x-amz-date", "x-amz-target"];
 
 /** @returns undefined unless the header is a signature for the service `sqs` */

@@ -10,7 +10,8 @@ import type { Register } from "../../plumbing/handlers/handler.ts";
  * @param backupLevel passes once the cluster can store the role `backup`
  */
 export function tokenOperations(register: Register, tokens: TokenStore | undefined, backupLevel?: LevelGate): void {
-  // Otherwise a client of an open node could create an admin token, and still have it after the cluster has been secured.
+  // Refuse all token operations while tokens are off. Otherwise any client could create an admin token, and still have
+  // it after the cluster has been secured.
   const store = (): TokenStore => {
     if (tokens !== undefined) return tokens;
     const message = "Tokens are off on this node: start it with --tokens accept or --tokens require.";

@@ -15,14 +15,17 @@ import type { NodeClock } from "../../../io/clocks.ts";
 import { queryShard, submit } from "../queues/embedded/shard-client.ts";
 import type { TopicShard, TopicShards } from "./topic-shards.ts";
 
-/** The deliveries under way to one shard. Each shard has its own, so that one that is down holds up no other. */
+/**
+ * The most concurrent deliveries to one shard. The limit is per shard, so that a shard that is down does not hold up
+ * the others.
+ */
 const MAX_DELIVERIES = 8;
 /** Cursors advance this long after a delivery, so that one log entry records many. */
 const RECORD_MS = 50;
 /** The pause for a queue that is full or unreachable doubles within this range. */
 const MIN_PAUSE_MS = 20;
 const MAX_PAUSE_MS = 1_000;
-/** The subscriptions of deleted queues that a shard ends at once. */
+/** How many subscriptions of deleted queues a shard ends at once. */
 const MAX_ENDINGS = 100;
 const WARN_EVERY_MS = 60_000;
 
@@ -44,7 +47,10 @@ interface Feed {
   sent: number;
   /** Whether a step is waiting, running or pausing. */
   isBusy: boolean;
-  /** The queue has refused events, so ask it for room before sending more. Even refused events take space in its log. */
+  /**
+   * The queue has refused events, so query its free room before sending more. Even refused events take space in its
+   * log.
+   */
   wasFull: boolean;
   pauseMs: number;
 }
@@ -65,7 +71,7 @@ export class Forwarder {
   private readonly topics = new Map<string, TopicFeeds>();
   private readonly lanes = new Map<TopicShard, Lane>();
   private readonly woken = new Set<string>();
-  /** The term in which this node last looked at all subscriptions of a shard. */
+  /** The Raft term in which this node last scanned all subscriptions of each shard. */
   private readonly scannedTerms = new Map<TopicShard, number>();
   private readonly ending = new Set<TopicShard>();
   private warnedAtMs = -Infinity;
@@ -147,7 +153,10 @@ export class Forwarder {
     lane.running--;
   }
 
-  /** Takes the subscription's next step. It clears `isBusy` in the same turn in which it finds no work. */
+  /**
+   * Takes the subscription's next step. It clears `isBusy` synchronously when it finds no work, so that no wake-up can
+   * be lost in between.
+   */
   private async step(feed: Feed): Promise<"again" | "pause" | "rest"> {
     const { shards, clock } = this.deps;
     const shard = shards.of(feed.topic);
@@ -181,7 +190,8 @@ export class Forwarder {
     const { state, mark, version } = await submit(shards.of(queue), deliverEvents, delivery);
     if (state === "closed") await shards.removeClosed(feed, version);
     else if (state === "missing") {
-      // The usual cause is that the subscription has just ended, which only a current read can rule out.
+      // Usually the subscription has just ended, and the local state is behind. Check with a linearizable read before
+      // treating it as lost.
       const { subscriptions } = await queryShard(shards.of(topic), { type: "topic", topic }, "topic");
       if (!subscriptions.some((each) => each.queue === queue)) return "again";
       log.warn({ topic, queue }, "the queue's shard has lost a subscription, which continues with the kept events");
@@ -194,7 +204,10 @@ export class Forwarder {
     return "again";
   }
 
-  /** How many of the events the queue takes now. Without room, a queue gets more only when it has run dry (rule D12). */
+  /**
+   * How many of the events the queue can take now. When memory or disk is short, a queue gets more only once it has no
+   * ready messages (rule D12).
+   */
   private async roomFor(queue: string, events: readonly StoredEvent[]): Promise<number> {
     const [view] = (await queryShard(this.deps.shards.of(queue), { type: "queue", queue }, "queues")).queues;
     if (view === undefined || (view.ready > 0 && !this.deps.hasRoom())) return 0;
@@ -203,7 +216,7 @@ export class Forwarder {
 
   private failed(feed: Feed, error: unknown): "pause" {
     const { clock, log } = this.deps;
-    // An election fails a step or two, which is no news.
+    // An election makes a step or two fail, so warn only once the backoff has reached its maximum.
     if (feed.pauseMs === MAX_PAUSE_MS && clock.monotonicMs() >= this.warnedAtMs + WARN_EVERY_MS) {
       this.warnedAtMs = clock.monotonicMs();
       const fields = { topic: feed.topic, queue: feed.queue, error: messageOf(error) };
@@ -226,7 +239,7 @@ export class Forwarder {
       return feed?.inbox === inbox && feed.sent > cursor ? { queue, through: feed.sent } : [];
     });
     if (cursors.length > 0) {
-      // After a failure, the next round finds the same cursors.
+      // A failure is ignored, because the next round submits the same cursors again.
       await submit(this.deps.shards.of(topic), advanceSubscriptions, { topic, cursors }).catch(() => {});
       feeds.isRecording = false;
       return this.recordSoon(topic);
@@ -236,12 +249,15 @@ export class Forwarder {
     if (feeds.byQueue.size === 0) this.topics.delete(topic);
   }
 
-  /** A topic without new events would otherwise never learn that a subscribed queue was deleted. */
+  /**
+   * Ends the subscriptions of this shard's deleted queues. Otherwise a topic without new events would never learn of
+   * the deletion.
+   */
   private async endClosed(shard: TopicShard): Promise<void> {
     const closed = this.ending.has(shard) ? [] : closedInboxes(shard.machine.topics, MAX_ENDINGS);
     if (closed.length === 0) return;
     this.ending.add(shard);
-    // After a failure, the next tick finds the same inboxes.
+    // A failure is ignored, because the next tick finds the same inboxes again.
     await Promise.allSettled(closed.map((inbox) => this.deps.shards.removeClosed(inbox, inbox.version)));
     this.ending.delete(shard);
   }

@@ -9,9 +9,14 @@ import { Observers } from "../../plumbing/groups/observers.ts";
 import { queryShard, reachLevel, submit } from "../queues/embedded/shard-client.ts";
 import type { TopicShard, TopicShards } from "./topic-shards.ts";
 
-/** A node without a replica applies no entry that could wake a read, so it asks the leader this often. */
+/**
+ * A node without a replica of the shard applies no entries that could wake a read, so it polls the leader this often.
+ */
 const POLL_MS = 100;
-/** A quiet read confirms this often that its node is current. Otherwise a cut-off node would keep its listeners. */
+/**
+ * A waiting read makes a linearizable read this often. Otherwise listeners would keep waiting on a partitioned node
+ * that gets no more events.
+ */
 const CONFIRM_MS = 2_000;
 
 /** Serves the reads of topics. The entries that this node applies wake those that wait. */
@@ -52,7 +57,8 @@ export class TopicReader {
     let confirmAtMs = this.clock.monotonicMs() + CONFIRM_MS;
     while (page.events.length === 0 && !page.hasGap && !this.isClosed && this.clock.monotonicMs() < untilMs) {
       const rest = { ...request, from: "position", after: page.next } as const;
-      // An event may have been applied since the page was read, and before any observer could be woken by it.
+      // An event may have been applied after the page was read but before this read began to observe the topic. Nothing
+      // would wake the read for it.
       const isBehind =
         !page.isLast || (!shard.isElsewhere() && (shard.machine.topics.find(topic)?.last ?? 0) > page.next);
       if (isBehind) await new Promise<void>((resolve) => this.clock.defer(resolve));
@@ -95,8 +101,10 @@ export class TopicReader {
 }
 
 /**
- * A replica's events are committed, so one that has reached the listener's position can continue from there without a
- * read barrier. @returns undefined if this node has no such replica
+ * Reads from the local replica without a read barrier. That is safe once the replica has reached the listener's
+ * position, because all its events are committed.
+ *
+ * @returns undefined if this node has no such replica
  */
 function readLocally(shard: TopicShard, request: ReadRequest): EventPage | undefined {
   const { topics } = shard.machine;
@@ -104,7 +112,10 @@ function readLocally(shard: TopicShard, request: ReadRequest): EventPage | undef
   return shard.isElsewhere() || isBehind ? undefined : readEvents(topics, request);
 }
 
-/** A read has no effect that its client must know of. */
+/**
+ * Turns `outcome_unknown` into a definite error. The clock update that a read may submit has no effect that the client
+ * needs to know of.
+ */
 function asReadError(error: unknown): never {
   throw (error as { readonly code?: string }).code === "outcome_unknown" ? new ApiError("no_leader") : error;
 }

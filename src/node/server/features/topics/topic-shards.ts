@@ -54,13 +54,17 @@ export class TopicShards {
       );
     } catch (error) {
       const isUnused = error instanceof ApiError && error.code === "limit" && id === version;
-      // A failure only leaves an inbox that the next subscribe reuses, or the queue's deletion removes.
+      // If this cleanup fails, it only leaves an inbox that the next subscribe reuses, or that the queue's deletion
+      // removes.
       if (isUnused) await submit(this.of(queue), removeInbox, { topic, queue, version }).catch(() => {});
       throw error;
     }
   }
 
-  /** Removes both halves of a subscription that needs no further event. The half that shows the task goes last. */
+  /**
+   * Removes both halves of a subscription that needs no further events: the queue's inbox and the topic's entry. The
+   * half that triggered the removal goes last, so that an interrupted removal is retried.
+   */
   async removeFinished({ topic, queue }: SubscriptionKey, version: number): Promise<void> {
     await submit(this.of(queue), removeInbox, { topic, queue, version });
     await submit(this.of(topic), forgetSubscription, { topic, queue, version, isQueueDeleted: false });
@@ -72,7 +76,10 @@ export class TopicShards {
     await submit(this.of(queue), removeInbox, { topic, queue, version });
   }
 
-  /** First ends a subscription from before the queue's deletion. Otherwise the new queue would get its backlog. */
+  /**
+   * Opens the queue's inbox for the topic. If the queue was deleted and recreated, the old subscription is ended first,
+   * or the new queue would get its backlog.
+   */
   private async openInbox({ topic, queue }: SubscriptionKey): Promise<Inbox> {
     for (;;) {
       const inbox = await submit(this.of(queue), openInbox, { topic, queue, wallMs: this.wallMs() });

@@ -92,7 +92,7 @@ function stateOperations(register: Register, open: OpenJobQueue): void {
 
 async function remove(queue: JobQueue, id: string, request: JobRequest): Promise<void> {
   const command = { type: "remove", id, what: "tree" } as const;
-  // The command has the same result for a job that does not exist.
+  // Check that the job exists first, because the command's result does not tell a removed job from a missing one.
   const { state } = await queue.query({ type: "state", id });
   const receipt = await (state === undefined ? queue.replay(request) : queue.run(command, request));
   if (receipt === undefined) throw queue.notFound(id);

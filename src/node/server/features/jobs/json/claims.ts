@@ -1,6 +1,6 @@
 /**
- * Claims for workers that speak JSON. The node does what a BullMQ Worker does beside its processor (rule J13): it lists
- * the worker, recovers stalled jobs, advances schedulers, and fails the jobs that must not run.
+ * Claims jobs for workers that use the JSON API. The node does the housekeeping that a BullMQ Worker would do itself
+ * (rule J13): it lists the worker, recovers stalled jobs, advances schedulers, and fails the jobs that must not run.
  */
 import { ApiError } from "../../../../../api/errors.ts";
 import { toGroupLimits, toRateLimit } from "../../../../../api/job-options/stored.ts";
@@ -19,7 +19,10 @@ import { finalFailure } from "./settlements.ts";
 import { showJob } from "./views.ts";
 import { recoverStalled, stayListed } from "./upkeep.ts";
 
-/** A waiting claim looks after the queue this often, because another worker's lock may begin and end meanwhile. */
+/**
+ * A waiting claim repeats the housekeeping at least this often, because another worker may claim a job and stall during
+ * the wait.
+ */
 const UPKEEP_MS = 5_000;
 const MIN_UPKEEP_MS = 50;
 
@@ -91,12 +94,14 @@ class Poll {
   private async prepare(held: readonly Held[], request: JobRequest): Promise<Held[]> {
     const { queue } = this;
     try {
-      // The retry of a request with a key gets the same jobs, so they stay claimed for it.
+      // If the client has gone, return the jobs to the queue, unless the request has an idempotency key or request id.
+      // Its retry gets the same jobs, so they must stay claimed.
       if (this.signal?.aborted === true && !isKeyed(request)) throw new ApiError("outcome_unknown");
       await Promise.all(held.map((each) => this.prepareOne(each)));
       return held.filter(({ view }) => view.deferredFailure === undefined);
     } catch (error) {
-      // A job must not run unless its scheduler has advanced. If it cannot be returned either, it stalls.
+      // A job must not run unless its scheduler has advanced, so return the jobs. If that fails too, they are later
+      // recovered as stalled.
       const locks = held.map(({ view, token }) => ({ id: view.id, token }));
       if (!isKeyed(request)) await queue.run({ type: "unclaim", locks }).catch(() => {});
       const cause = error instanceof Error ? error.message : String(error);
@@ -121,7 +126,7 @@ class Poll {
       const nextUpkeepMs = await this.lookAfterQueue();
       const nowMs = clock.monotonicMs();
       const sliceMs = Math.max(0, Math.min(this.untilMs - nowMs, nextUpkeepMs));
-      // The query `work` ignores the rate limit.
+      // While the queue is rate limited, sleep instead of waiting on the query `work`, which ignores the rate limit.
       if (nowMs < freeAtMs) await pause(clock, Math.min(sliceMs, freeAtMs - nowMs), signal);
       else if ((await queue.wait({ type: "work", wallMs: clock.wallMs(), knownDueMs: 0 }, sliceMs, signal)).isReady) {
         return true;
@@ -130,7 +135,7 @@ class Poll {
     return false;
   }
 
-  /** @returns the time until it should run again */
+  /** Keeps the worker listed, and recovers stalled jobs. @returns the time until this should run again */
   private async lookAfterQueue(): Promise<number> {
     const { queue, input } = this;
     const { stallsInMs = Infinity } = await stayListed(queue, input.worker);

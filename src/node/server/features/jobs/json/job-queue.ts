@@ -34,7 +34,7 @@ export const UNKEYED: JobRequest = { fingerprint: 0 };
 
 export interface Receipt {
   readonly result: Exclude<JobResult, { type: "limit" }>;
-  /** Like the result, these two are from the first time that the request ran. */
+  /** For a retry, `memo` and `lastEvent` come from the request's first execution, as the result does. */
   readonly memo: string;
   readonly lastEvent: number;
 }
@@ -47,7 +47,7 @@ export function requestOf(
   isSettlement = false,
 ): JobRequest {
   const options = changeOptions(input.request_id, context, isSettlement);
-  // A client's retry may have a higher floor in its request id, and a shorter wait.
+  // Leave out the fields that may differ in a retry: the request id, whose floor may have risen, and the wait.
   const essence = { ...input, request_id: undefined, wait: undefined };
   return { ...options, fingerprint: isKeyed(options) ? new RequestHash().text(name).value(essence).finish() : 0 };
 }
@@ -104,15 +104,21 @@ export class JobQueue {
     for (;;) {
       const { result, ...rest } = await this.shards.request(this.prefix, commands, request, memo);
       if (result?.type === "limit") throw limitError(result.limit);
-      // Without a result, the entry was used up by other work, such as a part of a large flow (rule J5).
+      // No result means that the log entry's work budget went to other work, such as part of a large flow (rule J5).
+      // Submit the command again.
       if (result !== undefined) return { result, ...rest };
     }
   }
 
-  /** For a request that can no longer succeed. @returns its receipt if it has succeeded before */
+  /**
+   * Looks up the stored result of a request that can no longer succeed, in case it is a retry.
+   *
+   * @returns its receipt if an earlier attempt succeeded
+   */
   async replay(request: JobRequest): Promise<Receipt | undefined> {
     if (!isKeyed(request)) return undefined;
-    // No job has this token, so the command itself is always refused.
+    // Submit a command that is always refused, since no job has this token. If the request ran before, the shard
+    // returns the stored receipt instead.
     const receipt = await this.run({ type: "giveBack", id: "", token: randomId() }, request);
     return receipt.result.type === "refused" ? undefined : receipt;
   }

@@ -6,7 +6,10 @@ import { checkFeature } from "../../../../admission.ts";
 import type { JobQueue } from "./job-queue.ts";
 import { pause } from "./pause.ts";
 
-/** Cleaning a queue emits no event for each job, and a short ring may drop an event before it is read. */
+/**
+ * How often a waiter reads its job even without an event. Cleaning a queue emits no event for each job, and a small
+ * event buffer may drop an event before it is read.
+ */
 const RECHECK_MS = 5_000;
 
 type EndEvent = Extract<JobEvent, { event: "completed" | "failed" }>;
@@ -51,7 +54,7 @@ export class Outcomes {
     const { clock, shards } = queue;
     const untilMs = clock.monotonicMs() + waitMs;
     const waiter: Waiter = { latest: undefined, alarm: new Interrupt() };
-    // It joins before the first read, so that no event can fall between the two.
+    // Register the waiter before the first read, so that no event can fall between the two.
     const listener = waitMs > 0 ? this.join(queue.key, id, waiter) : undefined;
     try {
       for (let cursor = after; ;) {
@@ -113,7 +116,8 @@ async function listen(queue: JobQueue, listener: Listener, from: number): Promis
     }
     for (const each of waiters.values()) for (const { alarm } of each) alarm.abort();
   } catch {
-    // Each waiter's next read reports a failure that lasts, and otherwise starts a new listener.
+    // The error can be ignored. If it persists, each waiter's next read reports it. Otherwise that read starts a new
+    // listener.
   } finally {
     listener.isReading = false;
   }

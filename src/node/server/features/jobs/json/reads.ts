@@ -49,7 +49,7 @@ export function pageEnd(start = 0, count: number, total: number): { total: numbe
   return { total, next: start + count < total ? String(start + count) : undefined };
 }
 
-/** An unknown job's lists appear empty. */
+/** Throws `not_found` if the job does not exist. The queries for its logs and children only return empty lists then. */
 async function demandJob(queue: JobQueue, id: string): Promise<void> {
   if ((await queue.peek({ type: "state", id })).state === undefined) throw queue.notFound(id);
 }

@@ -1,7 +1,7 @@
 /**
  * Job schedulers, as BullMQ's `JobScheduler` keeps them. Each job carries its scheduler's times in its options, and
- * whoever claims it computes the next due time. The node therefore uses BullMQ's own cron library: `croner`, which fires
- * the schedules of messages, accepts other patterns and differs at daylight saving.
+ * whoever claims it computes the next due time. The node therefore uses BullMQ's own cron library: `croner`, which
+ * fires the schedules of messages, accepts other patterns and differs at daylight saving.
  */
 import { CronExpressionParser } from "cron-parser";
 import { ApiError, badField } from "../../../../../api/errors.ts";
@@ -79,13 +79,21 @@ export async function advanceScheduler(queue: JobQueue, id: string, job: JobView
   return `${subject} has no time zone, so it now follows the node's instead of its author's. Set its option tz.`;
 }
 
-/** The first job of a scheduler with `immediately` is due when it is added, whatever the pattern. */
+/**
+ * Whether the job's due time was computed in another time zone than this node's. A job that was due when it was added
+ * proves nothing, because `immediately` makes a scheduler's first job due at once, whatever the pattern.
+ */
 function isFromOtherZone(repeat: Repeat, dueMs: number, addedMs: number): boolean {
   if (repeat.every || repeat.tz || dueMs <= addedMs || repeat.pattern?.includes("H") === true) return false;
   return nextTimeOf({ pattern: repeat.pattern }, dueMs - 1) !== dueMs;
 }
 
-/** As BullMQ's `defaultRepeatStrategy`. @returns undefined if the pattern has no further time @throws if it is invalid */
+/**
+ * As BullMQ's `defaultRepeatStrategy`.
+ *
+ * @returns undefined if the pattern has no further time
+ * @throws if it is invalid
+ */
 function nextTimeOf(repeat: Repeat, afterMs: number): number | undefined {
   const currentDate = new Date(Math.max(afterMs, repeat.startDate ?? 0));
   const times = CronExpressionParser.parse(repeat.pattern ?? "", { ...(repeat as object), currentDate });

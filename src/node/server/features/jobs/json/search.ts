@@ -1,4 +1,6 @@
-/** Listings, searches and bulk actions (rule J11). A request runs paced steps for a while, and then returns a cursor. */
+/**
+ * Listings, searches and bulk actions (rule J11). A request runs paced steps for a while, and then returns a cursor.
+ */
 import type { ShownJob } from "../../../../../api/job-queue/fields.ts";
 import {
   browseJobs,
@@ -56,7 +58,7 @@ class Search {
 
   async findJobs(limit: number): Promise<OperationOutput<typeof searchJobs>> {
     const { queue } = this;
-    // A compaction can move a job that was found ahead of the cursor.
+    // Keyed by id to remove duplicates: a compaction can move a job that was already found ahead of the cursor again.
     const jobs = new Map<string, ShownJob>();
     let bytes = 0;
     const progress = await this.scan("jobs", limit, (answer) => {
@@ -79,7 +81,10 @@ class Search {
     return { queue: this.queue.key, groups: groups.sorted(), ...progress };
   }
 
-  /** Acts on the matches of one step, so that the log entry reads no more than the step did. */
+  /**
+   * Retries or removes the matches of a single search step, so that applying the log entry costs no more than that step
+   * did.
+   */
   async act(
     action: CommandOf<"actOnMatches">["action"],
     isDryRun: boolean,

@@ -16,7 +16,10 @@ import { attemptsOf, backoffMs, type BullmqOptions, decodeObject, encodeJson, en
 import { stayListed } from "./upkeep.ts";
 import { tracesOf } from "./views.ts";
 
-/** JSON has at most six bytes for a character, so a reason or a stack trace of this length always fits. */
+/**
+ * JSON needs at most six bytes per character, so a reason or a stack trace of this length always fits
+ * `maxJobNoteBytes`.
+ */
 const MAX_NOTE_CHARACTERS = Math.floor(limits.maxJobNoteBytes / 7);
 
 type Command<Type extends "finish" | "postpone" | "requeue" | "giveBack"> = Type extends unknown
@@ -159,7 +162,10 @@ function finish(
   };
 }
 
-/** Failing must always be possible, so long texts are cut, and the oldest stack traces make room. */
+/**
+ * Builds the stored reason and stack traces. Failing a job must never be refused for size, so long texts are truncated
+ * and the oldest stack traces are dropped.
+ */
 function failureNotes(job: JobView, { reason, stack }: Failure): { failedReason: Uint8Array; stacktrace: Uint8Array } {
   const options: BullmqOptions = decodeObject(job.options);
   const all = stack === undefined ? tracesOf(job) : [...tracesOf(job), stack.slice(0, MAX_NOTE_CHARACTERS)];

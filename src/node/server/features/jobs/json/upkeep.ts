@@ -4,7 +4,7 @@ import { base64Of } from "../../../../../api/text/base64.ts";
 import type { JobQueue } from "./job-queue.ts";
 import { encodeText } from "./options.ts";
 
-/** A worker stays listed this long after its last request at most, and half as long at least. */
+/** A worker stays listed for at most this long after its last request, and for at least half as long. */
 const LISTED_MS = 60_000;
 
 /** Lists the worker as BullMQ's `getWorkers` expects it. Workers with one name share an entry. */
@@ -14,13 +14,17 @@ export async function stayListed(queue: JobQueue, worker: string): Promise<Answe
   const upkeep = await queue.peek({ type: "upkeep", client: id });
   if (upkeep.listedMs < LISTED_MS / 2) {
     const name = `${queue.prefix}:${base64Of(encodeText(queue.name))}:w:${worker}`;
-    // A worker goes on without an entry, as BullMQ's does. Its next command reports an outage.
+    // Ignore a failure: a worker can run without being listed, as in BullMQ. If there is an outage, its next command
+    // reports it.
     await queue.run({ type: "announce", id, name, forMs: LISTED_MS }).catch(() => {});
   }
   return upkeep;
 }
 
-/** It sets no interval, which would make BullMQ's Workers skip their own checks. */
+/**
+ * Requeues stalled jobs. The interval is 0, because any other value would make BullMQ's Workers skip their own checks
+ * for that long.
+ */
 export async function recoverStalled(queue: JobQueue, maxStalls: number): Promise<void> {
   await queue.run({ type: "recoverStalled", maxStalls, intervalMs: 0 });
 }

@@ -5,13 +5,16 @@ import type { Run } from "../../../plumbing/handlers/handler.ts";
 import { type Row, type Sample, SAMPLE_MS, Series } from "./series.ts";
 import type { SeriesFiles } from "./series-files.ts";
 
-/** Keeps each turn of the node's loop short. */
+/** Queues per listing. Small pages keep each turn of the event loop short. */
 const PAGE = 500;
-/** A timer may fire a moment early. */
+/** Added to each delay, because a timer may fire slightly early and would then sample in the previous interval. */
 const MARGIN_MS = 50;
-/** The totals of the first sample are not counted, so a node tries to take it before much has happened. */
+/**
+ * The first retry delay until a first sample succeeds. That sample is only a baseline, so work done before it is never
+ * counted, and it should be taken as early as possible.
+ */
 const FIRST_RETRY_MS = 100;
-/** If all nodes stop at once, no quorum may be left for the last sample. */
+/** How long a stopping node waits for its last sample. If all nodes stop at once, no quorum may be left to serve it. */
 const LAST_SAMPLE_WAIT_MS = 200;
 
 interface Page {
@@ -38,7 +41,8 @@ export const messageQueues: QueueKind = {
     ]);
     return { rows, next };
   },
-  // A listing of Redis Cluster omits the queues of a shard that is down. They would come back as new, with a false peak.
+  // With Redis Cluster, a listing omits the queues of a shard that is down. They would later reappear as new, and their
+  // lifetime totals would show as a false peak.
   confirmGone: (run, queue) => run(queueStatistics, { queue }, {}),
 };
 
@@ -70,7 +74,7 @@ export class Sampler {
     private readonly kind: QueueKind,
     private readonly files: SeriesFiles | undefined,
   ) {
-    // A cluster without such queues writes nothing.
+    // Write no files until a queue of this kind has been seen.
     this.series = new Series((range, bucket) => void (this.hasSeenQueue && files?.append(range, bucket)));
     this.loaded = files?.load(this.series);
   }

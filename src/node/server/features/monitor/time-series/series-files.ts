@@ -49,7 +49,8 @@ export class SeriesFiles {
   load(series: Pick<Series, "restore" | "resume">): Promise<void> {
     return this.inTurn(async () => {
       const last = parse(LastSample, await readFile(this.lastPath, "utf8").catch(() => ""));
-      // After a later crash, it would count the same work again.
+      // Delete the file once it is read. Otherwise a restart after a later crash would resume from it again, and count
+      // the same work twice.
       if (last !== undefined) {
         await rm(this.lastPath);
         series.resume({ wallMs: last.wallMs, cutAt: last.cutAt, rows: new Map(last.rows) });
@@ -71,7 +72,7 @@ export class SeriesFiles {
       await mkdir(this.folder, { recursive: true, mode: 0o700 });
       const others = (await this.files()).filter((file) => file.range === range && file.segment !== segment);
       for (const { path } of others.slice(0, -SEGMENTS)) await rm(path, { force: true });
-      // The line break comes first, so that a line that a crash has cut off spoils no other.
+      // Write the line break first, so that a line truncated by a crash does not corrupt the next one.
       const line = `\n${JSON.stringify({ format: 1, ...bucket, values: [...bucket.values] })}`;
       await appendFile(join(this.folder, `${this.kind}-${range}-${segment}.jsonl`), line, { mode: 0o600 });
     });

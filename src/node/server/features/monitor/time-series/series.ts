@@ -1,15 +1,18 @@
 /*
- * The history of all queues of one kind. Every node samples the replicated totals at the same wall times, and adds their
- * increases to *buckets*: a minute long for the last hour, and five minutes for the last day. A failover therefore loses
- * no counts. A bucket has a row only for the queues that were not idle.
+ * The history of all queues of one kind. Every node samples the replicated totals at the same wall times, and adds
+ * their increases to *buckets*: a minute long for the last hour, and five minutes for the last day. A failover
+ * therefore loses no counts. A bucket has a row only for the queues that were not idle.
  */
 import type { TimeSeriesReply } from "../../../../../api/time-series.ts";
 
 export const SAMPLE_MS = 15_000;
-/** After a longer outage, the increases would make a false peak, so they are dropped. */
+/**
+ * The longest gap, in samples, whose increases are still counted. After a longer outage they would show as a false
+ * peak, so they are dropped.
+ */
 const MAX_CARRIED_SAMPLES = 6;
 
-/** A restart splits a bucket in two. */
+/** Extra buckets to keep per range, because each restart splits a bucket in two. */
 const SPARE_BUCKETS = 20;
 
 export const RANGES = {
@@ -18,14 +21,17 @@ export const RANGES = {
 } as const;
 export type Range = keyof typeof RANGES;
 
-/** The three counts are totals in a sample, and increases in a bucket. The two gauges are a bucket's highest. */
+/**
+ * The first three values are counters: lifetime totals in a sample, and increases in a bucket. The last two are gauges,
+ * of which a bucket keeps the maximum.
+ */
 export type Row = [added: number, completed: number, failed: number, depth: number, oldestWaitMs: number];
 export const ROW_LENGTH = 5;
 const COUNTS = 3;
 
 export interface Sample {
   readonly rows: ReadonlyMap<string, Row>;
-  /** The last name, if the cluster has further queues. */
+  /** The name of the last sampled queue, if the listing was truncated because the cluster has more. */
   readonly cutAt: string | undefined;
 }
 
@@ -131,7 +137,9 @@ interface OpenBucket {
 class Buckets {
   private closed: Bucket[] = [];
   private open: OpenBucket | undefined;
-  /** The names of the last bucket. Buckets share these strings, which would otherwise take more memory than the values. */
+  /**
+   * The names of the last bucket. Buckets share these strings, which would otherwise take more memory than the values.
+   */
   private names = new Map<string, string>();
 
   constructor(
@@ -159,7 +167,7 @@ class Buckets {
     const names = bucket.names.map((name) => this.names.get(name) ?? name);
     this.names = new Map(names.map((name) => [name, name]));
     const kept = { ...bucket, names };
-    // Pruning by time would let one wrong reading of the clock erase all buckets.
+    // Prune by count. Pruning by time would let one wrong reading of the clock erase all buckets.
     const { lengthMs, stepMs } = RANGES[this.range];
     this.closed = [...this.closed.slice(-lengthMs / stepMs - SPARE_BUCKETS), kept];
     return kept;

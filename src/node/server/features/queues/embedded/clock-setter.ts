@@ -3,14 +3,17 @@ import type { ReportedShard } from "../metrics/queue-sources.ts";
 import { submit } from "./shard-client.ts";
 import type { HostedShard } from "./shard-machines.ts";
 
-/** The time of a dead letter may be wrong by this much. */
+/** How far a shard's wall time may drift before it is corrected. A dead letter's timestamp may be off by this much. */
 const MAX_DRIFT_MS = 2_000;
-/** Publishes through a node with a wrong clock would otherwise cause an entry in every tick. */
+/**
+ * The minimum time between two corrections of a shard. Without it, publishes through a node with a wrong clock would
+ * cause a correcting log entry in every tick.
+ */
 const PAUSE_MS = 5_000;
 
 /** Corrects the wall time of the shards that this node leads: see `core/queue/wall-clock.ts`. */
 export class ClockSetter {
-  /** By shard, in lease time. */
+  /** When each shard's clock was last corrected, in lease time. */
   private readonly lastSetMs = new Map<number, number>();
 
   constructor(private readonly shards: readonly (HostedShard & ReportedShard)[]) {}

@@ -7,7 +7,9 @@ const MAX_MOVES = 16;
 /** After a failure, a queue waits for this many ticks. */
 const PAUSE_TICKS = 20;
 
-/** Moves messages into dead-letter queues and out of them, for the shards that this node leads. The queues take turns. */
+/**
+ * Moves messages into dead-letter queues and out of them, for the shards that this node leads. The queues take turns.
+ */
 export class DeadLetterMover {
   private readonly steps: MoveSteps;
   /** The tick in which each running step began. */
@@ -33,7 +35,10 @@ export class DeadLetterMover {
     this.startSteps();
   }
 
-  /** Without room, steps run one by one (rule D12). One that waits for a shard holds up the others for one tick only. */
+  /**
+   * Whether no further step may start. When memory or disk is short, steps run one at a time (rule D12). Only a step
+   * that began in this tick counts for that, so one that is stuck on a shard does not block the other queues.
+   */
   private get isBusy(): boolean {
     if (this.moving.size >= MAX_MOVES) return true;
     return [...this.moving.values()].includes(this.ticks) && !this.deps.hasRoom();
@@ -55,7 +60,8 @@ export class DeadLetterMover {
     for (const { shard, due } of this.dueMoves()) {
       if (this.isBusy) return;
       if (this.moving.has(due.queue) || this.paused.has(due.queue)) continue;
-      // An open move does not wait for its turn, because it hides messages and takes up a slot.
+      // A move that has already begun does not wait for its turn, because its messages are hidden and it occupies a
+      // slot until it finishes.
       if ("move" in due || (!this.served.has(due.queue) && !this.steps.isTickUsed)) void this.step(shard, due);
     }
   }

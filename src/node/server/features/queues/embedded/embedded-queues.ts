@@ -81,7 +81,7 @@ export class EmbeddedQueues implements QueueBackend {
   private readonly commands: QueueCommands = {
     execute: (declared, fields, options = {}) => {
       const shard = this.shard((fields as unknown as { queue: string }).queue);
-      // It passes no abort signal: a change is never cancelled.
+      // The abort signal is left out on purpose: a change is never cancelled.
       const { idempotencyKey, requestId, sender } = options;
       return submit(
         shard,
@@ -256,7 +256,7 @@ export class EmbeddedQueues implements QueueBackend {
 
   async setDefaultBounds({ maxMessages, maxBytes }: Partial<QueueBounds>, options?: ChangeOptions): Promise<void> {
     const { shards } = this.deps;
-    // The reads refuse the change as a whole if a shard is down or below the level.
+    // Read from all shards first. If one is down or below the level, the request then fails before any shard changes.
     await Promise.all(shards.map((shard) => reachLevel(shard, capability.queueBounds)));
     await this.defaultBounds();
     const ends = await Promise.allSettled(
@@ -275,7 +275,7 @@ export class EmbeddedQueues implements QueueBackend {
   }
 
   async redrive(queue: string, max: number, options: ChangeOptions = {}): Promise<number> {
-    // Dead letters are paged out whole, but a redriven message has a record in memory.
+    // A redrive needs memory: dead letters are stored only on disk, but a redriven message has a record in memory.
     this.deps.admit?.();
     return (await this.commands.execute(redrive, { queue, max }, options)).count;
   }

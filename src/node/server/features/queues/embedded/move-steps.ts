@@ -37,22 +37,40 @@ interface SkippedMessages {
   readonly failure: TaskEnd;
 }
 
-/** An envelope can double a body and adds its history, and a move must still fit into `maxProposalBytes`. */
+/**
+ * The most body bytes in one move. An envelope can double a body's size and adds its history, and the move must still
+ * fit into `maxProposalBytes`.
+ */
 const MOVE_BYTES = limits.maxBodyBytes / 2;
 
-/** The steps by which a shard's leader moves messages to other queues (rule U6). */
+/**
+ * The steps by which a shard's leader moves messages to other queues, exactly once (rule U6).
+ *
+ * A *move* takes one batch of messages through three log entries. `beginMove` opens it in the source's shard and hides
+ * the messages. `offerMove` asks the target's shard to accept them. `finishMove` applies the target's verdict to the
+ * source, which drops the messages or makes them ready again.
+ *
+ * Moves serve two purposes. Dead letters move to their dead-letter queue, which is marked by `task` 0. A *task* (an SQS
+ * message move task) moves messages out of a dead-letter queue, one batch after another.
+ */
 export class MoveSteps {
   private readonly passed = new Map<string, SkippedMessages>();
-  /** What the moves that this node has begun will add to their targets, by source. */
+  /** The messages and bytes that this node's unfinished moves will add to their targets, by source queue. */
   private readonly underWay = new Map<string, QueueContents & { readonly target: string }>();
-  /** The dead-letter queues that were full in this tick. Their other sources need not ask. */
+  /**
+   * The dead-letter queues that were found full in this tick, so that their other source queues need not query them
+   * again.
+   */
   private readonly full = new Set<string>();
   /** The sources that have opened a move in this tick, or are opening one. */
   private readonly opened = new Set<string>();
 
   constructor(private readonly deps: MoveDependencies) {}
 
-  /** Without room, one move opens in a tick. Otherwise the first batches of many queues could use up the reserve. */
+  /**
+   * Whether no further move may open in this tick. When memory or disk is short, only one opens per tick. Otherwise the
+   * first batches of many queues could together use up the reserved space.
+   */
   get isTickUsed(): boolean {
     return this.opened.size > 0 && !this.deps.hasRoom();
   }
@@ -69,7 +87,7 @@ export class MoveSteps {
     return this.begin(shard, due.queue, due.target, 0, letters);
   }
 
-  /** Call it in each tick. It forgets what it knows of every queue that is not in `queues`. */
+  /** Call this in each tick. It resets the per-tick state, and forgets every queue that is not in `queues`. */
   keepOnly(queues: ReadonlySet<string>): void {
     this.full.clear();
     this.opened.clear();
@@ -89,13 +107,15 @@ export class MoveSteps {
     task: number,
     letters: readonly StoredMessageView[],
   ): Promise<boolean> {
-    // A move that ends during the next call may be missing from its reply.
+    // Copy the moves before reading the target's statistics. A move that finishes during the read may be missing from
+    // the reply, but must still count against the target's bounds.
     const earlier = [...this.underWay.values()];
     // An open move hides its messages until the target's shard answers, so none begins while that shard is down.
     const { statistics } = await this.records.describe(target);
     if (this.isTickUsed) return false;
     const others = [...new Set([...earlier, ...this.underWay.values()])].filter((move) => move.target === target);
-    // A move frees its source's space only later, so it must not run ahead of the target's consumers (rule D12).
+    // A move needs space in the target before it frees any in the source. So when space is short, wait until the
+    // target's consumers have worked off what it already holds (rule D12).
     const hasWork = statistics.ready > 0 || statistics.inFlight + statistics.delayed >= limits.maxMoveMessages;
     if ((hasWork || others.length > 0) && !this.deps.hasRoom()) {
       this.full.add(target);
@@ -106,8 +126,8 @@ export class MoveSteps {
     const arrivals = candidates.map((letter) => arrivalOf(shard, queue, task, letter).message);
     const stored = contentsOf(statistics);
     const fits = countFitting(statistics.bounds, [stored, ...others].reduce(added), arrivals);
-    // An empty queue takes one message of any size. For a task, dead letters do not count: they may be waiting for room
-    // in the task's queue, and each queue would wait for the other.
+    // An empty target takes one message of any size. For a task, the target's own dead letters are ignored here: they
+    // may be waiting for room in the task's queue, and the two queues would deadlock.
     const isEmpty = others.length === 0 && stored.messages === (task === 0 ? 0 : statistics.dead);
     const count = Math.max(fits, isEmpty ? 1 : 0);
     if (count === 0) {
@@ -157,7 +177,8 @@ export class MoveSteps {
   /** Begins a move to the target of the oldest message, skips messages that have no target, or ends the task. */
   private async advance(shard: MovedShard, queue: string, task: MoveTask): Promise<boolean> {
     if (this.passed.get(queue)?.task !== task.id) this.passed.delete(queue);
-    // This proves that the local state is current, and lets the node work between the pages of a long search.
+    // The result is not needed. This linearizable read ensures that the local state is current, and yields to the event
+    // loop between the pages of a long scan.
     await this.records.describe(queue);
     const passed = this.passed.get(queue);
     const page = shard.machine
@@ -185,7 +206,10 @@ export class MoveSteps {
     return this.begin(shard, queue, target, task.id, letters);
   }
 
-  /** The move without `capability.messageMoves`. Only the target's dedupe window keeps it from repeating a message. */
+  /**
+   * Moves dead letters on a shard below `capability.messageMoves`, by publishing them to the target and then dropping
+   * them. If that is interrupted, only the target's dedupe window prevents duplicates.
+   */
   private async publishAndDrop(shard: MovedShard, queue: string, target: string): Promise<boolean> {
     if ((await this.records.describe(target)).record === undefined) return false;
     const letters = shard.machine.messages(queue, "dead", 0, limits.maxMoveMessages);
@@ -235,9 +259,10 @@ function asDeadLetter(source: string, id: string, letter: StoredMessageView, has
   const hidesTrace = nativeData(letter.body as JsonBytes).bytes !== letter.body;
   const more = hasFullSqs && { reason, ...(hidesTrace && { hides_trace: true }) };
   const wrapped = encodeEnvelope({ ...envelope, moved: { ...moved, ...more } });
-  // A message that has no room for its history moves without it.
+  // If the envelope would make the body too large, move the message without its history.
   const body = wrapped.length <= (hasFullSqs ? limits.maxStoredBodyBytes : limits.maxBodyBytes) ? wrapped : letter.body;
-  // The dedupe id prevents a second copy if the message was already published to the target without `capability.messageMoves`.
+  // The dedupe id prevents a second copy if `publishAndDrop` published the message before the shard reached
+  // `capability.messageMoves`.
   return newMessageOf(letter, body, `moved:${id}:${attempt}`);
 }
 

@@ -17,8 +17,8 @@ export interface FiredShard {
 /** A schedule with `missed: "skip"` fires at most this late, which allows for a leader election. */
 const SKIP_AFTER_MS = 10_000;
 /**
- * A stored time further ahead than this is corrected as a clock error. Nearer ones are waited for, so that no instant
- * fires twice.
+ * If a schedule's stored time is further in the future than this, a wrong clock wrote it, and it is reset. A smaller
+ * lead is waited out instead, so that no instant fires twice.
  */
 const AHEAD_MS = 60_000;
 
@@ -80,7 +80,7 @@ export class ScheduleFirer {
       this.correct(shard, queue, state, known, wallMs);
       return;
     }
-    // This node's own clock was ahead.
+    // This node's own clock was ahead and has been set back, so discard the progress that was cached under it.
     if (known.sinceMs > wallMs + AHEAD_MS) Object.assign(known, { sinceMs, notBeforeMs: 0 });
     if (wallMs < known.notBeforeMs) return;
     const due = dueInstant(known.next, known.sinceMs, wallMs);
@@ -128,7 +128,10 @@ export class ScheduleFirer {
     );
   }
 
-  /** A schedule that a limit has refused fires later, for its latest due instant. */
+  /**
+   * Backs off after a limit has refused a schedule's message. The retry fires for whichever instant is the latest due
+   * by then.
+   */
   private retryLater({ queue, id }: { queue: string; id: string }, known: Known, wallMs: number): void {
     if (known.retryMs === 0)
       this.log.warn({ queue, schedule: id }, "a schedule waits, because its queue or shard is full");

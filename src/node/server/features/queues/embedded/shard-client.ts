@@ -32,9 +32,10 @@ export interface QueueShard {
   /** Whether the shard has reached a feature level. @throws {GroupError} */
   hasLevel(level: number): Promise<boolean>;
   /**
-   * Waits until the shard has reached a level with `capability.requestIds`. Omitted if it always has.
+   * Waits until the shard has reached `level`, which is at least `capability.requestIds`. A shard that always has such
+   * levels omits this method.
    *
-   * @returns undefined if that is already known, so that the caller need not await
+   * @returns undefined if the level is known to be reached, so that the caller need not await
    * @throws {GroupError}
    * @throws {ApiError} `feature_level`
    */
@@ -66,7 +67,10 @@ export async function submit<Command extends BasicCommand | Subscribe | JobBatch
   return result as Result;
 }
 
-/** A shard would skip a command of a later level as undecodable, and never answer it (rule R7). */
+/**
+ * Ensures that the shard has the level before a command is submitted. A shard would skip a command of a higher level as
+ * undecodable, and never answer it (rule R7).
+ */
 function passLevel(shard: QueueShard, level: number): Promise<void> | undefined {
   if (level <= capability.membership) return undefined;
   if (supports(level, capability.requestIds)) return shard.awaitLevel?.(level);
@@ -98,7 +102,8 @@ export function storesReasons(shard: QueueShard): Promise<boolean> {
 
 /** Whether the shard can store the report of a worker. @throws {QueueError} */
 export async function storesReports(shard: QueueShard): Promise<boolean> {
-  // A new shard rises to all its levels at once. Without this wait, it would miss a worker's first report.
+  // A new shard starts at a low level and soon jumps to its highest. Wait for that jump, or a worker's first report
+  // would be dropped.
   await reachLevel(shard, capability.requestIds);
   return shard.hasLevel(capability.namedWorkers).catch(rethrow);
 }
@@ -108,7 +113,11 @@ export async function reachLevel(shard: QueueShard, level: number): Promise<void
   await passLevel(shard, level)?.catch(rethrow);
 }
 
-/** One result per receipt. @param ends the results of the receipts that pass `isOwn`; the others are unknown */
+/**
+ * Returns one result per receipt. A receipt that fails `isOwn` gets `unknown_receipt`.
+ *
+ * @param ends the results of the receipts that pass `isOwn`, in order
+ */
 export function endsOf(
   receipts: readonly Receipt[],
   isOwn: (receipt: Receipt) => boolean,
@@ -119,7 +128,7 @@ export function endsOf(
   return receipts.map((receipt) => (isOwn(receipt) ? ends[next++] : undefined) ?? "unknown_receipt");
 }
 
-/** Message numbers are unique only within a shard. */
+/** Builds a message id. It includes the shard, because message numbers are unique only within a shard. */
 export function idOf({ group }: QueueShard, message: number): string {
   return `${group}-${message}`;
 }

@@ -96,7 +96,9 @@ export class QueueShards {
     }));
   }
 
-  /** A suspended replica counts with the state that it has. */
+  /**
+   * Sums the counts of the shards that this node replicates. A suspended replica is included, although it may be stale.
+   */
   count(): QueueCounts {
     const sum = { queues: 0, messages: 0, bytes: 0, inFlight: 0, receivers: 0 };
     for (const shard of this.shards) {
@@ -154,7 +156,7 @@ function shardFrom(engine: Engine, groups: HostedGroups, group: GroupId, machine
 class ShardReader {
   private level = 0;
 
-  /** @param control only read, for the control group's feature level, which every node supports */
+  /** @param control used only to read the control group's feature level, which every node is known to support */
   constructor(
     private readonly client: GroupClient<QueueCommand, QueueResult>,
     private readonly machine: QueueMachine,
@@ -182,8 +184,8 @@ class ShardReader {
   }
 
   /**
-   * Levels only rise, so a high local level is final. A low one needs a linearizable read (rule R7). Otherwise a restarted
-   * node that has not replayed its log yet would see the initial level, and drop the reason of a nack.
+   * Levels only rise, so a high local level is final. A low one needs a linearizable read (rule R7). Otherwise a
+   * restarted node that has not replayed its log yet would see the initial level, and drop the reason of a nack.
    */
   async hasLevel(level: number): Promise<boolean> {
     if (this.knownLevel >= level) return true;
@@ -207,7 +209,7 @@ class ShardReader {
   }
 }
 
-/** The query as every release knows it. @throws {ApiError} if it has no such form */
+/** Rewrites the query in a form that every release can decode. @throws {ApiError} if it has no such form */
 function downgradeQuery(query: QueueQuery): QueueQuery {
   if (query.type === "messages") return { ...query, withReasons: false };
   if (levelOfQuery(query) > 0) throw new ApiError("feature_level");

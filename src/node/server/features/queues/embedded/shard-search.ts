@@ -25,7 +25,7 @@ export async function searchShard(
     const { messages, nowMs, scanned, start, next, dead } =
       local?.type === "found" ? local : await queryShard(shard, query, "found");
     const change: FoundMessages["change"] = async (action, options) => {
-      // Dead letters are paged out whole, but a redriven message has a record in memory.
+      // A redrive needs memory: dead letters are stored only on disk, but a redriven message has a record in memory.
       if (action === "redrive") admit?.();
       return (await submit(shard, changeFound, { queue, action, messages, dead }, options)).count;
     };

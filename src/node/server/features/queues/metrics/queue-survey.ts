@@ -3,10 +3,13 @@ import type { QueueStatistics } from "../../../../../core/queue/types.ts";
 import type { QueueLoad } from "../../../../../core/queue/views.ts";
 import { within } from "../../../plumbing/base/promises.ts";
 
-/** With a default bound, every queue has some fill. Only a high one earns a place. */
+/**
+ * The fill ratio from which a queue is ranked as nearly full. With a default bound, every queue has some ratio, so a
+ * low one is not worth a metric series.
+ */
 const NOTABLE_FILL = 0.5;
 
-/** The queues that a node reports. */
+/** The queues that a node reports in its metrics. */
 export interface QueueSource<Load extends QueueLoad = QueueLoad, Statistics = QueueStatistics> {
   /** Each page is small enough not to delay the loop. */
   pages(): Iterable<readonly Load[]> | AsyncIterable<readonly Load[]>;
@@ -26,12 +29,13 @@ const FEW_QUEUES = 100;
 const WAIT_MS = 250;
 /** The pause between surveys of more queues. */
 const PAUSE_MS = 10_000;
-/** Prometheus also drops a series after five minutes. */
+/** A survey older than this is not reported. Prometheus also drops a series after five minutes. */
 const STALE_MS = 300_000;
 
 /**
- * Finds the queues that get series of their own. Only a scrape starts a survey, so a node that is not scraped does no
- * work. With many queues the survey runs in the background, one page per turn, and the next scrape gets its result.
+ * A *survey* scans all queues to choose those that get their own metric series. Only a scrape starts one, so a node
+ * that is not scraped does no work. With many queues the survey runs in the background, one page per turn, and the next
+ * scrape gets its result.
  */
 export class QueueSurvey<Statistics = QueueStatistics> {
   private last: { readonly chosen: readonly QueueLoad[]; readonly endedMs: number } | undefined;
@@ -75,16 +79,16 @@ export class QueueSurvey<Statistics = QueueStatistics> {
       this.last = { chosen: ranking.chosen(), endedMs: this.nowMs() };
       this.queueCount = count;
     } catch {
-      // The store logs its own outage. Old figures would hide it.
+      // Drop the previous result, because stale figures would hide the outage. The store logs the error itself.
       this.last = undefined;
     }
   }
 }
 
 /**
- * Chooses up to `limit` queues by taking turns among the oldest ready message, the most live messages, the most dead
- * letters and the nearest bound. By size alone, a hundred busy queues would hide the one whose only message has been stuck
- * for a day.
+ * Chooses up to `limit` queues by picking in turn from four rankings: the oldest ready message, the most live messages,
+ * the most dead letters and the highest fill ratio. Ranked by size alone, a hundred busy queues would hide the one
+ * whose only message has been stuck for a day.
  */
 class QueueRanking<Load extends QueueLoad> {
   private readonly oldest: Load[] = [];

@@ -33,8 +33,9 @@ async function redrive(
   const { sqs, dead } = await backend.statistics(queue);
   if (sqs === undefined) return redriveOwn();
 
-  // If a dead-letter queue has a dead-letter queue of its own, a redrive fetches its messages back from there. To empty
-  // it instead, the caller redrives its source queues.
+  // A queue that has a dead-letter queue always counts as a source, even if it is itself the dead-letter queue of
+  // others. Redriving it fetches its messages back from its own dead-letter queue. To empty it instead, the caller
+  // redrives its source queues.
   const isSource = sqs.deadLetterQueue !== undefined;
   const from = sqs.deadLetterQueue ?? queue;
   const returnMoved = async (): Promise<Redriven> => {
@@ -48,13 +49,17 @@ async function redrive(
 
   const [chosen, other] = dead > 0 ? [redriveOwn, returnMoved] : [returnMoved, redriveOwn];
   return chosen().catch((error: unknown) => {
-    // A retry may choose differently than its first attempt. The shard then refuses its key as that of another request.
+    // A retry may take the other branch than its first attempt did. The shard then refuses the idempotency key as
+    // belonging to a different request, so try the other branch.
     if (error instanceof ApiError && error.code === "bad_request") return other();
     throw error;
   });
 }
 
-/** The gate has checked only the queue that the request names. */
+/**
+ * Checks the token's grants for all queues that a redrive touches. The access gate has checked only the queue that the
+ * request names.
+ */
 function checkGrants(queues: readonly string[], { requester }: RunContext, { gate }: QueueStore): void {
   const foreign = queues.find((queue) => requester?.rights?.allows("queues", queue) === false);
   if (foreign === undefined || requester === undefined) return;

@@ -22,7 +22,8 @@ export function scheduleOperations(register: Register, store: QueueStore): void 
     const nextAtMs = firstInstant(cron, zone, store.wallMs());
     const { dedupeId: _none, ...message } = newMessage(input);
     const schedule = { id, cron, zone, missed, message, ...(overlap === "skip" && { overlap }) };
-    // Otherwise a node of release 0.2.0 would publish in spite of `overlap`, and never fire an interval.
+    // Nodes that share a Redis must all support the schedule first. A node of release 0.2.0 would ignore `overlap`, and
+    // would never fire an interval.
     if (supports(levelOfSchedule(schedule), capability.intervalSchedules)) await store.workerLevel?.pass();
     await store.backend.setSchedule(queue, schedule, changeOptions(request_id, context));
     return { status: "scheduled" as const, queue, ...store.confirmed(), schedule: id, next_at_ms: nextAtMs };

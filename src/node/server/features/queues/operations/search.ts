@@ -46,7 +46,7 @@ export function messageSearchOperations(register: Register, store: QueueStore, p
     const { messages, ...progress } = await (id === undefined
       ? searches.list(input, context)
       : searches.one(id, input));
-    // The cast is safe, as that of `QueueStore.backend` is.
+    // The cast is safe: only validated JSON is ever published.
     const shown = (messages as MessageView<JsonBytes>[]).map((view) => ({
       state: view.state,
       ...messageOutput(view),
@@ -71,7 +71,10 @@ export function messageSearchOperations(register: Register, store: QueueStore, p
   }));
 }
 
-/** SQS moves dead letters to another queue. A redrive of matches would find none of them, and seem to succeed. */
+/**
+ * Refuses a filtered redrive if SQS moves the queue's dead letters to or from another queue. The search would find none
+ * of them, and the request would seem to succeed.
+ */
 async function refuseSqsMoves({ backend }: QueueStore, queue: string): Promise<void> {
   const { records } = backend.capabilities;
   if (records === undefined) return;
@@ -128,8 +131,8 @@ class MessageSearches {
   }
 
   /**
-   * Changes the matches of one step, after the search has ended. A request is then one change of a shard, and other
-   * searches do not wait for it.
+   * Redrives or drops the matches of a single search step, once the search has released the pacer. Each request thus
+   * makes only one change to the shard, and other searches do not wait for that change to commit.
    */
   async change(action: "redrive" | "drop", input: SearchInput & { readonly dry_run: boolean }, context: RunContext) {
     let count = 0;

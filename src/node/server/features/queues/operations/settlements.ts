@@ -22,7 +22,10 @@ interface Words<Done extends string> {
 /** The result for one token of a list: its outcome, or the error from its queue. */
 type TokenResult = SettlementResult | Exclude<QueueFailure, "aborted" | "limit">;
 
-/** Explains a dead letter with fewer failures than `max_deliveries`, if its nack does not. */
+/**
+ * The reason stored when a nack dead-letters a message without giving one. It explains why a dead letter has fewer
+ * failures than `max_deliveries`.
+ */
 const DEAD_ON_REQUEST = "A nack dead-lettered the message.";
 
 /** Handlers for ack, nack and extend. */

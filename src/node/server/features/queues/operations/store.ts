@@ -16,9 +16,14 @@ export interface QueueStore {
   readonly backend: JsonQueues;
   /** The fields common to all queue replies. */
   confirmed(): { readonly node: string; readonly durability: Durability };
-  /** Set if nodes of an earlier release could share the store. A shard checks its own level instead. */
+  /**
+   * Waits until all nodes have `capability.namedWorkers`. Set only for Redis, which nodes of an earlier release may
+   * share. A shard checks its own level instead.
+   */
   readonly workerLevel: Pick<LevelGate, "pass"> | undefined;
-  /** Set if nodes of an earlier release could share the store, because they would ignore the bounds of queues. */
+  /**
+   * Like `workerLevel`, for `capability.queueBounds`. Nodes of an earlier release would ignore the bounds of queues.
+   */
   readonly boundsLevel: Pick<LevelGate, "pass"> | undefined;
   /** Whether every node can continue a listing from a `deadLetterCursor`. */
   readonly takesCursors: () => boolean;
@@ -77,11 +82,12 @@ export function queueStore(deps: QueueDependencies): QueueStore {
 }
 
 /**
- * The key or request id of a change. There is no abort signal: a change proceeds even if the client disconnects,
- * unless its sender is late.
+ * Builds a change's options: its idempotency key or request id, and its sender. There is no abort signal: a change
+ * proceeds even if the client disconnects, unless `sender.isLate` shows that it could overwrite a newer write.
  *
- * @param isSettlement beyond the window, drop the id instead of refusing: a receipt settles only once anyway (rule R9).
- *   Otherwise one publish that is stuck on a leaderless shard would block the client's extensions on every shard.
+ * @param isSettlement if the request id is outside the window, drop it instead of refusing the request. That is safe
+ * because a receipt settles only once (rule R9). Otherwise one publish that is stuck on a leaderless shard would block
+ * the client's extensions on every shard.
  * @throws {ApiError}
  */
 export function changeOptions(
@@ -91,7 +97,8 @@ export function changeOptions(
 ): ChangeOptions {
   if (requestId === undefined) return { idempotencyKey, sender };
   if (idempotencyKey !== undefined) throw badField("request_id", "cannot be combined with Idempotency-Key");
-  // The floor only rises between attempts, so this never refuses the retry of an executed request (rule Q2).
+  // A client's floor only rises between attempts, so a request that passed this check once passes it on every retry.
+  // The refusal is therefore definite (rule Q2).
   if (requestId.sequence - requestId.floor >= limits.maxRequestWindow) {
     if (isSettlement) return {};
     throw new ApiError("limit", { details: { limit: "maxRequestWindow" } });
@@ -120,7 +127,7 @@ export function publishError(
   if (!(error instanceof QueueError) || error.code !== "outcome_unknown") return error;
   const isNamed = requestId !== undefined || messages.every(({ dedupeId }) => dedupeId !== undefined);
   const general = "The outcome of the publish is unknown: it may have taken effect, or still may.";
-  // Redis explains an unknown outcome only if too few replicas have confirmed the publish.
+  // The error has its own message only if too few Redis replicas confirmed the publish. Keep that explanation.
   const unseen = replicas === undefined || error.message === error.code ? general : error.message;
   const remedy = isNamed
     ? `Retry with the same ${requestId === undefined ? "dedupe_id" : "request_id"}: the message is stored only once.`

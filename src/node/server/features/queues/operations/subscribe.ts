@@ -13,7 +13,8 @@ export function subscribeOperation(register: Register, store: QueueStore): void 
     const { queue, subscription, epoch, credit: max, visibility: visibilityMs, ack_tokens: acks = [], held } = input;
     const { worker, with_failures: withFailures } = input;
     const { backend } = store;
-    // Without `onWaiting`, a wait would hold back the confirmation of the acks.
+    // Without `onWaiting`, the client learns that its acks succeeded only from the reply, so do not delay that by
+    // waiting.
     const waitMs = acks.length > 0 && onWaiting === undefined ? 0 : input.wait;
     const report = worker && { name: worker.name, capacity: worker.capacity, isStopping: worker.stopping };
     const request: SubscribeRequest = { subscription, epoch, max, waitMs, visibilityMs, acks, held, report };
@@ -23,7 +24,7 @@ export function subscribeOperation(register: Register, store: QueueStore): void 
       subscribed = await backend.subscribe(queue, request, { signal, onWaiting });
     } catch (error) {
       if (!lacksCapacity(error) || !endsDeliveries(request)) throw error;
-      // Without its credit, the request may use reserved capacity (rule R9).
+      // Retry without asking for messages. A request that only acks or resumes may use reserved capacity (rule R9).
       subscribed = await backend.subscribe(queue, { ...request, max: 0, waitMs: 0 });
     }
     const { ends, deliveries } = subscribed;

@@ -48,7 +48,7 @@ export class AllReceivers {
     for (const waiting of this.byKey.values()) waiting.poll();
   }
 
-  /** The Lua scripts parse the wait from the start of the name. */
+  /** Builds a unique receiver name. It must begin with the wait in ms, which the Lua scripts parse. */
   private nextName(waitMs: number): string {
     return `${Math.ceil(waitMs)}:${this.process}:${(this.count += 1)}`;
   }

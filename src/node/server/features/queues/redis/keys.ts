@@ -82,7 +82,10 @@ export class RedisKeys {
     return this.place(queue, "dropped");
   }
 
-  /** The braces form a Redis Cluster hash tag, which ends at the first `}`, so that character is escaped. */
+  /**
+   * Builds one of a queue's keys. The braces form a Redis Cluster hash tag, which keeps the queue's keys in one slot.
+   * The tag ends at the first `}`, so that character is escaped.
+   */
   private place(queue: string, key: string): string {
     return `${this.cluster}:{${queue.replaceAll(/[%}]/g, encodeURIComponent)}}:${key}`;
   }

@@ -35,7 +35,11 @@ export class LostDeliveries {
 
   constructor(private readonly store: RecoveryStore) {}
 
-  /** Schedules the recovery of a lost reply. @param kept the deliveries that a retry returned */
+  /**
+   * Schedules the recovery of a lost reply.
+   *
+   * @param kept the deliveries that a retry returned, which must not be requeued
+   */
   recoverLater(lost: LostReply, kept: readonly Delivery[]): void {
     if (this.pending.length >= MAX_PENDING) this.pending.shift();
     const numbers = new Set(kept.map(({ receipt }) => receipt.message));

@@ -17,7 +17,9 @@ export class RedisNotifications {
   private again: ReturnType<typeof setTimeout> | undefined;
 
   constructor(
-    /** The server to subscribe at. A Cluster passes each notification to all its servers. */
+    /**
+     * The server to subscribe to. Any one will do, because a Redis Cluster passes each notification to all its servers.
+     */
     readonly connection: RedisConnection,
     private readonly channel: string,
     private readonly events: {
@@ -49,7 +51,7 @@ export class RedisNotifications {
     this.heartbeat.start();
   }
 
-  /** Retries, because the permission may be granted later. */
+  /** Subscribes, and keeps retrying after a failure, because a missing Redis permission may be granted later. */
   private async subscribe(): Promise<void> {
     try {
       await this.redis.subscribe(this.channel);

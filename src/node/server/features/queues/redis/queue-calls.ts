@@ -18,17 +18,23 @@ export interface CallOptions {
   readonly idempotency?: { readonly options: ChangeOptions; readonly command: BasicCommand };
   /** The call is safe to repeat, so a lost reply is a definite failure. */
   readonly isRead?: boolean;
-  /** Flags of {@link left}. If the script leaves such work, it is finished and the script is called again. */
+  /**
+   * The kinds of leftover work ({@link left}) that would make the reply incomplete. If the script reports any of them,
+   * that work is finished first and the script is called again.
+   */
   readonly needs?: number;
 }
 
-/** These wait for replicas. If a failover undoes any other script, a message is only delivered again. */
+/**
+ * The scripts that wait for Redis replicas to confirm their writes. The others need not: if a failover undoes one of
+ * them, a message is merely delivered again.
+ */
 const KEPT: ReadonlySet<QueueFunction> = new Set([
   ...(["publish", "configure", "pause", "purge", "redrive", "drop"] as const),
   ...(["setSchedule", "removeSchedule", "fireSchedule"] as const),
 ]);
 
-/** These include bounds.lua. */
+/** The scripts that include lua/bounds.lua, and so take the default bounds as their last arguments. */
 const BOUNDED: ReadonlySet<QueueFunction> = new Set(["publish", "fireSchedule", "statistics"]);
 
 /** Calls queue scripts, and handles idempotency keys, the queue index and leftover work. */
@@ -118,8 +124,8 @@ function explained(error: unknown): unknown {
 }
 
 /**
- * The bounds of the queues that have none of their own. They lie outside every queue's hash tag, where no script can read
- * them. So each node keeps a copy and passes it to the scripts.
+ * The default bounds for queues that set none. Their Redis key is outside every queue's hash tag, so no script can read
+ * it. Each node therefore keeps a copy and passes it to the scripts.
  */
 class DefaultBounds {
   private known: QueueBounds = NO_BOUNDS;
@@ -141,7 +147,7 @@ class DefaultBounds {
     return (this.known = { maxMessages: Number(messages ?? 0), maxBytes: Number(bytes ?? 0) });
   }
 
-  /** Never rejects: the copy stays as it is until the next call. */
+  /** Reloads the copy. Never rejects: after a failure, the old copy stays in use until the next call. */
   async refresh(): Promise<void> {
     if (this.router.isUsable(this.keys.defaultBounds)) await this.read().catch(() => {});
   }

@@ -30,7 +30,8 @@ export class QueueIndex {
 
   async add(queue: string): Promise<void> {
     const { router, keys } = this;
-    // Otherwise the queues of other shards would wait for the shard of the index.
+    // Skip this while the Redis Cluster shard that holds the index is down, so that queues on other shards do not wait
+    // for it. The queue stays unlisted, and a later call adds it.
     if (router.isCluster && !router.isUsable(keys.queues)) return;
     await this.enter(queue, "kept");
     await router.query(keys.one(queue, "state"), (redis, key) => redis.hset(key, "listed", 1));
@@ -43,7 +44,7 @@ export class QueueIndex {
     if (this.doubtful.size < MAX_USED) this.doubtful.add(queue);
   }
 
-  /** Call this after a failover. */
+  /** Marks the index entries of all queues that this node has used for renewal. Call this after a failover. */
   doubt(): void {
     for (const queue of this.usedQueues) if (this.doubtful.size < 2 * MAX_USED) this.doubtful.add(queue);
   }

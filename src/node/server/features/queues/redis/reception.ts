@@ -35,7 +35,10 @@ export interface Taken {
   readonly ends?: readonly SettlementResult[];
   /** A resume has ended the worker's epoch. */
   readonly isSuperseded?: boolean;
-  /** A suspect keeps the worker from further messages (rule U5). Redis has not registered the request as a waiter. */
+  /**
+   * The next message is suspected of crashing workers, so this busy worker gets nothing for now (rule U5). Redis has
+   * not registered the request as a waiter.
+   */
   readonly isHeldBack?: boolean;
 }
 
@@ -44,7 +47,7 @@ export const NO_WAITERS: Receivers = { type: "none" };
 /** Allowance for drift between Redis's clock and this node's during a request. */
 const SLACK_MS = 1_000;
 const MAX_ATTEMPTS = 3;
-/** In place of a time in the reply of lua/receive.lua. */
+/** The value that lua/receive.lua returns in place of `nextInMs` if the request is held back. */
 const HELD_BACK = -2;
 
 /**

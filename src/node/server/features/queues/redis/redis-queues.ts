@@ -198,9 +198,10 @@ export class RedisQueues implements QueueBackend {
       return Number(await calls.call("purge", queue, [part, ""], call));
     } catch (error) {
       if (!(error instanceof Error) || !error.message.startsWith("PAGES")) throw error;
-      // The idempotent reply is stored only after the last page, so an earlier retry continues the purge.
+      // The reply for an idempotent retry is stored only after the last page, so a retry that arrives before then
+      // continues the purge.
       const purged = await this.purgePages(queue);
-      // The purge has taken effect, so it must not be refused as late.
+      // The purge has taken effect, so omit the sender: this last call must not be refused for arriving late.
       const last = { ...call, idempotency: { options: { ...options, sender: undefined }, command } };
       return Number(await calls.call("purge", queue, [part, purged], last));
     }
@@ -232,8 +233,8 @@ export class RedisQueues implements QueueBackend {
     checkAttributes(this.capabilities, [schedule.message]);
     const { schedules, index } = this.parts;
     const command = { type: "setSchedule", queue, wallMs: 0, schedule } as const;
-    // List the queue first, in case this node crashes right after the write. List it again afterwards, because
-    // another node may have found no schedule yet and unlisted it.
+    // Add the queue to the set of scheduled queues first, in case this node crashes right after the write. Add it again
+    // afterwards, because another node may have found no schedule yet and removed it.
     await schedules.list(queue);
     await this.change("setSchedule", queue, [schedule.id, encodeSchedule(schedule)], options, command);
     // The schedule is set, so a definite error would be wrong (rule Q2).

@@ -85,7 +85,7 @@ export class RedisSchedules implements FiredShard {
     await router.query(keys.scheduled, (redis, key) => redis.sadd(key, queue), router.replicas ? "kept" : "read");
   }
 
-  /** Reloads all schedules. Never rejects: {@link fillGap} makes up for a failure. */
+  /** Reloads all schedules. Never rejects: after a failure, {@link fillGap} retries the reload. */
   async load(): Promise<void> {
     this.isStale = true;
     this.loading ??= this.readStale()
@@ -144,7 +144,10 @@ export class RedisSchedules implements FiredShard {
     if (clocks.length > 0) this.aheadMs = Math.min(...(await Promise.all(clocks)));
   }
 
-  /** Skips the shards that are down, because their return causes a reload. A failover may have unlisted a known queue. */
+  /**
+   * Reads the schedules of all listed queues, and of those already known, because a failover may have dropped one from
+   * the set. Redis shards that are down are skipped, because their return triggers a reload.
+   */
   private async readAll(): Promise<void> {
     const { calls } = this;
     const { router, keys } = calls;

@@ -1,8 +1,8 @@
 /*
  * Searches a queue in Redis. The node reads the messages and applies the filter, because a script would block Redis.
  *
- * A cursor's section is an index into `SECTIONS`. Its position is a message's number or a dead letter's score. Both come
- * from the queue's one counter, so its value at the start bounds both. A position of 0 is a section's start, in
+ * A cursor's section is an index into `SECTIONS`. Its position is a message's number or a dead letter's score. Both
+ * come from the queue's one counter, so its value at the start bounds both. A position of 0 is a section's start, in
  * either order.
  */
 import { limits } from "../../../../../core/kernel/limits.ts";
@@ -17,7 +17,10 @@ import { messageNumber } from "./message-ids.ts";
 import type { QueueCalls } from "./queue-calls.ts";
 import { left } from "./upkeep.ts";
 
-/** The order in which a message usually passes them, so that the search finds one that moves on meanwhile. */
+/**
+ * The states in the order in which a message usually passes through them, so that the search still finds a message that
+ * changes state meanwhile.
+ */
 const SECTIONS: readonly MessageState[] = ["delayed", "ready", "in_flight", "dead"];
 const DEAD_FIRST: readonly MessageState[] = ["dead", "delayed", "ready", "in_flight"];
 const NO_BODY = new Uint8Array(0);

@@ -14,7 +14,10 @@ type RunQuery = (name: "advance" | "arrange", queue: string, inputs: readonly Re
 
 /** How long a request waits for leftover work, which then continues in the background. */
 const MAX_WAIT_MS = 2_000;
-/** Rate-limits rebuilds, because nodes of an earlier release keep creating gaps in `places`. */
+/**
+ * The minimum time between two rebuilds of a queue's `places` index. Nodes of an earlier release do not maintain that
+ * index, and would otherwise trigger rebuilds continuously.
+ */
 const BETWEEN_ARRANGEMENTS_MS = 10_000;
 const MAX_KNOWN = 10_000;
 

@@ -11,7 +11,10 @@ interface WaitRequest {
   readonly max: number;
   readonly visibilityMs: number | undefined;
   readonly untilMs: number;
-  /** Set for a subscribe. It has no acks, resume or report, which only the first call carries. */
+  /**
+   * Set for a subscribe, and used for the later calls to Redis. It omits the acks, the resume and the report, which
+   * only the first call may carry.
+   */
   readonly worker: WorkerRequest | undefined;
 }
 
@@ -41,12 +44,15 @@ export interface ReceiverStore {
 const BUSY_MS = 1_000;
 /** How long another node gets to serve its receiver before this node checks, in case that node is dead. */
 const OTHERS_MS = 1_000;
-/** The wait of a request that a suspect holds back. It is short, because Redis announces no message to such a request. */
+/**
+ * How long a request waits while a suspect message holds it back (rule U5). It is short, because such a request is not
+ * registered in Redis and gets no notification.
+ */
 const HELD_BACK_MS = 250;
 /** Maximum receivers served by one call. */
 const MAX_SERVED = 100;
 
-/** Whether the worker's requests must leave the line, so that other receivers get their turn. */
+/** Whether the worker's requests must stop waiting, so that other receivers get their turn. */
 function endsWaits({ isSuperseded, isHeldBack }: Taken): boolean {
   return isSuperseded === true || isHeldBack === true;
 }
@@ -151,7 +157,7 @@ export class WaitingReceivers {
   private async reenter(one: Waiting): Promise<void> {
     if (!this.waiting.has(one) || !this.store.isUsable(this.queue)) return;
     const taken = await this.take(one, one.worker).catch(() => undefined);
-    // A Cluster that is down, or is moving the slot, recovers without an event.
+    // Retry on a timer, because no event announces that a Redis Cluster is back up or has finished moving the slot.
     if (taken === undefined) setTimeout(() => void this.reenter(one), BUSY_MS).unref();
     else if (taken.deliveries.length > 0) this.hand(one, taken.deliveries);
     else if (endsWaits(taken)) this.dismiss(one);
@@ -202,7 +208,9 @@ export class WaitingReceivers {
     else one.fail(new QueueError("store_unavailable"));
   }
 
-  /** Serves the oldest receiver, and later ones with the same visibility timeout, subscription and epoch, in one call. */
+  /**
+   * Serves the oldest receiver, and later ones with the same visibility timeout, subscription and epoch, in one call.
+   */
   private async distribute(): Promise<void> {
     this.isLooking = true;
     try {

@@ -24,7 +24,7 @@ const FIELDS: readonly Field[] = [
   { name: "month", min: 1, max: 12, words: MONTHS },
   { name: "weekday", min: 0, max: 6, words: ["sun", "mon", "tue", "wed", "thu", "fri", "sat"] },
 ];
-/** The second number of Sunday. Kubernetes lacks it. */
+/** Cron also allows 7 for Sunday, besides 0. Kubernetes does not. */
 const LATE_SUNDAY = 7;
 const DAYS_IN_EVERY_MONTH = 28;
 
@@ -75,7 +75,7 @@ function withPlainStep(item: string, field: Field): string {
   const to = end === undefined ? Math.max(from, field.max) : valueOf(end, field);
   if (!isRange(from, to, field)) {
     if (end === undefined) throw new Error(`${item} needs a start within ${field.min}-${field.max}`);
-    // It may be valid: croner reads the end of `mon-sun` as 7.
+    // Pass it on, because it may still be valid: croner reads the end of `mon-sun` as 7.
     return item;
   }
   if (step > field.max - field.min + 1) return String(from);
@@ -86,7 +86,7 @@ function withPlainStep(item: string, field: Field): string {
       `${item} includes Sunday in BullMQ, but not in Kubernetes. Write ${from}-6/${step} without it, or ${from}-7/${step} with it`,
     );
   }
-  // Only `*` follows the clock when daylight saving time repeats an hour.
+  // Store this as `*`, because only `*` fires in both occurrences of an hour that daylight saving time repeats.
   if (field.name === "hour" && from === 0 && step === 1) return "*";
   return `${start}-${field.max}/${stepText}`;
 }

@@ -4,7 +4,7 @@
  * The danger: a client sends a write to a node that is paused, times out, and writes a newer value through another
  * node. The first node then resumes, reads the old request from its socket, and overwrites the newer value. Such a
  * write is *late*. A request does not say when it was sent, so the node judges by its own stalls, and by whether the
- * client still waits for the reply.
+ * client still waits for the reply. In this file, a write is a request whose operation declares `overwrites`.
  *
  * A *stall* is a *pause*, in which the process did not run, or a time in which the node was *cut off* from the cluster.
  * The node detects a pause as a gap between two calls of {@link Stalls.tick}. It reacts as follows:

@@ -38,7 +38,7 @@ export interface CallDependencies {
   readonly token: string | undefined;
   readonly requester: Requester | undefined;
   readonly hasTls: boolean;
-  readonly doubt: OldFrameDetector | undefined;
+  readonly oldFrames: OldFrameDetector | undefined;
   /** @throws {ApiError} if the connection refuses the call */
   check(call: Call, name: string): void;
   /** Sends the call's final reply. If the call has no status yet, sends the interim reply that says it is waiting. */
@@ -85,7 +85,7 @@ export class Call implements Exchange<Call> {
     this.options = frame?.requests[at]?.[3] ?? undefined;
     this.hasAttachment = frame?.hasAttachment(at) === true;
     this.requester = deps.requester;
-    this.isOld = deps.doubt?.isOld === true;
+    this.isOld = deps.oldFrames?.isOld === true;
   }
 
   get label(): string {
@@ -144,7 +144,7 @@ export class Call implements Exchange<Call> {
   hold(_: Stalls, overwrites: boolean): Promise<void> | undefined {
     // The dispatcher checks for a cancel only after a hold, so a write that is already cancelled gets an empty one.
     if (overwrites && this.isAbandoned) return Promise.resolve();
-    return this.deps.doubt?.hold(overwrites, this);
+    return this.deps.oldFrames?.hold(overwrites, this);
   }
 
   execute(input: unknown, run: Run): unknown {

@@ -64,7 +64,7 @@ export class Connection implements SocketHandler, CallDependencies, FrameTarget 
   readonly dispatcher: Dispatcher;
   token: string | undefined;
   requester: Requester | undefined;
-  readonly doubt: OldFrameDetector | undefined;
+  readonly oldFrames: OldFrameDetector | undefined;
   private state: "greeting" | "verifying" | "open" | "stopping" | "closed" = "greeting";
   /** The calls whose final reply has not been written. */
   private readonly calls = new CallTable();
@@ -87,7 +87,7 @@ export class Connection implements SocketHandler, CallDependencies, FrameTarget 
   ) {
     this.dispatcher = deps.dispatcher;
     const { stalls } = this.dispatcher;
-    this.doubt = stalls && new OldFrameDetector(stalls, socket, (isProbing) => this.throttle?.readAhead(isProbing));
+    this.oldFrames = stalls && new OldFrameDetector(stalls, socket, (isProbing) => this.throttle?.readAhead(isProbing));
     this.throttle = this.dispatcher.intake && new Throttle(this.dispatcher.intake, socket, this);
     const slowReader = (): void => this.reject(closeCodes.limit, "the client does not read its replies", "maxStallMs");
     this.outbox = new Outbox(
@@ -113,9 +113,9 @@ export class Connection implements SocketHandler, CallDependencies, FrameTarget 
   }
 
   received(frame: WireFrame): void {
-    if (this.state !== "greeting") this.doubt?.frameReceived();
+    if (this.state !== "greeting") this.oldFrames?.frameReceived();
     this.take(frame);
-    if (this.doubt?.hasBacklog === true) this.cancelEarly(frame);
+    if (this.oldFrames?.hasBacklog === true) this.cancelEarly(frame);
   }
 
   /**
@@ -137,11 +137,11 @@ export class Connection implements SocketHandler, CallDependencies, FrameTarget 
   }
 
   wasUnread(ms: number): void {
-    this.doubt?.wasUnread(ms);
+    this.oldFrames?.wasUnread(ms);
   }
 
   ponged(payload: string): void {
-    this.doubt?.pong(payload);
+    this.oldFrames?.pong(payload);
   }
 
   /** Starts a frame or holds it back. A frame that was held back comes here again. */
@@ -201,7 +201,7 @@ export class Connection implements SocketHandler, CallDependencies, FrameTarget 
     if (this.quota !== undefined) this.quota.connections--;
     if (wasOpen) this.dispatcher.statistics.insecureConnections.add(this.token !== undefined, this.hasTls, -1);
     if (this.watch !== undefined) this.dispatcher.access?.watches.delete(this.watch);
-    this.doubt?.close();
+    this.oldFrames?.close();
     this.outbox.close();
     this.deps.leave(this.outbox);
     this.abandon((call) => !mayRetry || call.endpoint.operation.keepsPlace !== true);
@@ -331,7 +331,7 @@ export class Connection implements SocketHandler, CallDependencies, FrameTarget 
   private startAll(frame: RequestFrame, length: number, hasRoom: boolean): boolean {
     const { calls, deps, throttle, withdrawn } = this;
     const workBytes = CALL_BYTES + Math.ceil(length / frame.requests.length);
-    this.doubt?.frameStarted();
+    this.oldFrames?.frameStarted();
     const startMs = performance.now();
     let areFinished = true;
     frame.requests.forEach(([id, name, input], at) => {

@@ -83,7 +83,7 @@ export function startMemoryNode(clock: MemoryClock, endpoints: Endpoints): Memor
   let genesis = "";
   const { context, subsystems, opened } = runAtOnce(
     assembleNode({
-      ...basePorts(clock),
+      ...baseDependencies(clock),
       services({ engine, groups }) {
         const made = openMemoryLedger(engine, clock, CLUSTER, NODE, () => groups.control.followMembers().replicas);
         genesis = made.genesis;
@@ -160,7 +160,7 @@ function boot(engine: Engine, { all }: HostedGroups, isReady: () => boolean): vo
   engine.tick();
 }
 
-function basePorts(clock: MemoryClock): Omit<AssemblyDependencies<undefined>, "services"> {
+function baseDependencies(clock: MemoryClock): Omit<AssemblyDependencies<undefined>, "services"> {
   let engine: Engine | undefined;
   let isTurnDue = false;
   const turn = (): void => {

@@ -25,7 +25,7 @@ import { surveyCluster } from "../support/cluster/survey.ts";
 import { clientCommand } from "../support/definition/client-command.ts";
 import { optionalFlag, textFlag } from "../support/definition/flags.ts";
 import { printable } from "../support/streams/output.ts";
-import { earlierEntries, STATUS_MS, validatorsOf, verifiedEnd } from "./ledger/ask-validators.ts";
+import { earlierEntries, STATUS_MS, validatorsOf, verifiedEnd } from "./ledger/query-validators.ts";
 import { closedLedger, type EarlierEntries, missingEntries, type Validator } from "./ledger/closed-ledger.ts";
 
 export const continueCommand = clientCommand({

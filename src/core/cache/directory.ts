@@ -367,8 +367,8 @@ export class Directory {
         this.tell((transaction as Transaction).from, { type: "absent", key, isLost: entry.isLost });
         return;
       case "sayMismatch": {
-        const { from: asker, refusedWith: version } = transaction as Transaction;
-        this.tell(asker, { type: "mismatch", key, version });
+        const { from: requester, refusedWith: version } = transaction as Transaction;
+        this.tell(requester, { type: "mismatch", key, version });
         return;
       }
       case "sayUnavailable":

@@ -40,7 +40,7 @@ export function answer(table: JobTable, prefix: string, query: JobQuery, nowMs: 
 const readers: {
   readonly [Type in Exclude<JobQuery["type"], "queues" | "overview">]: (
     queue: Queue,
-    asked: QueryOf<Type>,
+    query: QueryOf<Type>,
   ) => AnswerOf<Type>;
 } = {
   failures(queue, { type, limit }) {

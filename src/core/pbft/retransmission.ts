@@ -32,7 +32,7 @@ export class Retransmission {
 
   constructor(
     private readonly core: Core,
-    private readonly parts: {
+    private readonly deps: {
       readonly ordering: Ordering;
       readonly execution: Execution;
       readonly viewChanger: ViewChanger;
@@ -73,7 +73,7 @@ export class Retransmission {
       changing: views.isChanging,
       stable: window.stable,
       executed: window.executed,
-      certified: this.parts.execution.certified,
+      certified: this.deps.execution.certified,
     };
   }
 
@@ -105,7 +105,7 @@ export class Retransmission {
       // The bundles may still be in flight.
       if (clock.monotonicMs - fetch.atMs < delayMs) continue;
       fetch.atMs = clock.monotonicMs;
-      const holders = this.parts.ordering.holders(slot, missing).filter((replica) => replica !== options.self);
+      const holders = this.deps.ordering.holders(slot, missing).filter((replica) => replica !== options.self);
       const to = holders[fetch.tries++ % (holders.length + 1)] ?? this.nextPeer();
       outbox.send(to, { type: "fetch", batch, digest: missing });
     }
@@ -133,7 +133,7 @@ export class Retransmission {
   /** Handles committed batches and their certificates. */
   receive(from: ReplicaId, batches: readonly DecidedBatch[]): void {
     const { window, certificates, suspicions, outbox } = this.core;
-    const { ordering } = this.parts;
+    const { ordering } = this.deps;
     let isNew = false;
     for (const { certificate, body } of batches) {
       const { batch, digest } = certificate;
@@ -199,13 +199,13 @@ export class Retransmission {
     if (window.checkpoint !== undefined && status.stable < window.stable) {
       outbox.send(to, { type: "stable", certificate: window.checkpoint });
     }
-    const { newest } = this.parts.execution;
+    const { newest } = this.deps.execution;
     if (this.core.signer.isSilent && newest !== undefined && newest.batch > Math.max(status.certified, window.stable)) {
       outbox.send(to, { type: "stable", certificate: newest });
     }
     const isBehind = status.view < views.entered || (status.view === views.entered && status.changing);
     if (views.newView !== undefined && isBehind) outbox.send(to, views.newView);
-    const { own } = this.parts.viewChanger;
+    const { own } = this.deps.viewChanger;
     if (views.isChanging && own !== undefined) outbox.send(to, own);
     // Loop over an offset, not from the number in the status. A Byzantine replica could report 2^53, where adding one
     // has no effect and the loop would never end.
@@ -217,7 +217,7 @@ export class Retransmission {
     // Resend outcomes for checkpoints that the other replica has certified (f+1 outcomes) but not made stable (q). It
     // cannot wait for a later checkpoint if its window is full or the batch is the validator set's last.
     for (const { batch, executed } of window.values()) {
-      if (batch <= status.stable || batch > status.certified || !this.parts.execution.isCheckpoint(batch)) continue;
+      if (batch <= status.stable || batch > status.certified || !this.deps.execution.isCheckpoint(batch)) continue;
       const outcome = executed.get(this.core.options.self);
       if (outcome !== undefined) outbox.send(to, outcome);
     }

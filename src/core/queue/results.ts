@@ -116,7 +116,7 @@ export const partlyAcked = variant({
   when: lacksHistory,
 });
 
-export const verdict = variant({ type: "verdict", code: 13, since: capability.push, fields: verdictFields });
+export const verdict = variant({ type: "verdict", code: 13, since: capability.messageMoves, fields: verdictFields });
 
 export const inbox = variant({ type: "inbox", code: 14, since: capability.topics, fields: inboxFields });
 export const topicConfigured = variant({

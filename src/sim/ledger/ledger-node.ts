@@ -131,7 +131,7 @@ export class LedgerNode {
       clientBounds: profile.clientBounds,
     };
     const lostIn = this.wipedIn > 0 && records.length === 0 ? firstSet(genesis) : undefined;
-    const succession = new Succession<Ticket>(settings, this.ports(), records, lostIn);
+    const succession = new Succession<Ticket>(settings, this.dependencies(), records, lostIn);
     if (this.isHonest) checks.wrote(this.index, succession.term, newestSet(records).records);
     const port = network.port(this.id);
     this.process = { port, succession, log, isFlushing: false, unanswered: 0 };
@@ -154,7 +154,7 @@ export class LedgerNode {
     this.tick();
   }
 
-  private ports(): SuccessionDependencies {
+  private dependencies(): SuccessionDependencies {
     const { world, clock, index } = this;
     const { settled } = this.disk;
     const history = {

@@ -116,7 +116,7 @@ export class NearWorkload {
   private injectTrackerFault(node: SimNode, client: NearClient): void {
     const { network, trace } = this.world;
     const fault = this.random.pick(["restart", "partition", "shutdown"]);
-    trace.add(node.id, `has lent to ${client.name}, and suffers a ${fault}`);
+    trace.add(node.id, `tracks copies of ${client.name}, and suffers a ${fault}`);
     if (fault === "restart") {
       node.crash("process");
       node.start();

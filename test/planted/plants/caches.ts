@@ -52,7 +52,8 @@ export const cachePlants: Plants = {
       patch(CacheHost.prototype, CacheHost.prototype["granted"], (original) => {
         return function granted(grant) {
           const { clock } = this["deps"];
-          if (this["asked"].has(grant.id)) this["asked"].set(grant.id, [clock.monotonicMs(), clock.wallMs()]);
+          if (this["leaseRequests"].has(grant.id))
+            this["leaseRequests"].set(grant.id, [clock.monotonicMs(), clock.wallMs()]);
           original.call(this, grant);
         };
       }),
@@ -78,7 +79,7 @@ export const cachePlants: Plants = {
     breaks: "a leader grants leases without confirming its leadership",
     check: STALE,
     patches: [
-      patch(RosterKeeper.prototype, RosterKeeper.prototype.asked, (original) => {
+      patch(RosterKeeper.prototype, RosterKeeper.prototype.onLeaseRequest, (original) => {
         return function asked(from, request, nowMs) {
           const group = this["group"];
           const { readBarrier } = group;

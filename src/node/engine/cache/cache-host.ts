@@ -108,7 +108,7 @@ const SILENT = 0.6;
  */
 const WATCHED_MS = 25;
 /** The number of unanswered lease requests for which a grant is still accepted. */
-const MAX_ASKED = 8;
+const MAX_OPEN_LEASE_REQUESTS = 8;
 /** Request timeouts. They are long enough for a crashed node to be excluded first. */
 const READ_WAIT_MS = 3_000;
 const CHANGE_WAIT_MS = 5_000;
@@ -166,7 +166,7 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
   private self: Member | undefined;
   private identity: number;
   /** When each unanswered lease request was sent, on both clocks. */
-  private readonly asked = new Map<number, readonly [monotonicMs: number, wallMs: number]>();
+  private readonly leaseRequests = new Map<number, readonly [monotonicMs: number, wallMs: number]>();
   private lastRequest = 0;
   /** The bytes that the cache may use, given the node's memory. Each turn evicts lines until the cache fits. */
   limitBytes: number;
@@ -174,7 +174,7 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
   private checkedAtWallMs = 0;
   private sendAtMs = 0;
   private intent: LeaseRequest["intent"] = "staying";
-  private askSendersAtMs = 0;
+  private checkSendersAtMs = 0;
   /** Whether the lease was alive when the clocks were last read. */
   private hadLease = false;
   private wasExcluded = false;
@@ -382,7 +382,7 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
   receive(peer: ReplicaId, message: CacheHostMessage): void {
     const nowMs = this.begin();
     if (message.type === "cache") this.links.receive(peer, message.parcel, nowMs, this.node);
-    else if (message.type === "leaseRequest") this.keeper.asked(peer, message.request, nowMs);
+    else if (message.type === "leaseRequest") this.keeper.onLeaseRequest(peer, message.request, nowMs);
     else this.granted(message.grant);
     this.carryOut();
   }
@@ -467,7 +467,7 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
     this.checkedAtWallMs = wallMs;
     const hasLease = this.lease.isAlive(nowMs, wallMs);
     if (hasLease && !this.hadLease) this.dropLateChanges(nowMs, 0);
-    else if (nowMs >= this.askSendersAtMs) this.dropLateChanges(nowMs, WAITING_MS);
+    else if (nowMs >= this.checkSendersAtMs) this.dropLateChanges(nowMs, WAITING_MS);
     this.hadLease = hasLease;
     this.node.begin(nowMs, hasLease);
     return nowMs;
@@ -478,11 +478,11 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
    * because any event could apply such a change and overwrite the newer value.
    */
   private dropLateChanges(nowMs: number, minAgeMs: number): void {
-    this.askSendersAtMs = nowMs + 1;
+    this.checkSendersAtMs = nowMs + 1;
     let isDropping = false;
     for (const [id, { key, startMs, sender }] of this.requests) {
       if (nowMs - startMs < minAgeMs) break;
-      this.askSendersAtMs += 1 / SENDERS_PER_MS;
+      this.checkSendersAtMs += 1 / SENDERS_PER_MS;
       if (sender?.isLate !== true) continue;
       // Tell the core that it has no lease, so that it serves nothing. Otherwise cancelling one late change could apply
       // the next one, which may be late too.
@@ -626,8 +626,9 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
     const { leader } = deps.group.raft;
     if (leader === 0 || (this.intent === "gone" && this.self === undefined)) return;
     const id = ++this.lastRequest;
-    this.asked.set(id, [nowMs, deps.clock.wallMs()]);
-    for (const old of this.asked.keys()) if (old <= id - MAX_ASKED) this.asked.delete(old);
+    this.leaseRequests.set(id, [nowMs, deps.clock.wallMs()]);
+    for (const old of this.leaseRequests.keys())
+      if (old <= id - MAX_OPEN_LEASE_REQUESTS) this.leaseRequests.delete(old);
     const isOverdue = nowMs - (this.movingSinceMs ?? nowMs) > MOVE_MS;
     const request: LeaseRequest = this.predecessorsGoodbye() ?? {
       id,
@@ -637,7 +638,7 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
       intent: this.intent,
       hears: links.heard(SILENT * this.leaseMs, nowMs),
     };
-    if (leader === engine.self) this.keeper.asked(leader, request, nowMs);
+    if (leader === engine.self) this.keeper.onLeaseRequest(leader, request, nowMs);
     else engine.send(leader, { type: "leaseRequest", request });
   }
 
@@ -656,12 +657,12 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
   }
 
   private granted({ id, member }: LeaseGrant): void {
-    const asked = this.asked.get(id);
-    if (asked === undefined || member !== this.self?.id) return;
-    this.asked.delete(id);
+    const sentAt = this.leaseRequests.get(id);
+    if (sentAt === undefined || member !== this.self?.id) return;
+    this.leaseRequests.delete(id);
     if (this.wasExcluded) this.onMembershipChange?.("readmitted");
     this.wasExcluded = false;
-    this.lease.renewed(...asked);
+    this.lease.renewed(...sentAt);
     this.begin();
   }
 }

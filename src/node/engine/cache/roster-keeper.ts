@@ -93,7 +93,7 @@ export class RosterKeeper {
   }
 
   /** Handles a request for a lease or for admission. */
-  asked(from: ReplicaId, request: LeaseRequest, nowMs: number): void {
+  onLeaseRequest(from: ReplicaId, request: LeaseRequest, nowMs: number): void {
     const state = this.leaderState();
     if (state === undefined) return;
     const before = state.reports.get(from)?.request;

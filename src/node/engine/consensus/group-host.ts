@@ -93,7 +93,7 @@ export class GroupHost<Command, Result> {
   /**
    * The position in `voters` of the last node to which this replica, after it stopped, tried to transfer leadership.
    */
-  private requestedAt = 0;
+  private lastTargetIndex = 0;
 
   constructor(
     readonly group: GroupId,
@@ -141,7 +141,7 @@ export class GroupHost<Command, Result> {
       nowMs: () => deps.nowMs(),
     });
     this.follow(this.members);
-    this.membership = new Membership(raft, this.membershipServices(), ingress.identity);
+    this.membership = new Membership(raft, this.membershipDependencies(), ingress.identity);
     const { log, snapshots, statistics } = deps;
     this.snapshots = new GroupSnapshots({
       group,
@@ -339,7 +339,7 @@ export class GroupHost<Command, Result> {
   /** Whether the state can be reset: no snapshot work or query is in progress. */
   private get canReset(): boolean {
     const isBusy = this.snapshots.isBusy || this.snapshots.hasMarks || this.raft.snapshots.isInstalling;
-    return !isBusy && !this.router.isAsking && this.machine.reset !== undefined;
+    return !isBusy && !this.router.hasOpenQueries && this.machine.reset !== undefined;
   }
 
   /**
@@ -483,7 +483,7 @@ export class GroupHost<Command, Result> {
     this.disks.follow(configuration);
   }
 
-  private membershipServices(): MembershipDependencies {
+  private membershipDependencies(): MembershipDependencies {
     const { deps, group, machine } = this;
     return {
       self: deps.self,
@@ -533,8 +533,8 @@ export class GroupHost<Command, Result> {
     const { voters } = raft.configuration;
     if (raft.role !== "leader" || raft.transferee !== 0) return;
     // Try the voters in rotation, because one that has also stopped will not take over.
-    this.requestedAt = (this.requestedAt + 1) % voters.length;
-    const target = voters[this.requestedAt] ?? 0;
+    this.lastTargetIndex = (this.lastTargetIndex + 1) % voters.length;
+    const target = voters[this.lastTargetIndex] ?? 0;
     if (target !== deps.self && deps.isConnected(target)) raft.transferTo(target);
   }
 

@@ -48,7 +48,7 @@ interface PendingChange {
   readonly done: MembershipDone;
   readonly createdAtMs: number;
   /** The term of the last leader asked, or 0. */
-  askedTerm: number;
+  requestTerm: number;
   /** The next replica id in the committed configuration when the change was requested. */
   readonly nextReplica: ReplicaId;
   /** See {@link MembershipQuery.triedFrom}. */
@@ -122,8 +122,8 @@ export class Membership {
     const { configurations, commitIndex } = this.raft.log;
     const from = { nextReplica: nextReplica(configurations.at(commitIndex)), triedFrom: 0 };
     const request = { id: this.nextId++, change, done, createdAtMs: nowMs };
-    this.requests.push({ ...request, ...from, askedTerm: 0, sendAtMs: nowMs });
-    this.sendRequest(nowMs);
+    this.requests.push({ ...request, ...from, requestTerm: 0, sendAtMs: nowMs });
+    this.sendDueRequests(nowMs);
   }
 
   /** Handles a request addressed to this replica as the leader. */
@@ -149,7 +149,7 @@ export class Membership {
     const request = this.requests.find((each) => each.id === id);
     if (request === undefined) return;
     // Ignore a deposed leader's refusal, because its successor may be carrying out the change.
-    if (term !== request.askedTerm && end.type !== "done") return;
+    if (term !== request.requestTerm && end.type !== "done") return;
     if (end.type === "notLeader") {
       request.sendAtMs = nowMs + RETRY_MS / 5;
       return;
@@ -165,24 +165,24 @@ export class Membership {
   /** Resends all pending requests to the current leader. */
   leaderChanged(nowMs: number): void {
     for (const request of this.requests) request.sendAtMs = nowMs;
-    this.sendRequest(nowMs);
+    this.sendDueRequests(nowMs);
   }
 
   tick(nowMs: number): void {
     this.expire(nowMs);
-    this.sendRequest(nowMs);
+    this.sendDueRequests(nowMs);
     this.carryOut(nowMs);
     this.proceed(nowMs);
   }
 
-  private sendRequest(nowMs: number): void {
+  private sendDueRequests(nowMs: number): void {
     const { raft, deps } = this;
     const { leader, term } = raft;
     for (const request of this.requests.filter(({ sendAtMs }) => sendAtMs <= nowMs)) {
       request.sendAtMs = nowMs + RETRY_MS;
       if (leader === 0 || !this.understands(leader, levelOf(request.change))) continue;
-      if (request.askedTerm !== 0 && request.askedTerm !== term) request.triedFrom = request.nextReplica;
-      request.askedTerm = term;
+      if (request.requestTerm !== 0 && request.requestTerm !== term) request.triedFrom = request.nextReplica;
+      request.requestTerm = term;
       const { id, triedFrom } = request;
       const change = this.understands(leader, capability.shardRecovery)
         ? request.change
@@ -201,7 +201,7 @@ export class Membership {
 
   private expire(nowMs: number): void {
     for (const request of this.requests.filter(({ createdAtMs }) => nowMs - createdAtMs >= MEMBERSHIP_WAIT_MS)) {
-      const type = request.askedTerm === 0 ? this.unsentEnd : "timedOut";
+      const type = request.requestTerm === 0 ? this.unsentEnd : "timedOut";
       this.finish(request, { type, replica: this.raft.leader });
     }
   }

@@ -25,7 +25,7 @@ export class Queries {
     this.nextId = Math.floor(seed / 2) + 1;
   }
 
-  get isAsking(): boolean {
+  get hasOpenQueries(): boolean {
     return this.open.size > 0;
   }
 

@@ -25,7 +25,7 @@ const REFUSED_PAUSE_MS = 50;
 export class ReadBarriers {
   private fresh: Barrier[] = [];
   /** Requests in flight, by id. */
-  private readonly asked = new Map<number, ReadIndexRequest>();
+  private readonly inFlight = new Map<number, ReadIndexRequest>();
   /** Reads waiting for their index to be applied. Indexes ascend under one leader, but not across leaders. */
   private reached: { readonly index: number; readonly barriers: readonly Barrier[] }[] = [];
   private nextId: number;
@@ -44,7 +44,7 @@ export class ReadBarriers {
   pump(nowMs: number, send: (id: number) => boolean): void {
     if (this.fresh.length === 0 || nowMs < this.pausedUntilMs) return;
     const id = this.nextId++;
-    this.asked.set(id, { barriers: this.fresh, sentAtMs: nowMs });
+    this.inFlight.set(id, { barriers: this.fresh, sentAtMs: nowMs });
     this.fresh = [];
     if (!send(id)) this.resend(id);
   }
@@ -55,26 +55,26 @@ export class ReadBarriers {
 
   /** Whether a read waits for its index, or for that index to be applied. */
   get isOpen(): boolean {
-    return this.asked.size > 0 || this.reached.length > 0;
+    return this.inFlight.size > 0 || this.reached.length > 0;
   }
 
   answered(id: number, index: number): void {
-    const request = this.asked.get(id);
+    const request = this.inFlight.get(id);
     if (request === undefined) return;
-    this.asked.delete(id);
+    this.inFlight.delete(id);
     this.reached.push({ index, barriers: request.barriers });
   }
 
   /** Handles a reply from a node that is not the leader. */
   refused(id: number, nowMs: number): void {
-    if (!this.asked.has(id)) return;
+    if (!this.inFlight.has(id)) return;
     this.resend(id);
     this.pausedUntilMs = nowMs + REFUSED_PAUSE_MS;
   }
 
   leaderChanged(): void {
     this.pausedUntilMs = 0;
-    for (const id of [...this.asked.keys()]) this.resend(id);
+    for (const id of [...this.inFlight.keys()]) this.resend(id);
   }
 
   applied(appliedIndex: number): void {
@@ -88,24 +88,27 @@ export class ReadBarriers {
   }
 
   sweep(nowMs: number): void {
-    for (const [id, request] of this.asked) if (nowMs - request.sentAtMs >= RETRY_MS) this.resend(id);
+    for (const [id, request] of this.inFlight) if (nowMs - request.sentAtMs >= RETRY_MS) this.resend(id);
     this.fresh = unexpired(this.fresh, nowMs);
     this.reached = this.reached.map((entry) => ({ ...entry, barriers: unexpired(entry.barriers, nowMs) }));
   }
 
   /** Fails every read, because the local state will not advance. */
   giveUp(): void {
-    const waiting = [this.fresh, ...[...this.asked.values(), ...this.reached].map(({ barriers }) => barriers)].flat();
+    const waiting = [
+      this.fresh,
+      ...[...this.inFlight.values(), ...this.reached].map(({ barriers }) => barriers),
+    ].flat();
     this.fresh = [];
     this.reached = [];
-    this.asked.clear();
+    this.inFlight.clear();
     for (const barrier of waiting) barrier.done(undefined);
   }
 
   private resend(id: number): void {
-    const request = this.asked.get(id);
+    const request = this.inFlight.get(id);
     if (request === undefined) return;
-    this.asked.delete(id);
+    this.inFlight.delete(id);
     for (const barrier of request.barriers) this.fresh.push(barrier);
   }
 }

@@ -74,12 +74,12 @@ export class Router<Command, Result> {
   }
 
   /** Whether a caller of {@link query} is still waiting. */
-  get isAsking(): boolean {
-    return this.queries.isAsking;
+  get hasOpenQueries(): boolean {
+    return this.queries.hasOpenQueries;
   }
 
   get isWaiting(): boolean {
-    return this.ingress.isWaiting || this.barriers.hasUnsent || this.queries.isAsking;
+    return this.ingress.isWaiting || this.barriers.hasUnsent || this.queries.hasOpenQueries;
   }
 
   get isReading(): boolean {
@@ -115,7 +115,7 @@ export class Router<Command, Result> {
   pump(nowMs: number): void {
     const { deps, replica } = this;
     this.updateRoute(nowMs);
-    if (!this.ingress.hasUnsent && !this.barriers.hasUnsent && !this.queries.isAsking) return;
+    if (!this.ingress.hasUnsent && !this.barriers.hasUnsent && !this.queries.hasOpenQueries) return;
     const leader = this.relayer?.leader ?? replica.raft.leader;
     if (leader === deps.self) this.pumpHere(nowMs);
     else if (leader !== 0 && deps.isConnected(leader)) this.pumpTo(leader, nowMs);

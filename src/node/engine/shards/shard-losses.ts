@@ -23,7 +23,7 @@ interface Evidence {
  */
 export class ShardLosses {
   constructor(
-    private readonly services: { isConnected(peer: ReplicaId): boolean },
+    private readonly deps: { isConnected(peer: ReplicaId): boolean },
     private readonly reports: ShardReports,
     private readonly health: ShardHealth,
   ) {}
@@ -53,8 +53,7 @@ export class ShardLosses {
     if (!this.health.isLeaderless(group, nowMs) || this.mayBeLed(cluster, evidence)) return { type: "notLost" };
     const silent = [...cluster.voters, ...cluster.learners].find(
       // Wait for every connected node: one that recently left the shard may hold more than one that stayed.
-      (replica) =>
-        !evidence.remnants.has(replica) && (this.services.isConnected(replica) || mayHave(replica, evidence)),
+      (replica) => !evidence.remnants.has(replica) && (this.deps.isConnected(replica) || mayHave(replica, evidence)),
     );
     if (silent !== undefined) return { type: "unreached", replica: silent };
     const left = [...evidence.remnants].filter(([, { lastIndex }]) => lastIndex > 0);

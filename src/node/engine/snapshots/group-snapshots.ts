@@ -128,7 +128,7 @@ export class GroupSnapshots implements BudgetedGroup {
   private counted = { stateHash: Number.NaN, records: 0 };
   /** The last entry of the replay at startup. It is lowered if a leader truncates the log. */
   private startIndex: number;
-  private asksFromMs = Number.NEGATIVE_INFINITY;
+  private requestsFromMs = Number.NEGATIVE_INFINITY;
   private serves = true;
   /** The number of log segments that the group kept on disk at its last point. */
   private pointedSegments = 0;
@@ -174,7 +174,7 @@ export class GroupSnapshots implements BudgetedGroup {
     const { appliedIndex, lastIndex } = this.deps.raft.log;
     // A leader may have replaced uncommitted entries with fewer. In a quiet group, the replay would then never end.
     this.startIndex = Math.min(this.startIndex, lastIndex);
-    if (appliedIndex < this.startIndex) this.asksFromMs = nowMs + AFTER_REPLAY_MS;
+    if (appliedIndex < this.startIndex) this.requestsFromMs = nowMs + AFTER_REPLAY_MS;
     this.growth.count(this.deps.machine.backlog, nowMs);
     if (this.reclaiming.maxLogBytes === Infinity) this.unlimitedBytes = this.deps.appliedBytes();
     // Leave out the replay at startup, and work done before the group had `capability.boundedRestarts`. Otherwise that
@@ -304,7 +304,7 @@ export class GroupSnapshots implements BudgetedGroup {
    */
   private get canGetPoint(): boolean {
     const { raft, isOutside, nowMs } = this.deps;
-    return this.isBudgeted && raft.leader !== 0 && nowMs() >= this.asksFromMs && !isOutside();
+    return this.isBudgeted && raft.leader !== 0 && nowMs() >= this.requestsFromMs && !isOutside();
   }
 
   private get appliedSoFar(): Applied {

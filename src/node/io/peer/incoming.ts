@@ -51,7 +51,7 @@ export class IncomingConnection {
     return this.socket.source;
   }
 
-  get hasSigned(): boolean {
+  get hasSentBytes(): boolean {
     return this.socket.openingBytes > 0;
   }
 

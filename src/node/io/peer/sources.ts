@@ -3,7 +3,7 @@ import { nodeLimits } from "../../limits.ts";
 interface Handshake {
   readonly source: string;
   /** Whether the connection has sent any bytes. */
-  readonly hasSigned: boolean;
+  readonly hasSentBytes: boolean;
 }
 
 /**
@@ -55,6 +55,6 @@ export class PeerSources {
     const bySource = Map.groupBy(strangers.length > 1 ? strangers : oldestFirst, ({ source }) => source);
     const [busiest = []] = [...bySource.values()].sort((one, other) => other.length - one.length);
     // The newest connection does not count as silent, because it has had no time to send anything.
-    return busiest.slice(0, -1).find(({ hasSigned }) => !hasSigned) ?? busiest[0];
+    return busiest.slice(0, -1).find(({ hasSentBytes }) => !hasSentBytes) ?? busiest[0];
   }
 }

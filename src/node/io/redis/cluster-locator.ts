@@ -46,14 +46,16 @@ export class ClusterLocator implements Locator {
       if (answer.layout?.recognition === "own" && (server === due || !this.hasLayout)) this.follow(answer.layout);
       return answer;
     };
-    const isAskedFirst = (server: HostPort): boolean => !hasLayout || server === due || seeds.includes(server);
-    const answers = await Promise.all(servers.filter(isAskedFirst).map(queryServer));
+    const isQueriedFirst = (server: HostPort): boolean => !hasLayout || server === due || seeds.includes(server);
+    const answers = await Promise.all(servers.filter(isQueriedFirst).map(queryServer));
     const layoutsOf = (): Inspected[] => answers.flatMap(({ layout }) => layout ?? []);
     if (layoutsOf().length > 0 && !layoutsOf().some(({ recognition }) => recognition === "own")) {
       // None of the answers so far is from this node's Cluster. Query the remaining known servers too, because another
       // Cluster may be accepted only if none of them still belongs to this node's.
       answers.push(
-        ...(await Promise.all(servers.filter((server) => !isAskedFirst(server)).map((each) => this.queryServer(each)))),
+        ...(await Promise.all(
+          servers.filter((server) => !isQueriedFirst(server)).map((each) => this.queryServer(each)),
+        )),
       );
     }
     const layouts = layoutsOf();

@@ -41,7 +41,7 @@ export interface RedisTimings {
   /** Maximum reconnect delay. */
   readonly maxBackOffMs: number;
   /** Retry delay for a failed configuration check, for example while Redis is loading. */
-  readonly againMs: number;
+  readonly recheckDelayMs: number;
   /** How long a write waits for replicas. WAIT blocks its connection, and thus the heartbeat. */
   readonly waitMs: number;
   /** How long shutdown waits for calls in flight. */
@@ -60,7 +60,7 @@ export const TIMINGS: RedisTimings = {
   examineMs: 5_000,
   silenceMs: 5_000,
   maxBackOffMs: 2_000,
-  againMs: 250,
+  recheckDelayMs: 250,
   waitMs: 1_000,
   closeGraceMs: 1_000,
   lostPrimaryMs: nodeLimits.lostPrimaryMs,
@@ -320,7 +320,7 @@ export class RedisConnection {
     } finally {
       this.isExamining = false;
       clearTimeout(this.again);
-      if (isAgain && !this.isClosed) this.again = setTimeout(() => void this.examine(), this.timings.againMs);
+      if (isAgain && !this.isClosed) this.again = setTimeout(() => void this.examine(), this.timings.recheckDelayMs);
     }
   }
 

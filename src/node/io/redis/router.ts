@@ -139,7 +139,7 @@ export class RedisRouter {
     if (this.locator === undefined) this.follow([{ primary: address.options, replicas: [] }]);
     else {
       await this.locate();
-      this.timer = setInterval(() => this.tick(), this.timings.againMs);
+      this.timer = setInterval(() => this.tick(), this.timings.recheckDelayMs);
     }
     const deadlineMs = performance.now() + this.timings.startMs;
     while (this.primaries.some(({ isTried }) => !isTried) && performance.now() < deadlineMs) await this.changed();

@@ -161,7 +161,7 @@ export class ServingNode {
     const stopWait = subsystems.add(new StopWait(context, opened.ledger.service?.host));
     const readiness = subsystems.add(new Readiness(context, opened.cache.host));
     const clockSkew = subsystems.add(new ClockSkew(context));
-    const app = deps.createApp(this.applicationOptions(node));
+    const app = deps.createApp(this.applicationDependencies(node));
     this.running = { ...node, stopWait, readiness, clockSkew, catchUp: this.finishLoading(context) };
     deps.http.answerWith((request, server) => app.fetch(request, server));
     for (const { tick, tickMs = SUBSYSTEM_TICK_MS } of subsystems.all) if (tick) turns.every(tickMs, tick);
@@ -243,7 +243,7 @@ export class ServingNode {
     return { ...(yield* this.deps.services(core)), counters: this.counters };
   }
 
-  private applicationOptions(node: AssembledNode): ApplicationDependencies {
+  private applicationDependencies(node: AssembledNode): ApplicationDependencies {
     const { configuration, tracer, log } = this.deps;
     const { context, subsystems, opened } = node;
     const { group, gate } = context;

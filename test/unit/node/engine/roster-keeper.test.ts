@@ -61,7 +61,7 @@ class Leader {
   ask(node: number, request: Partial<LeaseRequest> = {}): void {
     const member = this.roster.members.find((each) => each.node === node)?.id ?? 0;
     const common = { id: ++this.lastId, identity: node, member, epoch: this.roster.epoch };
-    this.keeper.asked(node, { ...common, intent: "staying", hears: ALL, ...request }, this.nowMs);
+    this.keeper.onLeaseRequest(node, { ...common, intent: "staying", hears: ALL, ...request }, this.nowMs);
   }
 
   confirm(): void {

@@ -221,7 +221,8 @@ test("strangers use up neither the handshake budget nor the slot of a peer's add
   expect(granted(() => "stranger")).toBe(nodeLimits.maxTlsHandshakesPerStranger);
   sources.tick();
   expect([granted(String), granted(() => "peer")]).toEqual([nodeLimits.maxStrangerTlsHandshakes, 500]);
-  const closed = (...names: string[]) => sources.surplus(names.map((source) => ({ source, hasSigned: true })))?.source;
+  const closed = (...names: string[]) =>
+    sources.surplus(names.map((source) => ({ source, hasSentBytes: true })))?.source;
   expect([closed("peer", "peer", "a", "b"), closed("moved", "a", "a")]).toEqual(["a", "a"]);
 });
 

@@ -7,7 +7,7 @@ import type { NodeConfiguration } from "../../../../src/node/server/assembly/con
 import { type CacheConfiguration, DEFAULT_CACHE } from "../../../../src/node/server/plumbing/base/configuration.ts";
 import { AllowedTargets } from "../../../../src/node/server/features/push/allowed-targets.ts";
 import { FirstContact } from "../../../../src/node/server/assembly/startup/first-contact.ts";
-import { NodePeers, type PeerOwner } from "../../../../src/node/server/assembly/startup/node-peers.ts";
+import { NodePeers, type NodePeersDependencies } from "../../../../src/node/server/assembly/startup/node-peers.ts";
 import { SettingAgreement } from "../../../../src/node/server/assembly/startup/setting-agreement.ts";
 import { CLUSTER_ID, eventually, nodesOfThisFile, ScriptedPeer, TestNode } from "../../../support/peers/peer-nodes.ts";
 
@@ -37,7 +37,7 @@ function newCluster(featureLevel = 0) {
     engine: () => undefined,
     advertised: () => own,
     isStopping: () => false,
-  } as unknown as PeerOwner;
+  } as unknown as NodePeersDependencies;
   const configuration = {
     peerListen: own,
     peerAddress: own,

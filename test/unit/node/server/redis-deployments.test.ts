@@ -20,7 +20,7 @@ import { message } from "../../core/queue/harness.ts";
 
 type Node = Awaited<ReturnType<typeof openRedisQueues>>;
 
-const QUICK = { timings: { examineMs: 100, beatMs: 50, againMs: 50, maxBackOffMs: 50, outageGraceMs: 1_000 } };
+const QUICK = { timings: { examineMs: 100, beatMs: 50, recheckDelayMs: 50, maxBackOffMs: 50, outageGraceMs: 1_000 } };
 const CALM = { downAfterMs: 60_000 };
 const VALUE = { body: new Uint8Array([1]), contentType: "a/b" };
 const QUEUES = Array.from({ length: 20 }, (_, at) => `q${at}`);

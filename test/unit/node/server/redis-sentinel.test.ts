@@ -54,7 +54,7 @@ describe.if(has("redis-server"))("Redis under Sentinel", () => {
     for (const server of [stale, current]) await server.ask("HSET", "test:cache:", "id", "one deployment");
     await using behind = await sentinelOf(stale.port);
     await using ahead = await sentinelOf(current.port, "sentinel config-epoch main 5");
-    await using node = await openRedisQueues(urlOf(behind, ahead), { timings: { beatMs: 50, againMs: 50 } });
+    await using node = await openRedisQueues(urlOf(behind, ahead), { timings: { beatMs: 50, recheckDelayMs: 50 } });
     await ahead.kill();
     await eventually(() => node.parts.router.reason.includes("is unreachable"), { what: "it misses a sentinel" });
     await node.queues.publish("q", [message("a")]);
@@ -126,7 +126,10 @@ describe.if(has("redis-server"))("Redis under Sentinel", () => {
         const url = urlOf(first, second);
         const configuration = { redis: parseRedisUrl(url), dataDirectory: directory.path };
         const { memory } = (await openRedisAccess(configuration as never, console, false))!;
-        const node = await openRedisQueues(url, { memory, timings: { beatMs: 50, againMs: 50, examineMs: 100 } });
+        const node = await openRedisQueues(url, {
+          memory,
+          timings: { beatMs: 50, recheckDelayMs: 50, examineMs: 100 },
+        });
         const { router } = node.parts;
         const isOn = ({ port }: RedisServer): boolean => router.primaries[0]?.server.port === port;
         return { ...node, isOn, problems: (): string => new RedisHealth(router).report().problems.join() };

@@ -25,7 +25,7 @@ import { SettingAgreement } from "./setting-agreement.ts";
 const STOPPING: ReadonlySet<string> = new Set(["wiped_node", "removed_node", "duplicate_node", "cloned_node"]);
 
 /** What the peer port needs of its node. */
-export interface PeerOwner {
+export interface NodePeersDependencies {
   readonly log: Logger;
   readonly files: NodeFiles;
   /** Undefined until the node runs. */
@@ -49,7 +49,7 @@ export class NodePeers {
   constructor(
     private readonly configuration: NodeConfiguration,
     private readonly directory: DataDirectory,
-    private readonly owner: PeerOwner,
+    private readonly owner: NodePeersDependencies,
   ) {
     const { peerListen, members, redis } = configuration;
     this.stores = new StoreAgreement(redis?.shown ?? EMBEDDED, owner.log, () => this.network.connectedPeers());

@@ -82,7 +82,7 @@ function refused(reason: string, message: string, nodes: readonly string[]): Api
  * flag that has no effect causes a warning.
  */
 class FlagFollower {
-  private isAsking = false;
+  private isRequesting = false;
   private warning = "";
   private readonly warnFromMs: number;
 
@@ -98,14 +98,14 @@ class FlagFollower {
     const { raft } = groups.control;
     const wanted = configuration.queueReplicas;
     const count = engine.shards.replicaCount;
-    if (wanted === count || this.isAsking || raft.leader === 0) return;
+    if (wanted === count || this.isRequesting || raft.leader === 0) return;
     if (wanted !== "all" || raft.configuration.facts?.replicaCount !== undefined) {
       return this.warn(`The cluster's count is ${count}, and \`mufakat cluster replicas\` changes it.`);
     }
-    this.isAsking = true;
+    this.isRequesting = true;
     void this.request(wanted)
       .catch((error: unknown) => this.warn(messageOf(error)))
-      .finally(() => (this.isAsking = false));
+      .finally(() => (this.isRequesting = false));
   }
 
   private warn(why: string): void {

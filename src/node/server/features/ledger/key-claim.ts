@@ -17,7 +17,7 @@ export interface ClaimDependencies {
 export class OwnKeyClaim {
   /** Set once a linearizable read has shown that the cluster's feature level is too low to record claims. */
   private isUnrecorded = false;
-  private isAsking = false;
+  private isRequesting = false;
 
   /** @param mayFollowOthers whether another data directory of this cluster may have used the key before */
   constructor(
@@ -42,10 +42,10 @@ export class OwnKeyClaim {
    * level allows it.
    */
   tick(): void {
-    if (this.isAsking || this.first !== undefined) return;
+    if (this.isRequesting || this.first !== undefined) return;
     if (!supports(this.deps.control.featureLevel, capability.keyClaims) && this.isFirst !== undefined) return;
-    this.isAsking = true;
-    void this.request().finally(() => (this.isAsking = false));
+    this.isRequesting = true;
+    void this.request().finally(() => (this.isRequesting = false));
   }
 
   private async request(): Promise<void> {

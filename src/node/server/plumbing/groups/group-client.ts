@@ -10,7 +10,7 @@ import { GroupError, type SubmitOptions } from "./control-group.ts";
 import { CommandTimer } from "../telemetry/tracing/command-timer.ts";
 import { asStep } from "../telemetry/tracing/trace.ts";
 
-export interface GroupClientOptions<Command> {
+export interface GroupClientDependencies<Command> {
   /** How the ingress treats a command. */
   readonly optionsOf: (command: Command, idempotencyKey: string | undefined) => OperationOptions;
   /** The error to report if the group has stopped. */
@@ -25,7 +25,7 @@ export class GroupClient<Command, Result> {
   constructor(
     private readonly engine: Engine,
     private readonly group: GroupId,
-    private readonly options: GroupClientOptions<Command>,
+    private readonly deps: GroupClientDependencies<Command>,
   ) {}
 
   /** Looked up on every use, because the host is replaced when this node leaves the group. */
@@ -53,7 +53,7 @@ export class GroupClient<Command, Result> {
   submit(command: Command, options: SubmitOptions = {}): Promise<Result> {
     const { idempotencyKey, signal, sender, onWaiting, onGranted } = options;
     const { promise, resolve, reject } = withResolvers<Result>();
-    const declared = this.options.optionsOf(command, idempotencyKey);
+    const declared = this.deps.optionsOf(command, idempotencyKey);
     const ingressOptions = sender === undefined ? declared : { ...declared, sender };
     const { reserved = false } = ingressOptions;
     const refusal = this.refusal(signal, reserved) ?? this.noRoom(reserved);
@@ -156,7 +156,7 @@ export class GroupClient<Command, Result> {
   }
 
   private stoppedError(): ApiError | undefined {
-    return this.host.stopped === undefined ? undefined : this.options.stoppedError();
+    return this.host.stopped === undefined ? undefined : this.deps.stoppedError();
   }
 
   private refusal(signal: CancelSignal | undefined, reserved: boolean): GroupError | ApiError | undefined {

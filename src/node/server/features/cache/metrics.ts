@@ -45,14 +45,14 @@ function addCache(page: Exposition, cache: CacheApi): void {
     [
       "mufakat_cache_invalidations_total",
       "counter",
-      "Lines invalidated by writes on other nodes.",
+      "Values invalidated by writes on other nodes.",
       statistics.invalidations,
     ],
-    ["mufakat_cache_evictions_total", "counter", "Lines evicted to make room.", statistics.evictions],
+    ["mufakat_cache_evictions_total", "counter", "Values evicted to make room.", statistics.evictions],
     [
       "mufakat_cache_write_backs_total",
       "counter",
-      "Lines written back to their home before eviction.",
+      "Values written back to their home before eviction.",
       statistics.writeBacks,
     ],
     [
@@ -61,10 +61,10 @@ function addCache(page: Exposition, cache: CacheApi): void {
       "Messages dropped because they were from a past epoch.",
       statistics.staleMessages,
     ],
-    ["mufakat_cache_entries", "gauge", "Lines cached on this node.", statistics.entries],
-    ["mufakat_cache_bytes", "gauge", "Size of the cached lines in bytes.", statistics.bytes],
-    ["mufakat_cache_max_entries", "gauge", "Maximum number of cached lines.", statistics.maxEntries],
-    ["mufakat_cache_max_bytes", "gauge", "Maximum size of the cached lines in bytes.", statistics.maxBytes],
+    ["mufakat_cache_entries", "gauge", "Values cached on this node.", statistics.entries],
+    ["mufakat_cache_bytes", "gauge", "Bytes of cached values.", statistics.bytes],
+    ["mufakat_cache_max_entries", "gauge", "Maximum number of cached values.", statistics.maxEntries],
+    ["mufakat_cache_max_bytes", "gauge", "Maximum bytes of cached values.", statistics.maxBytes],
     [
       "mufakat_cache_has_lease",
       "gauge",
@@ -76,7 +76,7 @@ function addCache(page: Exposition, cache: CacheApi): void {
   page.add(
     "mufakat_cache_lines",
     "gauge",
-    "Cache lines by state: M modified, E exclusive, S shared, I being fetched.",
+    "Cached values by state: M modified, E exclusive, S shared, I being fetched.",
     seriesBy("state", Object.entries(statistics.states)),
   );
   const { remoteFill, ownershipTransfer, invalidationRound } = statistics.latenciesMs;

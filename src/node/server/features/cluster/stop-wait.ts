@@ -84,7 +84,11 @@ export class StopWait implements Subsystem {
     }
     const fields = { waited_ms: Math.round(nowMs - wait.startedMs) };
     if (decision.type === "stop") log.info(fields, `free to stop: ${decision.because}`);
-    else log.warn({ ...fields, at_risk: decision.atRisk }, "--stop-wait has run out, so this stop costs a majority");
+    else
+      log.warn(
+        { ...fields, at_risk: decision.atRisk },
+        "--stop-wait has run out, so this node stops although that loses quorum",
+      );
     void this.end();
   }
 
@@ -101,7 +105,7 @@ export class StopWait implements Subsystem {
     const seconds = Math.ceil((wait.deadlineMs - nowMs) / 1000);
     log.warn(
       { waiting_for: names, at_risk: atRisk, seconds_left: seconds },
-      `a stop now would cost a majority, so this node keeps serving and waits for ${nodes}. It stops once enough ` +
+      `stopping now would lose quorum, so this node keeps serving and waits for ${nodes}. It stops once enough ` +
         `nodes are back, replaced or removed, when all running nodes are told to stop, on SIGINT, or in ${seconds} s` +
         (atRisk.join() === "ledger" ? LEDGER_HINT : ""),
     );

@@ -1,28 +1,32 @@
 /**
- * Admission control: every check by which a loaded node answers 429 `limit`, in the order in which a request meets them.
+ * Admission control: the checks by which a loaded node answers 429 `limit`, in the order in which a request meets them.
  *
  * | stage | caller | limits |
  * |---|---|---|
- * | 1. connecting | `routes/connection` | `maxConnections`, `spareDescriptors`, `maxGreetingConnections`, `maxTokenConnections` |
+ * | 1. opening a WebSocket | `routes/connection` | `maxConnections`, `spareDescriptors`, `maxGreetingConnections` |
  * | 2. authentication | `AccessGate` | `maxAddressPageRequests`, `maxAddressLookups`, `maxUnverifiedBytes` |
- * | 3. the token | `Dispatcher` | `maxTokenRequests` |
- * | 4. the node | `Dispatcher` | `memoryBudget`, `maxConnectionRequests`, `maxPendingRequests` |
- * | 5. the input is known | `Upload`, `HttpExchange`, `AccessGate` | `memoryBudget`, `spareDescriptors`, `tokenRate` |
- * | 6. the feature | its handler | `memoryBudget` of any member, and the limits of {@link checkFeature} |
+ * | 3. the token | `Connection`, `Dispatcher` | `maxTokenConnections`, `maxTokenRequests` |
+ * | 4. the node | `Dispatcher` | `memoryBudget` (WebSocket), `maxConnectionRequests`, `maxPendingRequests` |
+ * | 5. the input | `Upload`, `HttpExchange`, `AccessGate` | `memoryBudget` (HTTP), `spareDescriptors`, `tokenRate` |
+ * | 6. the feature | `EngineControlGroup`, the handler | `memoryBudget` of any member, and those of {@link checkFeature} |
  * | 7. the Raft group | `GroupClient`, `Ingress` | `maxPendingRequests`, `maxOutstandingOperations`, `maxOperationWindow`, `maxProposalBytes` |
  * | 8. the leader | `Raft` | `maxUncommittedBytes` |
  *
  * A stage counts its own load, passes the counts in, and gets a {@link Refusal} or nothing. The functions keep no state.
- * The numbers are in `limits.ts`, and the messages that need no facts are in `api/errors.ts`, by the limit's name.
+ * The numbers are in the two files of limits that this file imports, and the messages that need no facts are in
+ * `api/errors.ts`, by the limit's name. `memoryBudget` is no fixed number: see docs/internals/memory.md.
  *
- * **The reserve** (rule R9). Ordinary requests may fill only the `unreserved` part of a limit. The rest is for requests
- * that keep or free what a client holds: renewals, releases and acks. Some operations are only sometimes of that kind.
- * An acquire, for example, may be a renewal. They pass stages 3 to 5 on the reserve, and their handler finds the refusal
- * that an ordinary request would have got in `RunContext.overload`. It throws that refusal unless the request is a
- * renewal.
+ * **The reserve** (rule R9) is capacity for requests that keep or free what a client holds: renewals, releases and acks.
+ * It is the last tenth of a node's limits, and comes on top of a token's limit. An operation may use a node's reserve if
+ * it declares `reserved`, and a token's if it declares `access.spared`.
  *
- * Limits on stored state, such as `maxLocks` or a queue's `max_messages`, are not admission control. A state machine
- * checks them when it applies the entry, because all replicas must agree on the result.
+ * Some operations are only sometimes of that kind: an acquire may be a renewal. They pass stages 3 to 5 on the reserve,
+ * and `RunContext.overload` then holds the refusal that an ordinary request would have got. The code that can tell throws
+ * it unless the request renews or frees something. For an acquire, that is `EngineControlGroup.submit`.
+ *
+ * Two other kinds of limit also answer 429, and do not depend on load. A state machine checks those on stored state, such
+ * as `maxLocks` or `queueMaxMessages`, because all replicas must agree on the result. A handler checks those on a single
+ * request, such as `maxCacheReplyBytes` or `maxRequestWindow`.
  */
 import { limits, unreserved } from "../core/kernel/limits.ts";
 import { nodeLimits } from "./limits.ts";
@@ -51,7 +55,7 @@ function reached(limit: Refusal["details"]["limit"]): Refusal {
   return { details: { limit } };
 }
 
-// 1. Connecting
+// 1. Opening a WebSocket
 
 /** @param connections the node's open WebSockets */
 export function checkConnections(connections: number): Refusal | undefined {
@@ -71,11 +75,6 @@ export function descriptorsShort(nodeId: string, maxDescriptors: number): Refusa
 /** For the connection that a newer one has displaced from the pool of those without a hello. */
 export const GREETING_DISPLACED: Refusal = reached("maxGreetingConnections");
 
-/** @param connections the token's other connections to this node */
-export function checkTokenConnections(connections: number): Refusal | undefined {
-  return connections < limits.maxTokenConnections ? undefined : reached("maxTokenConnections");
-}
-
 // 2. Authentication
 
 /** For an address without a valid token that has used up its rate of page requests. */
@@ -91,6 +90,11 @@ export function checkUnverifiedBytes(bytes: number): Refusal | undefined {
 }
 
 // 3. The token
+
+/** @param connections the token's other connections to this node */
+export function checkTokenConnections(connections: number): Refusal | undefined {
+  return connections < limits.maxTokenConnections ? undefined : reached("maxTokenConnections");
+}
 
 /**
  * A token's reserve comes on top of its limit.
@@ -122,7 +126,7 @@ export function checkNode(requests: number, load: TransportLoad, priority: Prior
   return requests <= capacity(nodeLimits.maxPendingRequests, priority) ? undefined : reached("maxPendingRequests");
 }
 
-// 5. The input is known
+// 5. The input
 
 /** For a request that stores data, when the `Intake` can neither work on it nor hold it. */
 export function requestMemoryFull(nodeId: string): Refusal {

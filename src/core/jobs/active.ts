@@ -195,14 +195,17 @@ export function cancel(queue: Queue, job: Job, { reason }: CommandOf<"cancel">):
   const { token } = job.head;
   if (token === undefined) return counted(0);
   assert(job.list === "active", "only an active job may be marked as cancelled");
-  // Workers poll for cancellations numbered above the last one they saw. The number comes from the event counter, which
-  // keeps rising across a restore from backup. The serial counter does not.
+  // Workers poll for cancellations numbered above the last number they saw. The number comes from the event counter,
+  // which keeps rising across a restore from backup. The serial counter does not.
   const score = queue.tables.events.nextNumber();
   queue.tables.cancellations.put({ scope: queue.scope, id: job.id, list: "all", score, head: { token, reason } });
   return counted(1);
 }
 
-/** Turns a pending cancellation into a failure. Otherwise the job would run again if its worker missed it. */
+/**
+ * Turns a job's pending cancellation into a failure reason. Otherwise the job would run again if its worker had missed
+ * the cancellation.
+ */
 function deferredFailureOf(queue: Queue, job: Job): string | undefined {
   const cancellation = queue.tables.cancellations.get(queue.scope, job.id)?.head;
   return cancellation === undefined ? job.head.deferredFailure : cancellation.reason || "job was cancelled";

@@ -92,7 +92,7 @@ export function addOne(queue: Queue, job: NewJob): Added {
   countId(queue);
   const existing = job.id === "" ? undefined : queue.job(job.id);
   if (existing !== undefined) return addDuplicate(queue, existing, job);
-  // BullMQ refuses an id that is a number, but another client might have used one.
+  // BullMQ refuses numeric custom ids, but another client may have used one, so skip the numbers that are taken.
   if (job.id === "") while (queue.job(String(queue.head.lastId)) !== undefined) countId(queue);
   const id = job.id === "" ? String(queue.head.lastId) : job.id;
   const standIn = job.deduplication && deduplicate(queue, job, id, job.deduplication);

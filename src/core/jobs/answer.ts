@@ -210,7 +210,7 @@ const readers: {
 /** An item, and the bytes that it counts against `maxAnswerBytes`. */
 type Sized<Item> = readonly [item: Item, bytes: number];
 
-/** Up to `count` items, within the bounds of one answer. */
+/** Reads up to `count` items, and stops early at an answer's limit on items or bytes. */
 function collect<Item>(queue: Queue, count: number, read: (index: number) => Sized<Item>): Item[] {
   const { maxJobsPerStep, maxAnswerBytes } = queue.limits;
   const items: Item[] = [];

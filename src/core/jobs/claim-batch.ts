@@ -4,7 +4,7 @@ import { GROUPED } from "./moves.ts";
 import type { Queue } from "./queue.ts";
 import type { ResultOf } from "./results.ts";
 
-// A worker with several free slots claims its batch of the waiting jobs with one command (rule J7).
+// Claims a batch for a worker with several free slots. The waiting jobs are divided among the workers (rule J7).
 
 export function claimBatch(queue: Queue, command: CommandOf<"claimBatch">): ResultOf<"batch"> {
   const { wallMs, terms, slots } = command;
@@ -17,7 +17,7 @@ export function claimBatch(queue: Queue, command: CommandOf<"claimBatch">): Resu
   return { type: "batch", jobs, limitedMs, hasMore: hasWork(queue, wallMs), isDivided: workers > 1 };
 }
 
-/** Lazy, because a batch of thousands of slots may end after one job. */
+/** Generates the lock tokens lazily, because a claim for thousands of slots may end after one job. */
 function* tokensOf({ tokenStem, firstToken }: CommandOf<"claimBatch">, count: number): Iterable<string> {
   for (let at = 0; at < count; at++) yield `${tokenStem}${firstToken + at}`;
 }
@@ -27,7 +27,7 @@ export function countWaiting(queue: Queue, maxScore?: number): number {
   return queue.count("waiting", maxScore) + queue.count("prioritized", maxScore);
 }
 
-/** Tells a worker from an event listener by its name, as BullMQ's `getWorkers` does. */
+/** Whether a client is a worker rather than an event listener, judged by name as in BullMQ's `getWorkers`. */
 export function isWorkerName(prefix: string, clientName: string): boolean {
   return /^:[^:]*(:w:|$)/.test(clientName.slice(prefix.length));
 }

@@ -15,7 +15,10 @@ export function claimJobs(queue: Queue, claim: Claim, wallMs: number): ResultOf<
   return startJobs(queue, claim, wallMs, false);
 }
 
-/** Takes jobs without a priority first, then prioritized ones. `groups.ts` decides when a group has its turn. */
+/**
+ * Locks waiting jobs for a worker: first those without a priority, then prioritized ones. `groups.ts` decides when a
+ * job group has its turn.
+ */
 export function startJobs(
   queue: Queue,
   claim: ClaimTerms & { readonly tokens: Iterable<string> },
@@ -112,7 +115,7 @@ export function nextDue({ scope, nowMs, tables }: Queue, wallMs: number): number
   return nextMs === Infinity ? 0 : nextMs;
 }
 
-/** Whether a claim would promote or take a job, or move a group. */
+/** Whether a claim would do anything: promote a due job, take a job, or mark a job group as full or rate-limited. */
 export function hasWork(queue: Queue, wallMs: number): boolean {
   const { scope, nowMs, tables } = queue;
   if (queue.has("delayed", wallMs)) return true;

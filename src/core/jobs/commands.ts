@@ -69,11 +69,14 @@ const metaName = checked(name, (field) => field !== "paused", "only the command 
 /** The fields that a failed attempt stores on its job. */
 const failureFields = { failedReason: optional(blob), stacktrace: optional(blob) };
 
-/** The next job of a scheduler. The table chooses its id and delay, which `options` therefore cannot hold. */
+/**
+ * The fields that describe a scheduler's next job. The shard chooses the job's id and delay, so `options` cannot hold
+ * them.
+ */
 const iterationFields = {
   id: name,
   wallMs: ms,
-  /** The due time, unless the scheduler has `everyMs`. */
+  /** The job's due time. Ignored if the scheduler has `everyMs`. */
   nextMs: ms,
   options: blob,
   priority,
@@ -82,9 +85,11 @@ const iterationFields = {
 };
 
 export const jobCommand = union([
-  // → `added`. One job, many, or flows with each parent before its children. A `limit` adds none of them.
+  // → `added`. Adds one job, many jobs, or flows with each parent before its children. If the result is `limit`, no job
+  // was added.
   variant({ type: "add", code: 0, fields: { wallMs: ms, jobs: list(newJob, 0, limits.maxFlowJobs) } }),
-  // → `count` 0. The parts of a larger flow, from index 0 on. The last one commits it, and a `limit` drops it.
+  // → `count` 0. Uploads one part of a flow that is too large for `add`. `index` counts the parts from 0. The last part
+  // commits the flow, and a `limit` result discards all its parts.
   onQueue(32, "stage", {
     flow: name,
     index: varint,
@@ -92,7 +97,7 @@ export const jobCommand = union([
     wallMs: ms,
     jobs: list(newJob, 1, limits.maxFlowJobs),
   }),
-  // → `added` for one part of a committed flow. It drops a flow that is not committed.
+  // → `added`: the result of adding one part of a committed flow. If the flow is not committed, it is discarded.
   onQueue(33, "collect", { flow: name, index: varint }),
 
   // → `claimed`. Promotes the jobs that are due, then takes jobs.
@@ -109,7 +114,7 @@ export const jobCommand = union([
     /** The job count in the `backlog` answer that woke the worker, or 0. */
     seen: varint,
   }),
-  // → `ids` of the jobs whose locks were lost.
+  // → `ids` of the jobs whose locks were lost. Renews the other locks for `lockMs`.
   onQueue(2, "extend", { locks, lockMs: ms }),
   // → `claimed`, which is empty without `next`.
   onQueue(3, "finish", {
@@ -124,7 +129,7 @@ export const jobCommand = union([
     /** Retention: how many finished jobs to keep in `state`, and for how long. A count of 0 removes only this job. */
     keepCount: optional(varint),
     keepMs: optional(ms),
-    /** The most jobs that `keepMs` removes now. */
+    /** The most jobs that this command removes for being older than `keepMs`. */
     keepLimit: optional(varint),
     /** The worker's `metrics.maxDataPoints`, or 0. */
     metricsPoints: varint,
@@ -144,15 +149,16 @@ export const jobCommand = union([
   // → `count`: the ms left of the rate limit's window. moveJobFromActiveToWait: the job goes to the front.
   onQueue(6, "giveBack", lockFields),
   // → `ids` of the jobs whose locks were lost. Returns claimed jobs that never ran. They go to the front in the given
-  // order, and the claim counts as no attempt and against no rate limit.
+  // order, and the claim counts neither as an attempt nor against a rate limit.
   onQueue(7, "unclaim", { locks }),
-  // → `count` 1 if the active job now waits, or 0 if it has no unprocessed child, or `child` is not one.
+  // → `count` 1 if the active job has moved to `waiting-children`. The count is 0 if the job has no unprocessed child,
+  // or if `child` is given and is not an unprocessed child.
   onQueue(8, "awaitChildren", { ...lockFields, wallMs: ms, child: optional(jobKey) }),
-  // → `ids` of the active jobs whose locks have expired, which wait again. Once it has found them all, repeats do
-  // nothing for `intervalMs`.
+  // → `ids` of the active jobs whose locks have expired. These jobs go back to waiting. Once all of them have been
+  // recovered, the command does nothing for `intervalMs`.
   onQueue(9, "recoverStalled", { maxStalls: varint, intervalMs: ms }),
 
-  // → `count` 0, for these five.
+  // → `count` 0, for each of the next five commands.
   onQueue(10, "setData", { id, data: blob }),
   onQueue(11, "setProgress", { id, progress: blob }),
   onQueue(12, "setDelay", { id, wallMs: ms, delayMs: ms }),
@@ -160,30 +166,31 @@ export const jobCommand = union([
   onQueue(14, "promote", { id }),
   // → `count` of rows. Appends `row` if there is one, then keeps the last `keep` rows.
   onQueue(15, "log", { id, row: optional(blob), keep: optional(varint) }),
-  // → `count` 0. The finished job waits again.
+  // → `count` 0. Moves a completed or failed job back to waiting.
   onQueue(16, "retry", { id, state: finishedState, lifo: flag, resetsMade: flag, resetsStarted: flag }),
   // → `count` 1 if the job is active, or 0. Marks it as cancelled, which its worker learns by the query
   // `cancellations`.
   onQueue(17, "cancel", { id, reason: text(0, limits.maxReasonBytes) }),
-  // → `ids`, always empty, with `more` for a large tree. Refused as `locked` if it would remove a locked job.
+  // → `ids`, always empty. `more` is set if a large tree of jobs needs another step. The command is refused as `locked`
+  // if it would remove a locked job.
   onQueue(18, "remove", { id, what: oneOf(["job", "tree", "unprocessedChildren"]) }),
   // → `count` 1 if `parent` was waiting for the job, or 0. removeChildDependency.
   onQueue(19, "detach", { id, parent: jobKey }),
 
-  // → `swept`. One step through the jobs that were in `state` at the first step, and are not newer than `untilMs`.
-  // `clean` and `drain` remove them, and `clean` emits an event at the end. `retry` makes finished or delayed jobs
-  // wait.
+  // → `swept`. One step of a bulk action on the jobs that were in `state` at the first step, and are not newer than
+  // `untilMs`. `clean` and `drain` remove them, and `clean` emits an event at the end. `retry` moves finished or
+  // delayed jobs back to waiting.
   onQueue(20, "sweep", {
     action: oneOf(["clean", "drain", "retry"]),
     state: jobState,
     untilMs: optional(ms),
-    /** The most jobs over all steps. */
+    /** The most jobs to act on, summed over all steps. */
     limit: optional(varint),
     cursor: optional(sweepCursor),
   }),
   // → `count` of the jobs that it retried or removed. It skips those that have moved since a search found them.
   onQueue(96, "actOnMatches", { action: oneOf(["retry", "retryAfresh", "remove"]), places: list(jobPlace, 0, MAX) }),
-  // → `ids`, always empty, with `more` until the paused queue is gone.
+  // → `ids`, always empty. Deletes a paused queue in steps, and sets `more` until the queue is gone.
   onQueue(21, "obliterate", { force: flag }),
   // → `count` 0.
   onQueue(22, "pause", { paused: flag }),
@@ -193,11 +200,12 @@ export const jobCommand = union([
   // → `count` 1 if a rate limit's window was open, or 0. No rate-limited worker gets a job for `forMs`. A `forMs` of 0
   // ends the window.
   onQueue(24, "throttle", { forMs: ms }),
-  // → `count` 1 if the deduplication id was forgotten, or 0. With `jobId`, only if that job holds it.
+  // → `count` 1 if the deduplication id was forgotten, or 0. With `jobId`, the id is forgotten only if that job holds
+  // it.
   onQueue(25, "forgetDeduplication", { id, jobId: optional(id) }),
   // → `count`: the event's number. `fields` alternates names and values.
   onQueue(26, "publishEvent", { fields: list(string, 0, 2 * MAX), keep: varint }),
-  // → `count` of the events that were removed. The sender repeats it until that is 0.
+  // → `count` of the events that were removed. The sender repeats the command until the count is 0.
   onQueue(27, "trimEvents", { keep: varint }),
   // → `count` 0. Registers a worker or listener, so that the query `clients` lists its `name` for the next `forMs`. A
   // `forMs` of 0 unregisters it. The client chooses its own `id`.
@@ -205,7 +213,7 @@ export const jobCommand = union([
 
   // → `scheduled`. Creates or replaces a scheduler and its next job.
   onQueue(29, "setScheduler", { ...iterationFields, ...schedulerFields }),
-  // → `scheduled`, or `count` 0 if `producer` is not the scheduler's latest job or the next one exists.
+  // → `scheduled`, or `count` 0 if `producer` is not the scheduler's latest job or if the next job already exists.
   onQueue(30, "advanceScheduler", { ...iterationFields, producer: id }),
   // → `count` 1 if it existed, or 0.
   onQueue(31, "removeScheduler", { id }),
@@ -244,7 +252,7 @@ export const OPERATOR_COMMANDS: Types = new Set([
 /**
  * Whether a request with these commands could overwrite a newer write if it were applied late, after its client has
  * timed out and written again (rule Q5). The commands that end or renew a job's lock cannot, because the lock's token
- * guards them. The shard drops those only if they are in the same late request as a command that can.
+ * guards them. The shard drops such a command only if its late request also contains a command that could overwrite.
  */
 export function mayOverwrite(commands: readonly JobCommand[]): boolean {
   return commands.some(({ type }) => OVERWRITING.has(type));

@@ -67,7 +67,7 @@ export function passDeduplication(queue: Queue, job: Job): NewJob | undefined {
   const successor = tables.successors.get(scope, id)?.head;
   if (successor?.deduplication === undefined) return undefined;
   tables.successors.delete(scope, id);
-  // A job with the successor's id may have been added since.
+  // Another job may have taken the saved duplicate's id in the meantime.
   if (queue.job(successor.id) !== undefined) return undefined;
   hold(queue, successor.deduplication, successor.id);
   return successor;

@@ -29,7 +29,7 @@ import { removeTree } from "./tree-removal.ts";
 
 type Handler<Command> = (queue: Queue, command: Command) => JobResult | undefined;
 
-/** For a command that needs its job to exist. */
+/** Wraps a handler so that the command is refused if its job does not exist. */
 function onJob<Command extends { readonly id: string }>(
   handle: (queue: Queue, job: Job, command: Command) => JobResult | undefined,
 ): Handler<Command> {
@@ -39,7 +39,7 @@ function onJob<Command extends { readonly id: string }>(
   };
 }
 
-/** For a command that may create its queue. */
+/** Wraps the handler of a command that may create its queue, to enforce `maxJobQueues`. */
 function creating<Command>(handle: Handler<Command>): Handler<Command> {
   return (queue, command) => (queue.siblings.fit ? handle(queue, command) : beyond("maxJobQueues"));
 }

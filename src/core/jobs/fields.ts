@@ -64,7 +64,7 @@ export type JobState = ValueOf<typeof jobState>;
 export const finishedState = oneOf(["completed", "failed"]);
 export type FinishedState = ValueOf<typeof finishedState>;
 
-/** A job under the same prefix. */
+/** Identifies a job among the queues of one BullMQ key prefix. */
 export const jobKey = struct({ queue: queueName, id });
 export type JobKey = ValueOf<typeof jobKey>;
 
@@ -81,7 +81,7 @@ export const CHILD_KINDS = ["processed", "ignored", "failed", "unprocessed"] as 
 export const childKind = oneOf(CHILD_KINDS);
 export type ChildKind = ValueOf<typeof childKind>;
 
-/** At most `max` jobs start in a window, which opens with the first of them. */
+/** At most `max` jobs start in a window of `durationMs`. The window opens when its first job starts. */
 export const rateLimit = struct({ max: positive, durationMs: ms });
 export type RateLimit = ValueOf<typeof rateLimit>;
 
@@ -89,7 +89,10 @@ export type RateLimit = ValueOf<typeof rateLimit>;
 export const groupLimits = struct({ concurrency: optional(positive), rate: optional(rateLimit) });
 export type GroupLimits = ValueOf<typeof groupLimits>;
 
-/** `limits` override the worker's group limits for this group, from this job on and while the group has jobs. */
+/**
+ * A job's group. `limits` overrides the worker's limits for this group, starting with this job and for as long as the
+ * group has jobs.
+ */
 export const jobGroup = struct({ id: text(1, limits.maxGroupKeyBytes), limits: optional(groupLimits) });
 
 export const newJob = struct({
@@ -110,7 +113,7 @@ export const newJob = struct({
   group: optional(jobGroup),
   /** BullMQ's `repeatJobKey`. */
   scheduler: optional(name),
-  /** A `ttlMs` of 0 keeps the id until the job finishes. */
+  /** The `deduplication` option. With a `ttlMs` of 0, the deduplication id is held until the job finishes. */
   deduplication: optional(
     struct({ id, ttlMs: ms, extend: flag, replace: flag, reschedule: flag, keepLastIfActive: flag }),
   ),
@@ -167,14 +170,14 @@ export type JobView = ValueOf<typeof jobView>;
 export const sweepCursor = struct({ key: varint, order: signed, lastOrder: varint, count: upTo(MAX_MS) });
 export type SweepCursor = ValueOf<typeof sweepCursor>;
 
-/** A scheduler as its owner declares it. */
+/** The fields of a job scheduler that the application sets. */
 export const schedulerFields = {
-  /** The name of its jobs. */
+  /** The name of the jobs that the scheduler creates. */
   name: string,
   data: blob,
   /** Opaque data that the BullMQ adapter reads back: pattern, time zone, limit, end and the template's options. */
   details: blob,
-  /** If it is set, the table computes each due time. Otherwise the sender does. */
+  /** If this interval is set, the shard computes each due time. Otherwise the command's sender does. */
   everyMs: optional(between(1, MAX_MS)),
   offsetMs: optional(ms),
   startMs: optional(ms),

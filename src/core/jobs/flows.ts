@@ -36,7 +36,7 @@ export function keyOfLink(link: string): JobKey {
   return { queue: link.slice(0, colon), id: link.slice(colon + 1) };
 }
 
-/** The list in which the parent keeps its link to the child, or undefined if it has no link. */
+/** The child's outcome as its parent has recorded it, or undefined if the parent has no link to the child. */
 export function findChildKind({ queue, job }: Located, child: JobKey): ChildKind | undefined {
   return queue.tables.children.get(job.head.serial, linkId(child))?.list;
 }

@@ -12,7 +12,7 @@ import { limitedMs, withoutStart, withStart } from "./windows.ts";
 //   ended.
 // A worker sends the limits with each claim, so only a claim can detect that a group is full or rate-limited.
 
-/** Notes that a job of a group has entered its state (`+1`) or has left it (`-1`). */
+/** Updates a job's group after the job has entered (`+1`) or left (`-1`) the state `job.list`. */
 export function noteInGroup(queue: Queue, job: Placed, change: 1 | -1, front = false): void {
   const id = job.head.group?.id;
   const isWaiting = job.list === "waiting" || job.list === "prioritized";
@@ -79,7 +79,10 @@ export function nextInTurn(
   return ungrouped;
 }
 
-/** The score of the group whose turn is next, or undefined if no group may start a job now. */
+/**
+ * The lease time since which the next group in the round-robin has been ready, or undefined if no group may start a job
+ * now.
+ */
 function firstTurnMs({ scope, nowMs, tables }: Queue): number | undefined {
   return tables.groups.firstScore({ scope, list: "ready", maxScore: nowMs });
 }
@@ -112,7 +115,7 @@ function nextInGroups(queue: Queue, defaults: GroupLimits | undefined, isSpent: 
   return undefined;
 }
 
-/** Counts a job that {@link nextInTurn} has returned, and ends its group's turn. */
+/** Counts the start of a job from {@link nextInTurn} against its group's rate limit, and ends the group's turn. */
 export function countStart(queue: Queue, job: Job, defaults: GroupLimits | undefined): void {
   const { scope, nowMs, tables } = queue;
   const group = job.head.group && tables.groups.get(scope, job.head.group.id);

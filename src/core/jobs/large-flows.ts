@@ -50,7 +50,7 @@ export function stage(queue: Queue, command: CommandOf<"stage">): JobResult {
   return counted(0);
 }
 
-/** The id contains the queue, so that only a sender with a grant for that queue reaches the flow. */
+/** The task id contains the queue's key, so that only a sender with a grant for that queue can access the flow. */
 function flowTaskId({ key }: Queue, flow: string): string {
   return `flow:${key.length}:${key}:${flow}`;
 }
@@ -78,7 +78,10 @@ function checkSizes(
   return table.lacksRoom({ jobs: flow.jobs, records: flow.records + 1, bytes });
 }
 
-/** Counts the flow's new queues and each parent's children across its parts. @returns the limit that they exceed */
+/**
+ * Counts the flow's new queues and each parent's children, across all parts of the flow. Returns an error if a count
+ * exceeds its limit.
+ */
 function noteQueuesAndParents(queue: Queue, { scope }: Flow, jobs: readonly NewJob[]): JobResult | undefined {
   const { flowNotes, queues } = queue.tables;
   for (const id of new Set(jobs.map((job) => job.queue))) {
@@ -112,7 +115,7 @@ export function addFlowStep(table: JobTable): boolean {
     for (const name of new Set(newJobs.map((job) => job.queue))) queues.open(name).deleteExpired();
     const jobs = newJobs.map((job) => {
       const result = addOne(queues.open(job.queue), job);
-      // As in a small flow, a parent that could not get one of its children goes on waiting.
+      // As in a small flow, a parent keeps waiting if one of its children could not be attached.
       if (result.type === "refused" && job.parent !== undefined) flowNotes.delete(scope, linkId(job.parent));
       return result;
     });

@@ -57,7 +57,7 @@ function findSpan(rows: Source["rows"], range: Range, { start, end, ascending }:
   const total = rows.count(range);
   const first = start < 0 ? Math.max(0, total + start) : start;
   const last = Math.min(end < 0 ? total + end : end, total - 1);
-  // An empty list is wanted too, because a row may move there from another list.
+  // Keep an empty list in the listing, because a row may move there from another list.
   if (first > last && (total > 0 || first > 0)) return undefined;
   const placeAt = (offset: number): Span["first"] => rows.range(range, { offset, limit: 1, reverse: !ascending })[0];
   return { first: first > 0 ? placeAt(first) : undefined, last: last < total - 1 ? placeAt(last) : undefined };
@@ -118,7 +118,7 @@ class ListingPage {
     const { rows, ranges } = this.source;
     if (type === "jobs") {
       const head = row.head as JobHead;
-      // The answer has only the id, but the whole head was read for it.
+      // The answer has only the id, but the job's progress, result and error were read too, so charge for them.
       this.bytes += noteBytes(head) / 16;
       if (head.serial > this.from.serial) return;
     }

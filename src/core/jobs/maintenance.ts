@@ -3,7 +3,8 @@ import { addFlowStep, dropFlow } from "./large-flows.ts";
 import type { JobTable } from "./table.ts";
 import { resumeRemoval } from "./tree-removal.ts";
 
-// The work that the shard does without a client, in time entries. `records.ts` lists its kinds.
+// The work that the shard does without a client, in log entries that only advance the clock. `records.ts` lists the
+// kinds of task.
 
 /** Runs due maintenance tasks, up to one log entry's work budget (rule J5). */
 export function runMaintenance(table: JobTable): void {
@@ -20,7 +21,7 @@ export function runMaintenance(table: JobTable): void {
   }
 }
 
-/** @returns whether the scope is empty */
+/** Deletes one batch of the rows of a deleted job, queue or flow. Returns true if no rows remain. */
 function clearScope(table: JobTable, scope: number): boolean {
   const { logs, children, clients, flowParts, flowNotes } = table.tables;
   let left = table.deps.limits.maxJobsPerStep;

@@ -30,7 +30,7 @@ interface Place {
   readonly front?: boolean | undefined;
 }
 
-/** `job` must be current: nothing has changed it since it was read. @returns its new head */
+/** Moves a job to a state and a position in that state's list. `job` must not have changed since it was read.\x00 */
 export function place(queue: Queue, job: Job | Unplaced, { list, score, front }: Place, changes?: Changes): JobHead {
   const { id } = job;
   const head: JobHead = { ...job.head, token: undefined, sinceMs: queue.nowMs, ...changes };
@@ -96,7 +96,10 @@ export function erase(queue: Queue, job: Job): void {
   if (erased === most && tables.logs.count(own) + tables.children.count(own) > 0) table.clearLater(own.scope);
 }
 
-/** A row is a copy. Acting on an outdated one would undo a move, or bring back a removed job. */
+/**
+ * Checks that `job`, a copy of a row, is up to date. Acting on a stale copy would undo a move, or bring back a removed
+ * job.
+ */
 function assertCurrent(queue: Queue, job: Job): void {
   assert(job.scope === queue.scope, "a job must be changed through its own queue");
   assert(queue.tables.jobs.isInPlace(job), "a job must be read again after it has moved");

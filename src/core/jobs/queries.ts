@@ -38,7 +38,7 @@ import { listCursor, listItem, listSubject } from "./listing-fields.ts";
 
 const MAX = limits.maxJobsPerStep;
 
-/** Ranks as in Redis: both ends count, and −1 is the last. Without `ascending`, rank 0 is the newest. */
+/** Ranks as in Redis: both ends are inclusive, and −1 is the last. Without `ascending`, rank 0 is the newest. */
 const rangeFields = { start: signed, end: signed, ascending: flag };
 
 /** `total` counts the whole list. If the answer was cut short, `next` is the `start` from which to ask again. */
@@ -49,9 +49,9 @@ const queuesFields = { startsWith: string, after: string, limit: upTo(MAX), wall
 export const jobQuery = union([
   // Lists the queues of all prefixes, by `PREFIX:QUEUE` in code-unit order.
   variant({ type: "queues", code: 0, fields: queuesFields }),
-  // Like `queues`, with more figures.
+  // Like `queues`, with more statistics.
   variant({ type: "overview", code: 100, since: capability.history, fields: queuesFields }),
-  // One queue's figures, limits and workers.
+  // One queue's statistics, limits and workers.
   onQueue(101, "stats", { wallMs: ms }),
   // Lists the failed jobs, the latest first.
   onQueue(1, "failures", { limit: upTo(MAX) }),
@@ -65,7 +65,8 @@ export const jobQuery = union([
   onQueue(6, "range", { state: jobState, ...rangeFields }),
   onQueue(7, "logs", { id, ...rangeFields }),
   onQueue(8, "children", { id, kind: childKind, ...rangeFields }),
-  // The ranks apply to each list. Unlike the queries that page by rank, it omits nothing when rows move (rule J8).
+  // Pages through several lists, and applies the ranks to each. Unlike the queries that page by rank, this query omits
+  // nothing when rows move between pages (rule J8).
   onQueue(32, "list", { of: listSubject, ...rangeFields, cursor: optional(listCursor) }),
   onQueue(9, "deduplication", { id }),
   // Lists the schedulers by due time. With `id`, the list has only that scheduler.
@@ -86,7 +87,8 @@ export const jobQuery = union([
   }),
   // One job, with the number of the queue's latest event.
   onQueue(97, "job", { id }),
-  // For the JSON API: the job, if this token holds its lock. The node needs its options to complete or fail it.
+  // For the JSON API: the job, if this token holds its lock. The node needs the job's options to complete or fail the
+  // job.
   onQueue(98, "attempt", { id, token: id }),
   // For the JSON API: when the node must next recover stalled jobs, and renew a polling worker's registration. `client`
   // is the id of that registration.
@@ -99,7 +101,7 @@ export const jobQuery = union([
   onQueue(13, "work", { wallMs: ms, knownDueMs: varint }),
   // Like `work`, for a worker that uses `claimBatch`.
   onQueue(64, "backlog", { wallMs: ms }),
-  // The events with numbers above `after`. Without it, the answer only has `last`.
+  // The events with numbers above `after`. Without `after`, the answer has only the latest event's number.
   onQueue(14, "events", { after: optional(varint) }),
   // The cancellations of active jobs, numbered above `after`. The first query passes 0.
   onQueue(15, "cancellations", { after: varint }),
@@ -127,7 +129,7 @@ const queueSummary = struct({
 });
 export type JobQueueSummary = ValueOf<typeof queueSummary>;
 
-/** `added` and `retried` are totals: see `records.ts`. */
+/** `added` counts the jobs ever added, and `retried` the failed attempts that were followed by a retry. */
 const queueOverview = struct({ summary: queueSummary, added: varint, retried: varint, isFull: flag, workers: varint });
 export type JobQueueOverview = ValueOf<typeof queueOverview>;
 
@@ -146,7 +148,7 @@ function answer<const Type extends string, Named extends Fields>(
 export const jobAnswer = union([
   answer(0, "queues", { queues: list(queueSummary) }),
   answer(100, "overview", { queues: list(queueOverview) }),
-  // `workers` has at most `maxListedWorkers`. `limitedMs` is what is left of a rate limit's window that is used up.
+  // `workers` has at most `maxListedWorkers` items. `limitedMs` is how long the rate limit still holds back jobs, or 0.
   answer(101, "stats", {
     overview: queueOverview,
     exists: flag,
@@ -181,11 +183,13 @@ export const jobAnswer = union([
   answer(32, "list", { items: list(listItem), totals: list(varint), cursor: optional(listCursor) }),
   answer(9, "deduplication", { jobId: optional(string) }),
   answer(10, "schedulers", { schedulers: list(scheduler), ...pageFields }),
-  // `points` has the jobs of each minute, the latest first. The other fields are BullMQ's count, prevTS and prevCount.
+  // `points` has the number of jobs that finished in each minute, the latest first. The other fields are BullMQ's
+  // count, prevTS and prevCount.
   answer(11, "metrics", { count: varint, previousMs: varint, previousCount: varint, points: list(varint) }),
   answer(12, "clients", { names: list(string) }),
   answer(33, "clientEntries", { clients: list(struct({ id, name: string })) }),
-  // `nextDueMs` is as in the result `claimed`. `isSooner` says that it comes before `knownDueMs`.
+  // `nextDueMs` is the wall time at which a delayed job is due or a group's rate limit ends, or 0. `isSooner` says that
+  // this time is before the query's `knownDueMs`.
   answer(13, "work", { isReady: flag, nextDueMs: varint, isSooner: flag }),
   // `jobs` counts those that wait or are due, even if a pause or a limit holds them back.
   answer(64, "backlog", { isReady: flag, nextDueMs: varint, jobs: varint }),
@@ -194,7 +198,8 @@ export const jobAnswer = union([
   answer(15, "cancellations", { jobs: list(struct({ id, token: id, reason: string })), last: varint }),
   // `jobs` is ordered and truncated as in the answer `jobs`. `latestJobId` is set if the scheduler exists.
   answer(48, "export", { jobs: list(optional(exportedJob)), lastId: varint, latestJobId: optional(string) }),
-  // `spared` counts the `places` that cannot be removed. With a cursor, the sender asks again with it.
+  // `spared` counts the jobs in `places` that may not be removed. If `cursor` is set, the sender repeats the query with
+  // it.
   answer(96, "search", {
     jobs: list(foundJob),
     places: list(jobPlace),
@@ -205,7 +210,7 @@ export const jobAnswer = union([
     cursor: optional(searchCursor),
   }),
   answer(97, "job", { job: optional(foundJob), lastEvent: varint }),
-  // The job's data is left out. `cancellation` is the reason of a pending one.
+  // The job's data is omitted. `cancellation` is the reason of a pending request to cancel the job.
   answer(98, "attempt", { job: optional(jobView), cancellation: optional(string) }),
   // `stallsInMs` is the time until `recoverStalled` would find a job. `listedMs` is the time until the worker's
   // registration expires.

@@ -9,12 +9,12 @@ import type { JobLimits, JobTable, Tables } from "./table.ts";
 const DEFAULT_EVENTS = 10_000;
 /** Redis trims only whole blocks of 100 events, so BullMQ's listeners rely on that many even under a lower limit. */
 const MIN_EVENTS = 100;
-/** Reading or writing this many bytes counts as much work as a job. */
+/** For the work budget of a log entry, reading or writing this many bytes costs as much as visiting one job. */
 const BYTES_PER_WORK = 4096;
 
 export const NO_WINDOW: Window = { openedMs: 0, endsMs: 0, count: 0 };
 
-/** The head of a queue that does not exist. Its scope is 0, which holds no jobs, so the queue appears empty. */
+/** The record of a queue that does not exist. No job is stored under its serial, 0, so the queue appears empty. */
 const MISSING: QueueHead = {
   serial: 0,
   lastId: 0,
@@ -34,7 +34,7 @@ const MISSING: QueueHead = {
 
 /** The queues of one prefix, as one command or query sees them. It reads each queue's row once. */
 export class Queues {
-  /** The log rows and links that this command has deleted with their jobs. */
+  /** How many log rows and links to children this command has deleted along with their jobs. */
   erasedRows = 0;
   private readonly opened = new Map<string, Queue>();
 
@@ -91,7 +91,10 @@ export class Queue {
     return this.head.serial;
   }
 
-  /** The scope of the registered workers and listeners. They stay registered after their queue is deleted. */
+  /**
+   * The key under which the queue's workers and listeners are registered. They stay registered after the queue is
+   * deleted.
+   */
   get clientScope(): number {
     return this.scope || (this.table.task("litter", this.clientsTaskId)?.scope ?? 0);
   }
@@ -108,20 +111,25 @@ export class Queue {
     return this.head.concurrency !== undefined && this.count("active") >= this.head.concurrency;
   }
 
-  /** Whether the queue refuses new jobs (rule J10). The request that crosses the bound is still taken whole. */
+  /**
+   * Whether the queue has reached its size limit, and so refuses new jobs (rule J10). The request that crosses the
+   * limit is still accepted in full.
+   */
   get isFull(): boolean {
     const { jobBoundBytes } = this.table.deps;
     return jobBoundBytes > 0 && this.tables.jobs.bytesOf(this.scope) >= jobBoundBytes;
   }
 
-  /** The caller has checked `Queues.fit`. */
+  /** Creates the queue if it does not exist. The caller must have checked `Queues.fit`. */
   create(): void {
     if (this.exists) return;
     this.change({ serial: this.clientScope || this.table.store.nextSerial() });
     this.tables.tasks.delete(0, this.clientsTaskId);
   }
 
-  /** Deletes an emptied queue. Its clients stay listed, and a new queue of this name takes over their scope. */
+  /**
+   * Deletes an emptied queue. Its workers and listeners stay registered, and a new queue of this name inherits them.
+   */
   destroy(): void {
     const { scope, nowMs } = this;
     assert(this.tables.jobs.count({ scope }) === 0, "a queue must outlast its jobs");
@@ -157,7 +165,7 @@ export class Queue {
     return this.visit(this.tables.jobs.first({ scope: this.scope, list, maxScore }));
   }
 
-  /** Counts the reading of a job as work. */
+  /** Charges the reading of a job to the log entry's work budget. */
   visit(job: Job | undefined): Job | undefined {
     if (job !== undefined) this.countWork(noteBytes(job.head));
     return job;
@@ -197,7 +205,7 @@ export class Queue {
   }
 }
 
-/** The size of the values in a job's head. */
+/** The total size of a job's progress, return value, failure reason and stack trace, in bytes. */
 export function noteBytes(head: Pick<JobHead, "progress" | "returnValue" | "failedReason" | "stacktrace">): number {
   const { progress, returnValue, failedReason, stacktrace } = head;
   return (progress?.length ?? 0) + (returnValue?.length ?? 0) + (failedReason?.length ?? 0) + (stacktrace?.length ?? 0);

@@ -13,7 +13,7 @@ const window = struct({ openedMs: varint, endsMs: varint, count: varint });
 export type Window = ValueOf<typeof window>;
 
 const firstQueueHead = struct({
-  /** The scope of the queue's rows. */
+  /** The queue's unique number, which its rows use as their `scope`. */
   serial: varint,
   lastId: varint,
   window,
@@ -29,7 +29,10 @@ const firstQueueHead = struct({
   rateMs: optional(varint),
   maxEvents: optional(varint),
 });
-/** Counted with `capability.history`. `retried` has the failed attempts that were not a job's last. */
+/**
+ * These totals are counted only with `capability.history`. `retried` counts the failed attempts that were not a job's
+ * last.
+ */
 const laterTotals = struct({ added: varint, retried: varint });
 export type QueueHead = ValueOf<typeof firstQueueHead> & ValueOf<typeof laterTotals>;
 
@@ -50,7 +53,7 @@ export const queueHead: Field<QueueHead> = {
 };
 
 export const jobHead = struct({
-  /** The scope of the job's log rows and of its links to children. */
+  /** The job's unique number, which its log rows and its links to children use as their `scope`. */
   serial: varint,
   timestamp: varint,
   delayMs: varint,
@@ -80,12 +83,12 @@ export type Job = Row<JobHead, JobState>;
 
 export const jobBody = struct({ name: string, data: blob, options: blob });
 
-/** `serial` is the scope of the group's line. */
+/** `serial` is the group's unique number, under which the table `lines` lists the group's waiting jobs. */
 export const groupHead = struct({ serial: varint, active: varint, window });
 export type GroupHead = ValueOf<typeof groupHead>;
 
 export const schedulerHead = struct({
-  /** Its latest job. */
+  /** The id of the scheduler's latest job. */
   jobId: string,
   name: string,
   details: blob,
@@ -99,9 +102,10 @@ export const metricsHead = struct({ count: varint, previousMs: varint, previousC
 
 /** Work that the shard continues by itself, in later log entries than the command that began it. */
 export const maintenanceTask = union([
-  // Deletes the rows of a scope whose job, queue or flow is gone.
+  // Deletes the rows left behind by a deleted job, queue or flow, whose number is `scope`.
   variant({ type: "litter", code: 0, fields: { scope: varint } }),
-  // A flow that is sent in parts. `scope` has its parts and notes, and the last four fields count what has arrived.
+  // A flow that is sent in parts. The parts and their bookkeeping rows are stored under `scope`. The last four fields
+  // count what has arrived.
   variant({
     type: "flow",
     code: 1,
@@ -116,7 +120,8 @@ export const maintenanceTask = union([
       bytes: varint,
     },
   }),
-  // The bookmark of a tree removal under `root`. It resumes at the job `at`, if that job still has this `serial`.
+  // The progress of removing the tree of jobs under `root`. The removal resumes at the job `at`, if that job still has
+  // this `serial`.
   variant({
     type: "removal",
     code: 2,
@@ -130,8 +135,8 @@ export const maintenanceTask = union([
       minSequence: varint,
     },
   }),
-  // The locks' grace period (`lock-grace.ts`), which began at `sinceMs`. The latest large flow was committed at
-  // `committedMs`.
+  // A grace period in which no lock expires (`lock-grace.ts`). It began at `sinceMs`. The latest large flow was
+  // committed at `committedMs`.
   variant({ type: "grace", code: 3, fields: { sinceMs: varint, committedMs: varint } }),
   // Removes a full queue's finished jobs once they are older than `keepMs` (`expiry.ts`). The wall time was `wallMs` at
   // the lease time `atMs`. Needs `capability.jobBounds`.

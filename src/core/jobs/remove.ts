@@ -22,7 +22,10 @@ export function releaseOrphaned(parent: Located | undefined): void {
   if (parent !== undefined && isReleasable(parent)) enqueue(parent.queue, parent.job, ORPHANED);
 }
 
-/** Removes a job without an event, and each ancestor in its queue that then has nothing left to wait for. */
+/**
+ * Removes a job without emitting an event. Also removes each ancestor in the same queue that then has no child left to
+ * wait for.
+ */
 export function discard(queue: Queue, first: Job): void {
   const isSpent = queue.table.budget();
   for (let job = first; ;) {
@@ -37,7 +40,10 @@ export function discard(queue: Queue, first: Job): void {
 
 type Retention = Pick<CommandOf<"finish">, "state" | "wallMs" | "keepMs" | "keepLimit" | "keepCount">;
 
-/** Removes finished jobs by age, then by count. What exceeds one entry's work is left to the next finishes. */
+/**
+ * Removes finished jobs by age, then by count. If the log entry's work budget runs out, later `finish` commands remove
+ * the rest.
+ */
 export function retain(queue: Queue, { state, wallMs, keepMs, keepLimit, keepCount }: Retention): void {
   const isSpent = queue.table.budget();
   const drop = (job: Job | undefined): boolean => {
@@ -127,8 +133,8 @@ function planRemoval(root: Located, isWhole: boolean): { links: Link[]; more: bo
   for (let step = path.at(-1); step !== undefined; step = path.at(-1)) {
     const { parent } = step;
     const [row] = tables.children.range({ scope: parent.job.head.serial, list }, { offset: step.offset++, limit: 1 });
-    // A parent whose children are all listed is removed in the same step, so the limit is doubled for it. Only a very
-    // long chain of such parents reaches that limit.
+    // A parent whose children have all been listed should go in the same step as they do, so it may use twice the
+    // limit. Only a very long chain of such parents reaches the doubled limit.
     if (links.length >= (row === undefined ? 2 : 1) * limits.maxJobsPerStep) return { links, more: true };
     if (row === undefined) {
       if (step.link !== undefined) links.push(step.link);

@@ -22,7 +22,7 @@ const refusalReason = oneOf([
 ]);
 export type RefusalReason = ValueOf<typeof refusalReason>;
 
-/** The names in `limits` of those that the table enforces. */
+/** The limits that the job table enforces, by their names in `limits`. */
 const jobLimit = oneOf([
   "maxJobBytes",
   "maxJobNoteBytes",
@@ -50,7 +50,7 @@ const refused = variant({ type: "refused", code: 0, fields: { reason: refusalRea
 
 export const jobResult = union([
   refused,
-  // Nothing has changed.
+  // The command would exceed a limit, and has changed nothing.
   variant({ type: "limit", code: 1, fields: { limit: jobLimit } }),
   variant({ type: "count", code: 2, fields: { count: varint } }),
   // With `more`, the sender repeats the command.
@@ -72,7 +72,7 @@ export const jobResult = union([
       nextDueMs: varint,
     },
   }),
-  // With a cursor, the sender repeats the command with it.
+  // If `cursor` is set, the sweep is unfinished, and the sender repeats the command with that cursor.
   variant({ type: "swept", code: 6, fields: { ids: list(string), cursor: optional(sweepCursor) } }),
   // The scheduler's next job.
   variant({ type: "scheduled", code: 7, fields: { id: string, delayMs: varint } }),

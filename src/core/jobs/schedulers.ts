@@ -88,7 +88,7 @@ export function advanceScheduler(queue: Queue, command: CommandOf<"advanceSchedu
   }
   const data = schedulers.body(scheduler);
   const bytes = payloadBytes({ name, data, options: command.options });
-  // The options of a later job are a little longer than those of the first, which passed the exact limit.
+  // Allow some slack: a later job's options are a little longer than those of the first job, which met the exact limit.
   if (bytes > queue.limits.maxJobBytes + queue.limits.maxJobNoteBytes) return beyond("maxJobBytes");
   const refusal = queue.table.lacksRoom({ jobs: 1, bytes }, true);
   if (refusal !== undefined) return refusal;
@@ -114,7 +114,7 @@ function firstDue({ wallMs, startMs, offsetMs = 0 }: CommandOf<"setScheduler">, 
   return offsetMs > 0 ? nextSlot(wallMs, everyMs, offsetMs) : wallMs;
 }
 
-/** Intervals that have passed are skipped. */
+/** The due time that follows `previousMs`. Intervals that have already passed are skipped. */
 function laterDue(previousMs: number, wallMs: number, everyMs: number, offsetMs: number): number {
   return previousMs + everyMs < wallMs ? nextSlot(wallMs, everyMs, offsetMs) : Math.min(previousMs + everyMs, MAX_MS);
 }

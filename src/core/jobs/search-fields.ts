@@ -43,7 +43,10 @@ const position = union([
 ]);
 export type SearchPosition = ValueOf<typeof position>;
 
-/** Where a search resumes, valid on any replica. `arrival` is the table's `sequence` at the first step. */
+/**
+ * Where a search resumes, valid on any replica. `arrival` is the table's count of inserts and moves when the search
+ * began.
+ */
 export const searchCursor = struct({ arrival: varint, position });
 export type SearchCursor = ValueOf<typeof searchCursor>;
 

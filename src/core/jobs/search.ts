@@ -33,7 +33,8 @@ class SearchStep {
   private readonly readsBody: boolean;
   private readonly arrival: number;
   /**
-   * Jobs added or moved after this arrival are skipped. Otherwise a job that a bulk action retried could match again.
+   * Jobs added or moved after the table's `sequence` had this value are skipped. Otherwise a job that a bulk action
+   * retried could match again.
    */
   private readonly latestArrival: number;
   private readonly jobs: FoundJob[] = [];
@@ -109,7 +110,7 @@ class SearchStep {
         : { minScore: score, minSequence: sequence };
       const most = limits.maxSearchStepItems + 1;
       for (const job of tables.jobs.arrivedBy({ scope, list, ...rest }, this.latestArrival, most, isLatestFirst)) {
-        // Reading the first job may already have loaded more than a step's bytes.
+        // Examine at least one job, although reading it may already have used up the step's byte budget.
         if (this.scanned > 0 && (this.isFull || this.isSpent)) return { type: "list", index, next: job };
         this.examine(job);
       }
@@ -148,14 +149,17 @@ class SearchStep {
       return { type: "pageBack", newest, current, serial, rest, left: pagesUpTo(current).length, hasLostPage };
     };
     const ownIds = from.current === 0 ? [wasOpen, ...sealed] : sealed;
-    /** Matches that the last step left unread in its page. Unless they are found again, a compaction has moved them. */
+    /**
+     * How many matches the last step left unread in its page. If they are not found there again, a compaction has moved
+     * them.
+     */
     let missing = from.rest;
     for (const { id, rows, count } of this.matchesByPage(ownIds)) {
       const current = id === wasOpen ? 0 : id;
       const doneSerial = current === from.current ? from.serial : undefined;
       if (doneSerial === undefined) this.scanned += count;
       const left = rows.filter((job) => job.head.serial < (doneSerial ?? Infinity));
-      // The page that was open may also have been compacted since, and then `wasOpen` is another one.
+      // The page that was open at the first step may have been compacted too, and then `wasOpen` is a different page.
       if (doneSerial !== undefined && left.length >= missing) missing = 0;
       hasLostPage ||= missing > 0;
       for (const [at, job] of left.sort((a, b) => b.head.serial - a.head.serial).entries()) {

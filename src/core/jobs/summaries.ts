@@ -18,7 +18,8 @@ export function listQueues(table: JobTable, query: Listing, nowMs: number): Queu
 }
 
 function queueNames({ tables: { queues } }: JobTable, { startsWith, after, limit }: Listing): string[] {
-  // Two frequent queries avoid reading all queues: a FlowProducer asks for none, and the metrics ask for one by name.
+  // Two frequent queries avoid reading all queues: a FlowProducer asks for zero queues, and the metrics ask for one
+  // queue by name.
   if (limit === 0) return [];
   if (limit === 1 && startsWith > after && queues.get(0, startsWith) !== undefined) return [startsWith];
   const all = queues.range({ scope: 0 }, { limit: Infinity }).map(({ id }) => id);

@@ -55,9 +55,12 @@ function isSpared(queue: Queue, job: Job, untilMs: number): boolean {
   return lastMs > untilMs || isLocked(queue, job) || isSchedulersNext(queue, job);
 }
 
-/** A job that has moved since the search may have been retried, and must not be removed or run once more (rule J11). */
+/**
+ * Retries or removes the jobs that a search found. A job that has moved since the search is skipped: it may already
+ * have been retried, and must not be removed or run again (rule J11).
+ */
 export function actOnMatches(queue: Queue, { action, places }: CommandOf<"actOnMatches">): JobResult {
-  // All places are checked first, because removing a child moves its parent.
+  // Check all jobs before changing any, because removing a child can move its parent.
   const unmoved = places.filter(({ id, sequence }) => queue.job(id)?.sequence === sequence);
   let count = 0;
   for (const { id } of unmoved) {
@@ -111,7 +114,7 @@ function deleteSome(queue: Queue): boolean {
     if (isSpent()) return false;
   }
   table.work += events.trim(scope, 0, limit);
-  // A released parent may have entered a list that was already empty.
+  // Removing a child may have moved its parent into a state that this step had already emptied.
   if (events.count(scope) > 0 || tables.jobs.count({ scope }) > 0) return false;
   meta.deleteFirst({ scope }, Infinity);
   return true;

@@ -71,29 +71,37 @@ export interface JobTableDependencies extends StoreDependencies {
 
 const noHead = struct({});
 
-/** The order of these tables is part of the snapshot's format. Unless a comment says otherwise, a scope is a queue. */
+/**
+ * The order of these tables is part of the snapshot's format. Unless a comment says otherwise, a table's rows belong to
+ * a queue, whose serial is their scope.
+ */
 function declareTables(store: JobStore) {
   return {
-    /** In scope 0, by `PREFIX:QUEUE`. */
+    /** The queues themselves, keyed by `PREFIX:QUEUE`. They have no owner, so their scope is 0. */
     queues: store.table(queueHead, ["all"]),
     meta: store.table(string, ["all"]),
     /** A job's list is its state. `moves.ts` says what its score is. */
     jobs: store.table(jobHead, JOB_STATES).weighScopes(),
-    /** In the scope of a job. The body is the text of one log line. */
+    /** Each job's log, stored under the job's serial. A row's body is the text of one log line. */
     logs: store.table(noHead, ["all"]),
-    /** In the scope of a parent, by `QUEUE:ID`. The body is the child's return value or reason. */
+    /**
+     * Each parent's children, stored under the parent's serial and keyed by `QUEUE:ID`. A row's body is the child's
+     * return value or failure reason.
+     */
     children: store.table(noHead, CHILD_KINDS),
-    /** By deduplication id. The head is the id of the job that holds it, and the score is its expiry in lease time. */
+    /** Maps a deduplication id to the id of the job that holds it. The score is the row's expiry in lease time. */
     deduplications: store.table(string, ["all"]),
-    /** By deduplication id: the job that is added when the active one finishes. */
+    /** Maps a deduplication id to the duplicate job that will be added when the active job with that id finishes. */
     successors: store.table(newJob, ["all"]),
-    /** The score is the due time of the latest job, and the body is the jobs' data. */
+    /** A scheduler's score is the due time of its latest job, and its body is the data that it gives each job. */
     schedulers: store.table(schedulerHead, ["all"]),
     /** `groups.ts` explains the lists. */
     groups: store.table(groupHead, ["ready", "full", "idle"]),
-    /** In the scope of a group: its waiting jobs, by id. The score is the priority. */
+    /**
+     * Each group's waiting jobs, stored under the group's serial and keyed by job id. The score is the job's priority.
+     */
     lines: store.table(noHead, ["all"]),
-    /** By the id of an active job. The score is the cancellation's number. */
+    /** Pending cancellations, keyed by the id of the active job. The score is the cancellation's number. */
     cancellations: store.table(struct({ token: string, reason: string }), ["all"]),
     /** One row for `completed` and one for `failed`. The body has the number of finished jobs in each minute. */
     metrics: store.table(metricsHead, ["all"]),
@@ -101,13 +109,19 @@ function declareTables(store: JobStore) {
     clients: store.table(string, ["all"]),
     events: store.events(jobEvent),
     /**
-     * In scope 0. An `urgent` maintenance task must finish before any command runs. The score is the lease time at
-     * which the task is due.
+     * The maintenance tasks, all in scope 0. An `urgent` maintenance task must finish before any command runs. The
+     * score is the lease time at which the task is due.
      */
     tasks: store.table(maintenanceTask, ["urgent", "timed"], capability.jobMaintenance),
-    /** In the scope of a flow, by index. The body has the part's jobs, and then the result of adding them. */
+    /**
+     * The parts of each large flow, keyed by their index. A row's body holds the part's jobs until they are added, and
+     * afterwards the result of adding them.
+     */
     flowParts: store.table(noHead, ["jobs", "result"], capability.jobMaintenance),
-    /** In the scope of a flow: the queues that it creates, and by `QUEUE:ID` how many children it gives a parent. */
+    /**
+     * Bookkeeping for each large flow: the queues that it creates, and how many children it adds to each parent (keyed
+     * by `QUEUE:ID`).
+     */
     flowNotes: store.table(varint, ["queue", "parent"], capability.jobMaintenance),
   };
 }
@@ -157,7 +171,7 @@ export class JobTable {
     this.tables.tasks.put({ scope: 0, id, list: "timed", score: this.deps.nowMs + afterMs, head });
   }
 
-  /** Lets later entries delete the rows of a scope that nothing refers to any more. */
+  /** Schedules a task that deletes the rows of a removed job or flow, in later log entries. */
   clearLater(scope: number): void {
     assert(scope !== 0, "scope 0 belongs to no job or flow");
     this.scheduleTask(`litter:${scope}`, { type: "litter", scope }, 0);

@@ -16,11 +16,14 @@ const arrivingJob = checked(
   "a moved job needs an id, a state other than active, and fields within their bounds",
 );
 
-/** Each step can be repeated. Its result is `count` 1 if it changed something, or 0. */
+/**
+ * One step of moving a job or scheduler. Each step is idempotent. Its result is `count` 1 if it changed something, or
+ * 0.
+ */
 export const transferStep = union([
   // Stores the job behind the others of its state, unless its id exists. `atMs` is a delayed job's due time.
   variant({ type: "job", code: 0, fields: { job: arrivingJob, group: optional(jobGroup), atMs: ms } }),
-  // Appends the row if the job has exactly `index` rows.
+  // Appends a log row if the job's log has exactly `index` rows.
   variant({ type: "log", code: 1, fields: { id, index: varint, row: blob } }),
   variant({ type: "child", code: 2, fields: { id, child: jobKey, kind: childKind, value: blob } }),
   // Gives the job its deduplication id, unless another job holds it. A `ttlMs` of 0 lasts until the job finishes.
@@ -31,7 +34,8 @@ export const transferStep = union([
     code: 4,
     fields: { id: name, nextMs: ms, iterations: upTo(MAX_MS), ...schedulerFields },
   }),
-  // Removes the job without telling its parent, unless it has a lock, another timestamp or more unprocessed children.
+  // Removes the job without telling its parent. Does nothing if the job is locked, has a different `timestamp`, or has
+  // more than `maxPending` unprocessed children.
   variant({ type: "dropJob", code: 5, fields: { id, timestamp: varint, maxPending: varint } }),
   // Removes the scheduler, and leaves its job.
   variant({ type: "dropScheduler", code: 6, fields: { id } }),

@@ -19,7 +19,7 @@ type Step<Type extends TransferStep["type"]> = Extract<TransferStep, { type: Typ
 export function transfer(queue: Queue, { step }: CommandOf<"transfer">): JobResult {
   if (step.type === "dropScheduler") return counted(Number(queue.tables.schedulers.delete(queue.scope, step.id)));
   if (step.type === "dropJob") return dropJob(queue, step);
-  // Only a paused queue takes copies. Otherwise a late copy could bring back a job that has run here since.
+  // Only a paused queue accepts copied jobs. Otherwise a delayed copy could bring back a job that has since run here.
   if (!queue.head.isPaused) return refuse("notPaused");
   if (step.type === "job") return putJob(queue, step);
   if (step.type === "scheduler") return putScheduler(queue, step);
@@ -73,7 +73,7 @@ function putHold(queue: Queue, job: Job, { ttlMs, successor }: Step<"hold">): Jo
   const refusal = table.lacksRoom({ records: 2, bytes });
   if (refusal !== undefined) return refusal;
   tables.deduplications.put({ scope, id, list: "all", score: ttlMs ? queue.nowMs + ttlMs : FOREVER, head: job.id });
-  // BullMQ allows no parent beside deduplication, and the sender's grants were not checked for one.
+  // Drop the parent: BullMQ forbids one on a deduplicated job, and the sender's grant for its queue was not checked.
   if (successor) tables.successors.put({ scope, id, list: "all", head: { ...successor, parent: undefined } });
   return counted(1);
 }

@@ -21,7 +21,9 @@ interface Visit {
   readonly depth: number;
   /** Earlier steps have already visited the links with a lower sequence. */
   readonly minSequence: number;
-  /** The id of the link to the child from which the walk returned to this job, so that it is not visited again. */
+  /**
+   * The id of the link to the child from which the walk returned to this job, so that the child is not visited again.
+   */
   readonly passed?: string;
   offset: number;
 }
@@ -63,7 +65,8 @@ function step(root: Located, isWhole: boolean, waitMs: number): JobResult {
 
   const serial = stop?.at.job.head.serial;
   for (const { parent, child, isOwn } of walk.links) {
-    // Unlink first. Otherwise removing its last child would release the bookmarked job before the next step.
+    // Unlink first. Otherwise removing the last child of the job where the walk stopped would let that job run before
+    // the next step.
     if (parent.job.head.serial === serial) unlink(parent, child);
     if (isOwn) removeOne(queue, child);
     unlink(parent, child);
@@ -153,7 +156,7 @@ class Walk {
     const at = findBookmarked(this.root.queue, bookmark);
     if (bookmark === undefined || at === undefined || !this.mayEnter(at)) return undefined;
     const { depth, minSequence } = bookmark;
-    // Between two steps, a client can close a cycle of parents, which the walk would descend without end.
+    // Between two steps, a client can create a cycle of parents, which the walk would descend without end.
     return depth > at.queue.tables.jobs.size ? undefined : { at, depth, minSequence, offset: 0 };
   }
 

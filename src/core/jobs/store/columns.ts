@@ -1,10 +1,10 @@
-// Arrays of numbers that grow by segments, so that they never copy themselves.
-// One class for both kinds of number would be several times slower, because its accesses are polymorphic.
+// Arrays of numbers that grow by segments, so that they never copy themselves. Integers and floats have separate
+// classes, because a shared class would have polymorphic accesses and be several times slower.
 
 const SEGMENT_BITS = 10;
 const SEGMENT_MASK = (1 << SEGMENT_BITS) - 1;
 
-/** An index that was never written reads as zero. */
+/** A growable array of 32-bit integers. An index that was never written reads as zero. */
 export class IntColumn {
   /** For each segment, whether a frozen copy shares it, so that a write must copy it first. */
   private readonly isShared: boolean[] = [];

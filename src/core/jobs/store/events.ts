@@ -8,13 +8,13 @@ import { readCounter } from "../../machine/snapshot.ts";
 import type { StoreDependencies } from "./dependencies.ts";
 import { type Range, Rows } from "./rows.ts";
 
-/** The most events that one append drops. A ring whose bound was lowered shrinks over several appends. */
+/** The most events that one append drops. An event log whose limit was lowered shrinks over several appends. */
 const MAX_DROPS = 128;
-/** A ring may exceed its maximum count by this fraction, so that events are dropped in batches. */
+/** An event log may exceed its maximum count by this fraction, so that events are dropped in batches. */
 const SLACK = 1 / 128;
 const scratch = new ByteWriter();
 
-/** The number of events in a non-empty ring, and the numbers of its oldest and newest event. */
+/** The number of events in a non-empty event log, and the numbers of its oldest and newest event. */
 interface Extent {
   count: number;
   readonly first: number;
@@ -35,7 +35,7 @@ export class Events<Event> {
   /** No event has a higher number. */
   private total = 0;
   private readonly rows: Rows<Event, "ring">;
-  /** Caches each ring's extent by scope, so that most appends need not search the rows. */
+  /** Caches each event log's count and first and last number, so that most appends need not search the rows. */
   private readonly extents = new Map<number, Extent>();
 
   constructor(
@@ -86,7 +86,10 @@ export class Events<Event> {
     return number;
   }
 
-  /** Returns a new number that is at least `least` and above every earlier one. Empty rings continue above it. */
+  /**
+   * Returns a new number that is at least `least` and above every earlier one. An empty event log numbers its next
+   * event above the result.
+   */
   nextNumber(least = 0): number {
     return (this.total = Math.max(this.total + 1, least));
   }
@@ -99,7 +102,7 @@ export class Events<Event> {
     return rows.map(({ score, head }) => ({ number: score, event: head }));
   }
 
-  /** The newest event's number, or 0 if the ring is empty. */
+  /** The newest event's number, or 0 if the scope has no events. */
   last(scope: number): number {
     return this.extentOf(scope)?.last ?? 0;
   }
@@ -112,7 +115,7 @@ export class Events<Event> {
     return this.rows.count({ scope, list: "ring", minScore: number + 1 });
   }
 
-  /** The size of a ring without its oldest event. */
+  /** The size of a scope's events in bytes, not counting the oldest event. */
   bytesOf(scope: number): number {
     const extent = this.extentOf(scope);
     return extent === undefined ? 0 : extent.last - extent.first;

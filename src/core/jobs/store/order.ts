@@ -7,10 +7,12 @@ const CHUNK_BITS = 9;
 const CHUNK_SLOTS = 1 << CHUNK_BITS;
 const INDEX_MASK = CHUNK_SLOTS - 1;
 
-/** A chunk's number and an index into it. It is valid until the order changes. */
+/**
+ * A position in the sorted index: a chunk's number and an offset in that chunk. Any insert or removal invalidates it.
+ */
 export type Cursor = number;
 
-/** The order at one moment. */
+/** A snapshot of the sorted index, which later changes do not affect. */
 export interface FrozenOrder extends Record<"lines" | "scores" | "sequences", Pick<FloatColumn, "get">> {
   readonly chunks: Iterable<Int32Array>;
 }
@@ -31,7 +33,7 @@ export class Order {
   /** For each chunk, whether a frozen order shares it, so that a change must copy it first. */
   private readonly isShared = [false];
 
-  /** The place of the first slot whose key is not less than this one. */
+  /** The position of the first slot whose key is at least (`line`, `score`, `sequence`). */
   seek(line: number, score: number, sequence: number): Cursor {
     const { end } = this;
     // Most rows of events and jobs are added at the end of their table.
@@ -54,13 +56,13 @@ export class Order {
     return (low << CHUNK_BITS) | index;
   }
 
-  /** The place after the last slot. */
+  /** The position after the last slot. */
   get end(): Cursor {
     const last = this.chunks.length - 1;
     return (last << CHUNK_BITS) | this.size(last);
   }
 
-  /** The slot at a place that {@link seek} has returned, or 0 at the end. */
+  /** The slot at a position that {@link seek} has returned, or 0 at the end. */
   slotAt(at: Cursor): Slot {
     const number = at >> CHUNK_BITS;
     return (at & INDEX_MASK) < this.size(number) ? (this.chunk(number)[at & INDEX_MASK] as Slot) : 0;
@@ -97,13 +99,13 @@ export class Order {
     this.removeRun(at, 1);
   }
 
-  /** Removes the `count` slots that begin at a place. */
+  /** Removes `count` consecutive slots, starting at `at`. */
   removeRun(at: Cursor, count: number): void {
     if (count === 0) return;
     const number = at >> CHUNK_BITS;
     const index = at & INDEX_MASK;
     const removed = Math.min(count, this.size(number) - index);
-    // The later chunks go first, because this one may merge or vanish.
+    // Remove from the later chunks first, because this chunk may be merged or deleted, which renumbers them.
     this.removeRun((number + 1) << CHUNK_BITS, count - removed);
     const size = this.size(number) - removed;
     if (index < size) this.ownChunk(number).copyWithin(index, index + removed, size + removed);
@@ -115,7 +117,7 @@ export class Order {
     this.isShared.splice(number, 1);
   }
 
-  /** The number of slots from `from` up to, but not including, `to`. */
+  /** The number of slots from `from` (inclusive) to `to` (exclusive). */
   count(from: Cursor, to: Cursor): number {
     if (from >= to) return 0;
     let count = (to & INDEX_MASK) - (from & INDEX_MASK);
@@ -123,7 +125,10 @@ export class Order {
     return count;
   }
 
-  /** Up to `limit` slots between two places, after skipping `offset` from the start, or with `reverse` from the end. */
+  /**
+   * Up to `limit` slots between `from` and `to`. It first skips `offset` slots from the start, or from the end if
+   * `reverse` is set.
+   */
   slice(from: Cursor, to: Cursor, offset: number, limit: number, reverse: boolean): Slot[] {
     const found: Slot[] = [];
     const first = from >> CHUNK_BITS;
@@ -142,7 +147,7 @@ export class Order {
     return found;
   }
 
-  /** Visits the slots between two places, until `visit` returns false. */
+  /** Visits the slots between `from` and `to`, until `visit` returns false. */
   scan(from: Cursor, to: Cursor, reverse: boolean, visit: (slot: Slot) => boolean): void {
     const first = from >> CHUNK_BITS;
     const last = to >> CHUNK_BITS;

@@ -13,7 +13,10 @@ import { Values } from "./values.ts";
 
 /** A *line* identifies one list of one scope, as `scope * MAX_LISTS + index of the list`. */
 const MAX_LISTS = 16;
-/** The size of a page of heads, as a fraction of a page of bodies. It is small because heads are read at random. */
+/**
+ * The size of a page of heads (the small, changing part of each row), as a fraction of a page of bodies. It is small
+ * because heads are read at random.
+ */
 const HEAD_PAGE_FRACTION = 1 / 8;
 /**
  * If a scan by page covers at most this many rows, it first looks up which pages hold them, so that a small queue in a
@@ -34,7 +37,8 @@ export interface Row<Head, List extends string = string> extends RowKey {
   readonly list: List;
   readonly score: number;
   /**
-   * The table's arrival counter when the row was last inserted or moved. It is negated if the row went to the front.
+   * The table's count of inserts and moves when the row was last inserted or moved. It is negated if the row went to
+   * the front.
    */
   readonly sequence: number;
   readonly head: Head;
@@ -44,22 +48,22 @@ export interface NewRow<Head, List extends string = string> extends RowKey {
   readonly list: List;
   /** An integer in 0…2⁵³−1. The default is 0. */
   readonly score?: number | undefined;
-  /** Places it before the rows of equal score, and not behind them. */
+  /** Places the row before the rows of equal score, instead of after them. */
   readonly front?: boolean | undefined;
   readonly head: Head;
   /** A replaced row keeps its body if this is omitted. */
   readonly body?: Uint8Array | undefined;
 }
 
-/** All lists of a scope, one list, or its rows between two scores, which are included. */
+/** Selects rows of one scope: those of all lists, of one list, or of one list between two inclusive scores. */
 export interface Range<List extends string = string> {
   readonly scope: number;
   readonly list?: List | undefined;
   readonly minScore?: number | undefined;
-  /** Leaves out the rows of `minScore` that have a lower sequence. */
+  /** Among the rows whose score equals `minScore`, excludes those with a lower sequence. */
   readonly minSequence?: number | undefined;
   readonly maxScore?: number | undefined;
-  /** Leaves out the rows of `maxScore` that have a higher sequence. */
+  /** Among the rows whose score equals `maxScore`, excludes those with a higher sequence. */
   readonly maxSequence?: number | undefined;
 }
 
@@ -71,10 +75,10 @@ export interface Slice {
 }
 
 /**
- * A table. Each row is found by its scope and id, and stands in one list of that scope, sorted by score and arrival. It
- * has a *head*, which is rewritten whole at each change, and may have a *body* for what is large and rarely changes.
+ * A table. Each row is found by its scope and id, and belongs to one list of that scope, sorted by score and arrival.
+ * It has a *head*, which is rewritten whole at each change, and may have a *body* for large data that rarely changes.
  *
- * Ids, heads and bodies lie in pages. Memory holds about 70 bytes of numbers for each row, and no object.
+ * Ids, heads and bodies are stored in pages. Memory holds about 70 bytes of numbers for each row, and no object.
  */
 export class Rows<Head, List extends string = string> {
   /** The arrival counter, which rises each time a row is inserted or moved. */
@@ -139,7 +143,10 @@ export class Rows<Head, List extends string = string> {
     return slot !== 0 && this.order.sequences.get(slot) === sequence;
   }
 
-  /** Empty if the row has none. Like the blobs of a head, it is a view that keeps its page in memory. */
+  /**
+   * The row's body, or an empty array if it has none. Like the blobs in a row's head, the result is a view that keeps
+   * its page in memory.
+   */
   body(row: RowKey): Uint8Array {
     const reader = this.bodies.read(this.slotOf(row));
     return reader.raw(reader.remaining);
@@ -164,12 +171,12 @@ export class Rows<Head, List extends string = string> {
     this.store(slot, undefined);
   }
 
-  /** Changes a row, which keeps its place. */
+  /** Changes a row's content, but not its list or its position in the list. */
   update(row: RowKey, head: Head, body?: Uint8Array): void {
     this.fill(this.slotOf(row), row.id, head, body);
   }
 
-  /** Gives a row a new place, as `put` does. */
+  /** Moves a row to another list or position, as `put` does, without changing its content. */
   move(row: RowKey, list: List, score = 0, front = false): void {
     const slot = this.slotOf(row);
     this.order.remove(slot);
@@ -241,7 +248,10 @@ export class Rows<Head, List extends string = string> {
     for (const slot of slots) yield this.rowAt(slot);
   }
 
-  /** See `Values.pageIds`. A body only ever moves to the open page. */
+  /**
+   * The ids of the full, immutable pages of bodies, oldest first. Compaction only ever moves a body to the page that is
+   * still being filled.
+   */
   get bodyPageIds(): number[] {
     return this.bodies.pageIds;
   }
@@ -420,7 +430,7 @@ export class Rows<Head, List extends string = string> {
     this.store(slot, body);
   }
 
-  /** `scratch` has the row's id and head. */
+  /** Stores a row's content. The caller has already encoded the row's id and head into `scratch`. */
   private store(slot: Slot, body: Uint8Array | undefined): void {
     const bytesBefore = this.bytes;
     this.heads.set(slot, scratch.buffer, scratch.length);

@@ -5,7 +5,7 @@ import { IntColumn } from "./columns.ts";
 /** A row's index in the columns of its table, or 0 for no row. Slots differ between replicas. */
 export type Slot = number;
 
-/** A damaged snapshot may give any count, so `reserve` is capped at 16 MiB of buckets. */
+/** A damaged snapshot may claim any number of rows, so `reserve` is capped at 16 MiB of buckets. */
 const MAX_RESERVED_BUCKETS = 2 ** 22;
 
 /**
@@ -19,11 +19,14 @@ export class RowSlots {
   private readonly links = new IntColumn();
   private readonly buckets = new IntColumn();
   private bucketCount = 8;
-  /** Buckets at the start of this round of splitting. */
+  /** The number of buckets when the current round of linear hashing's splits began. */
   private level = 8;
   private firstFree: Slot = 0;
 
-  /** Prepares an empty table for this many rows. Splitting buckets would take a third of a restore. */
+  /**
+   * Prepares an empty table for this many rows. Growing the table bucket by bucket would take a third of the time of a
+   * restore.
+   */
   reserve(count: number): void {
     assert(this.size === 0, "only an empty table can change its buckets at once");
     this.bucketCount = Math.max(this.bucketCount, Math.min(count, MAX_RESERVED_BUCKETS));
@@ -39,7 +42,7 @@ export class RowSlots {
     return this.hashes.freeze();
   }
 
-  /** The first slot with this hash, or the one that follows `after`. */
+  /** The first slot with this hash, or the next such slot after `after`. Returns 0 if there is none. */
   find(hash: number, after: Slot = 0): Slot {
     let slot = after === 0 ? this.buckets.get(this.bucketOf(hash)) : this.links.get(after);
     while (slot !== 0 && this.hashes.get(slot) !== hash) slot = this.links.get(slot);

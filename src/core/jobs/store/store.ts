@@ -21,7 +21,7 @@ type Part = Pick<Rows<unknown>, "size" | "bytes" | "pageCount" | "freeze" | "rea
 export class JobStore {
   private serial = 0;
   private readonly parts: Part[] = [];
-  /** The feature level from which a snapshot has a table. */
+  /** For each table, the lowest feature level at which snapshots include it. */
   private readonly levels = new Map<Part, number>();
 
   constructor(private readonly deps: StoreDependencies) {}
@@ -42,7 +42,10 @@ export class JobStore {
     return this.serial;
   }
 
-  /** A scope that was never used before. Scope 0 exists from the start. */
+  /**
+   * Returns an unused number for a queue, job or other owner of rows to use as its `scope`. Scope 0 exists from the
+   * start.
+   */
   nextSerial(): number {
     return ++this.serial;
   }
@@ -74,7 +77,7 @@ export class JobStore {
     };
   }
 
-  /** Fills an empty store that has the same tables. */
+  /** Loads a snapshot into this store, which must be empty and declare the same tables as the snapshot's writer. */
   *read(input: BlockReader): Steps {
     if (input.isEmpty) yield;
     this.serial = readUpTo(input.bytes, MAX_SERIAL);

@@ -15,13 +15,15 @@ import { FloatColumn, IntColumn } from "./columns.ts";
 import type { StoreDependencies } from "./dependencies.ts";
 import type { Slot, RowSlots } from "./slots.ts";
 
-/** A position is a page's number times this, plus an offset. A value starts below `pageBytes`, so its offset fits. */
+/** A value's position is `page number * PAGE_SPAN + offset`. A value starts below `pageBytes`, so its offset fits. */
 const PAGE_SPAN = limits.pageBytes;
-/** A value's header has two u32: the hash of its row's key, by which a rewrite finds the row, and its length. */
+/**
+ * A value's header has two u32: the hash of its row's key, by which compaction finds the row, and the value's length.
+ */
 const HEADER_BYTES = 8;
 /** The value that fills a page is stored whole, so a page can exceed `pageBytes` by one value. */
 const MAX_PAGE_BYTES = limits.pageBytes + limits.maxJobValueBytes + HEADER_BYTES;
-/** Pages are rewritten only while their dead bytes exceed the live ones by this many pages. */
+/** Pages are compacted only while their dead bytes exceed their live bytes by this many pages. */
 const SLACK_PAGES = 4;
 
 type VisitValue = (slot: Slot, start: number, length: number) => void;
@@ -61,7 +63,10 @@ export class Values {
   private readonly sealed = new Map<number, Page>();
   private readonly emptiest = new Heap<Page>(isEmptier);
   private open = new Page(0);
-  /** The content of the open page, and room for more. A written byte never changes, so views of it stay valid. */
+  /**
+   * The content of the page that is being filled, plus spare room. A written byte never changes, so views of it stay
+   * valid.
+   */
   private buffer: Uint8Array = new Uint8Array(0);
 
   constructor(
@@ -87,7 +92,7 @@ export class Values {
     return new ByteReader(content, offset + HEADER_BYTES, offset + size);
   }
 
-  /** The value is the first `length` of the bytes. */
+  /** Sets a row's value to the first `length` bytes of `bytes`. */
   set(slot: Slot, bytes: Uint8Array, length: number = bytes.length): void {
     assert(length <= limits.maxJobValueBytes, "a value is too large");
     this.delete(slot);
@@ -101,7 +106,7 @@ export class Values {
     if (page === this.open) return;
     if (page.liveBytes === 0) this.drop(page);
     else this.emptiest.update(page);
-    // A rewrite frees more than it copies, so an entry's work is in proportion to what it deletes (rule D10).
+    // Compaction frees more than it copies, so a log entry's work is proportional to what it deletes (rule D10).
     if (this.sealedBytes <= 2 * (this.bytes - this.open.liveBytes) + SLACK_PAGES * this.pageBytes) return;
     const emptiest = this.emptiest.peek() as Page;
     const content = this.deps.load(emptiest.id);
@@ -114,7 +119,7 @@ export class Values {
     return Array.from(this.sealed.values(), ({ id }) => id);
   }
 
-  /** @param slots if given, the sealed pages without a value of these rows are left out */
+  /** @param slots if given, skips the sealed pages that hold no value of these rows */
   *pages(ids: readonly number[], slots: readonly Slot[] | undefined): Generator<ReadablePage> {
     const wanted = slots && new Set(slots.map((slot) => Math.floor(this.positions.get(slot) / PAGE_SPAN)));
     const byId = new Map(Array.from(this.sealed.values(), (page) => [page.id, page]));
@@ -137,7 +142,7 @@ export class Values {
     );
   }
 
-  /** @param ids the ids of the pages that other tables have */
+  /** @param ids the page ids that other tables already use. This table's page ids are added to it. */
   *readPages(input: BlockReader, ids: Set<number>): Steps {
     if (input.isEmpty) yield;
     const openBytes = input.bytes.varint();
@@ -245,7 +250,7 @@ export class Values {
     this.emptiest.push(open);
   }
 
-  /** Leaves room for the value that fills the page, which is usually small. */
+  /** Allocates a little more than a page, because the last value usually overshoots the page size slightly. */
   private grow(size: number): void {
     const { buffer, pageBytes } = this;
     this.buffer = new Uint8Array(Math.max(size, pageBytes + (pageBytes >> 4)));
@@ -322,7 +327,7 @@ export class FrozenValues {
     if (this.sealed.length === 0) return;
     yield out.take();
     for (const { id } of this.sealed) yield { id, load: () => this.deps.load(id) };
-    // Otherwise the snapshot's last block could be empty.
+    // Write an end marker, because the snapshot's last block could otherwise be empty.
     out.bytes.u8(0);
   }
 }

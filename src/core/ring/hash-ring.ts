@@ -9,14 +9,14 @@ export interface RingMember {
 }
 
 /**
- * Virtual nodes per unit of weight. With v of them, a member's fraction of the keys has a relative standard deviation
- * of 1/√v, here 3%. The fractions are therefore usually within 10% of the mean; about one member in a thousand deviates
- * further.
+ * Virtual nodes per unit of weight. With v virtual nodes, a member's fraction of the keys has a relative standard
+ * deviation of 1/√v, here 3%. The fractions are therefore usually within 10% of the mean; about one member in a
+ * thousand deviates further.
  */
 export const VIRTUAL_NODES = 1024;
 /**
- * Virtual nodes in the ring that assigns cache keys to their home nodes. Fewer suffice, because cached values need not
- * be spread as evenly as stored data. Nodes and clients must use the same number.
+ * Virtual nodes in the ring that assigns cache keys to their home nodes. Fewer than `VIRTUAL_NODES` suffice, because
+ * cached values need not be spread as evenly as stored data. Nodes and clients must use the same number.
  */
 export const CACHE_VIRTUAL_NODES = 256;
 
@@ -32,7 +32,7 @@ const TWO_53 = 0x20_0000_0000_0000;
 export class HashRing {
   /** Sorted by id. */
   readonly members: readonly RingMember[];
-  /** In ascending order. */
+  /** The virtual nodes' positions on the ring, in ascending order. */
   private readonly points: Float64Array;
   /** `owners[i]` is the index in `members` of the owner of `points[i]`. */
   private readonly owners: Uint16Array;

@@ -11,8 +11,9 @@ export interface PlacementRequest {
 }
 
 /**
- * The decision on a candidate node for a shard. `taken`: it gets a replica. `full`: it already has ⌈S·R/n⌉. `kept`: it
- * has capacity, but a later node must get this replica, or a later shard could not find R distinct nodes.
+ * Whether a candidate node gets a replica of a shard. `taken`: it does. `full`: it does not, because it already has the
+ * maximum number of replicas. `kept`: it does not, although it has room. That room is kept for later shards, which
+ * could otherwise not find enough distinct nodes.
  */
 export interface Offer {
   readonly node: string;
@@ -24,20 +25,23 @@ export interface ShardPlacement {
   readonly shard: number;
   /** Distinct nodes, in ring order. */
   readonly replicas: readonly string[];
-  /** One of the replicas. Each replica before it already leads exactly `leaderCap` shards. */
+  /**
+   * The preferred leader, one of `replicas`. Each node listed before the leader already leads exactly `leaderCap`
+   * shards.
+   */
   readonly leader: string;
   /** Every candidate that was considered, in ring order. Explains the placement. */
   readonly offers: readonly Offer[];
 }
 
 export interface Placement {
-  /** By number, from 1. */
+  /** Sorted by shard number, starting with shard 1. */
   readonly shards: readonly ShardPlacement[];
-  /** R: `min(replicas, n)`. */
+  /** Replicas per shard: the requested number, capped at the number of nodes. */
   readonly replicas: number;
-  /** The maximum number of replicas per node: ⌈S·R/n⌉. */
+  /** The maximum number of replicas per node: ⌈shards · replicas / nodes⌉. */
   readonly replicaCap: number;
-  /** The maximum number of shards with the same preferred leader: ⌈S/n⌉. */
+  /** The maximum number of shards with the same preferred leader: ⌈shards / nodes⌉. */
   readonly leaderCap: number;
 }
 
@@ -88,7 +92,7 @@ export function placeShards({ nodes, shards, replicas }: PlacementRequest): Plac
   };
 }
 
-/** @param left shards that are not placed yet, this one included */
+/** @param left the number of shards still to place, including the one that this call places */
 function placeOne(walk: readonly string[], room: ReadonlyMap<string, number>, replicas: number, left: number): Offer[] {
   const roomOf = (node: string): number => room.get(node) ?? 0;
   const isNeeded = (node: string): boolean => roomOf(node) >= left;
@@ -124,10 +128,10 @@ interface Placed {
  * A greedy choice may leave a later shard without a leader, so this is a matching by augmenting paths (Kuhn 1955) that
  * can reassign earlier shards. A node's count never decreases, so a skipped node still leads `cap` shards at the end.
  *
- * A matching exists by Hall's theorem. A set A of shards has R·|A| replicas, at most ⌈S·R/n⌉ per node, so they span |N|
- * ≥ R·|A| / ⌈S·R/n⌉ nodes. ⌈S/n⌉·R is an integer and at least S·R/n, so ⌈S/n⌉·|N| ≥ |A|.
+ * A matching exists by Hall's theorem. A set A of shards has R·|A| replicas, at most ⌈S·R/n⌉ per node, so they span a
+ * set N of |N| ≥ R·|A| / ⌈S·R/n⌉ nodes. ⌈S/n⌉·R is an integer and at least S·R/n, so ⌈S/n⌉·|N| ≥ |A|.
  *
- * @param cap ⌈S/n⌉
+ * @param cap ⌈S/n⌉, for S shards with R replicas each on n nodes
  */
 function preferredLeaders(shards: readonly Placed[], cap: number): string[] {
   const leaders: (string | undefined)[] = shards.map(() => undefined);

@@ -37,13 +37,15 @@ export class ClientWindow {
     return timestamp <= this.floor;
   }
 
-  /** The timestamp must be neither known nor stale. */
+  /**
+   * Adds a request whose timestamp is new and above `floor`. Drops the oldest request if there are more than `most`.
+   */
   add(remembered: Remembered, most: number): void {
     this.executed.splice(this.placeOf(remembered.timestamp), 0, remembered);
     if (this.executed.length > most) this.floor = this.executed.shift()?.timestamp ?? this.floor;
   }
 
-  /** Makes this timestamp and all earlier ones stale. @returns how many were dropped */
+  /** Makes this timestamp and all earlier ones stale. @returns the number of requests dropped */
   forget(timestamp: number): number {
     if (timestamp <= this.floor) return 0;
     this.floor = timestamp;
@@ -70,7 +72,7 @@ export class ClientWindow {
     return window;
   }
 
-  /** The timestamp's index or insertion point, which is almost always the end. */
+  /** The timestamp's index or insertion point in `executed`. It is almost always the end of the list. */
   private placeOf(timestamp: number): number {
     let low = 0;
     let high = this.executed.length;

@@ -7,7 +7,7 @@ import { ClientWindow, type Remembered } from "./client-window.ts";
 /** Why an ordered request did not become an entry. */
 export type Refusal = "stale_timestamp" | "too_many_clients";
 
-/** Usage per node, so that one node cannot exhaust another's capacity. */
+/** One node's use of the deduplication state. Each node has its own quota, so it cannot exhaust another node's. */
 interface Quota {
   clients: number;
   /** All remembered timestamps, oldest first. */
@@ -25,10 +25,11 @@ export interface ClientBounds {
 /**
  * Deduplicates requests (rule P8).
  *
- * A client with a key has one window, shared by all nodes. A named client is only vouched for by a node, so it has one
- * window per node: no node can use up or pre-empt the timestamps that the client sends through another. Requests with
- * the same name, timestamp and operation are still deduplicated across nodes. Anonymous requests need no window,
- * because each bundle is executed only once.
+ * A *window* holds a client's recently executed timestamps. A client that signs with its own key has one window, shared
+ * by all nodes. A client with only a name relies on the receiving node's word, so it has one window per node: no node
+ * can use up or pre-empt the timestamps that the client sends through another. Requests with the same name, timestamp
+ * and operation are still deduplicated across nodes. Anonymous requests need no window, because each bundle is executed
+ * only once.
  */
 export class Clients {
   /** By {@link windowKey}. */
@@ -70,7 +71,7 @@ export class Clients {
     return undefined;
   }
 
-  /** The request must be new according to `lookUp`. */
+  /** Records an executed request, for which `lookUp` must have returned undefined. */
   remember(node: ReplicaId, client: Client, remembered: Remembered): void {
     if (isNameless(client)) return;
     const key = windowKey(node, client);

@@ -3,15 +3,15 @@ import type { Bounds, History } from "../pbft/options.ts";
 import { decidedBatches, sizeOf, STATUS_ANSWER_BYTES } from "../pbft/retransmission.ts";
 import type { ExecutedCertificate, Message } from "../pbft/types.ts";
 
-/** The host's store of settled batches. */
+/** The node's store of the batches that are executed and covered by a stable checkpoint. */
 export interface SettledHistory extends History {
   /** The stable checkpoint of a validator set's last batch. */
   final(batch: number): ExecutedCertificate | undefined;
 }
 
 /**
- * Answers lagging nodes that are still in a validator set that this node has already left. They get that set's batches
- * and its last checkpoint, and verify both with that set's keys. This node signs nothing for them.
+ * Answers lagging nodes that are still in a validator set that this node has already left. The lagging nodes get the
+ * old set's batches and last checkpoint, and verify both with the old set's keys. This node signs nothing new.
  */
 export class EndedSets {
   /** Bytes sent to each node since the last `refill`. */
@@ -22,12 +22,12 @@ export class EndedSets {
     private readonly bounds: Bounds,
   ) {}
 
-  /** Call once per status interval. */
+  /** Resets each node's budget of reply bytes. Call once per status interval. */
   refill(): void {
     this.answered.clear();
   }
 
-  /** @param last the last batch of the set to which the message belongs */
+  /** @param last the last batch of the validator set to which the message belongs */
   answer(node: string, last: number, message: Message): Message[] {
     const spent = this.answered.get(node) ?? 0;
     if (spent >= limits.maxAnsweredBytes) return [];
@@ -37,8 +37,8 @@ export class EndedSets {
       this.answered.set(node, spent + bytes);
       return batches.length === 0 ? [] : [{ type: "decided", batches }];
     }
-    // Do not answer a status that has reached the set's end, such as the one sent below. Otherwise two nodes could
-    // answer each other forever.
+    // Do not answer a status that reports the set's last batch as stable and executed, as the reply below does.
+    // Otherwise two nodes could answer each other forever.
     if (message.type !== "status" || Math.min(message.stable, message.executed) >= last) return [];
     this.answered.set(node, spent + STATUS_ANSWER_BYTES);
     const certificate = this.history.final(last);

@@ -4,7 +4,7 @@ import type { InclusionProof } from "./proof.ts";
 
 /**
  * Returns the roots of the full subtrees that a new leaf completes, with 1, 2, 4, … leaves. Exactly one leaf completes
- * each full subtree, so storing these with each batch is enough to build any inclusion path.
+ * each full subtree, so storing these roots with each batch is enough to build any inclusion path.
  *
  * @param index the leaf's index, from 0
  * @param toTheLeft the path that `HistoryTree.append` returned for the leaf

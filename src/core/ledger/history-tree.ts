@@ -8,7 +8,7 @@ import { merkleNode } from "../pbft/merkle.ts";
  */
 export class HistoryTree {
   size = 0;
-  /** Largest first; one for each set bit of `size`. */
+  /** The roots of the full subtrees, largest first: one for each set bit of `size`. */
   private subtrees: readonly Uint8Array[] = [];
 
   constructor(private readonly sha256: Sha256) {}

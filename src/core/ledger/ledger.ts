@@ -51,7 +51,7 @@ export type RequestResult =
   /** A duplicate of the entry `sequence`. */
   | { readonly type: "repeated"; readonly sequence: number }
   | { readonly type: "refused"; readonly reason: Refusal | ChangeRefusal }
-  /** The node stopped signing before the request was ordered. Another validator can take it. */
+  /** The node stopped signing before the request was ordered. The client can send the request to another validator. */
   | { readonly type: "refused"; readonly reason: "not_signing" };
 
 export interface BundleExecution {
@@ -66,7 +66,7 @@ export interface BatchExecution extends BatchSummary {
   readonly results: readonly LedgerEntry[];
   /** Excludes bundles that were skipped as out of order. */
   readonly bundles: readonly BundleExecution[];
-  /** The batch's inclusion path in the history that ends with it. */
+  /** The batch's inclusion path in the history tree, as of when this batch was the tree's last leaf. */
   readonly historyPath: readonly Uint8Array[];
 }
 
@@ -94,7 +94,10 @@ export class Ledger implements Application {
   private readonly history: HistoryTree;
   /** The validator sets so far. The last one is the present set. */
   readonly sets: ValidatorSet[] = [];
-  /** The set that the last batch chose. It takes over at {@link Ledger.handOver}. */
+  /**
+   * The new validator set, if the last executed batch changed the validators. The set takes over at {@link
+   * Ledger.handOver}.
+   */
   private next: ValidatorSet | undefined;
   /** The number of each validator's last executed bundle, by replica id. Each set numbers its bundles from 1. */
   private lastBundles: number[] = [];
@@ -131,7 +134,7 @@ export class Ledger implements Application {
     return this.clients.has(this.everValidators.indexOf(node), request.client, request.timestamp, leaf);
   }
 
-  /** Copies the deduplication state that a ledger continuing this one needs to recognize retries. */
+  /** Copies the deduplication state, so that a successor of this ledger can recognize retries. */
   identities(): PastIdentities {
     return new PastIdentities(this.everValidators, this.clients.windows);
   }
@@ -144,7 +147,7 @@ export class Ledger implements Application {
     return this.next !== undefined;
   }
 
-  /** Lets the next set order the following batches. */
+  /** Switches to the next validator set, which orders the following batches. */
   handOver(): void {
     assert(this.next !== undefined, "only an ended set hands over");
     this.enter(this.next);

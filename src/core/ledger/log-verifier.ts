@@ -10,7 +10,9 @@ export interface LoggedBatch {
   readonly commit: CommitCertificate;
   readonly body: Batch;
   readonly results: readonly LedgerEntry[];
-  /** Required only for the last batch of the log and of each validator set, because it covers all earlier ones. */
+  /**
+   * Required only for the last batch of the log and of each validator set: a certificate covers all earlier batches.
+   */
   readonly executed: ExecutedCertificate | undefined;
 }
 

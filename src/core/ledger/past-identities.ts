@@ -3,7 +3,7 @@ import type { Client } from "../pbft/types.ts";
 import type { ClientWindow } from "./client-window.ts";
 import { windowKey } from "./clients.ts";
 
-/** A client's window without its hashes, which would take most of the memory. */
+/** A client's recently executed timestamps, without the request hashes, which would take most of the memory. */
 interface PastWindow {
   readonly floor: number;
   /** Ascending. */
@@ -12,18 +12,18 @@ interface PastWindow {
 }
 
 /**
- * The sequence numbers of earlier entries with a request's client and timestamp. The caller compares their operations
- * with the request's.
+ * The sequence numbers of earlier entries that have the same client and timestamp as a request. The caller compares
+ * those entries' operations with the request's operation.
  */
 export interface PastUse {
   /**
-   * The entry with this timestamp in the client window that the request would use. A request with a different operation
-   * must not reuse that client and timestamp.
+   * The entry with the request's timestamp in the `ClientWindow` that would deduplicate the request. A request with a
+   * different operation must not reuse that client and timestamp.
    */
   readonly own: number | undefined;
   /** The entries with the same client name and timestamp that arrived through other nodes. */
   readonly others: readonly number[];
-  /** Whether the request's window has forgotten timestamps this old. */
+  /** Whether the request's timestamp is older than the client's remembered timestamps, and so cannot be checked. */
   readonly isStale: boolean;
 }
 
@@ -55,7 +55,7 @@ export class PastIdentities {
 }
 
 function sequenceIn(window: PastWindow | undefined, timestamp: number): number | undefined {
-  // Timestamps rise, so a new request is almost always beyond the last one.
+  // Timestamps rise, so a new request is almost always later than the last remembered timestamp.
   if (window === undefined || timestamp > (window.timestamps.at(-1) ?? 0)) return undefined;
   return window.sequences[window.timestamps.indexOf(timestamp)];
 }

@@ -77,7 +77,7 @@ export class PendingRequests<Ticket> {
     return count;
   }
 
-  /** Batches must be passed in order. */
+  /** Records the outcomes of this node's requests in an executed batch. Batches must be passed in order. */
   execute({ batch, bundles }: BatchExecution): void {
     for (const { node, number, ends } of bundles) {
       const tickets = node === this.node ? this.submitted.get(number) : undefined;

@@ -21,9 +21,9 @@ export interface EntryProof {
   readonly sequence: number;
   readonly request: PbftRequest;
   readonly result: Uint8Array;
-  /** The node that received the request. It vouches for a client without a key. */
+  /** The node that received the request. For a client that has no key, this node attests the client's name. */
   readonly node: ReplicaId;
-  /** That node's number for the bundle that contains the request. */
+  /** The number of the bundle (a group of requests signed by `node`) that contains the request. */
   readonly bundle: number;
   /** The batch's time, from the primary's wall clock. */
   readonly timeMs: number;
@@ -34,7 +34,7 @@ export interface EntryProof {
   readonly inResults: InclusionProof;
   readonly inHistory: InclusionProof;
   readonly commit: CommitCertificate;
-  /** Certifies this batch or a later one. */
+  /** Certifies the outcome of the entry's batch, or of a later batch. */
   readonly executed: ExecutedCertificate;
   /**
    * One proof for each change of validators before the batch of `executed`, oldest first. Absent in the first validator

@@ -36,22 +36,24 @@ export interface SuccessionSettings {
 
 export interface SuccessionDependencies {
   readonly history: SettledHistory;
-  /** Executes the settled batches up to `last`, as far as they are stored. See {@link replay}. */
+  /**
+   * Executes the stored batches up to `last`, or up to the end of the store if that comes first. See {@link replay}.
+   */
   readonly replay: (ledger: Ledger, last: number) => void;
   readonly clock: { monotonicMs(): number; wallMs(): number };
   /** Whether all validators run a release that supports changes of the validator set. */
   readonly mayEnd: () => boolean;
-  /** See `ReplicaOptions`. */
+  /** Whether a restore or recovery has ended the ledger, so that no validator signs again. */
   readonly isClosed?: () => boolean;
   /**
-   * Whether this node may sign with the new key that it has in this set. It may only if its records are sure to hold
+   * Whether this node may sign with the new key that it has in this set. True only if the node's log is certain to hold
    * every vote that the key has signed (rule P5).
    */
   readonly mayUseNewKey: (set: ValidatorSet) => boolean;
   readonly onExecuted: (execution: BatchExecution) => void;
   /** Receives a message of the present set, with unverified signatures. */
   readonly onMessage: (from: ReplicaId, message: Message) => void;
-  /** Called when the next set has taken over. Messages of the previous one must not reach its replica. */
+  /** Called when the next validator set has taken over. The old set's messages must not reach the new replica. */
   readonly onTerm: () => void;
   /** Sends a frame immediately. The frame depends on no record, so it need not wait for a flush. */
   readonly send: (node: string, frame: Uint8Array) => void;
@@ -60,22 +62,22 @@ export interface SuccessionDependencies {
 /**
  * Runs one replica after another over a single ledger, one for each validator set (rule P6).
  *
- * A set ends with the batch that holds a change. It may have committed later batches, but no honest replica executes
- * them, so none of their entries can be certified, and their requests are submitted again. Once a quorum has signed the
- * outcome of the last batch and that batch is stored, the next set starts after it, in view 0.
+ * A set ends with the batch that holds a change of validators. The set may have committed later batches, but no honest
+ * replica executes them, so none of their entries can be certified, and their requests are submitted again. Once a
+ * quorum has signed the outcome of the last batch and that batch is stored, the next set starts after it, in view 0.
  */
 export class Succession<Ticket> {
   readonly ledger: Ledger;
   readonly pending = new PendingRequests<Ticket>(0);
   term: Term;
   private readonly ended: EndedSets;
-  /** Frames of the next set, from nodes that entered it first. */
+  /** Buffered frames of the next validator set, from nodes that switched to that set before this node. */
   private readonly early = new Map<string, { bytes: number; readonly frames: Uint8Array[] }>();
   /** Whether the host has taken the effects that store the set's last batch. The next turn then starts the next set. */
   private isStored = false;
   private refilledAtMs = Number.NEGATIVE_INFINITY;
 
-  /** @param lostIn if records were lost, the newest set in which this node may have signed */
+  /** @param lostIn given only if log records were lost: the newest validator set in which this node may have signed */
   constructor(
     private readonly settings: SuccessionSettings,
     private readonly deps: SuccessionDependencies,
@@ -117,7 +119,7 @@ export class Succession<Ticket> {
     return key && this.settings.signerOf(key);
   }
 
-  /** Whether a request or a view change can time out. */
+  /** Whether a request or a view change is pending, so that a timeout may fire. */
   get isWaiting(): boolean {
     return this.pending.size > 0 || this.term.replica.isWaiting;
   }
@@ -168,7 +170,8 @@ export class Succession<Ticket> {
   }
 
   /**
-   * Submits the pending requests and ends a turn. The previous effects must have been persisted.
+   * Submits the pending requests and returns the effects of this event-loop turn. The previous effects must have been
+   * persisted.
    *
    * @param maxBundles the bound on this node's bundles in flight
    */
@@ -181,8 +184,8 @@ export class Succession<Ticket> {
   }
 
   /**
-   * Starts the next validator set. A node that keeps its key also keeps the evidence against it, and any ban on
-   * signing. A new key inherits neither.
+   * Starts the next validator set. A node that keeps its key also keeps the evidence against that key, and any ban on
+   * signing with it. A new key inherits neither.
    */
   private handOver(): void {
     const { ledger, deps, settings } = this;

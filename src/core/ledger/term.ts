@@ -12,15 +12,15 @@ import type { ValidatorSet } from "./validator-sets.ts";
 const NO_KEY = new Uint8Array(32);
 
 /**
- * One node's state for the lifetime of one validator set. A node outside the set follows it with a replica that has no
- * key.
+ * One node's state for the lifetime of one validator set. A node that is not in the set still executes the set's
+ * batches, with a replica that has no signing key.
  */
 export class Term {
   readonly validators: Validators;
   /** This node's replica id. */
   readonly self: ReplicaId;
   readonly replica: Replica;
-  /** By replica id: the set's nodes, and then the others in the order in which they appeared here. */
+  /** Node names by replica id: first the validators, then other nodes in the order in which this node saw them. */
   private readonly nodes: string[];
   private readonly required: RequiredSignatures;
 
@@ -46,7 +46,7 @@ export class Term {
     return id < 0 ? this.nodes.push(node) - 1 : id;
   }
 
-  /** The messages that go to the node. Of the broadcasts, a node outside the set gets only the status. */
+  /** Selects the messages to send to `node`. A node that is not a validator gets no broadcasts except `status`. */
   messagesTo(node: string, messages: readonly Outgoing[], adversary: Adversary | undefined): Message[] {
     const id = this.idOf(node);
     const isMember = this.validators.has(id);

@@ -19,17 +19,17 @@ export interface InitialValidators extends Members {
 }
 
 export interface ValidatorSet extends Members {
-  /** 1 for the genesis file's set. Every signature covers it. */
+  /** The genesis file's set is number 1. Every validator's signature covers this number. */
   readonly number: number;
-  /** The batch that holds the change, which is the previous set's last. This set orders the batches after it. */
+  /** The previous set's last batch, which holds the change of validators. This set orders all later batches. */
   readonly start: number;
-  /** The sequence number of the change, or 0 for the first set. */
+  /** The sequence number of the entry that created this set, or 0 for the first set. */
   readonly change: number;
-  /** The time of the change's batch, or 0 for the first set. */
+  /** The time of the batch that created this set, or 0 for the first set. */
   readonly sinceMs: number;
 }
 
-/** A change of validators. It names the set that it replaces, so it can take effect only once. */
+/** A change of validators. It names the set that it replaces, so the change can take effect only once. */
 export interface Change extends Members {
   readonly replaces: number;
 }
@@ -40,13 +40,13 @@ export function firstSet({ nodes, keys }: Members): ValidatorSet {
   return { number: 1, nodes, keys, start: 0, change: 0, sinceMs: 0 };
 }
 
-/** The operation that the operator signs. */
+/** Encodes a change of validators as the ledger operation that the operator signs. */
 export function changeBytes({ replaces, nodes, keys }: Change): Uint8Array {
   const validators = nodes.map((node, place) => ({ node, public_key: toHex(keys[place]) }));
   return bytesOf(JSON.stringify({ replaces_validator_set: replaces, validators }));
 }
 
-/** The result of a change that took effect. No other entry has such a result. */
+/** The result of a change of validators that took effect. No other entry has such a result. */
 export function changeResult(set: number): Uint8Array {
   return bytesOf(`{"validator_set":${set}}`);
 }
@@ -76,8 +76,8 @@ export function changeIn({ client, operation }: PbftRequest, operatorKey: Uint8A
 }
 
 /**
- * Why the change cannot follow the sets so far, or undefined if it can. A key can never move to another node, and can
- * never be used again once it has left the set.
+ * Why the change of validators is invalid after `sets`, or undefined if it is valid. A key can never move to another
+ * node, and can never be used again once it has left the set.
  */
 export function refusalOfChange(sets: readonly ValidatorSet[], change: Change): ChangeRefusal | undefined {
   const present = sets.at(-1);

@@ -40,7 +40,7 @@ export type Flaw =
   /** The Merkle path does not lead to the signed digest. */
   | "other_request"
   | "other_result"
-  /** The changes do not lead from the genesis file to the set that ordered the batch. */
+  /** The proof's changes of validators do not lead from the genesis file to the set that ordered the batch. */
   | "other_validators";
 
 /** The fields of an entry that are needed to tell whether it changes the validators. */
@@ -68,8 +68,8 @@ export class Verifier {
   /** @returns undefined if the proof is valid */
   flawOf(proof: EntryProof): Flaw | undefined {
     const { changes = [], commit } = proof;
-    // The set that certifies the history may be later than the one that ordered the entry. For example, the final
-    // certificate of a ledger that another continues covers the entries of all its sets.
+    // The set that certifies the history may be later than the one that ordered the entry. For example, when a ledger
+    // ends and a successor continues it, its final certificate covers the entries of all its sets.
     const earlier = changes.findLastIndex((link) => link.commit.batch < commit.batch) + 1;
     const ordering = this.after(changes.slice(0, earlier));
     const certifying = ordering?.after(changes.slice(earlier));
@@ -78,14 +78,16 @@ export class Verifier {
       : ordering.flawInSet(proof, certifying);
   }
 
-  /** Follows a chain of changes. @returns the verifier of the last set, or undefined if a link is invalid */
+  /** Follows a chain of validator changes. @returns the verifier of the last set, or undefined if a link is invalid */
   after(changes: readonly EntryProof[]): Verifier | undefined {
     return changes.reduce<Verifier | undefined>((verifier, link) => {
       return verifier?.flawInSet(link) === undefined ? verifier?.successor(link) : undefined;
     }, this);
   }
 
-  /** The verifier of the next set, if the entry is a change that took effect. The entry itself must be proven. */
+  /**
+   * The verifier of the next set, if the entry is a change that took effect. The caller must have verified the entry.
+   */
   successor({ sequence, request, result, timeMs, commit }: ChangeEntry): Verifier | undefined {
     const change = changeIn(request, this.genesis.operatorKey);
     const number = this.set.number + 1;
@@ -136,7 +138,7 @@ export class Verifier {
     return this.certificates.isExecuted(certificate) && this.areValid(this.required.ofExecuted(certificate));
   }
 
-  /** Whether the bundle's node and all its clients with keys have signed. */
+  /** Whether the bundle has valid signatures from its node and from each of its clients that has a key. */
   isAskedFor(bundle: Bundle): boolean {
     return this.areValid(this.required.ofBundle(bundle));
   }

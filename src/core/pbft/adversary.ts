@@ -21,7 +21,7 @@ export interface Lie {
 
 /**
  * Makes an honest replica Byzantine by intercepting its network traffic. The replica's messages to itself are
- * unchanged, so it keeps up with the protocol and can continue to attack.
+ * unchanged, so the replica keeps up with the protocol and can continue to attack.
  */
 export interface Adversary {
   /** Returns the messages to send instead of `message`. */

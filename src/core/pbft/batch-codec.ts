@@ -89,7 +89,7 @@ export function readSignature(reader: ByteReader): Uint8Array {
   return new Uint8Array(reader.raw(SIGNATURE_BYTES));
 }
 
-/** Checks the length before allocating. */
+/** Reads a list of at most `most` elements. Checks the length before allocating. */
 export function readList<Element>(reader: ByteReader, most: number, read: (reader: ByteReader) => Element): Element[] {
   const count = reader.varint();
   demand(count <= most && count <= reader.remaining, "list too long");

@@ -15,7 +15,7 @@ export class Certificates {
     readonly start = 0,
     /**
      * Whether to accept a checkpoint at any batch. A validator set ends with a checkpoint at an arbitrary batch, and a
-     * lagging replica does not know yet which one.
+     * lagging replica does not know yet which batch that is.
      */
     private readonly mayEnd: () => boolean = () => false,
   ) {}

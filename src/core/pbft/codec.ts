@@ -44,7 +44,10 @@ const TYPES: readonly Message["type"][] = [
   "evidence",
 ];
 const VOTES: readonly SignedVote["type"][] = ["prePrepare", "prepare", "commit"];
-/** A witness message holds the accepted pre-prepare and one conflicting vote. */
+/**
+ * A `witness` message, which relays votes as possible evidence, holds at most the accepted pre-prepare and one
+ * conflicting vote.
+ */
 const MAX_WITNESSED = 2;
 
 export function writeMessage(writer: ByteWriter, message: Message): void {

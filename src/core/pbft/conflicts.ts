@@ -16,7 +16,7 @@ export function isEvidence({ first, second }: Evidence): boolean {
   );
 }
 
-/** Detects equivocation in votes, certificates and witness messages. */
+/** Detects equivocation in votes, whether they arrive directly, in certificates or relayed in `witness` messages. */
 export class Conflicts {
   private readonly proven = new Map<ReplicaId, Evidence>();
 
@@ -39,7 +39,7 @@ export class Conflicts {
     return own < MAX_SEEN;
   }
 
-  /** @returns false if the replica is already convicted */
+  /** @returns false if there already is evidence against the replica */
   convict(evidence: Evidence): boolean {
     const { replica } = evidence.first;
     if (this.proven.has(replica)) return false;
@@ -56,7 +56,7 @@ export class Conflicts {
   }
 }
 
-// Votes are also extracted from certificates, because any of them can reveal equivocation (rule P4).
+// Votes are also extracted from certificates, because any vote can reveal equivocation (rule P4).
 
 export function votesOfPrepared(certificate: PreparedCertificate, validators: Validators): SignedVote[] {
   const { view, batch, digest, prePrepare, prepares } = certificate;

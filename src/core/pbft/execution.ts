@@ -5,10 +5,10 @@ import type { Slot } from "./slot.ts";
 import type { Executed, ExecutedCertificate } from "./types.ts";
 
 /**
- * Executes committed batches in order, broadcasts each outcome in an `executed` message, and counts those of other
- * replicas. f+1 matching messages certify a result for clients (rule P7). At every `checkpointEvery`-th batch and at
- * the last one of a validator set, q of them form a stable checkpoint, so they also serve as the CHECKPOINT messages of
- * OSDI 1999 §4.3.
+ * Executes committed batches in order, broadcasts each outcome in an `executed` message, and counts the outcomes of
+ * other replicas. f+1 matching messages certify a result for clients (rule P7). At every `checkpointEvery`-th batch and
+ * at a validator set's last batch, a quorum of these messages forms a stable checkpoint, so they also serve as the
+ * CHECKPOINT messages of OSDI 1999 §4.3.
  */
 export class Execution {
   /** The highest batch with f+1 matching outcomes. Its chain hash covers all earlier batches. */
@@ -63,7 +63,7 @@ export class Execution {
     return true;
   }
 
-  /** The batch must be within the window. */
+  /** Counts a replica's signed outcome. Its batch must be within the window (between the water marks). */
   receive(executed: Executed): void {
     const slot = this.core.window.open(executed.batch);
     if (slot.executed.has(executed.replica)) return;
@@ -90,7 +90,7 @@ export class Execution {
     return application.isEnded && batch === application.executed;
   }
 
-  /** Called when the replica gets its key. Signs the outcomes of the batches that it executed while it had none. */
+  /** Called when the replica gets its key. Signs the outcomes of the batches that it executed without a key. */
   signAgain(): void {
     const { window, signer } = this.core;
     for (const { batch, outcome } of window.all()) {
@@ -119,7 +119,8 @@ export class Execution {
 
   /**
    * Handles a complete certificate from another replica. A stable checkpoint is always adopted. A certificate with only
-   * f+1 signatures matters only to a silent replica, because replicas that can sign exchange their outcomes again.
+   * f+1 signatures matters only to a replica that cannot sign, because replicas that can sign exchange their outcomes
+   * again.
    */
   receiveCertificate(certificate: ExecutedCertificate): void {
     const { certificates, signer, window } = this.core;
@@ -134,7 +135,7 @@ export class Execution {
   /**
    * Whether f+1 signatures may replace a stable checkpoint. A ledger that was restored from an export has no
    * checkpoint, and never gets one because it is closed. A replica that never votes needs a checkpoint only to advance
-   * its window, and for that one honest validator's signature is enough.
+   * its window, and for that purpose one honest validator's signature is enough.
    */
   private standsInForCheckpoint(certificate: ExecutedCertificate): boolean {
     const { certificates, signer, window, options } = this.core;
@@ -142,7 +143,7 @@ export class Execution {
     return isNeeded && signer.isSilenced && options.isClosed?.() === true && certificates.isExecuted(certificate);
   }
 
-  /** `certificate` must prove a stable checkpoint, or stand in for one. */
+  /** Advances the stable checkpoint. `certificate` must prove one, or pass `standsInForCheckpoint`. */
   adopt(certificate: ExecutedCertificate): void {
     const { window, outbox } = this.core;
     if (certificate.batch <= window.stable) return;
@@ -169,7 +170,7 @@ export class Execution {
       for (let replica = 0; replica < validators.count; replica++) {
         const said = executed.get(replica)?.outcome;
         if (said !== undefined && !equalOutcomes(said, outcome)) suspicions.add(replica, "otherResult");
-        // A replica that missed the batch itself cannot tell which others were silent.
+        // A replica that missed the batch itself cannot tell which other replicas failed to vote.
         if (isAccepted && replica !== options.self && !hasVoted(slot, replica)) suspicions.add(replica, "silent");
       }
     }

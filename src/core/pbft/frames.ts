@@ -7,12 +7,12 @@ const scratch = new ByteWriter(64 * 1024);
 const one = new ByteWriter(64 * 1024);
 
 /**
- * The first byte of a frame of any validator set but the first. The set's number follows it. A frame of the first set
- * starts with the length of a message, which is never 0.
+ * Marks a frame of the second or a later validator set: this byte comes first, followed by the set's number. A frame of
+ * the first set starts with the length of a message, which is never 0.
  */
 const LATER_SET = 0;
 
-/** Encodes one flush's messages for one replica. */
+/** Encodes messages for one replica as a single frame. `set` is the validator set's number. */
 export function frameOf(messages: readonly Message[], set = 1): Uint8Array {
   scratch.reset();
   if (set > 1) {

@@ -3,8 +3,9 @@ import type { LedgerRecord } from "./records.ts";
 import type { Bundle, ViewChange } from "./types.ts";
 
 /**
- * Yields the records that are still needed. Once they are rewritten, earlier records can be deleted (rule D6), so the
- * log does not grow with the ledger. This is cheap, because few batches are in flight at a stable checkpoint.
+ * Yields the records that are still needed. Once these are appended to the log again, all earlier records can be
+ * deleted (rule D6), so the log does not grow with the ledger. This is cheap, because few batches are in flight at a
+ * stable checkpoint.
  */
 export function* liveRecords(core: Core, ownViewChange: ViewChange | undefined): Generator<LedgerRecord> {
   const { window, views, pool, options, conflicts, signer } = core;
@@ -31,8 +32,8 @@ export function* liveRecords(core: Core, ownViewChange: ViewChange | undefined):
 }
 
 /**
- * The newest validator set in the log, and its records. The log may still hold records of the previous set, which are
- * left out.
+ * The newest validator set in the log, and its records. The log may still hold records of the previous set, which the
+ * result leaves out.
  */
 export function newestSet(records: readonly LedgerRecord[]): {
   readonly number: number;
@@ -46,7 +47,7 @@ export function newestSet(records: readonly LedgerRecord[]): {
 
 /**
  * This replica's own bundles, in order. Add them to the pool only after re-executing the committed batches, because
- * only then is it known which are still pending.
+ * only then is it known which bundles are still pending.
  */
 export function ownBundles(records: readonly LedgerRecord[]): Bundle[] {
   return records.flatMap((record) => (record.type === "bundle" ? [record.bundle] : []));
@@ -107,7 +108,7 @@ type SlotRecord = Extract<LedgerRecord, { type: "body" | "accepted" | "prepared"
 function restoreSlot(core: Core, record: SlotRecord): void {
   const { window } = core;
   const batch = "certificate" in record ? record.certificate.batch : record.batch;
-  // The batch has already moved to the history.
+  // The batch has left the window, and is already in the store of executed batches.
   if (!window.takes(batch)) return;
   const slot = window.open(batch);
   switch (record.type) {
@@ -133,8 +134,9 @@ function restoreSlot(core: Core, record: SlotRecord): void {
 }
 
 /**
- * The batch up to which the host must execute its history before it starts a replica with these records. Later batches
- * may be settled too, but still have records: the replica re-executes them and resends their outcomes.
+ * The last batch that the node must replay from its batch store before it starts a replica with these records. The
+ * store may hold later batches too, but those still have log records: the replica re-executes them and resends their
+ * outcomes.
  */
 export function settledBefore(records: readonly LedgerRecord[]): number {
   const start = records.findLastIndex(({ type }) => type === "renewal") + 1;

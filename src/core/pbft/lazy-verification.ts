@@ -35,14 +35,14 @@ export class LazyVerification {
     return true;
   }
 
-  /** A checkpoint needs q matching outcomes; any other batch needs f+1. */
+  /** A checkpoint needs a quorum of matching outcomes; any other batch needs f+1. */
   private isCertified({ batch, outcome }: Slot, executed: Executed): boolean {
     const { window } = this.core;
     if (outcome === undefined || !equalOutcomes(outcome, executed.outcome)) return false;
     return this.execution.isCheckpoint(batch) ? window.stable >= batch : this.execution.certified >= batch;
   }
 
-  /** Queues the signer's unverified vote for verification if it conflicts with this one. */
+  /** If the given vote conflicts with an unverified vote of the same signer, queues the latter for verification. */
   compare(slot: Slot, { replica, type, view, digest }: SignedVote): void {
     const unverified = slot.unverified.get(replica)?.find((other) => other.type === type && other.view === view);
     if (unverified === undefined || unverified.digest === digest) return;

@@ -16,8 +16,9 @@ export interface Plan {
  * view, or the null batch. Every executed batch is included, because the quorum that prepared it shares an honest
  * replica with any other quorum.
  *
- * The primary computes the plan from q view changes, and each backup checks it against the same q. A backup that used
- * its own set could compute a different plan, and the view change would never complete (fabric#1111).
+ * The primary computes the plan from a quorum of view-change messages, and each backup checks the plan against the same
+ * messages. A backup that used the messages it had received itself could compute a different plan, and the view change
+ * would never complete (fabric#1111).
  */
 export class NewViews {
   constructor(

@@ -14,7 +14,7 @@ export interface Application {
   lastBundle(node: ReplicaId): number;
 }
 
-/** The host's store of settled batches, from which lagging replicas catch up. */
+/** The node's store of executed batches that a stable checkpoint covers. Lagging replicas catch up from it. */
 export interface History {
   read(batch: number): DecidedBatch | undefined;
 }
@@ -31,7 +31,7 @@ export interface Bounds {
 export interface Timing {
   /** How long the primary may leave a node's next bundle unordered before a view change. */
   readonly requestTimeoutMs: number;
-  /** A primary with a mean latency below this is never too slow, even if earlier ones were faster. */
+  /** A primary with a mean latency below this is never too slow, even if earlier primaries were faster. */
   readonly toleratedWaitMs: number;
   /** After this long without progress, a replica broadcasts its status to trigger retransmission. */
   readonly statusIntervalMs: number;
@@ -62,6 +62,8 @@ export interface ReplicaOptions {
   readonly history: History;
   readonly bounds: Bounds;
   readonly timing: Timing;
-  /** Set if records were lost. The replica could contradict its earlier votes, so it never signs again (rule P5). */
+  /**
+   * Set if log records were lost. The replica could contradict its earlier votes, so it never signs again (rule P5).
+   */
   readonly observes: boolean;
 }

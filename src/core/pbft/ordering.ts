@@ -47,7 +47,7 @@ export class Ordering {
     this.chooseAgain();
   }
 
-  /** Offers the new view's chosen batches again, because more of them may now fit the window. */
+  /** Processes the new-view message's batches again, because more of them may fit now that the window has moved. */
   chooseAgain(): void {
     const chosen = this.core.views.newView?.chosen ?? [];
     this.next = Math.max(this.next, (chosen.at(-1)?.batch ?? 0) + 1);
@@ -94,7 +94,7 @@ export class Ordering {
     }
   }
 
-  /** The message must be of the current view and within the window. */
+  /** Handles a pre-prepare, which must be of the current view and for a batch within the window. */
   prePrepare({ view, batch, digest, signature, header }: PrePrepare): void {
     const { views, window } = this.core;
     const isChosen = views.chosenAt(batch)?.digest === digest;
@@ -145,9 +145,9 @@ export class Ordering {
   }
 
   /**
-   * Checks that the batch's time is not before that of the previous batch, if known, and is near the local clock (rule
-   * P8). A time ahead of the clock is valid if the ledger has already reached it: ledger time then pauses until the
-   * clock catches up.
+   * Checks that the batch's time is not before that of the previous batch, if known, and is near the local clock
+   * (rule P8). A time ahead of the clock is valid if an earlier batch has already reached that time: ledger time then
+   * pauses until the clock catches up.
    *
    * Without that exception, correcting clocks that were all an hour ahead would leave no valid time for an hour.
    */
@@ -161,7 +161,10 @@ export class Ordering {
     return header.timeMs >= earliestMs && (standsStill || Math.abs(aheadMs) <= limits.maxBatchClockSkewMs);
   }
 
-  /** Without this limit, replicas that have the bundles could commit a batch too large for the others to fetch. */
+  /**
+   * Checks the batch's size. Otherwise replicas that already have the bundles could commit a batch that is too large
+   * for the other replicas to fetch.
+   */
   private fits({ bundles }: Batch): boolean {
     const bytes = bundles.reduce((sum, { size }) => sum + size, 0);
     return bytes < this.core.options.bounds.maxBatchBytes + MAX_BUNDLE_SIZE;
@@ -173,7 +176,7 @@ export class Ordering {
     this.core.outbox.keep({ type: "body", batch: slot.batch, body });
   }
 
-  /** The vote must be of the last entered view and within the window. */
+  /** Counts a prepare or commit, which must be of the last entered view and for a batch within the window. */
   vote(vote: Vote): void {
     const slot = this.core.window.open(vote.batch);
     const votes = vote.type === "prepare" ? slot.prepares : slot.commits;
@@ -192,7 +195,7 @@ export class Ordering {
     this.keepDecided(slot);
   }
 
-  /** A batch is prepared with the pre-prepare and q−1 prepares from backups (rule P1). */
+  /** A batch is prepared with the pre-prepare and quorum − 1 prepares from backups (rule P1). */
   private prepare(slot: Slot): void {
     const { proposal, batch } = slot;
     const { validators, signer, outbox } = this.core;
@@ -225,7 +228,7 @@ export class Ordering {
     if (body !== undefined) this.record(slot, body);
   }
 
-  /** Retries the slots that were waiting for a bundle or for the clock. */
+  /** Retries the batches that lacked a bundle, or whose time was too far from the local clock. */
   retry(): void {
     const { window } = this.core;
     for (const slot of window.values()) {

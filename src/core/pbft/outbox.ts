@@ -7,7 +7,7 @@ export interface Outgoing {
   readonly message: Message;
 }
 
-/** An executed batch covered by a stable checkpoint. The host stores it from now on. */
+/** An executed batch covered by a stable checkpoint. It leaves the replica's memory, and the node stores it. */
 export interface SettledBatch extends DecidedBatch {
   readonly batch: number;
   /** The stable checkpoint of a validator set's last batch. Lagging replicas need it to leave that set. */
@@ -17,7 +17,7 @@ export interface SettledBatch extends DecidedBatch {
 /**
  * Work for the host, which must keep this order (rule D3):
  *
- * 1. Store `settled`.
+ * 1. Store the `settled` batches, which are executed and covered by a stable checkpoint.
  * 2. Write `records` in one flush.
  * 3. Once that flush and all earlier ones are durable, send `messages` and call `persisted` with these effects.
  * 4. Report `executed` and `certified` to clients.
@@ -27,7 +27,7 @@ export interface Effects {
   readonly messages: readonly Outgoing[];
   /** Batch numbers, in order. */
   readonly executed: readonly number[];
-  /** Outcomes signed by f+1 replicas, so clients need not trust this one. */
+  /** Outcomes signed by f+1 replicas, so clients need not trust this replica. */
   readonly certified: readonly ExecutedCertificate[];
   readonly settled: readonly SettledBatch[];
 }
@@ -49,7 +49,7 @@ export class Outbox {
 
   /**
    * Puts a renewal (a rewrite of all live records) before the unflushed records. Recovery ignores everything before a
-   * renewal, so appending it would lose unflushed records that the state does not reflect yet.
+   * renewal, so appending the renewal would lose unflushed records that the state does not reflect yet.
    */
   keepFirst(records: readonly LedgerRecord[]): void {
     this.records = [...records, ...this.records];

@@ -14,7 +14,7 @@ interface Queue {
   last: number;
   /** Number of the last bundle that this replica proposed as primary. Invariant: ≥ last. */
   proposed: number;
-  /** When the next bundle became eligible for execution. */
+  /** When bundle `last + 1` became eligible for execution. */
   sinceMs: number;
   /** Keyed by bundle number. Invariant: all keys are in (last, last + 2 · maxPending]. */
   readonly pending: Map<number, Pending>;
@@ -27,7 +27,7 @@ interface Queue {
 export class Pool {
   private readonly queues: readonly Queue[];
   private readonly byDigest = new Map<Digest, Bundle>();
-  /** The next node in the round-robin. */
+  /** The node whose queue is served next, in round-robin order. */
   private turn = 0;
 
   constructor(
@@ -53,7 +53,10 @@ export class Pool {
     return true;
   }
 
-  /** Allows twice the sender's limit, because the sender may have executed bundles that this replica has not. */
+  /**
+   * Allows twice as many pending bundles as a sender may have, because the sender may have executed bundles that this
+   * replica has not.
+   */
   private hasRoom({ last }: Queue, number: number): boolean {
     return number > last && number <= last + 2 * this.maxPending;
   }
@@ -112,7 +115,7 @@ export class Pool {
     }
   }
 
-  /** The longest wait of any node's next bundle, or 0 if there is none. */
+  /** The longest wait in ms of any node's next bundle for execution, or 0 if no node's next bundle is pending. */
   waitedMs(nowMs: number): number {
     let longest = 0;
     for (const { pending, last, sinceMs } of this.queues) {

@@ -3,8 +3,8 @@ import type { Executed, PrePrepare, ReplicaId, Vote } from "./types.ts";
 export type EarlyMessage = PrePrepare | Vote | Executed;
 
 /**
- * Buffers messages for a future view or for a batch above the window. Without it, a slower replica would drop the
- * faster ones' messages and start a needless view change (fabric#1119).
+ * Buffers messages for a future view or for a batch above the window. Without it, a slower replica would drop faster
+ * replicas' messages and start a needless view change (fabric#1119).
  */
 export class Postponed {
   private bySender = new Map<ReplicaId, EarlyMessage[]>();

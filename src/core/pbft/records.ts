@@ -33,15 +33,16 @@ export type LedgerRecord =
    */
   | { readonly type: "certified"; readonly certificate: ExecutedCertificate }
   | { readonly type: "evidence"; readonly evidence: Evidence }
-  /** The replica has lost records or been convicted, and never signs again. */
+  /** The replica has lost records or was proven to have equivocated, and never signs again. */
   | { readonly type: "silenced" }
   /**
-   * Names the validator set, which orders the batches after `start`. Follows each `renewal`, except in the first set.
+   * Names the validator set, which orders the batches after `start`. This record follows each `renewal` record, except
+   * in the first set.
    */
   | { readonly type: "set"; readonly number: number; readonly start: number }
   /**
    * Starts a rewrite of all records that are still needed, which compacts the log. Earlier records can be deleted once
-   * the settled batches are stored.
+   * the node has stored the executed batches that the stable checkpoint covers.
    */
   | { readonly type: "renewal" };
 

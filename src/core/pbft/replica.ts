@@ -24,8 +24,8 @@ import { Signer } from "./signer.ts";
 import { Window } from "./window.ts";
 
 /**
- * How many messages that arrive too early are buffered per sender and batch: three votes and an outcome, for two
- * windows.
+ * How many messages that arrive too early are buffered per sender and batch: three votes and an outcome, doubled
+ * because the buffer covers two windows of batches.
  */
 const EARLY_PER_BATCH = 8;
 
@@ -48,12 +48,12 @@ export class Replica {
   private readonly lazyVerification: LazyVerification;
   /** The number of this replica's latest bundle. */
   private lastBundle: number;
-  /** The last settled batch at the time of the last renewal. */
+  /** The window's low-water mark when the live log records were last rewritten (a `renewal`). */
   private renewedAt: number;
   /** The window's high-water mark as of the last `proceed`. */
   private high: number;
 
-  /** @param records all records since the last renewal, in order; empty for a new replica */
+  /** @param records all log records since the last `renewal` record, in order; empty for a new replica */
   constructor(options: ReplicaOptions, records: readonly LedgerRecord[], nowMs: number, wallMs: number) {
     const validators = new Validators(options.replicas);
     const outbox = new Outbox();
@@ -92,8 +92,8 @@ export class Replica {
       pool.executed(node, options.application.lastBundle(node), clock.monotonicMs);
     }
     restoreFrom(this.core, records, (viewChange) => this.viewChanger.restore(viewChange));
-    // Record that this replica must never sign. Otherwise the next process would find new records and assume that none
-    // are missing.
+    // Record that this replica must never sign. Otherwise the next process would find new records and assume that no
+    // records were lost.
     if (options.observes) this.core.outbox.keep({ type: "silenced" });
     this.execution.advance();
     const certified = records.findLast((record) => record.type === "certified");
@@ -113,7 +113,7 @@ export class Replica {
     return this.core.views.isChanging;
   }
 
-  /** Whether a bundle or a view change can time out. */
+  /** Whether a bundle or a view change is pending, so that a timeout may fire. */
   get isWaiting(): boolean {
     return this.core.pool.size > 0 || this.isChanging;
   }
@@ -141,7 +141,7 @@ export class Replica {
     return this.core.window.checkpoint;
   }
 
-  /** Whether this replica is silenced or lacks its key. */
+  /** Whether this replica cannot sign, because it has stopped signing permanently or lacks its key. */
   get isSilent(): boolean {
     return this.core.signer.isSilent;
   }
@@ -182,7 +182,7 @@ export class Replica {
     this.renewedAt = Number.NEGATIVE_INFINITY;
   }
 
-  /** Evidence against each convicted replica. */
+  /** The proof against each replica that has equivocated. */
   get evidence(): ReadonlyMap<ReplicaId, Evidence> {
     return this.core.conflicts.all;
   }
@@ -206,7 +206,7 @@ export class Replica {
    * Signs requests as one bundle and submits it for ordering.
    *
    * @param requests must fit in a bundle, and their client signatures must be verified
-   * @returns the bundle's number, or undefined if too many bundles are pending or this replica is silent
+   * @returns the bundle's number, or undefined if too many bundles are pending or this replica cannot sign
    */
   submit(requests: readonly PbftRequest[]): number | undefined {
     const { options, signer } = this.core;
@@ -238,14 +238,14 @@ export class Replica {
     return this.lazyVerification.skipsVerification(from, message);
   }
 
-  /** Returns skipped votes that now need verification. Call after each step. */
+  /** Returns the votes whose signature check was skipped, but is needed after all. Call after each step. */
   takeReturned(): readonly UnverifiedMessage[] {
     return this.lazyVerification.take();
   }
 
   /**
-   * Handles a verified message from the directly connected replica `from`. Messages from a convicted replica are
-   * dropped, but its signatures in other replicas' messages remain valid (rule P3).
+   * Handles a verified message from the directly connected replica `from`. Messages from a replica that is proven to
+   * have equivocated are dropped, but its signatures in other replicas' messages remain valid (rule P3).
    */
   step(from: ReplicaId, message: Message): void {
     const { conflicts, clock, pool, validators } = this.core;
@@ -341,7 +341,7 @@ export class Replica {
     }
   }
 
-  /** A vote by this replica that is missing from its records means that they were rolled back (rule P5). */
+  /** Whether this replica's own vote is missing from its log, which means that the log was rolled back (rule P5). */
   private hasForgotten({ batch, proposal, isAccepted, prepared }: Slot, { type, view, digest }: SignedVote): boolean {
     const { entered } = this.core.views;
     // Votes up to the stable checkpoint are neither kept nor cast again.
@@ -362,8 +362,8 @@ export class Replica {
   }
 
   /**
-   * Broadcasts each vote that conflicts with the pre-prepare, with that pre-prepare: another replica may hold the other
-   * half of the evidence. That includes a pre-prepare that came too late to be accepted.
+   * Broadcasts the pre-prepare together with each vote that conflicts with it, because another replica may hold the
+   * second vote that proves equivocation. This applies even if the pre-prepare came too late to be accepted.
    */
   private reportConflicts(slot: Slot): void {
     const { proposal, isAccepted, prepares, commits, reported } = slot;
@@ -410,7 +410,10 @@ export class Replica {
     }
   }
 
-  /** Ends a turn by batching the bundles that arrived in it. The previous effects must have been persisted. */
+  /**
+   * Ends an event-loop turn: proposes the bundles that arrived in the turn, and returns the work for the node. The
+   * previous effects must have been persisted.
+   */
   takeEffects(): Effects {
     const { outbox, window, options } = this.core;
     this.ordering.propose();

@@ -90,7 +90,7 @@ export class RequiredSignatures {
     return executed.map(({ replica, signature }) => ({ signer: replica, bytes: statement, signature }));
   }
 
-  /** The node's signature, and those of clients with their own keys. */
+  /** The signature of the bundle's node, and the signatures of the clients that have their own keys. */
   ofBundle({ replica, number, requests, digest, signature }: Bundle): SignatureCheck[] {
     const checks = [this.by(replica, { type: "bundle", view: 0, number, digest }, signature)];
     for (const { client, timestamp, operation } of requests) {

@@ -9,7 +9,7 @@ import type { ViewChanger } from "./view-changer.ts";
 
 /** Number of batches retransmitted in reply to one status message. */
 const BATCHES_TOLD = 8;
-/** Estimated size of that reply, most of which is a new-view message. */
+/** Estimated size of the reply to a status message. Most of it is a new-view message. */
 export const STATUS_ANSWER_BYTES = 32 * 1024;
 /** Estimated size of a batch's certificate. */
 const MIN_BATCH_BYTES = 1024;
@@ -94,7 +94,7 @@ export class Retransmission {
     }
   }
 
-  /** Fetches missing bodies from one replica after another, because some may not reply. */
+  /** Fetches missing bodies from one replica after another, because some replicas may not reply. */
   private fetchBodies(): void {
     const { window, clock, options, outbox } = this.core;
     const delayMs = options.timing.statusIntervalMs / 4;
@@ -102,7 +102,7 @@ export class Retransmission {
       const { missing, batch, fetch } = slot;
       if (missing === undefined) continue;
       fetch.atMs ??= clock.monotonicMs;
-      // The bundles may still be in flight.
+      // Wait before fetching the body, because its bundles may still be in flight.
       if (clock.monotonicMs - fetch.atMs < delayMs) continue;
       fetch.atMs = clock.monotonicMs;
       const holders = this.deps.ordering.holders(slot, missing).filter((replica) => replica !== options.self);
@@ -214,8 +214,9 @@ export class Retransmission {
       const executed = slot?.executed.get(this.core.options.self);
       if (executed !== undefined) outbox.send(to, executed);
     }
-    // Resend outcomes for checkpoints that the other replica has certified (f+1 outcomes) but not made stable (q). It
-    // cannot wait for a later checkpoint if its window is full or the batch is the validator set's last.
+    // Resend outcomes for checkpoints at which the other replica has f+1 outcomes, but not the quorum that makes them
+    // stable. That replica cannot wait for a later checkpoint if its window is full or the batch is the validator set's
+    // last.
     for (const { batch, executed } of window.values()) {
       if (batch <= status.stable || batch > status.certified || !this.deps.execution.isCheckpoint(batch)) continue;
       const outcome = executed.get(this.core.options.self);
@@ -230,7 +231,7 @@ export class Retransmission {
   /**
    * Resends all evidence. A replica that was down or partitioned when evidence was broadcast has missed it, and its
    * status does not show that (rule P4). Evidence from an earlier validator set is left out, because a message cannot
-   * name the set that it was signed in.
+   * name the set in which the evidence's votes were signed.
    */
   private resendEvidence(to: ReplicaId): void {
     const { conflicts, outbox } = this.core;

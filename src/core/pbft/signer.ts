@@ -7,7 +7,10 @@ import { type Realm, type Statement, statementBytes } from "./statement.ts";
 import type { Batch, Bundle, NewView, Outcome, ReplicaId, PbftRequest, ViewChange } from "./types.ts";
 import { newViewDigest, viewChangeDigest } from "./view-codec.ts";
 
-/** Signs and queues all of this replica's statements. Each is backed by a {@link LedgerRecord}. */
+/**
+ * Signs and queues all of this replica's statements. Each statement can be signed again after a crash, from a {@link
+ * LedgerRecord}.
+ */
 export class Signer {
   private readonly self: ReplicaId;
   private readonly realm: Realm;

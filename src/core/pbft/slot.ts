@@ -30,12 +30,13 @@ export interface Proposal {
  */
 export class Slot {
   /**
-   * The bodies voted for in any view, because a later view may choose any of them and fetch it from here. Timeouts
-   * double with each view, so their number is logarithmic in the time without progress.
+   * The batch bodies that this replica voted for in any view. A later view may choose any of them, and other replicas
+   * then fetch it from here. Timeouts double with each view, so the number of bodies is logarithmic in the time without
+   * progress.
    */
   readonly bodies = new Map<Digest, Batch>();
   readonly recorded = new Set<Digest>();
-  /** Invariant: a subset of `recorded`. */
+  /** The bodies whose log record is durable. Invariant: a subset of `recorded`. */
   readonly durable = new Set<Digest>();
 
   /** The first proposal of the last entered view. */
@@ -45,7 +46,7 @@ export class Slot {
   readonly prepares = new Map<ReplicaId, Vote>();
   readonly commits = new Map<ReplicaId, Vote>();
 
-  /** The certificate from the latest view that prepared this batch. View changes include it. */
+  /** The certificate from the latest view that prepared this batch. View-change messages include this certificate. */
   prepared: PreparedCertificate | undefined;
   decided: CommitCertificate | undefined;
   /** Undefined until this replica executes the batch. */
@@ -62,7 +63,7 @@ export class Slot {
   /** Replicas whose votes for this batch are always verified. */
   readonly mustVerify = new Set<ReplicaId>();
 
-  /** When the body was first missed or last requested, and the number of requests. */
+  /** When the body was last requested (or first found to be missing), and how often it has been requested. */
   readonly fetch: { atMs: number | undefined; tries: number } = { atMs: undefined, tries: 0 };
 
   constructor(readonly batch: number) {}

@@ -1,7 +1,7 @@
 import { ByteWriter } from "../kernel/bytes.ts";
 import { type Digest, writeDigest } from "../kernel/digest.ts";
 
-/** The scope of a signature. It is invalid in any other cluster or validator set (rules P4, P6). */
+/** The scope of a signature. A signature is invalid in any other cluster or validator set (rules P4, P6). */
 export interface Realm {
   readonly clusterId: Digest;
   /** Increases with every change of validators. */
@@ -38,7 +38,7 @@ export function statementBytes(realm: Realm, { type, view, number, digest }: Sta
   return scratch.copy();
 }
 
-/** The bytes that a client signs with its own key. They are valid through any node, but only in this cluster. */
+/** The bytes that a client signs with its own key. The signature is valid at every node of this cluster only. */
 export function requestBytes(clusterId: Digest, timestamp: number, operation: Uint8Array): Uint8Array {
   scratch.reset();
   scratch.string(REQUEST_DOMAIN);

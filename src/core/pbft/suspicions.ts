@@ -1,6 +1,6 @@
 import type { ReplicaId } from "./types.ts";
 
-/** Misbehaviour that is not proof (rule P4): an honest replica can be slow, partitioned or framed. */
+/** Signs of misbehaviour that prove nothing (rule P4): an honest replica can be slow, partitioned or framed. */
 export const suspicionReasons = [
   "badSignature",
   "badMessage",
@@ -14,7 +14,7 @@ export const suspicionReasons = [
 ] as const;
 export type SuspicionReason = (typeof suspicionReasons)[number];
 
-/** Counts suspicions for operators. They never cause a replica to be isolated. */
+/** Counts suspicions for operators. A suspicion never causes a replica to be isolated. */
 export class Suspicions {
   private readonly counts = new Map<ReplicaId, Map<SuspicionReason, number>>();
 

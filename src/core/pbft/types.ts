@@ -69,8 +69,8 @@ export interface Outcome {
 }
 
 /**
- * A pre-prepare and q−1 matching prepares from distinct backups. No other digest can be prepared for this view and
- * batch.
+ * A pre-prepare and quorum − 1 matching prepares from distinct backups. No other digest can be prepared for this view
+ * and batch.
  */
 export interface PreparedCertificate {
   readonly view: number;
@@ -81,7 +81,7 @@ export interface PreparedCertificate {
   readonly prepares: readonly Signature[];
 }
 
-/** q matching commits, which make the batch final. */
+/** A quorum of matching commits, which make the batch final. */
 export interface CommitCertificate {
   readonly view: number;
   readonly batch: number;
@@ -89,7 +89,7 @@ export interface CommitCertificate {
   readonly commits: readonly Signature[];
 }
 
-/** Matching signed outcomes: f+1 certify a result, and q can form a stable checkpoint (rule P7). */
+/** Matching signed outcomes: f+1 certify a result, and a quorum can form a stable checkpoint (rule P7). */
 export interface ExecutedCertificate {
   readonly batch: number;
   readonly outcome: Outcome;
@@ -130,7 +130,7 @@ export interface Executed extends Signature {
   readonly outcome: Outcome;
 }
 
-/** Requests `view` and lists what it must preserve (OSDI 1999 §4.4). */
+/** Requests a change to `view`, and lists the batches that the new view must preserve (OSDI 1999 §4.4). */
 export interface ViewChange extends Signature {
   readonly type: "viewChange";
   readonly view: number;
@@ -140,7 +140,7 @@ export interface ViewChange extends Signature {
   readonly prepared: readonly PreparedCertificate[];
 }
 
-/** A pre-prepare in a new-view message. Its body may have to be fetched. */
+/** A pre-prepare in a new-view message. The batch's body may have to be fetched. */
 export interface Chosen {
   readonly batch: number;
   readonly digest: Digest;
@@ -172,7 +172,7 @@ export interface Status {
 export interface Evidence {
   readonly first: SignedVote;
   readonly second: SignedVote;
-  /** The number of the validator set in which the votes were signed, if that is an earlier one. */
+  /** The number of the validator set in which the votes were signed, if that is not the current set. */
   readonly set?: number;
 }
 
@@ -190,7 +190,7 @@ export type Message =
   /** Asks for committed batches, starting at `from`. */
   | { readonly type: "catchUp"; readonly from: number }
   | { readonly type: "decided"; readonly batches: readonly DecidedBatch[] }
-  /** A stable checkpoint or, from a silent replica, its newest certificate. */
+  /** A stable checkpoint or, if the sender cannot sign, the sender's newest certificate of an outcome. */
   | { readonly type: "stable"; readonly certificate: ExecutedCertificate }
   /** Relays votes for the receiver to compare with its own records, which may reveal equivocation or a rollback. */
   | { readonly type: "witness"; readonly votes: readonly SignedVote[] }

@@ -11,7 +11,7 @@ export class Validators {
     this.votes = byzantineQuorum(count);
   }
 
-  /** q: any two sets of this size share an honest replica. */
+  /** The quorum size: any two sets of this many replicas share an honest replica. */
   get quorum(): number {
     return this.votes;
   }
@@ -21,7 +21,7 @@ export class Validators {
     return this.faults + 1;
   }
 
-  /** Depends only on the view. Convicted replicas are not skipped (rule P2). */
+  /** Depends only on the view. Replicas that are proven faulty are not skipped (rule P2). */
   primary(view: number): ReplicaId {
     return view % this.count;
   }

@@ -10,9 +10,9 @@ const MAX_DOUBLINGS = 10;
 export class ViewChanger {
   /** Each replica's latest view-change message. */
   private readonly asked = new Map<ReplicaId, ViewChange>();
-  /** View changes since a request was last served in time. Each doubles the timeout. */
+  /** The number of view changes since a request was last executed within the timeout. Each doubles the timeout. */
   private attempts = 0;
-  /** When a quorum had first requested the target view or a later one. */
+  /** The time at which this replica first saw a quorum request its target view or a later view. */
   private awaitedSinceMs: number | undefined;
   private readonly watch: PrimaryWatch;
 
@@ -77,7 +77,7 @@ export class ViewChanger {
   tick(): void {
     const { views, window, pool, clock, conflicts, validators, suspicions } = this.core;
     const primary = validators.primary(views.view);
-    // Leave the view of a convicted primary immediately (rule P2).
+    // Leave the view immediately if its primary is proven to have equivocated (rule P2).
     if (conflicts.isProven(primary)) {
       this.leaveFor(views.view + 1);
       return;
@@ -118,14 +118,14 @@ export class ViewChanger {
     this.lead();
   }
 
-  /** Joins once f+1 replicas request a later view, because one of them is honest (OSDI 1999 §4.5.2). */
+  /** Joins a view change once f+1 replicas request a later view, because one of them is honest (OSDI 1999 §4.5.2). */
   private join(): void {
     const { views, validators } = this.core;
     const later = [...this.asked.values()].map(({ view }) => view).filter((view) => view > views.view);
     if (later.length >= validators.oneHonest) this.leaveFor(Math.min(...later));
   }
 
-  /** As the new primary, starts the view once q replicas have requested it. */
+  /** As the new primary, starts the view once a quorum has requested it. */
   private lead(): void {
     const { views, validators, options, signer } = this.core;
     if (!views.isChanging || validators.primary(views.view) !== options.self || signer.isSilent) return;
@@ -136,7 +136,7 @@ export class ViewChanger {
     signer.newView(views.view, viewChanges, this.rules.plan(viewChanges).chosen);
   }
 
-  /** The last view that this replica started as primary, so that it never starts one twice. */
+  /** The last view that this replica started as primary, so that it never starts the same view twice. */
   private led = 0;
 
   enter(newView: NewView): void {
@@ -191,8 +191,8 @@ class PrimaryWatch {
   }
 
   /**
-   * Starts measuring a new primary. If the last one was too slow, the expected latency doubles, so view changes soon
-   * stop when the cause is the network or the load.
+   * Starts measuring a new primary. If the previous primary was too slow, the expected latency doubles, so view changes
+   * soon stop when the cause is the network or the load.
    */
   restart(): void {
     if (this.isTooSlow) this.expectedMs = Math.max(2 * this.expectedMs, this.timing.toleratedWaitMs);

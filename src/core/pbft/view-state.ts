@@ -8,7 +8,7 @@ export class ViewState {
   isChanging = false;
   /** The last view entered. Invariant: ≤ view, and equal unless changing. */
   entered = 0;
-  /** The message that started `entered`; undefined in view 0. */
+  /** The message that started the view `entered`; undefined in view 0. */
   newView: NewView | undefined;
   private readonly chosen = new Map<number, Chosen>();
   private lastChosen = 0;
@@ -32,12 +32,12 @@ export class ViewState {
     this.lastChosen = newView.chosen.at(-1)?.batch ?? 0;
   }
 
-  /** The new-view message's choice for this batch number. */
+  /** The pre-prepare that the new-view message contains for this batch number, if any. */
   chosenAt(batch: number): Chosen | undefined {
     return this.chosen.get(batch);
   }
 
-  /** The primary may propose only after the batches that the new-view message chose. */
+  /** Whether the primary may propose at this batch number: it must be above all numbers in the new-view message. */
   isFree(batch: number): boolean {
     return batch > this.lastChosen;
   }

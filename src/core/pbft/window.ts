@@ -4,8 +4,8 @@ import type { ExecutedCertificate } from "./types.ts";
 
 /**
  * The slots of the batches in flight. Votes are accepted up to `maxBatchesAhead` after the stable checkpoint (OSDI 1999
- * §4.3). A lagging replica also keeps as many after its last executed batch, so there are at most twice that many
- * slots.
+ * §4.3). A lagging replica also keeps `maxBatchesAhead` slots after its last executed batch, so there are at most 2 ·
+ * `maxBatchesAhead` slots.
  */
 export class Window {
   private readonly slots = new Map<number, Slot>();
@@ -36,7 +36,7 @@ export class Window {
     return this.stable + this.bounds.maxBatchesAhead;
   }
 
-  /** This replica lacks committed batches, so delays are its own and not the primary's. */
+  /** This replica lacks committed batches, so it must not blame the primary for delays. */
   get isBehind(): boolean {
     if (this.stable > this.executed) return true;
     for (const { decided, missing } of this.slots.values())
@@ -53,7 +53,7 @@ export class Window {
     return batch > this.stable || batch <= this.executed + this.bounds.maxBatchesAhead;
   }
 
-  /** Requires `takes(batch)`. */
+  /** Finds or creates the batch's slot. `takes(batch)` must be true. */
   open(batch: number): Slot {
     let slot = this.slots.get(batch);
     if (slot === undefined) {
@@ -76,7 +76,7 @@ export class Window {
     return this.slots.values();
   }
 
-  /** Drops the slots outside the window. @returns the executed ones among them, in order */
+  /** Drops the slots outside the window. @returns the dropped slots that were executed, in order */
   trim(): Slot[] {
     const settled: Slot[] = [];
     for (const slot of this.all()) {

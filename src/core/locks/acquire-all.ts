@@ -20,8 +20,9 @@ import type { LockRequest } from "./types.ts";
 /**
  * Grants all locks in this step, or grants none and takes a position in every queue (rule L6).
  *
- * Locks that the claimant already holds are re-entered ahead of their waiters only if the whole request can be granted
- * now. Otherwise the request queues for those too, so that all its wait-for edges are known on arrival (rule L4).
+ * The requester re-enters locks that it already holds, ahead of their waiters, only if the whole request can be granted
+ * now. Otherwise the request queues for the held locks too, so that all its wait-for edges are known on arrival
+ * (rule L4).
  *
  * @returns undefined if the operation waits
  */
@@ -71,7 +72,7 @@ export function acquireAll(
   return undefined;
 }
 
-/** The timeout error of a multi-lock. It names the first lock that cannot be granted. */
+/** The timeout error of a request for several locks. The error names the first lock that cannot be granted. */
 export function multiLockHeld(state: LockState, { positions, claimant }: MultiLockWait): LockError {
   // Every lock may have become free in the same step in which the wait timed out.
   const blocking = positions.find((position) => !position.lock.canGrant(position)) ?? positions[0];
@@ -94,7 +95,7 @@ function refuseWait(state: LockState, { locks }: AcquireAll, known: Claimant | u
   return cycle === undefined ? undefined : { type: "error", code: "deadlock", cycle };
 }
 
-/** The positions that the request would take, skipping locks that have no holder or waiter. */
+/** The queue positions that the request would take, skipping locks that have no holder or waiter. */
 function nextPositions(state: LockState, claimant: Claimant, requests: readonly LockRequest[]): WaitPosition[] {
   const serial = Number.POSITIVE_INFINITY;
   return requests.flatMap(({ lock: name, mode }) => {
@@ -115,8 +116,8 @@ function grantAtOnce(
   known: Claimant | undefined,
 ): ResultOf<"grantedAll"> {
   const wanted = locks.filter(({ lock }) => known?.hold(lock) === undefined).length;
-  // Re-entry needs no capacity. The count can already exceed `maxHolds`, because grants to waiters are not limited by
-  // it.
+  // A re-entry adds no hold, so it needs no capacity. `state.holds` can already exceed `maxHolds`, because that limit
+  // does not apply to grants to waiters.
   if ((wanted > 0 || !state.renewsBeyondLimits) && state.holds + wanted > state.limits.maxHolds)
     return limitReached("maxHolds");
   const unknown = locks.filter(({ lock }) => state.locks.find(lock) === undefined).length;

@@ -8,7 +8,7 @@ import type { LockState } from "./state.ts";
 
 // Cleans up after a client that disconnected or a node that restarted (rule L7).
 
-/** Cancels a waiting operation. Its wait leaves the queue unless other operations share it. */
+/** Cancels a waiting operation. Its place in the queue is given up, unless other operations share that place. */
 export function cancelWait(state: LockState, wait: Wait, { ingress, sequence }: OperationId): void {
   detachCancelled(state, wait, ingress, sequence);
   if (wait.operations.length === 0) removeWait(state, wait, CANCELLED);
@@ -16,8 +16,8 @@ export function cancelWait(state: LockState, wait: Wait, { ingress, sequence }: 
 }
 
 /**
- * Undoes a cancelled acquire: releases the holds that were granted to this operation and reported to no other. A grant
- * with an idempotency key is kept briefly for a retry: see retries.ts.
+ * Undoes a cancelled acquire: releases the holds that were granted to this operation and reported to no other
+ * operation. A grant with an idempotency key is kept briefly for a retry: see retries.ts.
  */
 export function revokeGrant(state: LockState, { id, granted }: LockIngress, sequence: number): void {
   const grant = granted.get(sequence);
@@ -27,8 +27,8 @@ export function revokeGrant(state: LockState, { id, granted }: LockIngress, sequ
     return cancelRetry(state, retried, id, sequence);
   }
   granted.delete(sequence);
-  // Skip stale holds. `granted` is not updated while an ingress is retired, so it can list holds that have since ended
-  // or been unlinked.
+  // Skip stale holds. `granted` is not updated while its ingress (the node process that proposed the operation) is
+  // retired, so it can list holds that have since ended or that a cancel may no longer release.
   const holds = (grant instanceof Set ? [...grant] : [grant]).filter((hold) => isLinkedTo(hold, id, sequence));
   const key = holds[0]?.soleOperation?.key;
   if (state.tracksRetries && key !== undefined && state.keys.find(key.key) === key) cancelFirst(state, key);
@@ -42,8 +42,8 @@ export function revokeGrant(state: LockState, { id, granted }: LockIngress, sequ
 }
 
 /**
- * Cancels the waiting operations of an ingress whose node has restarted. A session keeps its queue positions, so that
- * its client can resume them through another node.
+ * Cancels the waiting operations that a node's process (the ingress) proposed before the node restarted. A session
+ * keeps its queue positions, so that its client can resume them through another node.
  */
 export function retire(state: LockState, ingress: LockIngress): void {
   for (const [sequence, wait] of [...ingress.waiting]) {

@@ -41,11 +41,11 @@ const severalLocks = {
 };
 export type AcquireAll = Values<typeof severalLocks>;
 
-/** `limit` is the total number of permits. The first request fixes it while the semaphore exists. */
+/** `limit` is the total number of permits. The first request sets it for as long as the semaphore exists. */
 const somePermits = { semaphore: name, permits: varint, limit: upTo(limits.maxPermits), ...claim };
 export type AcquirePermits = Values<typeof somePermits>;
 
-/** If there is a token, only the grant with that token is released. */
+/** Selects the hold to release. If `fencingToken` is given, only the grant with that token is released. */
 const hold = { holder, fencingToken: optional(varint) };
 export type Release = Values<typeof hold> & { readonly lock: string };
 export type ReleasePermits = Values<typeof hold> & { readonly semaphore: string };
@@ -60,8 +60,8 @@ export const lockCommands = [
     result: results.sessionOpened,
     execute: (state, open) => openSession(state, open.session, open.ttlMs),
   }),
-  // Renews many sessions at once, so that one entry per loop turn is enough (rule T2). It takes no idempotency key,
-  // because it combines several requests.
+  // Renews many sessions at once, so that one log entry per event-loop turn is enough (rule T2). It takes no
+  // idempotency key, because it combines several requests.
   command({
     type: "keepalive",
     code: 2,

@@ -3,7 +3,7 @@ import type { PermitHold, PermitWaiter, Semaphore } from "./semaphores.ts";
 import type { LockMode, ShownMode, WaitEdge } from "./types.ts";
 
 /**
- * Returns the cycle that a request would close by waiting, starting at its claimant, or undefined.
+ * Returns the cycle that a request would close by waiting, or undefined. The cycle starts at the requester, `claimant`.
  *
  * A waiter waits for every incompatible holder and every incompatible earlier position in its queue (rule L4). A grant
  * only turns an edge to a waiter into an edge to a holder, so new edges come from new waiters and from upgrades (see
@@ -13,15 +13,15 @@ import type { LockMode, ShownMode, WaitEdge } from "./types.ts";
  * @param positions the positions that the request would take
  */
 export function findDeadlock(claimant: Claimant, positions: readonly WaitPosition[]): WaitEdge[] | undefined {
-  // Fast path: a claimant without incoming edges is on no cycle.
+  // Fast path: if no one waits for this claimant, it cannot be on a cycle.
   return isAwaited(claimant) ? search(claimant, positions, positions) : undefined;
 }
 
 /**
  * Returns the cycle that the sole reader of the locks would close by upgrading, or undefined. A shared position at the
- * front of a queue belongs to a multi-lock that is blocked elsewhere. It does not wait for a reader, but would wait for
- * a writer. For example, c holds k and waits for {l shared, m}, and d holds l shared and waits for k. If d upgraded l,
- * each would wait for the other.
+ * front of a queue belongs to a multi-lock that is blocked elsewhere. That position does not wait for a reader, but
+ * would wait for a writer. For example, c holds k and waits for {l shared, m}, and d holds l shared and waits for k. If
+ * d upgraded l, each would wait for the other.
  */
 export function findUpgradeDeadlock(claimant: Claimant, locks: readonly Lock[]): WaitEdge[] | undefined {
   if (claimant.waiterCount === 0 || locks.every(({ queue }) => queue.first?.mode !== "shared")) return undefined;
@@ -51,7 +51,7 @@ function search(
   return stuck.has(claimant) ? new CycleSearch(claimant, stuck).from(positions) : undefined;
 }
 
-/** A position in a queue, or the position at its end that a request would take. */
+/** A position in a queue, or the position that a new request would take at the end of the queue. */
 export type WaitPosition = LockPosition | PermitPosition;
 
 interface LockPosition {
@@ -72,7 +72,7 @@ interface PermitPosition {
 
 type Queued = QueuePosition | PermitWaiter;
 
-/** How much of one lock a search has visited. */
+/** How much of one lock's queue and holders a cycle search has visited. */
 interface Progress {
   /**
    * The first position not yet visited: among all positions, and among the exclusive ones (which block shared
@@ -86,8 +86,9 @@ interface Progress {
 /**
  * A breadth-first search of the wait-for graph for a cycle through one claimant.
  *
- * A position has edges to every incompatible holder and every incompatible earlier position; for a semaphore, to all of
- * both. Each queue is walked at most once per mode, plus once for each position of the start claimant.
+ * A position has edges to every incompatible holder and every incompatible earlier position; for a semaphore, to every
+ * holder and every earlier position. Each queue is walked at most once per mode, plus once for each position of the
+ * start claimant.
  */
 export class CycleSearch {
   private readonly reachedFrom = new Map<Claimant, WaitPosition>();
@@ -136,7 +137,7 @@ export class CycleSearch {
       if (mode !== "shared" || queued.mode === "exclusive") this.visit(queued.claimant, position);
     }
     // Record no progress for the start claimant: it ignores its own earlier positions, but waiters in between must
-    // visit them.
+    // still visit those positions.
     if (position.claimant === this.start) return;
     if (mode === "shared") progress.exclusive = later(progress.exclusive, queued);
     else progress.all = later(progress.all, queued);
@@ -145,7 +146,7 @@ export class CycleSearch {
   private visitHolders(position: WaitPosition, progress: Progress): void {
     const resource = resourceOf(position);
     if (resource.mode === undefined || !conflicts(position.mode, resource.mode) || progress.holders) return;
-    // The start claimant ignores its own hold, but the waiters ahead of it must still visit that hold.
+    // The start claimant ignores its own hold, but the waiters ahead of that claimant must still visit that hold.
     progress.holders = position.claimant !== this.start;
     let hold: Hold | PermitHold | undefined = resource.holders.first;
     for (; hold !== undefined; hold = hold.next) this.visit(hold.holder, position);
@@ -193,16 +194,16 @@ export function edge(position: WaitPosition, blockedBy: Claimant): WaitEdge {
   return { owner: claimant.publicName, lock: resourceOf(position).name, mode, blockedBy: blockedBy.publicName };
 }
 
-/** A claimant that waits. */
+/** A vertex of the wait-for graph: a claimant that waits for a lock or for permits. */
 interface Vertex {
   readonly claimant: Claimant;
   /** The number of unmet conditions: another claimant must proceed, or a semaphore must have enough permits. */
   needs: number;
-  /** The vertices that need this one to proceed, once per condition. */
+  /** The vertices that wait for this vertex to proceed. A vertex is listed once for each such condition. */
   readonly neededBy: Vertex[];
 }
 
-/** Permits of one semaphore. */
+/** The state of one semaphore's permits during graph reduction. */
 interface Supply {
   readonly semaphore: Semaphore;
   /** Permits held by claimants that are still presumed stuck. */
@@ -223,8 +224,8 @@ interface Supply {
  * for a permit, and a waits for a lock that c holds. If b requests that lock too, none of the three waits for b alone,
  * yet all are stuck.
  *
- * Linear in positions and holders: a position depends only on the incompatible positions back to the nearest exclusive
- * one, which depends on the rest.
+ * The cost is linear in positions and holders: a position depends only on the incompatible positions back to the
+ * nearest exclusive position, which in turn depends on everything ahead of it.
  *
  * @param added positions that the claimant would take
  */

@@ -19,9 +19,9 @@ import { endOf, refusingHolders } from "./views.ts";
 
 /**
  * Creates a hold. An exclusive grant always gets a new token. A shared phase, which lasts from its first reader until
- * none is left, has one token for all readers (rule L2), and gets a new one if it continues in a restored cluster.
- * Otherwise a new reader would get the backup's token, and a resource that saw a writer's token after the backup would
- * refuse it.
+ * none is left, has one token for all readers (rule L2), and gets a new token if the phase continues in a cluster
+ * restored from a backup. Otherwise a new reader would get the backup's token, and a resource that saw a writer's token
+ * after the backup would refuse that reader.
  */
 export function addHold(
   state: LockState,
@@ -132,7 +132,7 @@ function renew(state: LockState, hold: Hold, mode: LockMode, ttlMs: number, valu
   if (holder.kind !== "session") state.deadlines.schedule(hold, state.nowMs + ttlMs);
 }
 
-/** Replaces a token from before the last restore with one that is larger than all earlier tokens. */
+/** If the lock's token predates the last restore from a backup, replaces it with one above all earlier tokens. */
 export function renewLockToken(state: LockState, lock: Lock): void {
   if (!state.predatesRestore(lock.token)) return;
   lock.token = state.nextToken();
@@ -153,14 +153,14 @@ export function grantOf(state: LockState, hold: Hold): LockGrant {
     owner: holder.publicName,
     fencingToken: lock.token,
     principalId: holder.kind === "owner" ? `owner:${holder.id}` : holder.id,
-    // An overdue lease stays valid until a time entry expires it (rule T2).
+    // An overdue lease stays valid until a log entry that advances time expires it (rule T2).
     expiresInMs: Math.max(0, endOf(state, hold) - state.nowMs),
   };
 }
 
 type Granted = Waiter | MultiLockWait;
 
-/** Serves the waiters of everything in {@link LockState.freed}, in insertion order. */
+/** Grants to the waiters of each lock and semaphore in {@link LockState.freed}, in insertion order. */
 export function grantFreed(state: LockState): void {
   const { freed } = state;
   // Granting a multi-lock adds its other locks to the set, and the iteration visits those too.
@@ -200,7 +200,8 @@ function grantFront(state: LockState, lock: Lock, names: string[]): Granted[] {
     if (lock.canGrant(head)) grantPosition(state, head, granted, names);
     return granted;
   }
-  // Shared positions left at the front belong to multi-locks blocked elsewhere. Skip them unless something has changed.
+  // Shared positions left at the front belong to multi-locks blocked elsewhere. Skip them unless they may have become
+  // grantable.
   if (!sharedDue && state.freed.size === 0) return granted;
   for (let position: QueuePosition | undefined = head; position !== undefined && position !== lock.firstExclusive;) {
     const { next }: QueuePosition = position;
@@ -263,7 +264,10 @@ function answerAsReentry(state: LockState, waiter: Waiter, hold: Hold): void {
   if (result.type === "granted") unlinkGrant(state, hold);
 }
 
-/** When one step answers several requests, none gets a shorter lease than it asked for. */
+/**
+ * The longer of `ttlMs` and the hold's remaining lease, so that no request answered in the same step gets less than it
+ * asked for.
+ */
 function longerOf(state: LockState, hold: Hold, ttlMs: number): number {
   return Math.max(ttlMs, hold.deadlineMs - state.nowMs);
 }

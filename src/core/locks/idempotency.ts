@@ -6,17 +6,20 @@ import { changes } from "./transitions.ts";
 import type { StoredResult } from "./results.ts";
 import type { Principal } from "./types.ts";
 
-/** An idempotency key. It exists from admission on, so that a retry can join a waiting request (rule Q1). */
+/**
+ * An idempotency key. Its record exists as soon as the request is admitted, so that a retry can join a waiting request
+ * (rule Q1).
+ */
 export class LockKey extends KeyRecord {
   /** The number of waiting operations with this key. */
   pending = 0;
-  /** The wait that they share. Invariant: defined while `pending` > 0. */
+  /** The queued request that the waiting operations with this key share. Invariant: defined while `pending` > 0. */
   wait: Wait | undefined = undefined;
   /** The result that retries are answered from; undefined until the request finishes. */
   result: StoredResult | undefined = undefined;
   /** Whether the operation that first got the grant was cancelled. See retries.ts. */
   isFirstGone = false;
-  /** Retries that were answered with the grant and not cancelled. At most `maxToldRetries`. */
+  /** The retries that were answered with this key's grant and have not been cancelled. At most `maxToldRetries`. */
   readonly retries: OperationId[] = [];
   /**
    * Whether all attempts were cancelled, and the grant is kept only for a possible retry. The key's deadline then
@@ -52,7 +55,7 @@ export class LockKeys extends KeyTable<LockKey> {
     return true;
   }
 
-  /** The key whose grant was returned to this operation as a retry. */
+  /** If the operation was a retry that was answered with an earlier grant, returns that grant's idempotency key. */
   findRetry(ingress: number, sequence: number): LockKey | undefined {
     return this.byRetry.size === 0 ? undefined : this.byRetry.get(`${ingress}:${sequence}`);
   }

@@ -8,8 +8,8 @@ export class LockReader {
   constructor(private readonly currentState: () => LockState) {}
 
   /**
-   * @param listener called after each entry that changes the lock's holders, mode or value, and after a restore. It
-   * must not throw or apply entries.
+   * @param listener called after each log entry that changes the lock's holders, mode or value, and after a restore. It
+   *   must not throw or apply entries.
    * @returns a function that removes the listener
    */
   observe(lock: string, listener: () => void): () => void {
@@ -60,7 +60,7 @@ export class LockReader {
     return this.state.claimants.find("session", session)?.permitHold(semaphore)?.token;
   }
 
-  /** Up to `limit` edges, locks before semaphores. */
+  /** Up to `limit` wait-for edges: first those of locks, then those of semaphores. */
   waitForGraph(limit: number): WaitEdge[] {
     return waitForEdges(this.state, limit);
   }

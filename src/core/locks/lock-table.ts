@@ -32,7 +32,7 @@ export class LockTable {
     return lock;
   }
 
-  /** Like {@link add}, for restoring. The name must sort after all existing names. */
+  /** Like {@link add}, for restoring a snapshot. The name must sort after all existing names. */
   append(name: string): Lock {
     const lock = new Lock(name, hashText(name));
     this.byName.add(lock);
@@ -48,7 +48,7 @@ export class LockTable {
     this.names.remove(lock.name);
   }
 
-  /** By name in code-unit order, after `after`. */
+  /** Up to `limit` locks whose names have the prefix and sort after `after`, in code-unit order. */
   page({ prefix, after, limit }: { readonly prefix: string; readonly after: string; readonly limit: number }): Lock[] {
     const page: Lock[] = [];
     if (limit < 1) return page;

@@ -10,7 +10,7 @@ import type { LockError, LockResult } from "./results.ts";
 
 export const SESSION_EXPIRED: LockError = { type: "error", code: "session_expired" };
 
-/** Adds an operation to a wait. The wait lasts until the latest deadline of its operations. */
+/** Adds an operation to a queued request (a `Wait`). The wait lasts until the latest deadline of its operations. */
 export function attach(state: LockState, wait: Wait, operation: LockOperation, waitMs: number, ttlMs: number): void {
   wait.operations.push(operation);
   wait.ttlMs = Math.max(wait.ttlMs, ttlMs);
@@ -42,7 +42,7 @@ export function detach(state: LockState, wait: Wait, operation: LockOperation, r
 /**
  * Answers all operations of the wait.
  *
- * @returns the first operation, if all others are retries of it
+ * @returns the first operation, if all the other operations are its retries
  */
 export function detachAll(state: LockState, wait: Wait, result: LockResult): LockOperation | undefined {
   const operations = wait.operations.splice(0);
@@ -64,7 +64,9 @@ function finishDetached(state: LockState, operation: LockOperation, result: Lock
   state.finishWaiting(operation, result);
 }
 
-/** Records that only this acquire and its retries were answered with the hold, so that a cancel can release it. */
+/**
+ * Records that only this acquire and its retries were answered with the hold, so cancelling them can release the hold.
+ */
 export function linkGrant(state: LockState, hold: Hold | PermitHold, operation: LockOperation): void {
   noteLink(state, hold, operation);
   hold.soleOperation = operation;
@@ -104,12 +106,12 @@ export function unlinkGrant(state: LockState, hold: Hold | PermitHold): void {
   }
 }
 
-/** Whether the hold is still linked to this operation. */
+/** Whether this operation is still the only one that was answered with the hold. See {@link linkGrant}. */
 export function isLinkedTo(hold: Hold | PermitHold, ingress: number, sequence: number): boolean {
   return hold.soleOperation?.ingress === ingress && hold.soleOperation.sequence === sequence;
 }
 
-/** The name of the limit that `positions` more queue positions would exceed, or undefined. */
+/** The name of the limit that would be exceeded by adding this many queue positions, or undefined. */
 export function waiterLimit(state: LockState, positions: number): string | undefined {
   const waiting = Math.max(state.waiters + positions, state.waitingOperations + 1);
   return waiting > state.limits.maxWaiters ? "maxWaiters" : undefined;

@@ -7,7 +7,10 @@ import { changes } from "./transitions.ts";
 import type { LockError, PermitGrant } from "./results.ts";
 import { endOf } from "./views.ts";
 
-/** Creates a hold on the lowest free slots. They share one new token, so tokens increase per slot (rule L2). */
+/**
+ * Creates a hold on the lowest free slots (numbered permits). The slots share one new token, so tokens increase per
+ * slot (rule L2).
+ */
 export function addPermitHold(
   state: LockState,
   semaphore: Semaphore,
@@ -90,7 +93,8 @@ export function grantPermits(state: LockState, semaphore: Semaphore): string[] {
     const only = detachAll(state, head, permitGrantOf(state, hold));
     if (only !== undefined) linkGrant(state, hold, only);
     if (names.length < state.limits.maxShownHolders) names.push(claimant.publicName);
-    // Refuse the claimant's other waits for this semaphore. They ask for a different number of permits than it holds.
+    // Refuse the claimant's other waits for this semaphore. Those waits ask for a different number of permits than the
+    // claimant now holds.
     for (const other of [...claimant.others.permitWaiters(semaphore)]) {
       leaveQueues(state, other);
       detachAll(state, other, permitsConflict(hold));

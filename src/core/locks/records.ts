@@ -18,7 +18,7 @@ export interface ResolvedRequest {
 /** A position in the queue of a lock. */
 export type QueuePosition = Waiter | MultiLockPosition;
 
-/** A waiting operation, or the one that a hold is linked to. */
+/** An operation that waits in a queue, or that acquired a hold (the hold's `soleOperation`). */
 export type LockOperation = AdmittedOperation<LockKey>;
 
 export type LockIngress = IngressRecord<StoredResult, Wait, Hold | Set<Hold> | PermitHold>;
@@ -26,27 +26,27 @@ export type LockIngress = IngressRecord<StoredResult, Wait, Hold | Set<Hold> | P
 /** A named lock with its holders and its queue. It exists only while it is held or waited for. */
 export class Lock implements Hashed<Lock>, Linked<Lock> {
   chained: Lock | undefined = undefined;
-  /** Links in the list of contested locks. */
+  /** Links in the list of locks that have waiters. */
   previous: Lock | undefined = undefined;
   next: Lock | undefined = undefined;
   /** The holders' mode. Invariant: undefined exactly when there is no holder. */
   mode: LockMode | undefined = undefined;
-  /** The holders' fencing token. A shared phase counts as one grant (rule L2). */
+  /** The holders' fencing token. All concurrent readers share one token (rule L2). */
   token = 0;
   /** The value published by the holder; undefined in shared mode. */
   value: string | undefined = undefined;
-  /** Index of the entry that last changed holders, mode or value. */
+  /** Identifies the log entry that last changed the holders, mode or value. */
   revision = 0;
-  /** In grant order. Invariant: more than one only in shared mode. */
+  /** In grant order. Invariant: there are several holders only in shared mode. */
   readonly holders = new LinkedList<Hold>();
   /**
-   * FIFO: no request overtakes a position of an incompatible mode. Invariants: serials increase, and between entries no
-   * waiter or multi-lock is grantable.
+   * FIFO: no request overtakes a position of an incompatible mode. Invariants: serials increase, and between log
+   * entries no waiter or multi-lock is grantable.
    */
   readonly queue = new LinkedList<QueuePosition>();
-  /** Shared positions before this one have no incompatible position ahead of them. */
+  /** The first exclusive position in the queue. No queued request blocks the shared positions ahead of it. */
   firstExclusive: QueuePosition | undefined = undefined;
-  /** Whether shared positions at the front may have become grantable. Invariant: false between entries. */
+  /** Whether shared positions at the front may have become grantable. Invariant: false between log entries. */
   sharedDue = false;
 
   constructor(
@@ -87,7 +87,7 @@ export class Lock implements Hashed<Lock>, Linked<Lock> {
   leave(position: QueuePosition): void {
     if (position.mode === "exclusive") this.sharedDue = true;
     if (position === this.firstExclusive) {
-      // Amortized O(1): the pointer only moves forward.
+      // Amortized O(1): `firstExclusive` only moves toward the end of the queue.
       let next = position.next;
       while (next !== undefined && next.mode === "shared") next = next.next;
       this.firstExclusive = next;
@@ -111,7 +111,7 @@ export class Hold implements Timed, Linked<Hold>, Hashed<Hold> {
     readonly lock: Lock,
     readonly holder: Claimant,
     readonly serial: number,
-    /** Lease time of its first grant. */
+    /** When the hold was first granted, in lease time (the clock that the leader stamps on log entries). */
     readonly grantedAtMs: number,
   ) {}
 
@@ -124,18 +124,18 @@ export class Hold implements Timed, Linked<Hold>, Hashed<Hold> {
   }
 }
 
-/** A wait for a single lock. It doubles as its position in the queue. */
+/** A queued request for a single lock. The same object is also the request's position in the queue. */
 export class Waiter implements Timed, Linked<QueuePosition> {
   readonly kind = "waiter";
   previous: QueuePosition | undefined = undefined;
   next: QueuePosition | undefined = undefined;
   heapIndex = -1;
   deadlineMs = 0;
-  /** The longest lease that its operations requested; 0 for a session. */
+  /** The longest lease that any of the waiting operations requested; 0 for a session. */
   ttlMs = 0;
   /** The lock's value once granted: the last value that an operation supplied. */
   value: string | undefined = undefined;
-  /** The operations to answer, in arrival order. Empty only for a session whose ingress has been retired. */
+  /** The operations to answer, in arrival order. Empty only for a session, after the receiving node has restarted. */
   readonly operations: LockOperation[] = [];
 
   constructor(
@@ -143,7 +143,7 @@ export class Waiter implements Timed, Linked<QueuePosition> {
     readonly claimant: Claimant,
     readonly mode: LockMode,
     readonly serial: number,
-    /** Lease time at which its first operation arrived. */
+    /** When the first of the waiting operations arrived, in lease time. */
     readonly enqueuedAtMs: number,
   ) {}
 }
@@ -153,8 +153,8 @@ export function conflicts(a: ShownMode, b: ShownMode): boolean {
 }
 
 /**
- * A waiting multi-lock request. It is granted, refused, cancelled or expired as a whole (rule L6). It enters all its
- * queues in one step and acquires nothing while it waits.
+ * A waiting request for several locks at once (a multi-lock). It is granted, refused, cancelled or expired as a whole
+ * (rule L6). It enters all its queues in one step and acquires nothing while it waits.
  */
 export class MultiLockWait implements Timed {
   readonly kind = "multiLock";
@@ -219,7 +219,7 @@ export class Claimant implements Hashed<Claimant> {
 
   constructor(
     readonly kind: Principal["kind"],
-    /** Session id, owner name or once-id. */
+    /** The session id, the owner name, or the secret id of an anonymous (`once`) request. */
     readonly id: string,
     /** The name shown to other clients. */
     readonly publicName: string,
@@ -238,7 +238,7 @@ export class Claimant implements Hashed<Claimant> {
     return (this.held?.size ?? 0) + (this.otherClaims?.holdCount ?? 0);
   }
 
-  /** The number of its positions in queues. */
+  /** The number of queue positions that this claimant has. */
   get waiterCount(): number {
     const single = this.waiting === undefined ? 0 : this.waiting.exclusive.size + this.waiting.shared.size;
     return single + (this.otherClaims?.waiterCount ?? 0);
@@ -248,7 +248,7 @@ export class Claimant implements Hashed<Claimant> {
     return this.otherClaims?.hasMultiLocks === true;
   }
 
-  /** Its multi-locks and permits, allocated lazily. */
+  /** This claimant's requests for several locks and its semaphore permits, allocated lazily. */
   get others(): OtherClaims {
     this.otherClaims ??= new OtherClaims();
     return this.otherClaims;
@@ -290,7 +290,10 @@ export class Claimant implements Hashed<Claimant> {
     if (this.otherClaims !== undefined) yield* this.otherClaims.waits();
   }
 
-  /** Its positions: exclusive waiters, shared waiters, multi-locks, then permit waiters, each in arrival order. */
+  /**
+   * This claimant's queue positions: exclusive waiters, shared waiters, multi-locks, then permit waiters, each in
+   * arrival order.
+   */
   *positions(): Iterable<QueuePosition | PermitWaiter> {
     for (const wait of this.waits()) {
       if (wait.kind === "multiLock") yield* wait.positions;

@@ -29,7 +29,7 @@ const remainingMs: Field<number | undefined> = converted(varint, {
   read: (stored) => (stored === 0 ? undefined : stored - 1),
 });
 
-/** The times are in the order of the command's sessions. */
+/** `expiresInMs` has one element for each session in the command, in the same order. */
 export const keptAlive = variant({ type: "keptAlive", code: 3, fields: { expiresInMs: list(remainingMs) } });
 
 export const sessionClosed = variant({
@@ -40,9 +40,12 @@ export const sessionClosed = variant({
 
 const grantFields = {
   owner: string,
-  /** A grant of permits has one token for all its slots. It exceeds the token of every earlier grant of those slots. */
+  /**
+   * A grant of permits has one token for all its slots (numbered permits). The token exceeds that of every earlier
+   * grant of those slots.
+   */
   fencingToken: varint,
-  /** Identifies the holder: the session id, `owner:NAME`, or the once-id. */
+  /** Identifies the holder: the session id, `owner:NAME`, or the secret id of an anonymous request. */
   principalId: string,
   expiresInMs: varint,
 };
@@ -84,8 +87,8 @@ export const permitsReleased = releaseVariants(
 );
 
 /**
- * The two encodings of a release's result. With `capability.lockCorrections` it includes the token of the released
- * grant. Without it, the result has no token and uses `legacyCode`.
+ * The two encodings of a release's result. With `capability.lockCorrections` the result includes the token of the
+ * released grant. Without that capability, the result has no token and uses `legacyCode`.
  */
 function releaseVariants<const Type extends string, Named extends Fields>(
   type: Type,
@@ -114,13 +117,14 @@ function error<const Name extends string, Named extends Fields>(code: number, na
 }
 
 const errors = [
-  // `lock` is the first unavailable lock, or the semaphore. `holders` is empty if a waiting multi-lock is ahead.
+  // `lock` is the first unavailable lock, or the semaphore. `holders` is empty if only a queued request for several
+  // locks blocks this request.
   error(0, "lock_held", { lock: string, holders }),
   error(1, "deadlock", { cycle }),
   error(2, "upgrade_conflict", { lock: string, holders }),
-  // The semaphore already exists with this different limit.
+  // The semaphore already exists with a different limit, which `limit` reports.
   error(3, "semaphore_limit", { limit: varint }),
-  // The principal already holds this many permits, and requested a different number.
+  // The principal already holds `permits` permits, and requested a different number.
   error(4, "permits_conflict", { permits: varint }),
   error(5, "not_owner", { holders }),
   error(6, "not_held", {}),
@@ -134,7 +138,7 @@ const errors = [
   error(12, "limit", { limit: string }),
 ];
 
-/** Errors are values, and each is definite (rule Q2). */
+/** Errors are returned, not thrown. Each is definite: the command had no effect (rule Q2). */
 export type LockError = { readonly type: "error" } & VariantValue<(typeof errors)[number]>;
 
 const anyError: Variant<LockError> = {
@@ -165,8 +169,8 @@ export type LockResult = VariantValue<(typeof lockResults)[number]>;
 export type ResultOf<Type extends LockResult["type"]> = Extract<LockResult, { type: Type }> | LockError;
 
 /**
- * A result that is stored to answer retries, in an ingress's window or under an idempotency key. The control machine's
- * other parts store their results in the same places.
+ * A result that is stored to answer retries, among the proposing node's recent results or under an idempotency key. The
+ * control machine's other parts store their results in the same places.
  */
 export type StoredResult =
   | LockResult

@@ -39,7 +39,7 @@ export function retry(state: LockState, keyless: LockOperation, known: LockKey, 
   if (result !== undefined && state.tracksRetries) {
     state.finish(operation, answerRetry(state, known, result, operation, command));
   } else if (result !== undefined) {
-    // Either reply may have arrived, so a late cancel of one attempt must not take the lock from the other.
+    // Either reply may have arrived, so a late cancel of the first attempt or of this retry must not release the lock.
     if (principal !== undefined) unlinkResult(state, state.claimants.findPrincipal(principal), result);
     state.finish(operation, result);
   } else if (wait !== undefined && isAcquire(command)) {
@@ -49,7 +49,7 @@ export function retry(state: LockState, keyless: LockOperation, known: LockKey, 
   }
 }
 
-/** Unlinks the holds of a result that still exist. */
+/** Stops any cancel from releasing the holds that the result granted, if they still exist. */
 function unlinkResult(state: LockState, claimant: Claimant | undefined, result: StoredResult): void {
   if (claimant === undefined) return;
   if (result.type === "permitsGranted") {
@@ -110,7 +110,7 @@ export function cancelRetry(state: LockState, key: LockKey, ingress: number, seq
   keepIfUnheard(state, key);
 }
 
-/** Releases a kept grant that no retry claimed in time. The caller must then call `grantFreed`. */
+/** Releases a grant that was kept for a retry, after no retry came in time. The caller must then call `grantFreed`. */
 export function releaseKept(state: LockState, key: LockKey): void {
   key.isKept = false;
   for (const hold of ownHolds(state, key)) giveBack(state, hold);
@@ -152,7 +152,7 @@ const NOT_HELD: LockError = { type: "error", code: "not_held" };
 
 /**
  * Brings a stored result up to date for a retry: it reports the remaining lease, or that the hold has ended. Otherwise
- * a retry would report the original lease even after it had expired and another holder had written.
+ * a retry would report the original lease even after that lease had expired and another holder had written.
  *
  * @param principal the principal of the original request, if that was an acquire
  */

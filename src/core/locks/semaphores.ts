@@ -9,16 +9,16 @@ import { changes, type Transitions } from "./transitions.ts";
 /** A named pool of permits. It exists only while permits are held or waited for. */
 export class Semaphore implements Hashed<Semaphore>, Linked<Semaphore> {
   chained: Semaphore | undefined = undefined;
-  /** Links in the list of contested semaphores. */
+  /** Links in the list of semaphores that have waiters. */
   previous: Semaphore | undefined = undefined;
   next: Semaphore | undefined = undefined;
-  /** In grant order. Invariant: their slots are disjoint. */
+  /** In grant order. Invariant: no two holders have the same slot (numbered permit). */
   readonly holders = new LinkedList<PermitHold>();
   /** Strictly FIFO. Invariant: the first waiter wants more permits than are free. */
   readonly queue = new LinkedList<PermitWaiter>();
   /** Free permits. Invariant: `limit` minus the held permits. */
   available: number;
-  /** A bit for each slot, set while it is held. */
+  /** A bit for each slot (numbered permit), set while that slot is held. */
   private readonly taken: Uint32Array;
 
   constructor(
@@ -73,7 +73,7 @@ export class PermitHold implements Timed, Linked<PermitHold>, Hashed<PermitHold>
   previous: PermitHold | undefined = undefined;
   next: PermitHold | undefined = undefined;
   heapIndex = -1;
-  /** See `Hold` for this field and the next. */
+  /** `deadlineMs` and `soleOperation` mean the same as in `Hold`. */
   deadlineMs = 0;
   soleOperation: LockOperation | undefined = undefined;
 
@@ -96,7 +96,7 @@ export class PermitHold implements Timed, Linked<PermitHold>, Hashed<PermitHold>
   }
 }
 
-/** A wait for permits. Its fields are those of `Waiter`. */
+/** A wait for permits. Its fields mean the same as in `Waiter`. */
 export class PermitWaiter implements Timed, Linked<PermitWaiter> {
   readonly kind = "permitWaiter";
   readonly mode = "semaphore";

@@ -20,7 +20,7 @@ export function openSession(state: LockState, id: string, ttlMs: number): Result
   return { type: "sessionOpened", session: id, name: session.name, expiresInMs: ttlMs };
 }
 
-/** Renews overdue sessions too, because only a time entry expires a session (rule T2). */
+/** Also renews sessions past their deadline: only a log entry that advances time expires a session (rule T2). */
 export function keepalive(state: LockState, ids: readonly string[]): ResultOf<"keptAlive"> {
   const expiresInMs = ids.map((id) => {
     const session = state.sessions.find(id);
@@ -41,7 +41,7 @@ export function closeSession(state: LockState, id: string): ResultOf<"sessionClo
 
 /**
  * Finds a session by its secret id or by its public name, which is all that an operator knows of a hung session. Anyone
- * can learn the name, so use this only to release or close.
+ * can learn the name, so use this function only to release holds or close the session.
  */
 export function findSession(state: LockState, idOrName: string): Session | undefined {
   return state.sessions.find(idOrName) ?? (state.acceptsSessionNames ? state.sessions.findNamed(idOrName) : undefined);
@@ -51,7 +51,7 @@ export function findSession(state: LockState, idOrName: string): Session | undef
  * Ends a session with its holds and waits. Its waiters leave in the same step, so an ended session is never granted
  * anything (rule L8). The caller must then call {@link grantFreed}.
  *
- * @returns the names of the locks and semaphores that it held
+ * @returns the names of the locks and semaphores that the session held
  */
 export function endSession(
   state: LockState,

@@ -55,8 +55,8 @@ export class Sessions {
   }
 
   /**
-   * Finds a session by its public name, with or without `@NAME`. A linear scan is acceptable because only operators do
-   * this.
+   * Finds a session by its public name, with or without `@NAME`. A linear scan is acceptable because only operators
+   * look up sessions by name.
    */
   findNamed(name: string): Session | undefined {
     if (!name.startsWith("session-")) return undefined;

@@ -46,11 +46,11 @@ export interface LockTypes extends MachineTypes {
  * or the end of its session, and the same entry grants the lock to the next waiters.
  */
 export abstract class LockState extends MachineState<LockTypes> {
-  /** Tokens are generation · 2⁴⁰ + counter (rule L2). */
+  /** Fencing tokens are generation · 2⁴⁰ + counter (rule L2). */
   generation = 0;
   featureLevel = FIRST_FEATURE_LEVEL;
   tokenCounter = 0;
-  /** Smaller tokens were issued before the last restore or recovery. */
+  /** Fencing tokens below this value were issued before the last restore or recovery. */
   firstToken = 0;
   /** A lock's revision is this offset plus a log index. Log indexes alone would repeat in a restored or new cluster. */
   firstRevision = 0;
@@ -60,7 +60,7 @@ export abstract class LockState extends MachineState<LockTypes> {
   restoredAtMs = 0;
   holds = 0;
   waiters = 0;
-  /** Operations attached to waiters: several may share one. */
+  /** The number of waiting operations. Several operations may share one waiter. */
   waitingOperations = 0;
 
   readonly locks = new LockTable(this.transitions);
@@ -71,7 +71,10 @@ export abstract class LockState extends MachineState<LockTypes> {
   readonly fences = new Fences(this.transitions);
   readonly keys = new LockKeys(this.transitions, changes);
 
-  /** Resources that lost a hold or position and whose waiters have not been served yet. Empty between entries. */
+  /**
+   * Locks and semaphores that lost a holder or waiter, and whose queues have yet to be checked for new grants. Empty
+   * between log entries.
+   */
   readonly freed = new Set<Lock | Semaphore>();
 
   constructor(
@@ -82,7 +85,10 @@ export abstract class LockState extends MachineState<LockTypes> {
     super();
   }
 
-  /** Whether a key tracks the attempts that got its grant, and retries get current results. See retries.ts. */
+  /**
+   * Whether an idempotency key tracks the attempts that were answered with its grant, and retries get up-to-date
+   * results. See retries.ts.
+   */
   get tracksRetries(): boolean {
     return supports(this.featureLevel, capability.lockCorrections);
   }
@@ -97,12 +103,12 @@ export abstract class LockState extends MachineState<LockTypes> {
     return supports(this.featureLevel, capability.lockCorrections);
   }
 
-  /** Whether a request for locks that are already held ignores `maxHolds` and may use the reserve (rule R9). */
+  /** Whether a request for locks that are already held ignores `maxHolds` and may use reserved capacity (rule R9). */
   get renewsBeyondLimits(): boolean {
     return supports(this.featureLevel, capability.lockCorrections);
   }
 
-  /** Whether {@link firstToken} is stored. Otherwise it is the start of the generation. */
+  /** Whether {@link firstToken} is stored. If not, it is taken to be the first token of the generation. */
   get storesFirstToken(): boolean {
     return supports(this.featureLevel, capability.lockCorrections);
   }
@@ -127,7 +133,7 @@ export abstract class LockState extends MachineState<LockTypes> {
   }
 
   /**
-   * Whether the token predates the last restore or recovery. If so, larger ones may exist that this state never saw.
+   * Whether the token predates the last restore or recovery. If so, larger tokens may exist that this state never saw.
    */
   predatesRestore(token: number): boolean {
     return token < this.firstToken;
@@ -138,7 +144,7 @@ export abstract class LockState extends MachineState<LockTypes> {
     return this.generation * GENERATION_STEP + this.tokenCounter;
   }
 
-  /** Frees the key, so that a retry executes again. */
+  /** Frees the idempotency key, so that a retry executes again. */
   forgetKey(record: LockKey): void {
     this.deadlines.cancel(record);
     this.keys.remove(record);
@@ -159,7 +165,7 @@ export abstract class LockState extends MachineState<LockTypes> {
 
 export type Due = Hold | PermitHold | Wait | Session | LockKey;
 
-/** Orders equal deadlines by serial, and notes every call in the state hash. */
+/** Orders equal deadlines by serial, and adds every change of a deadline to the state hash. */
 export class LockDeadlines extends Deadlines<Due> {
   constructor(private readonly transitions: Transitions) {
     super((a, b) => a.deadlineMs < b.deadlineMs || (a.deadlineMs === b.deadlineMs && a.serial < b.serial));
@@ -191,7 +197,7 @@ class Observers {
   private readonly listeners = new Map<string, Set<() => void>>();
   /** Observed locks that the current entry has changed. */
   private readonly changed = new Set<string>();
-  /** Cached emptiness checks, read on every entry. */
+  /** True while `changed` and `listeners`, respectively, are non-empty. Cached because every log entry reads them. */
   private isChanged = false;
   private isObserved = false;
 

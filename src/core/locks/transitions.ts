@@ -2,8 +2,8 @@ import type { TransitionHash } from "../machine/transition-hash.ts";
 import type { ShownMode } from "./types.ts";
 
 /**
- * The version of the state hash. Increase it when the calls of `transitions.note`, their order or a code below change.
- * Replicas compare only hashes of the same formula, so a rolling upgrade does not look like divergence.
+ * The version of the state hash. Increase it whenever you change the calls of `transitions.note`, their order, or a
+ * code below. Replicas compare only hashes of the same version, so a rolling upgrade does not look like divergence.
  */
 export const TRANSITIONS_FORMULA = 1;
 

@@ -9,7 +9,7 @@ export type ShownMode = LockMode | "semaphore";
  * The identity that holds or waits (rule L1).
  * - `session`: an explicit session, whose TTL covers all its holds.
  * - `owner`: a cluster-wide name. Each hold has its own TTL.
- * - `once`: one anonymous request, identified by a secret from the ingress. Other clients see `node`.
+ * - `once`: one anonymous request, identified by a secret that the receiving node generates. Other clients see `node`.
  */
 export type Principal =
   | { readonly kind: "session"; readonly id: string }
@@ -26,7 +26,7 @@ export type Holder =
   | { readonly kind: "anonymous"; readonly node: string }
   | { readonly kind: "onceId"; readonly id: string };
 
-/** One of the locks that a multi-lock names. */
+/** One lock in a request for several locks at once. */
 export interface LockRequest {
   readonly lock: string;
   readonly mode: LockMode;
@@ -39,7 +39,7 @@ export interface PublicPrincipal {
   readonly mode: LockMode;
 }
 
-/** A holder listed in a refusal, as of the refusing entry. */
+/** A holder listed in a refusal, as of the log entry that refused the request. */
 export interface RefusingHolder {
   readonly owner: string;
   readonly mode: ShownMode;
@@ -67,15 +67,21 @@ export interface LockView {
   readonly fencingToken: number | undefined;
   /** The value published by the holder, if any. */
   readonly value: string | undefined;
-  /** Index of the entry that last changed holders, mode or value; 0 if the lock is free. Equal on all replicas. */
+  /**
+   * Identifies the log entry that last changed the holders, mode or value; 0 if the lock is free. Equal on all
+   * replicas.
+   */
   readonly revision: number;
   /** The oldest holders with their times, at most `maxShownHolders`. */
   readonly holderTimes: readonly HolderTimes[];
-  /** The head of the queue with its times, at most `maxShownHolders`. */
+  /** The first waiters with their times, at most `maxShownHolders`. */
   readonly waiterTimes: readonly WaiterTimes[];
 }
 
-/** Times are absolute lease times. Lease time advances between entries, so the caller computes durations. */
+/**
+ * Times are absolute, on the leader's lease clock. That clock keeps advancing between log entries, so the caller
+ * computes durations.
+ */
 export interface HolderTimes extends PublicPrincipal {
   readonly grantedAtMs: number;
   /** For a session's hold, this is the session's deadline. */

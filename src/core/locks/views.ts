@@ -23,7 +23,7 @@ export function endOf(state: LockState, { holder, deadlineMs }: Hold | PermitHol
   return holder.kind === "session" ? (state.sessions.find(holder.id)?.deadlineMs ?? 0) : deadlineMs;
 }
 
-/** The oldest holders other than `except`, for a refusal. */
+/** The oldest holders other than `except`, to list in the error that refuses a request. */
 export function refusingHolders(state: LockState, lock: Lock, except?: Claimant): RefusingHolder[] {
   return oldestHolders(state, lock, except).map((holder) => asRefusing(state, holder, holder.mode));
 }
@@ -39,7 +39,7 @@ function asRefusing(
   { owner, grantedAtMs, endsAtMs }: HolderTimes | PermitHolder,
   mode: ShownMode,
 ): RefusingHolder {
-  // An overdue lease stays valid until a time entry expires it (rule T2).
+  // An overdue lease stays valid until a log entry that advances time expires it (rule T2).
   return { owner, mode, heldForMs: nowMs - grantedAtMs, expiresInMs: Math.max(0, endsAtMs - nowMs) };
 }
 

@@ -24,8 +24,8 @@ export function readCounters({ bytes, format }: BlockReader, state: LockState): 
   state.generation = bytes.varint();
   demand(state.generation < limits.maxGenerations, "too many generations");
   state.tokenCounter = bytes.varint();
-  // Check only the sum. The counter has no limit of its own, because in a long-lived cluster it may grow into the token
-  // range of later generations.
+  // Check only `lastToken`, the sum of the generation's base and the counter. The counter has no limit of its own,
+  // because in a long-lived cluster it may grow into the token range of later generations.
   demand(Number.isSafeInteger(state.lastToken), "the last token is not a safe integer");
   state.serialCounter = readCounter(bytes);
   state.firstToken = state.storesFirstToken ? readToken(bytes, state) : state.generation * GENERATION_STEP;
@@ -47,14 +47,14 @@ export function readTtl(bytes: ByteReader): number {
   return ttlMs;
 }
 
-/** Rejects a serial above the counter, which would later be issued twice. */
+/** Rejects a serial above the counter, because the counter would later issue that serial again. */
 export function readSerial(bytes: ByteReader, state: LockState): number {
   const serial = bytes.varint();
   demand(serial <= state.serialCounter, "a serial exceeds the serial counter");
   return serial;
 }
 
-/** Rejects a token above the counter, which would later be issued twice (rule L2). */
+/** Rejects a token above the counter, because the counter would later issue that token again (rule L2). */
 export function readToken(bytes: ByteReader, state: LockState): number {
   const token = bytes.varint();
   demand(token <= state.lastToken, "a token exceeds the token counter");

@@ -5,16 +5,16 @@ import type { NumberedSessions } from "./sessions.ts";
 
 /** A state being restored, with lookup tables for later sections and counts of unresolved references. */
 export class Draft {
-  /** Locks and semaphores without a holder. Each must get a waiter. */
+  /** The number of restored locks and semaphores without a holder. A later section must give each a waiter. */
   openNames = 0;
-  /** Multi-lock positions that are not in their queues yet. */
+  /** The number of multi-lock positions that are not in their queues yet. */
   openPositions = 0;
 
   constructor(
     readonly state: LockState,
     readonly known: KnownIngresses,
     readonly sessions: NumberedSessions,
-    /** Keys without a result. Each must get a waiting operation. */
+    /** The number of idempotency keys without a result. A later section must give each a waiting operation. */
     public openKeys: number,
   ) {}
 
@@ -25,9 +25,12 @@ export class Draft {
   }
 }
 
-/** All ingresses in snapshot order. Stored operations refer to their ingress by its index in this list. */
+/**
+ * All ingresses (node processes that propose operations) in snapshot order. Stored operations refer to their ingress by
+ * its index in this list.
+ */
 export class KnownIngresses {
-  /** Per ingress, the number of `granted` entries that their holds link back to. */
+  /** For each ingress, how many entries of its `granted` map have a hold that still points back to them. */
   private readonly confirmed: number[] = [];
   private readonly indexes = new Map<number, number[]>();
 
@@ -42,7 +45,7 @@ export class KnownIngresses {
     this.confirmed[index] = (this.confirmed[index] ?? 0) + 1;
   }
 
-  /** Whether every `granted` entry of the ingress is confirmed. */
+  /** Whether every `granted` entry of the ingress has a hold that still points back to it. */
   isConfirmed(index: number): boolean {
     return this.confirmed[index] === this.all[index]?.granted.size;
   }
@@ -53,7 +56,10 @@ export class KnownIngresses {
     return ingress;
   }
 
-  /** Usually one index, but an id that was retired at one node may have registered at another. */
+  /**
+   * The indexes in `all` of the ingresses with this id. There is usually one, but an id that was retired at one node
+   * may have registered at another.
+   */
   indexesOf(id: number): readonly number[] {
     return this.indexes.get(id) ?? [];
   }

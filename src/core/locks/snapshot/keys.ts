@@ -12,10 +12,13 @@ import type { LockState } from "../state.ts";
 import type { Principal } from "../types.ts";
 import { readSerial } from "./counters.ts";
 
-/** Codes for a key's state. `OPEN`: no result yet. `OVER`: a result without retries or cancellations. */
+/** Codes for an idempotency key's state. `OPEN`: no result yet. `OVER`: a result without retries or cancellations. */
 const OPEN = 0;
 const OVER = 1;
-/** A result, followed by the attempts that retries.ts tracks. Occurs only with `capability.lockCorrections`. */
+/**
+ * The key has a result, followed in the snapshot by its retries and cancellations. Occurs only with
+ * `capability.lockCorrections`.
+ */
 const OVER_WITH_CLIENTS = 2;
 const FIRST_GONE = 1;
 const KEPT = 2;

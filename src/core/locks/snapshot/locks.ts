@@ -11,7 +11,7 @@ import type { Draft, KnownIngresses } from "./draft.ts";
 import { readLink, writeLink } from "./operations.ts";
 import { readClaimant, writeClaimant } from "./sessions.ts";
 
-/** The index is the code in snapshots. It shares a byte with `HAS_VALUE`. */
+/** A mode's index in this list is its code in snapshots. The code shares a byte with `HAS_VALUE`. */
 const MODES: readonly (LockMode | undefined)[] = [undefined, "shared", "exclusive"];
 const MODE_BITS = 3;
 const HAS_VALUE = 4;

@@ -97,8 +97,8 @@ function addTogether({ granted }: LockIngress, sequence: number, hold: Hold | Pe
 }
 
 /**
- * The code for a hold's link. As a side effect it counts each live grant, at its first hold, so that {@link
- * writeForgotten} can tell which ingresses have stale grants.
+ * The code for a hold's link to the operation that acquired it. As a side effect, this function counts each live grant,
+ * at its first hold, so that {@link writeForgotten} can tell which ingresses have stale grants.
  */
 function codeOf(known: KnownIngresses, { ingress, sequence }: LockOperation, hold: Hold | PermitHold): number {
   for (const index of known.indexesOf(ingress)) {
@@ -115,7 +115,7 @@ function codeOf(known: KnownIngresses, { ingress, sequence }: LockOperation, hol
   return NOT_FOUND;
 }
 
-/** A key that is no longer in the table cannot be looked up, so only its serial is stored. */
+/** An idempotency key that is no longer in the table cannot be looked up, so only its serial is stored. */
 function writeKey(bytes: ByteWriter, { keys }: LockState, key: LockKey | undefined): void {
   if (key === undefined) return bytes.u8(NO_KEY);
   const isKnown = keys.find(key.key) === key;
@@ -144,7 +144,7 @@ function readKey(bytes: ByteReader, { keys }: LockState): LockKey | undefined {
 /**
  * Writes the stale entries of `granted`: grants that ended or were renewed, at least in part, while their ingress was
  * retired. A cancel still finds such an entry, but releases nothing for it. Live grants are written with their holds,
- * so only ingresses with unconfirmed grants are scanned.
+ * so only ingresses that have other entries besides those are scanned.
  */
 export function* writeForgotten(out: BlockWriter, known: KnownIngresses): Pieces {
   for (const [index, ingress] of known.all.entries()) {
@@ -159,7 +159,7 @@ export function* writeForgotten(out: BlockWriter, known: KnownIngresses): Pieces
   }
 }
 
-/** The placeholder for a stale hold; a cancel treats all of them alike. */
+/** Stands in for every hold that a cancel can no longer release. A cancel treats all such holds alike. */
 const FORGOTTEN = new Hold(new Lock("", 0), new Claimant("once", "", ""), 0, 0);
 
 export function* readForgotten(input: BlockReader, known: KnownIngresses): Steps {

@@ -60,7 +60,7 @@ function* claimantsWithSeveral(state: LockState): Generator<Claimant> {
 function isNewWithSeveral(claimant: Claimant, seen: Set<Claimant>): boolean {
   if (claimant.waiterCount < 2 || seen.has(claimant)) return false;
   seen.add(claimant);
-  // The positions of a multi-lock are one wait.
+  // Count waits, not queue positions: a request for several locks has several positions but is one wait.
   let count = 0;
   for (const _ of claimant.waits()) if (++count > 1) return true;
   return false;

@@ -23,8 +23,8 @@ import {
 } from "./waits.ts";
 
 /**
- * Writes the sections in an order in which each refers only to earlier ones. @param result the format of the results
- * that idempotency keys hold
+ * Writes the sections in an order in which each refers only to earlier sections. @param result the format of the
+ * results that idempotency keys hold
  */
 export function* writeLockTables(
   out: BlockWriter,

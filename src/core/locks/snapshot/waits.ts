@@ -20,7 +20,7 @@ import type { Draft, KnownIngresses } from "./draft.ts";
 import { readOperations, writeOperations } from "./operations.ts";
 import { readClaimant, writeClaimant } from "./sessions.ts";
 
-/** Multi-locks by serial, which is how stored positions refer to them. */
+/** Waiting requests for several locks, by serial. A stored queue position refers to its request by that serial. */
 type MultiLocks = ReadonlyMap<number, MultiLockWait>;
 
 /** Codes for the kinds of position. */
@@ -66,7 +66,7 @@ export function* readMultiLocks(input: BlockReader, draft: Draft): Steps<MultiLo
   }
 }
 
-/** Writes the queues in the order in which their locks became contested. */
+/** Writes the queues in the order in which their locks got their first waiter. */
 export function* writeLockQueues(out: BlockWriter, state: LockState, known: KnownIngresses): Pieces {
   out.bytes.varint(state.locks.contested.size);
   for (const lock of contested(state.locks.contested)) {

@@ -6,7 +6,7 @@ import { type Fields, ownerOf } from "./namespaces.ts";
 import type { AccessObserver, AdministrativeAct } from "./observer.ts";
 import type { Rights } from "../handlers/rights.ts";
 
-/** Executes an authorized request, and tells the observer how it ended if it is an administrative act. */
+/** Executes an authorized request. If the request is administrative, reports its outcome to the observer. */
 export function reportIfAdministrative<Output>(
   observer: AccessObserver | undefined,
   operation: Operation,
@@ -18,7 +18,7 @@ export function reportIfAdministrative<Output>(
   return isReported ? reported(observer, operation, requester, input, execute) : execute();
 }
 
-/** Whether an authorized request does something that a writer cannot. */
+/** Whether an authorized request does something that a token with the role `writer` may not do. */
 function isAdministrative({ access, audit }: Operation, rights: Rights | undefined, input: Fields): boolean {
   if (audit === false) return false;
   const { role, raised } = access;
@@ -62,14 +62,14 @@ function resultOf(error: unknown): Result {
   return error instanceof ApiError ? error.code : "internal";
 }
 
-/** Passes a streamed reply on, and reports once how it ended, before the client sees that end. */
+/** Forwards a streamed reply. Reports once how the stream ended, before the client sees the end. */
 function observedBody(
   body: ReadableStream<Uint8Array>,
   report: (result: Result) => void | Promise<void>,
 ): ReadableStream<Uint8Array> {
   const reader = body.getReader();
   let isCancelled = false;
-  // A source can fail while the client reads nothing, so the report does not wait for a pull.
+  // The source stream can fail while the client is not reading, so the report does not wait for a `pull`.
   const ended = reader.closed.then(
     () => report(isCancelled ? "cancelled" : "ok"),
     (error: unknown) => report(resultOf(error)),

@@ -50,12 +50,12 @@ export class FairPool<Member> {
   }
 }
 
-/** The longest `--idle-timeout`, rounded up to Bun's next sweep. */
+/** The longest `--idle-timeout`, rounded up to Bun's next check for idle sockets. */
 const SOCKET_LIFE_MS = 260_000;
 
 /**
  * The HTTP sockets that stay open after a request without a valid token. Closing them all would make each such request
- * cost a TLS handshake. Bun does not report a closed socket, so an entry lasts as long as its socket could.
+ * cost a TLS handshake. Bun does not report a closed socket, so an entry stays for as long as its socket could be open.
  */
 export class TokenlessSockets {
   /** Ordered by last use. */

@@ -22,7 +22,8 @@ const AccessFile = z.strictObject({
 });
 
 /**
- * Writes a new admin token to `admin.token`, and its hash to `access.json`, from which the nodes adopt it.
+ * Writes a new admin token to `admin.token`, and its hash to `access.json`, from which the nodes import the token into
+ * the cluster.
  *
  * @returns the paths of both files
  * @throws the system error, such as `EEXIST`: no file is overwritten
@@ -59,7 +60,7 @@ export function readFirstToken(path: string, remedy = ACCESS_REMEDY): AccessToke
   }
 }
 
-/** The token that the node offers to its cluster. A cluster that has tokens no longer needs the file. */
+/** Reads the first admin token from the access file. A cluster that already has tokens does not need that file. */
 export function firstTokenOf({ tokens, accessFile }: SecurityConfiguration, log: Logger): AccessToken | undefined {
   if (tokens === "off" || accessFile === undefined) return undefined;
   if (isPresent(accessFile)) return readFirstToken(accessFile);

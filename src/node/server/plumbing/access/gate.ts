@@ -31,9 +31,9 @@ import { Watches } from "./watches.ts";
 const MIN_UNVERIFIED_BYTES = 64 * 1024;
 
 /**
- * Decides requests by the `access` of their operations. The dispatcher calls {@link authenticate} before any input is
- * read, and runs the operation through {@link guard}, which checks the token again together with the names in the
- * input. A node with `--tokens off` has no gate.
+ * Allows or denies each request, according to the `access` that its operation declares. The dispatcher calls
+ * {@link authenticate} before any input is read, and runs the operation through {@link guard}, which checks the token
+ * again together with the names in the input. A node with `--tokens off` has no gate.
  */
 export class AccessGate implements RunGate {
   observer: AccessObserver | undefined;
@@ -89,8 +89,8 @@ export class AccessGate implements RunGate {
   }
 
   /**
-   * {@link authenticate} for a signed request. A token's id is public, so the request uses neither the token's rate nor
-   * its quota, and learns nothing of its rights, until the signature has matched.
+   * {@link authenticate} for a signed request. A token's id is public, so the request counts towards neither the
+   * token's rate limit nor its quota, and learns nothing of the token's rights, until the signature has matched.
    */
   async authenticateProof(operation: Operation, proof: TokenProof, address: Requester["address"]): Promise<Requester> {
     const unproven = { token: undefined, rights: undefined, address };
@@ -132,7 +132,10 @@ export class AccessGate implements RunGate {
     throw this.denied(operation, requester, new ApiError("limit", tokenRateExceeded(rights.token.rate)));
   }
 
-  /** The check for a fast path. After `false`, the dispatcher must decide the request and report any denial. */
+  /**
+   * The access check for a fast path, which bypasses the dispatcher. If it returns false, the request must go through
+   * the dispatcher, which reports any denial.
+   */
   admits(operation: Operation, token: string | undefined, input?: unknown): boolean {
     const rights = token === undefined ? undefined : this.store.find(hashToken(token));
     return (token === undefined || rights !== undefined) && this.allows(operation, rights, input);
@@ -148,7 +151,9 @@ export class AccessGate implements RunGate {
     return input === undefined || rights?.spend(nowMs) !== false;
   }
 
-  /** Whether the token exists and has not expired, or none is sent and none is needed. */
+  /**
+   * Whether the token exists and has not expired. Without a token, whether the node accepts requests that have none.
+   */
   knows(token: string | undefined): boolean {
     return token === undefined ? !this.isRequired : this.quotaOf(token) !== undefined;
   }
@@ -169,7 +174,7 @@ export class AccessGate implements RunGate {
     return guardedRun(this, run);
   }
 
-  /** Counts and reports a refusal from refusals.ts. */
+  /** Counts a denied request, and reports it to the observer. `refusal` must come from refusals.ts. */
   denied(operation: Operation, { rights, address }: Requester, refusal: ApiError): ApiError {
     const reason = refusal.details?.["reason"] as DenialReason;
     this.denials.set(reason, (this.denials.get(reason) ?? 0) + 1);
@@ -183,7 +188,7 @@ export class AccessGate implements RunGate {
     return refusal;
   }
 
-  /** Ends the waits and connections whose token no longer allows them, and keeps the store current. */
+  /** Ends the waiting requests and connections that their token no longer allows, and refreshes the token store. */
   tick(): void {
     const nowMs = this.clock.monotonicMs();
     this.store.follow();

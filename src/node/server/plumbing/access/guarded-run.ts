@@ -18,7 +18,7 @@ import type { TokenStore } from "./token-store.ts";
 import type { Watch, Watches } from "./watches.ts";
 import { listJobQueues } from "../../../../api/jobs.ts";
 
-/** What a guarded run needs of the gate. */
+/** The part of `AccessGate` that {@link guardedRun} uses. */
 export interface RunGate {
   readonly store: TokenStore;
   readonly isRequired: boolean;
@@ -29,7 +29,7 @@ export interface RunGate {
   denied(operation: Operation, requester: Requester, refusal: ApiError): ApiError;
 }
 
-/** See `AccessGate.guard`. */
+/** Wraps `run`, so that each operation is authorized, confined to the names that its token grants, and reported. */
 export function guardedRun(gate: RunGate, run: Run): Run {
   const guarded = async (operation: Operation, input: Fields, context: RunContext): Promise<unknown> => {
     const { requester } = context;
@@ -114,9 +114,9 @@ function explained(gate: RunGate, context: TokenContext, error: ApiError): ApiEr
  * creates lazily, such as `signal`, are still created only when they are read.
  */
 class TokenContext implements RunContext, Watch {
-  /** Why the gate has ended the request's wait. */
+  /** Set if the access gate has ended this request while it was waiting: the error that says why. */
   refusal: ApiError | undefined;
-  /** Set if the request exceeds its token's rate or quota. The token then gets only renewals and acks (rule R9). */
+  /** Set if the request exceeds its token's rate or quota. Only renewals and acks are then served (rule R9). */
   private readonly tokenOverload: Refusal | undefined;
   /**
    * Set if the request continues work that began without a token. Its owner and idempotency key then stay as the client

@@ -15,7 +15,8 @@ import type { TokenStore } from "./token-store.ts";
 const OWNER = "owner:";
 
 /**
- * The fields of validated inputs that have a namespace, or name what an owner holds. An operation has a few of them.
+ * The input fields that are namespaced by token, or that name what an owner holds. Each operation has only a few of
+ * these fields.
  */
 export interface Fields {
   readonly owner?: string;
@@ -75,7 +76,7 @@ export async function predatesToken(
   return isRetry() || machine.locks.isClaimedBy(owner, target);
 }
 
-/** The owner that a request names, directly or as the `session` of its grant. */
+/** The owner that a request names, either in `owner` or as a `session` of the form `owner:NAME`. */
 export function ownerOf({ owner, session }: Fields): string | undefined {
   return owner ?? (session?.startsWith(OWNER) === true ? session.slice(OWNER.length) : undefined);
 }

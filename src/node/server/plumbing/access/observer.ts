@@ -23,7 +23,7 @@ interface AccessEvent {
   readonly operation: string;
 }
 
-/** A request that only an operator or admin may make. It has only the fields that its operation audits. */
+/** A request that only an operator or admin may make. `input` has only the fields in the operation's `audit` list. */
 export interface AdministrativeAct extends AccessEvent {
   readonly input: unknown;
   /** An act that needs an admin, or streams its reply, is reported twice: first as `started`, then with its outcome. */

@@ -4,7 +4,7 @@ import type { Subsystem } from "../../../../api/operation.ts";
 import type { AccessRole } from "../../../../core/control/roles.ts";
 import type { AccessToken } from "../../../../core/control/access/table.ts";
 
-// Each denial has a `DenialReason` in `details.reason`. None repeats a token or tells whether a name exists.
+// Each denial has a `DenialReason` in `details.reason`. No message quotes a token or reveals whether a name exists.
 
 const UNAUTHORIZED = {
   missing: "This request needs a token: send `Authorization: Bearer TOKEN`, or set MUFAKAT_TOKEN.",

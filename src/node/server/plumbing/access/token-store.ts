@@ -22,7 +22,7 @@ export interface TokenStoreDependencies {
   readonly group: Pick<ControlGroup, "nodeId" | "submit" | "readBarrier" | "status">;
   readonly machine: Pick<ControlMachine, "access" | "featureLevel" | "hasKey" | "locks">;
   readonly clock: { monotonicMs(): number; wallMs(): number };
-  /** The token of the access file, if the node has one. */
+  /** The first admin token, from the access file, if the node has that file. */
   readonly first: AccessToken | undefined;
   /** The data directory. */
   readonly directory: string;
@@ -103,7 +103,7 @@ export class TokenStore {
     return this.byId.get(id);
   }
 
-  /** Catches up with the applied state, and marks the rights of revoked tokens. */
+  /** Updates this view from the state machine's token table, and marks the `Rights` of revoked tokens as revoked. */
   follow(): void {
     const access = this.deps.machine.access.table;
     if (access.revision > this.revision) this.index(access);
@@ -126,7 +126,7 @@ export class TokenStore {
     return expiresAtMs !== 0 && this.deps.clock.wallMs() >= expiresAtMs;
   }
 
-  /** The token of the access file, until the cluster has adopted it. */
+  /** The token of the access file, or undefined once the cluster has stored it in the replicated token table. */
   get unadopted(): AccessToken | undefined {
     const { first, machine } = this.deps;
     const access = machine.access.table;
@@ -134,7 +134,7 @@ export class TokenStore {
     return hasSeen(access, first.id) || isVoided(access, first) ? undefined : first;
   }
 
-  /** Why tokens do not work on this node yet, if they do not. */
+  /** The reason why this node cannot check tokens yet, or undefined if it can. */
   get obstacle(): string | undefined {
     const { machine, clock } = this.deps;
     if (!this.isCurrent(clock.monotonicMs())) return "the node has not verified its tokens with a leader";
@@ -147,7 +147,11 @@ export class TokenStore {
       : undefined;
   }
 
-  /** Catches up with all changes made before the call. Concurrent calls share a barrier. @returns false on failure */
+  /**
+   * Waits until this node has applied all token changes made before the call. Concurrent calls share one read barrier.
+   *
+   * @returns false on failure
+   */
   verify(): Promise<boolean> {
     if (this.barrier === undefined)
       return (this.barrier = this.passBarrier().finally(() => (this.barrier = undefined)));
@@ -238,7 +242,8 @@ export class TokenStore {
       this.fault = error instanceof GroupError || error instanceof ApiError ? FAULTS[error.code] : undefined;
       return false;
     }
-    // After the first barrier, the applied state replaces the saved copy, even if that claims a higher revision.
+    // After the first read barrier, the applied state replaces the copy of the tokens that was saved on disk, even if
+    // the copy has a higher revision.
     if (this.verifiedAtMs === Number.NEGATIVE_INFINITY) {
       const { revision, tokens } = machine.access.table;
       this.index({ revision, tokens: revision === 0 && first !== undefined ? [first] : tokens });

@@ -2,7 +2,7 @@ import type { ApiError } from "../../../../api/errors.ts";
 import type { Operation } from "../../../../api/operation.ts";
 import type { Rights } from "../handlers/rights.ts";
 
-/** A wait or a connection that must not outlive its token. */
+/** A waiting request or a connection, which must end when its token stops being valid. */
 export interface Watch {
   readonly operation: Operation;
   readonly rights: Rights;
@@ -27,7 +27,7 @@ export class Watches {
     if (this.groups.get(watch.rights)?.get(watch.operation)?.delete(watch) === true) this.size--;
   }
 
-  /** Ends and removes the watches that are refused, and drops empty groups. */
+  /** Ends and removes the watches for which `refusalOf` returns an error, and drops the groups that become empty. */
   check(refusalOf: (operation: Operation, rights: Rights) => ApiError | undefined): void {
     for (const [rights, own] of this.groups) {
       for (const [operation, watches] of own) {

@@ -43,7 +43,10 @@ export interface SecurityConfiguration {
   readonly peerTls: "off" | "accept" | "dial" | "require";
   readonly clientTls: "off" | "accept" | "require";
   readonly tokens: "off" | "accept" | "require";
-  /** The path of the node's key, certificate and CA certificate. The file need not exist while no step uses it. */
+  /**
+   * The path of the node's key, certificate and CA certificate. The file need not exist while `peerTls` and `clientTls`
+   * do not use it.
+   */
   readonly tlsFile?: string | undefined;
   /** The path of the first admin token's hash. The file need not exist. */
   readonly accessFile?: string | undefined;
@@ -53,7 +56,7 @@ export interface SecurityConfiguration {
   readonly tlsPort?: number | undefined;
   /** Replaces the node's certificate on the client port. */
   readonly outsideFiles?: OutsideFiles | undefined;
-  /** The path of the CA that issued the other nodes' outside certificates. */
+  /** The path of the CA that issued the other nodes' `--client-cert` certificates. */
   readonly caFile?: string | undefined;
   /** Reads the token for `--join`. @throws {StartError} */
   readonly joinToken?: (() => string) | undefined;
@@ -68,7 +71,7 @@ export function isProtected({ peerTls, clientTls, tokens }: SecurityConfiguratio
 
 export const ACCESS_FILE = "access.json";
 export const SQS_KEY_FILE = "sqs.key";
-/** The largest size of either file. */
+/** The largest size of the access file, and of the SQS key file. */
 export const MAX_KEY_FILE_BYTES = 4096;
 
 export function tlsFileName(nodeId: string): string {
@@ -103,9 +106,9 @@ export interface BaseConfiguration {
    * cluster it supplies current addresses.
    */
   readonly members: ReadonlyMap<string, HostPort> | undefined;
-  /** The client URLs of nodes of the cluster to join, separated by commas. They have one scheme. */
+  /** The client URLs of nodes of the cluster to join, separated by commas. All must have the same scheme. */
   readonly join?: string | undefined;
-  /** A new cluster needs all of `members`, and not only a majority. */
+  /** Whether a new cluster waits for all of `members` before it starts, instead of only for a majority. */
   readonly awaitsInitialMembers?: boolean;
   readonly dataDirectory: string;
   /** The Redis that stores queues. By default they are stored in the cluster's log. */
@@ -116,7 +119,7 @@ export interface BaseConfiguration {
   readonly security?: SecurityConfiguration;
   /** Where fencing tokens and lock revisions start, if this node creates the cluster. Defaults to `clock`. */
   readonly numbersFrom?: "clock" | "1";
-  /** The feature level past which this node keeps the cluster from rising. */
+  /** This node keeps the cluster's feature level from rising above this value. */
   readonly holdLevel?: number;
   /** Allows addresses beyond loopback without TLS and tokens. */
   readonly insecure: boolean;

@@ -5,7 +5,7 @@ import { fitsCheckpoint, logAllowance, type Reserve, reserveOf } from "./reserve
 
 const NO_RESERVE: Reserve = { bytes: 0, missingBytes: 0, wantedBytes: 0, isBacklogLarge: false, isSpent: false };
 
-/** Keeps a part of the disk free, so that a backlog which fills it can still be drained (rule D12). */
+/** Keeps a part of the disk free, so that a queue backlog which fills the disk can still be consumed (rule D12). */
 export function openDiskReserve(context: NodeContext, directory: string): Subsystem {
   const { engine, groups, log } = context;
   if (diskSpaceOf(directory) === undefined) {
@@ -32,15 +32,15 @@ export function openDiskReserve(context: NodeContext, directory: string): Subsys
     // Shrink at most one page file per tick, because that copies data and blocks the event loop.
     if (wantedBytes > 0) hosts.some(({ machine }) => machine.pageFile?.shrink?.());
     const needing = hosts.filter(({ disks, raft }) => disks.needsThisDisk(raft.leader !== 0, engine.nowMs()));
-    // A disk that has only its reserve left makes the cluster refuse new data in two cases: a group's majority needs
-    // this node, or draining the queues would free the space. Otherwise the other nodes continue without it.
+    // When this disk has only its reserved space left, the cluster refuses new data in two cases: a group's majority
+    // needs this node, or draining the queues would free the space. Otherwise the other nodes continue without it.
     const canDrain = isBacklogLarge && engine.disk.state === "ok";
     const refusal =
       reserve.isSpent && supports(groups.control.machine.featureLevel, capability.lockQuota) ? "spent" : "refusing";
     const stateIfMissing = needing.length > 0 || canDrain ? refusal : "reached";
     engine.disk.reserve = { state: missingBytes > 0 ? stateIfMissing : "kept", missingBytes };
-    // Limit the growth of the log only if the cluster refuses data for this disk. A disk that the other nodes can do
-    // without must not slow them down.
+    // Limit the growth of the log only if the cluster is refusing data because of this disk. If the other nodes can
+    // continue without this node, it must not slow them down.
     const maxLogBytes = missingBytes > 0 && stateIfMissing !== "reached" ? logAllowance(space) : Infinity;
     for (const { snapshots } of hosts) snapshots.reclaiming.maxLogBytes = maxLogBytes;
     engine.disk.spareBytes = Math.max(0, space.freeBytes - bytes);

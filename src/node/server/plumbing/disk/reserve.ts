@@ -4,13 +4,13 @@ import { nodeLimits } from "../../../limits.ts";
 
 export interface Reserve {
   readonly bytes: number;
-  /** How much must become free before the node takes new data again, or 0 while it does. */
+  /** The bytes that must be freed before the node accepts new data again, or 0 while it accepts data. */
   readonly missingBytes: number;
   /** How much unused space the node should give back to the file system, or 0 while it has plenty. */
   readonly wantedBytes: number;
-  /** Whether the queues take so much of the disk that a drain would free it. */
+  /** Whether the queues take so much of the disk that consuming their messages would free a large part of it. */
   readonly isBacklogLarge: boolean;
-  /** Whether so little is free that all of it is needed to drain the queues, so that new locks are refused too. */
+  /** Whether all the remaining space is needed to drain the queues. New locks are then refused too. */
   readonly isSpent: boolean;
 }
 
@@ -24,14 +24,17 @@ const STATE_COPIES = 3;
  * any data.
  */
 const MAX_DRAIN_FRACTION = 1 / 4;
-/** New locks may use this fraction of the space that is reserved for the log entries of a drain. */
+/**
+ * New locks may use this fraction of the space that is reserved for the log entries that draining the queues writes.
+ */
 const LOCK_FRACTION = 3 / 4;
 const LARGE_BACKLOG_FRACTION = 1 / 4;
 /** Hysteresis: new data is accepted again only at this multiple of the reserve, so that the state does not flap. */
 const RESUME_FACTOR = 1.125;
 /**
- * The node starts to give unused space back when the free space falls below the first multiple of the reserve, and aims
- * for the second. It starts early, so that space which it could free rarely causes a refusal.
+ * The node starts to return unused space to the file system when less than `RECLAIM_FROM_FACTOR` times the reserve is
+ * free, and aims for `RECLAIM_TO_FACTOR` times. Starting early means that it rarely refuses data while it still has
+ * space that it could free.
  */
 const RECLAIM_FROM_FACTOR = 2;
 const RECLAIM_TO_FACTOR = 3;
@@ -40,10 +43,12 @@ const RECLAIM_TO_FACTOR = 3;
  * is stored several times before it is freed: in the log, the working pages, a replay and the checkpoints.
  */
 const LOG_FRACTION = 1 / 8;
-/** Without this floor, an ordinary drain would pause on the last megabytes of a disk. */
+/**
+ * The least that a shard's log may grow. Without this floor, draining a queue would pause on a disk's last megabytes.
+ */
 const MIN_LOG_BYTES = 4 * 1024 * 1024;
 
-/** Decides how much of a disk is kept for draining and for the next checkpoints (rule D12). */
+/** Decides how much of a disk is kept free for draining the queues and for the next checkpoints (rule D12). */
 export function reserveOf(
   { freeBytes, totalBytes }: DiskSpace,
   groups: readonly CheckpointSize[],
@@ -51,7 +56,8 @@ export function reserveOf(
 ): Reserve {
   const drainBytes = Math.min(nodeLimits.drainReserveBytes, MAX_DRAIN_FRACTION * totalBytes);
   const checkpointBytes = groups.reduce((sum, size) => sum + STATE_COPIES * size.stateBytes + size.newPageBytes, 0);
-  // One group is built at a time, and its replay keeps the new pages in a temporary file.
+  // Checkpoints are built for one group at a time. A build replays the log, and keeps the new pages in a temporary
+  // file.
   const buildBytes = Math.max(0, ...groups.map((size) => size.newPageBytes));
   const bytes = Math.ceil(drainBytes + checkpointBytes + buildBytes);
   const missingBytes = wasMissing || freeBytes < bytes ? Math.max(0, Math.ceil(RESUME_FACTOR * bytes) - freeBytes) : 0;

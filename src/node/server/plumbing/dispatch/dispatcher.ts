@@ -50,11 +50,11 @@ export interface DispatcherDependencies {
   /** Enables token checks. */
   readonly access?: AccessGate | undefined;
   readonly statistics?: HttpStatistics;
-  /** Bounds the bytes of the requests under way. The transports consult it, because they know the sizes. */
+  /** Bounds the memory of the requests in progress. The transports call it, because only they know a request's size. */
   readonly intake?: Intake | undefined;
   /** Limits the sockets that clients keep open. Like `intake`, it is used by the transports. */
   readonly sockets?: SocketBudget | undefined;
-  /** Enables the refusal of late writes. */
+  /** Enables the refusal of late writes: those whose client may have timed out and written again (rule Q5). */
   readonly stalls?: Stalls | undefined;
   /**
    * The HTTP requests that may wait. The HTTP transport adds and removes them, and a stopping node cancels them. A
@@ -107,7 +107,10 @@ export class Dispatcher {
     return (this.waits?.size ?? 0) + this.statistics.connections;
   }
 
-  /** The refusal that an ordinary request would get now. A transport offers it as `RunContext.overload`. */
+  /**
+   * The load-limit refusal that a request would get now if it may not use the reserved capacity. A transport exposes it
+   * as `RunContext.overload`.
+   */
   overloadOf(load: TransportLoad): Refusal | undefined {
     return checkNode(this.statistics.inFlight, load, "ordinary");
   }

@@ -30,7 +30,7 @@ export interface Exchange<Reply extends { readonly status: number }> extends Run
   readonly traceparent: unknown;
   readonly tracestate: unknown;
   readonly token: string | undefined;
-  /** Takes the place of `token`. */
+  /** A request signature, which authenticates the request instead of `token`. */
   readonly proof?: TokenProof | undefined;
   readonly hasTls: boolean;
   /** The client's IP address. Absent if the transport authenticates once for all requests, and sets `requester`. */
@@ -43,9 +43,12 @@ export interface Exchange<Reply extends { readonly status: number }> extends Run
    * sets this for a long poll, and `onWaiting` sets it for a request that joins a wait queue.
    */
   isWaiting: boolean;
-  /** The transport knows that the request may have been sent before the node's last stall ended. */
+  /** Set if the request may have been sent before the end of the node's last stall (a pause or a loss of contact). */
   readonly isOld?: boolean;
-  /** Set by the dispatcher for a write that could overwrite a newer one. It tells whether the write is late. */
+  /**
+   * Set by the dispatcher for a write that could overwrite a newer one. It tells whether the write is late, meaning
+   * that its client may have timed out and written again.
+   */
   sender?: Sender | undefined;
   /**
    * Whether a fast path serves the request, which then gets no trace span. `read` may reset this if the request turns

@@ -2,7 +2,10 @@ import type { Logger } from "../../../../core/kernel/logger.ts";
 import { descriptorsShort, type Refusal } from "../../../admission.ts";
 import { nodeLimits } from "../../../limits.ts";
 
-/** A shortage counts as over once nothing has been refused for this long. Each shortage is logged only once. */
+/**
+ * A shortage of file descriptors counts as over once nothing has been refused for this long. Each shortage is logged
+ * only once.
+ */
 const QUIET_MS = 30_000;
 const RECOUNT_MS = 100;
 /**

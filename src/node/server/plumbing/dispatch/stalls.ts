@@ -51,11 +51,12 @@ const CATCH_UP = { ms: 100, polls: 8 };
  */
 export const WAITED_MS = 50;
 /**
- * A node without a leader for this long counts as cut off, and doubts its sockets. While it has no leader, it renews
- * the doubt at this interval. The same time is added as a margin to the length of each doubt.
+ * A node without a leader for this long counts as cut off. It then *doubts* its sockets: for a while it assumes that
+ * they may deliver old requests. Until it has a leader, it extends that period at this interval. The same time is added
+ * to the period as a margin.
  */
 const CUT_OFF_MS = 1_000;
-/** Linux's longest retransmission timeout (`TCP_RTO_MAX`). No doubt needs to last longer. */
+/** Linux's longest retransmission timeout (`TCP_RTO_MAX`). No old request is expected later than this after a stall. */
 const MAX_RETRANSMIT_MS = 120_000;
 
 /** A request, as its transport knows it. */
@@ -64,7 +65,7 @@ export interface Arrival {
   readonly startMs: number;
   /** Whether the client has stopped waiting for the reply. */
   readonly isAbandoned: boolean;
-  /** The transport knows that the request may have been sent before the node's last stall ended. */
+  /** Set if the request may have been sent before the end of the node's last stall (a pause or a loss of contact). */
   readonly isOld?: boolean;
 }
 
@@ -79,17 +80,23 @@ export class Stalls {
   settling: Promise<void> | undefined;
   private tickedAtMs: number | undefined;
   private tickedAtWallMs = 0;
-  /** Requests that began before this time are late. It is infinite while the node catches up. */
+  /**
+   * Requests that began before this time are refused as late. It is infinite while the node reads the requests that
+   * piled up during a long pause.
+   */
   private lateBeforeMs = Number.NEGATIVE_INFINITY;
-  /** The catch-up after the latest long pause. An earlier one that ends meanwhile must not reset `lateBeforeMs`. */
+  /**
+   * Resolves when the node has read the requests that piled up during the latest long pause. If the promise for an
+   * earlier pause resolves meanwhile, it must not reset `lateBeforeMs`.
+   */
   private catchingUp: Promise<void> | undefined;
   /** When the node last knew a leader of the control group. Undefined until it first does. */
   private ledAtMs: number | undefined;
   private doubtedAtMs = Number.NEGATIVE_INFINITY;
   private doubtsUntilMs = Number.NEGATIVE_INFINITY;
   /**
-   * The HTTP sockets that have had a write since the latest doubt began, and so need no further grace period. Once the
-   * set is full, every write on a socket outside it gets the grace period.
+   * The HTTP sockets that have had a write since the latest stall. Only a socket's first write can be old, so further
+   * writes on these are not delayed. Once the set is full, every write on a socket outside it is delayed.
    */
   private readonly checked = new Set<string>();
 
@@ -110,7 +117,8 @@ export class Stalls {
     this.tickedAtMs = nowMs;
     this.tickedAtWallMs = wallMs;
     const unledMs = nowMs - (this.ledAtMs ?? nowMs);
-    // While the node is cut off, renew the doubt at intervals, and once more when it has a leader again.
+    // While the node has no leader, keep extending the period in which sockets may deliver old requests. Extend it once
+    // more when a leader is back.
     if (unledMs >= CUT_OFF_MS && (hasLeader || nowMs - this.doubtedAtMs >= CUT_OFF_MS)) this.doubt(nowMs, unledMs);
     if (hasLeader) this.ledAtMs = nowMs;
   }
@@ -129,7 +137,7 @@ export class Stalls {
     return new RequestSender(this, request);
   }
 
-  /** Whether the request may date from before the end of a stall, or has waited and lost its client. */
+  /** Whether the request may have been sent before a stall ended, or has been delayed and its client has given up. */
   isLate(request: Arrival): boolean {
     const nowMs = this.look();
     if (request.startMs < this.lateBeforeMs || request.isOld === true) return true;
@@ -147,8 +155,8 @@ export class Stalls {
   }
 
   /**
-   * Records a write on an HTTP socket, and returns whether it is the first one since the doubt began. Only the first
-   * can be old, because an HTTP client waits for each reply before it sends the next request.
+   * Records a write on an HTTP socket, and returns whether it is the socket's first write since the latest stall. Only
+   * the first can be old, because an HTTP client waits for each reply before it sends the next request.
    */
   isFirstOn(socket: string): boolean {
     if (this.checked.has(socket)) return false;
@@ -190,8 +198,9 @@ export class Stalls {
   }
 
   /**
-   * Begins or extends a doubt. TCP doubles its retransmission timeout with each attempt, so a request that was lost in
-   * a stall can arrive up to about the stall's length after its end. The doubt lasts that long.
+   * Begins or extends the period in which sockets may deliver old requests. TCP doubles its retransmission timeout with
+   * each attempt, so a request that was lost in a stall of N ms can arrive up to about N ms after the stall. The period
+   * lasts that long.
    */
   private doubt(nowMs: number, stalledMs: number): void {
     this.doubtedAtMs = nowMs;

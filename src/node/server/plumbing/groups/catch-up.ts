@@ -10,17 +10,23 @@ export interface ShardBehind {
   readonly isElecting: boolean;
 }
 
-/** A shard whose majority is up gets this many times the timeout, because elections are slow on a busy machine. */
+/**
+ * Multiplies the timeout for a shard that has a majority of its voters up, because elections are slow on a busy
+ * machine.
+ */
 const MAJORITY_TIMEOUT_FACTOR = 8;
 
 interface Watched {
   /** The shard's last log index when the node started. It is lowered if a leader truncates the log. */
   startIndex: number;
-  /** Set when the node has stopped waiting for it. Only a replay then makes the node unready again. */
+  /**
+   * Set when the node has stopped waiting for this shard. The shard then makes the node unready again only while it
+   * replays the log that it had at startup.
+   */
   isGivenUp: boolean;
   appliedIndex: number;
   leader: number;
-  /** When the index or the leader last changed. */
+  /** When the shard's applied index or its leader last changed. */
   changedAtMs: number;
 }
 

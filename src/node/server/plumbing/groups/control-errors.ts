@@ -73,7 +73,10 @@ function holder({ owner, mode, heldForMs, expiresInMs }: RefusingHolder) {
   return { owner, lock_type: mode, held_for_ms: heldForMs, expires_in_ms: expiresInMs };
 }
 
-/** Omits the middle of a long deadlock cycle. Its two ends are kept, because they are next to the rejected request. */
+/**
+ * Omits the middle of a long deadlock cycle. The first and last edges are kept, because they are closest to the
+ * rejected request.
+ */
 function shownCycle(cycle: readonly WaitEdge[]): Readonly<Record<string, unknown>> {
   if (cycle.length <= nodeLimits.maxShownWaits) return { cycle: cycle.map(edge) };
   const half = nodeLimits.maxShownWaits / 2;

@@ -48,7 +48,7 @@ export interface SubmitOptions {
   readonly onGranted?: ((revoke: () => void) => void) | undefined;
   /** Set if only reserved capacity is left (rule R9). An acquire gets this refusal unless it is a renewal. */
   readonly overload?: Refusal | undefined;
-  /** Called at most once, when the command has been applied and waits. */
+  /** Called at most once, when the command has been applied and has joined a wait queue, as for a held lock. */
   readonly onWaiting?: (() => void) | undefined;
 }
 
@@ -111,9 +111,9 @@ export interface ControlGroup {
   changeMembers(change: MembershipChange): Promise<MembershipResult>;
   /** This node's applied state: stale unless read after {@link readBarrier}, in the same turn. */
   readonly state: LockStateReader;
-  /** Must be cheap: it is called for every grant. */
+  /** The group's leadership as this node sees it. It must be cheap, because it is called for every lock grant. */
   leadership(): Leadership;
-  /** This node's view of the current lease time, for computing ages. */
+  /** This node's view of lease time, the clock that the leader stamps on log entries. It is used to compute ages. */
   leaseTimeMs(): number;
   status(): NodeStatus;
 }
@@ -139,7 +139,8 @@ export interface GroupStatus extends Leadership {
   readonly group: number;
   readonly role: Role | "learner";
   /**
-   * This node is not a current replica. Leader and members come from other nodes; the other fields are stale or empty.
+   * True if this node is not a current replica of the group. The leader and the members are then as other nodes report
+   * them, and the other fields are stale or empty.
    */
   readonly isElsewhere: boolean;
   readonly lastIndex: number;
@@ -171,9 +172,9 @@ export interface GroupStatus extends Leadership {
   readonly inSync: readonly string[] | undefined;
   /** The remaining replicas of a shard that has permanently lost its majority. */
   readonly remnants: readonly RemnantStatus[] | undefined;
-  /** How often the shard has been recovered from such a loss, according to the control group. */
+  /** How often the shard has been recovered after losing its majority, according to the control group. */
   readonly generation: number;
-  /** The placement that the ring assigns to a shard. */
+  /** The placement of a shard's replicas that the hash ring asks for. */
   readonly target: ShardTarget | undefined;
 }
 
@@ -193,7 +194,10 @@ export interface NodeStatus extends GroupStatus {
   /** The value of `--hold-level`. */
   readonly holdLevel?: number | undefined;
   readonly isShortOfMemory?: boolean | undefined;
-  /** The process's limit on file descriptors. Set only while a shortage of them makes the node refuse waits. */
+  /**
+   * The process's limit on file descriptors. Set only while a shortage of them makes the node refuse requests that
+   * would wait.
+   */
   readonly shortDescriptors?: number | undefined;
   readonly healthProblem?: HealthProblem | undefined;
   readonly missingDiskBytes?: number | undefined;
@@ -220,9 +224,12 @@ export interface NodeStatus extends GroupStatus {
   readonly nextReplica: number;
   /** The node has caught up after its start, knows the control group's leader, and has no {@link shortfall}. */
   readonly ready: boolean;
-  /** Why this node is not ready: it describes something that another node can serve and this one cannot (rule R11). */
+  /**
+   * Set if this node is not ready because it cannot serve something that another node can. The text says what
+   * (rule R11).
+   */
   readonly shortfall?: string | undefined;
-  /** The peers that this node hears, and those that each of them hears. */
+  /** The peers from which this node receives messages, each with the peers from which it receives messages in turn. */
   readonly hears?: readonly { readonly nodeId: string; readonly peers: readonly string[] }[] | undefined;
   /** How far this node's clock is ahead of the others'. Undefined unless that is worth a warning. */
   readonly clockSkewMs?: number | undefined;
@@ -253,7 +260,9 @@ export interface MemberStatus {
   readonly incarnation?: string | undefined;
   /** `learner`: receives the log but does not vote yet. `leaving`: its removal is appended but not committed. */
   readonly role: "voter" | "learner" | "leaving";
-  /** The node was added but has not connected yet. The first node with its id takes the place. */
+  /**
+   * The node was added but has not connected yet. The first node that connects with this node id becomes the member.
+   */
   readonly expected: boolean;
   readonly peerAddress: string;
   /** The client address, if known. */
@@ -287,7 +296,7 @@ export interface NodeStatistics extends EngineCounters {
   /** Lengths of engine turns in ms (rule D10). */
   readonly turnMs: Histogram;
   readonly longestTurnMs: number;
-  /** Turns over the budget, by their longest phase. */
+  /** The number of engine turns that exceeded their time budget, keyed by the phase that took longest. */
   readonly longTurns: Readonly<Record<string, number>>;
   /** The delay between a turn becoming due and starting, in ms. */
   readonly turnWaitMs: Histogram;

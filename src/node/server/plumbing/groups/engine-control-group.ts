@@ -87,7 +87,7 @@ export class EngineControlGroup implements ControlGroup {
     this.observers.close();
   }
 
-  /** Call when a turn throws. An entry may be half applied, so the state must not be read again. */
+  /** Call when a turn of the engine throws. An entry may be half applied, so the state must not be read again. */
   break(): void {
     this.client.close();
     this.observers.break();
@@ -145,7 +145,10 @@ export class EngineControlGroup implements ControlGroup {
     return this.memoryRefusal() ?? this.diskRefusal();
   }
 
-  /** Tells the lock quota whether memory or disk space is short. Call it regularly, so that it sees a shortage end. */
+  /**
+   * Tells the lock quota whether memory or disk space is short. Call it regularly, so that the quota notices when a
+   * shortage ends.
+   */
   followShortage(): void {
     this.lockQuota.follow(this.isShort, this.state.records);
   }

@@ -11,7 +11,9 @@ import { CommandTimer } from "../telemetry/tracing/command-timer.ts";
 import { asStep } from "../telemetry/tracing/trace.ts";
 
 export interface GroupClientDependencies<Command> {
-  /** How the ingress treats a command. */
+  /**
+   * The options with which a command is submitted to the ingress, the part of the engine that proposes and retries it.
+   */
   readonly optionsOf: (command: Command, idempotencyKey: string | undefined) => OperationOptions;
   /** The error to report if the group has stopped. */
   readonly stoppedError: () => ApiError | undefined;
@@ -28,7 +30,7 @@ export class GroupClient<Command, Result> {
     private readonly deps: GroupClientDependencies<Command>,
   ) {}
 
-  /** Looked up on every use, because the host is replaced when this node leaves the group. */
+  /** Looked up on every use, because the `GroupHost` is replaced when this node leaves the group. */
   get host(): GroupHost<Command, Result> {
     // The cast is safe: the creator of the client knows the group's types.
     return this.engine.group(this.group) as GroupHost<Command, Result>;
@@ -163,8 +165,8 @@ export class GroupClient<Command, Result> {
     if (this.closed) return new GroupError("no_leader");
     if (this.host.stopped !== undefined) return this.stoppedError();
     if (signal?.aborted === true) return new GroupError("aborted");
-    // Otherwise every request would wait for a leader that cannot be elected, and one lost shard would stall the list
-    // of all queues.
+    // Fail at once if the shard has lost its majority for good. Otherwise every request would wait for a leader that
+    // cannot be elected, and one such shard would block the listing of all queues.
     if (this.engine.shards.remnantsOf(this.group) !== undefined) return lostShard(this.group);
     const refusal = checkGroup(this.pending, reserved ? "reserved" : "ordinary");
     return refusal && new GroupError("limit", refusal);

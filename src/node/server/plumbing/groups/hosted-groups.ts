@@ -68,7 +68,10 @@ export interface HostingDependencies {
   readonly heartbeatIntervalMs: number;
   readonly maxLeaseStepMs?: number;
   readonly snapshotLimits?: NonNullable<GroupOptions<unknown, unknown>["snapshotLimits"]>;
-  /** The file that an operator deletes to let the same version retry a poison entry. */
+  /**
+   * The file that counts the crashes caused by a log entry. An operator deletes it to let the same version try that
+   * entry again.
+   */
   readonly suspectsFile: string;
 }
 
@@ -104,7 +107,7 @@ export class HostedGroups {
     return membersOf(this.control.followMembers());
   }
 
-  /** The current hosts. A host is replaced when this node leaves its group. */
+  /** This node's current `GroupHost` for each group. A host is replaced when this node leaves its group. */
   get all(): readonly AnyHost[] {
     const { engine } = this.deps;
     return this.groups.flatMap((group) => engine.group(group) ?? []);
@@ -186,7 +189,9 @@ export class HostedGroups {
 
 /** The longest that a shutdown waits for a leadership transfer. A healthy cluster needs a few ms. */
 const HAND_OVER_MS = 1_000;
-/** Long enough to notice that the previous target has disconnected. */
+/**
+ * The pause between attempts to transfer leadership. It is long enough to notice that the last target has disconnected.
+ */
 const RETRY_MS = 20;
 
 /**

@@ -22,7 +22,7 @@ export interface Joined {
 export type ClusterStatus = z.output<typeof clusterStatus.output>;
 
 const TIMEOUT_MS = 12_000;
-/** The longest that a restart waits for a node that may be gone. */
+/** The longest that a restarting node waits for a reply from the `--join` node, which may no longer exist. */
 const LOOK_MS = 1_000;
 const FIRST_RETRY_MS = 250;
 const LAST_RETRY_MS = 5_000;
@@ -87,7 +87,8 @@ export class ExistingCluster {
   }
 
   /**
-   * Retries until this node is admitted, even while an operator first has to replace an old member with its id.
+   * Retries until this node is admitted, even while an operator first has to replace an old member that has the same
+   * node id.
    *
    * @throws {StartError} if the rejection is permanent
    */

@@ -10,7 +10,7 @@ export interface LevelSource {
   isKnown(): boolean;
   /** Checks with a linearizable read. */
   confirm(): Promise<boolean>;
-  /** Whether a node of an older release, or with `--hold-level`, keeps the level down. */
+  /** Whether a node of an older release, or with `--hold-level`, keeps the group below the level. */
   isBlocked(): boolean;
 }
 
@@ -18,8 +18,8 @@ const TIMEOUT_MS = 3_000;
 const POLL_MS = 25;
 
 /**
- * Holds requests until a group has reached a feature level (rule R7). A new group starts low and rises within moments,
- * so the gate waits for that instead of refusing a cluster's first requests.
+ * Holds requests until a group has reached a feature level (rule R7). A new group starts at a low level and raises it
+ * within moments, so the gate waits for the rise instead of refusing a cluster's first requests.
  */
 export class LevelGate {
   private waiting: Promise<void> | undefined;

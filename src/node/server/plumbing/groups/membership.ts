@@ -9,9 +9,9 @@ export interface Member {
   readonly nodeId: string;
   readonly replica: ReplicaId;
   readonly role: "voter" | "learner" | "leaving";
-  /** The incarnation of its data directory, or 0 if the log has not recorded one yet. */
+  /** The random id of the member's data directory, or 0 if the log has not recorded one yet. */
   readonly incarnation: number;
-  /** A learner whose incarnation is not known yet. */
+  /** True for a learner that has been added, but whose data directory id (`incarnation`) is not known yet. */
   readonly expected: boolean;
   readonly peerAddress: HostPort;
   /** Undefined until the node reports it. */
@@ -29,8 +29,8 @@ export function firstConfiguration(members: ReadonlyMap<string, HostPort>): Conf
 }
 
 /**
- * Hashes the cluster's name and initial layout. Peers with another id are rejected. Membership changes do not affect
- * it.
+ * Hashes the cluster's name and initial layout. Peers with another id are rejected. Later membership changes do not
+ * affect the id.
  */
 export function clusterId(
   clusterName: string,

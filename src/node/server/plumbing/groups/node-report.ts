@@ -121,7 +121,9 @@ function hearsOf({ reports }: Connectivity<ReplicaId>, members: readonly Member[
   return [...reports].flatMap(([node, heard]) => namesOf([node]).map((nodeId) => ({ nodeId, peers: namesOf(heard) })));
 }
 
-/** Whether the node is ready, judged by its own state. `GET /readyz` also compares it with its peers (rule R11). */
+/**
+ * Whether the node is ready, judged by its own state. `GET /readyz` also compares the node with its peers (rule R11).
+ */
 export function isReady(
   control: Pick<GroupSources["host"], "raft" | "ingress"> & { readonly stopped: object | undefined },
   behind: readonly ShardBehind[],

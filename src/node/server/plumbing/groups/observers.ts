@@ -10,7 +10,7 @@ interface Observer {
   readonly end: () => void;
 }
 
-/** The locks, the job queues or the topics of this node. */
+/** What a long poll can observe on this node: the locks, the job queues or the topics. */
 interface Observed {
   revision(name: string): number;
   /** Calls `listener` after each change of the name's revision. @returns a function that unsubscribes */
@@ -31,7 +31,7 @@ const PER_TURN = 256;
  * observer needs no log entry, survives a leader change and works on any node.
  */
 export class Observers {
-  /** Invariant: each name has an observer. */
+  /** Keyed by the observed name. Invariant: every entry has at least one observer. */
   private readonly watches = new Map<string, Watch>();
   /** Names whose observers need checking. */
   private readonly changedNames = new Set<string>();

@@ -12,7 +12,10 @@ export interface StoppedGroup {
   readonly message: string;
 }
 
-/** @param suspectsFile the file that an operator deletes to let the same version retry a poison entry */
+/**
+ * @param suspectsFile the file that counts the crashes caused by a log entry. An operator deletes it to let the same
+ *   version try that entry again
+ */
 export function stoppedGroup(group: number, stop: GroupStop, suspectsFile: string): StoppedGroup {
   const { reason, index } = stop;
   return { group, reason, index, message: sentences(group, stop, suspectsFile) };

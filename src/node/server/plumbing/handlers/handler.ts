@@ -42,14 +42,17 @@ export interface RunContext {
   cancel?(): void;
   /**
    * Set if the request could overwrite a newer write (see `Operation.overwrites`). The handler passes it on with the
-   * change, so that later stages can refuse the write if it is late.
+   * change, so that later stages can refuse the write if its client may have timed out and written again.
    */
   readonly sender?: Sender | undefined;
   /** Undefined if the node does not check tokens. */
   readonly requester?: Requester | undefined;
   /** Set if only reserved capacity is left (rule R9). The handler throws it unless the request renews or releases. */
   readonly overload?: Refusal | undefined;
-  /** Tells the client that the request was applied and now waits. Absent if the transport has only final replies. */
+  /**
+   * Tells the client that the request was applied and has joined a wait queue, as for a held lock. Absent if the
+   * transport has only final replies.
+   */
   readonly onWaiting?: (() => void) | undefined;
   /** Called with a function that revokes the grant. A transport uses it if it cannot deliver the reply (rule L7). */
   readonly onGranted?: ((revoke: () => void) => void) | undefined;

@@ -3,7 +3,7 @@ import { RANKED_ROLES, type RankedRole } from "../../../../core/control/roles.ts
 import type { AccessToken } from "../../../../core/control/access/table.ts";
 import { TokenQuota } from "./token-quota.ts";
 
-/** One name, or all names that start with it. */
+/** The single name `start`, or all names that begin with `start`. */
 export interface NameRange {
   readonly start: string;
   readonly isPrefix: boolean;
@@ -11,7 +11,7 @@ export interface NameRange {
 
 const EVERYTHING: readonly NameRange[] = [{ start: "", isPrefix: true }];
 
-/** A token as one node checks it: its parsed grants, its rate limit and its quota of the node. */
+/** A token as one node checks it: its parsed grants, its rate limit and its quota of this node's resources. */
 export class Rights {
   isRevoked = false;
   readonly quota: TokenQuota = new TokenQuota();

@@ -3,7 +3,10 @@ export class TokenQuota {
   /** Requests under way, including those that wait and those whose body is still arriving. */
   requests = 0;
   connections = 0;
-  /** The frames that its connections hold back because their clients do not read. */
+  /**
+   * The bytes of incoming frames that the token's connections have put on hold, because their clients do not read
+   * replies.
+   */
   heldBackBytes = 0;
   /**
    * The body bytes of signed requests that claim this token, and whose signatures are not verified yet. Any client can

@@ -14,7 +14,7 @@ import { parsePem } from "../tls/pem-file.ts";
 import { tlsPaths } from "../tls/tls-paths.ts";
 
 export interface ClientPortStatus {
-  /** The distance from the client port to `--tls-port`. All nodes must have the same. */
+  /** `--tls-port` minus the client port. It must be the same on all nodes. */
   readonly tlsPortOffset: number | undefined;
   readonly outside: OutsideStatus | undefined;
 }
@@ -23,7 +23,7 @@ export interface ClientPortStatus {
 export interface OutsideStatus extends Expiry {
   /** The port could not change to the certificate that the file has now. */
   readonly needsRestart: boolean;
-  /** Why the node could not start with the present content of the files. */
+  /** Set if the certificate files are unusable at present, so that a restart would fail: the reason. */
   readonly problem: string | undefined;
 }
 
@@ -131,9 +131,13 @@ export class ClientPort {
       .map((objection) => `${this.subject} ${objection}.`);
   }
 
-  /** @returns whether it loaded `--client-cert`, and the CAs that it trusts on other nodes */
+  /**
+   * @returns whether it reloaded `--client-cert` (`outside`), and whether it reloaded the CAs that it trusts
+   *   (`trusted`)
+   */
   refresh(options: RefreshOptions): { readonly outside: boolean; readonly trusted: boolean } {
-    // The node's own file holds the cluster's CA, which must stay trusted while that file is missing.
+    // The cluster's CA comes from the node's `--tls` file. While that file is unusable, do not reload the trusted CAs,
+    // so that the cluster's CA stays trusted.
     const isOwnUsable = this.own?.status().problem === undefined;
     const outside = this.outside?.refresh(options) === true;
     const trusted = isOwnUsable && this.trusted?.refresh(options) === true;

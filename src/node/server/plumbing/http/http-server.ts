@@ -36,7 +36,8 @@ export interface Listener extends Omit<HttpServer, "present"> {
   /** Whether no HTTP request is under way, and none has begun in the last `ms` milliseconds. */
   isIdleFor(ms: number): boolean;
   /**
-   * Closes the socket and the idle connections. Resolves when the others have ended, and their waiters are cancelled.
+   * Closes the listening socket and the idle connections. Resolves when the other connections have ended, and their
+   * lock waiters are cancelled.
    */
   close(): Promise<void>;
 }
@@ -54,7 +55,7 @@ export interface ClientTls {
 interface Port extends HostPort {
   readonly pem?: ClientTls["pem"] | undefined;
   readonly isShared?: boolean;
-  /** The flag that sets it, for error messages. */
+  /** The flag that sets this port, for error messages. */
   readonly flag: string;
 }
 
@@ -73,7 +74,7 @@ const STOP_POLL_MS = 5;
  * node. Closing sooner could drop a request in transit, and its client would not know that it had no effect.
  */
 export const QUIET_MS = 50;
-/** Bounds that wait, so that persistent clients cannot block a shutdown. */
+/** The longest that a stopping node waits for a gap in the requests, so that busy clients cannot block a shutdown. */
 const LINGER_MS = 500;
 /** Bun enforces two limits of a WebSocket itself, and reports them with this code and these reasons. */
 const NO_CLOSE_FRAME = 1006;
@@ -141,7 +142,8 @@ function openListener(
     },
   };
   /**
-   * Bun counts a connection as idle while its handler runs. If Bun closed it, the client would not learn the outcome.
+   * Serves a request under a longer idle timeout. Bun counts a connection as idle while its handler runs, and if Bun
+   * closed the connection then, the client would not learn the outcome.
    */
   const answerInTime = async (request: Request): Promise<Response> => {
     let asksForMore = false;
@@ -198,7 +200,7 @@ function socketEvents(sockets: Set<SocketHandler>): WebSocketHandler<SocketData>
     maxPayloadLength: limits.maxRequestFrameBytes,
     // Bun pings shortly before this timeout, so it ends only half-open connections.
     idleTimeout: limits.connectionIdleMs / 1000,
-    // The handler stops sending at the first queued frame, so no frame needs to be dropped.
+    // The handler stops sending as soon as Bun has to buffer a frame, so Bun never needs to drop one.
     backpressureLimit: 0,
     open(socket) {
       socket.data.handler = socket.data.accept(socket);
@@ -295,7 +297,8 @@ async function untilQuiet(lastRequestMs: () => number, maxMs: number): Promise<v
     await Bun.sleep(STOP_POLL_MS);
     const elapsedMs = performance.now() - startMs;
     const hasStalled = elapsedMs >= QUIET_MS;
-    // One long stall must not use up the wait, and a node that is slow in every turn must still stop.
+    // Cap the time that one iteration counts for, so that one long pause does not use up the wait. Still count some, so
+    // that a node whose every iteration is slow stops in the end.
     waitedMs += Math.min(elapsedMs, QUIET_MS);
     quietMs = hasStalled || lastRequestMs() >= startMs ? 0 : quietMs + STOP_POLL_MS;
   }

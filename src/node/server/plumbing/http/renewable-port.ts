@@ -5,8 +5,8 @@ import type { ClientTls, HttpServer, Listener } from "./http-server.ts";
 type Pem = ClientTls["pem"];
 
 /**
- * The time within which the former listener accepts its pending connections. Bun 1.4.5 waits a second before it accepts
- * a connection that has sent nothing.
+ * The time within which the listener with the old certificate accepts its pending connections. Bun 1.4.5 waits a second
+ * before it accepts a connection that has sent nothing.
  */
 const SETTLE_MS = 3_000;
 const POLL_MS = 250;
@@ -36,7 +36,7 @@ export class RenewablePort implements HttpServer {
   private readonly evicted = new Set<Promise<void>>();
   private stopped: Promise<void> | undefined;
 
-  /** @param idleMs after which the node closes an idle connection */
+  /** @param idleMs the time after which the node closes an idle connection */
   constructor(
     private current: Listener,
     private pem: Pem | undefined,

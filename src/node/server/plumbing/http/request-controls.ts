@@ -6,7 +6,7 @@ export interface RequestControls {
   timeout(request: Request, seconds: number): void;
   /** The client's IP address, while it is connected. */
   addressOf?(request: Request): string | undefined;
-  /** The same address, with the port that tells its sockets apart. */
+  /** The client's IP address and port. The port tells apart the sockets of one address. */
   socketOf?(request: Request): { readonly address: string; readonly port: number } | undefined;
   /** Switches to WebSocket; the server then ignores the response. @returns false if the handshake is invalid */
   upgrade(request: Request, protocol: string, accept: AcceptSocket): boolean;
@@ -37,7 +37,7 @@ export interface SocketHandler {
   readonly hasCalls: boolean;
   received(frame: WireFrame): void;
   ponged?(payload: string): void;
-  /** The queued frames have been written. */
+  /** Called when the socket has written the frames that it had to buffer. */
   drained(): void;
   /** @param limit the limit that ended the connection, if one did */
   closed(code: number, limit?: ClientLimit): void;

@@ -1,14 +1,16 @@
 /**
- * A shortage begins at the first fraction of the budget, and ends below the second. The memory above the first is
- * headroom for the work that is already running.
+ * A memory shortage begins when the process uses `SHORT_FRACTION` of its budget, and ends below `RECOVERED_FRACTION`.
+ * The memory above `SHORT_FRACTION` is headroom for the work that is already running.
  */
 const SHORT_FRACTION = 0.8;
 const RECOVERED_FRACTION = 0.7;
-/** Above this fraction of the budget, a node shrinks its cache or refuses work without waiting for a collection. */
+/**
+ * Above this fraction of the budget, a node shrinks its cache or refuses work without waiting for a garbage collection.
+ */
 const URGENT_FRACTION = 0.9;
 /**
- * The cache may grow until the process uses the first fraction of the budget. If the process still uses more than the
- * second after a collection, the cache shrinks until the process is back at the first.
+ * The cache may grow until the process uses `CACHE_FRACTION` of the budget. If the process still uses more than
+ * `CACHE_YIELDS_FRACTION` after a garbage collection, the cache shrinks until the use is back at `CACHE_FRACTION`.
  */
 const CACHE_FRACTION = 0.65;
 const CACHE_YIELDS_FRACTION = RECOVERED_FRACTION;
@@ -19,8 +21,8 @@ const CACHE_YIELDS_FRACTION = RECOVERED_FRACTION;
  */
 const SETTLE_MS = 500;
 /**
- * A collection occupies a CPU core, so the next one waits for this long, or for a multiple of the last one's duration
- * if that is longer.
+ * A garbage collection occupies a CPU core, so collections are at least this far apart. If `PAUSE_FACTOR` times the
+ * duration of the last collection is longer, that applies instead.
  */
 const MIN_PAUSE_MS = 1_000;
 const PAUSE_FACTOR = 4;
@@ -32,11 +34,11 @@ const PAUSE_FACTOR = 4;
  */
 export type Pressure = "none" | "collecting" | "tight" | "short";
 
-/** The snapshot worker loads a second copy of a group's records. */
+/** The memory for the second copy of a group's records that the worker thread loads to build a snapshot. */
 export interface SnapshotCopy {
   /** An estimate for the largest group. */
   readonly bytes: number;
-  /** Whether a build is running, whose copy is then part of the resident memory. */
+  /** Whether a snapshot is being built. The copy is then already part of the resident memory. */
   readonly isLoaded: boolean;
 }
 
@@ -73,23 +75,34 @@ export interface YieldingCache {
  */
 export class MemoryBudget {
   pressure: Pressure = "none";
-  /** The start of the last collection, until a check notices its end. */
+  /** When the last garbage collection began. It is cleared once a check notices that the collection has ended. */
   private startedAtMs: number | undefined;
   private collectAtMs = Number.NEGATIVE_INFINITY;
-  /** When the last collection will have settled. Undefined once {@link check} has acted on its result. */
+  /**
+   * When the memory that the last garbage collection freed will be back with the system. Undefined once {@link check}
+   * has acted on the result.
+   */
   private settledAtMs: number | undefined;
-  /** Whether the last collection ran on the loop. */
+  /** Whether the last garbage collection blocked the event loop, instead of running in the background. */
   private wasBlocking = false;
-  /** The minimum of the lasting memory, excluding the cache, while a blocking collection settles. */
+  /**
+   * The lowest memory use seen while waiting for a blocking collection's freed memory to return to the system. It
+   * excludes the cache and the requests in progress.
+   */
   private leastBytes = 0;
-  /** What the last collection left resident. Growth is measured from here. */
+  /** The resident bytes after the last garbage collection. Growth is measured from this value. */
   private collectedBytes = 0;
-  /** Evicted values stay resident until a later collection, so no new decision is made until that one has settled. */
+  /**
+   * Evicted values stay resident until the next garbage collection, so no new decision is made until that collection
+   * has returned their memory.
+   */
   private eviction: "none" | "evicting" | "collecting" = "none";
   /** The cache's size when the last eviction began. */
   private evictedFromBytes = 0;
 
-  /** @param growthBytes growth by this much ends the pause after a collection */
+  /**
+   * @param growthBytes if the process grows by this much, the next garbage collection starts without the usual pause
+   */
   constructor(
     readonly bytes: number,
     private readonly memory: ProcessMemory,
@@ -118,11 +131,12 @@ export class MemoryBudget {
     let lastingBytes = usedBytes - requestBytes;
     let isSettled = this.settledAtMs !== undefined && nowMs >= this.settledAtMs;
     if (this.wasBlocking && this.settledAtMs !== undefined) {
-      // Garbage that has appeared since the collection is not part of its result.
+      // Keep the lowest reading, because garbage that has appeared since the collection says nothing about what it
+      // freed.
       this.leastBytes = Math.min(this.leastBytes, lastingBytes - cache.bytes);
       if (!isUrgent) lastingBytes = this.leastBytes + cache.bytes;
-      // The wait for the collection to settle only serves to avoid a needless eviction or shortage. It ends early if
-      // neither threatens, if the shortage has already begun, or if too little memory is left to wait.
+      // Waiting for the freed memory to return to the system only serves to avoid a needless eviction or shortage. It
+      // ends early if neither threatens, if the shortage has already begun, or if too little memory is left to wait.
       const isHarmless = lastingBytes < (cache.canShrink ? CACHE_YIELDS_FRACTION * bytes : limitBytes);
       // After an eviction, wait even if memory is nearly exhausted. Otherwise the evicted bytes that are still resident
       // would make the cache shrink a second time.
@@ -152,7 +166,11 @@ export class MemoryBudget {
     else this.pressure = this.settledAtMs === undefined ? "tight" : "collecting";
   }
 
-  /** Collects if that is due and the process has reached `limitBytes`. @returns its resident bytes afterwards */
+  /**
+   * Collects garbage if a collection is due and the process has reached `limitBytes`.
+   *
+   * @returns the resident bytes afterwards
+   */
   private collect(nowMs: number, limitBytes: number): number {
     const { memory } = this;
     if (this.startedAtMs !== undefined && !memory.isCollecting()) {
@@ -165,8 +183,8 @@ export class MemoryBudget {
     const hasGrown = residentBytes >= this.collectedBytes + this.growthBytes;
     if (this.settledAtMs !== undefined) {
       if (!this.wasBlocking || !hasGrown) return residentBytes;
-      // The process has grown while the last collection settles, because peers keep sending. Collect again, but do not
-      // restart the wait, or it might never end.
+      // The process has grown while waiting for the last collection's freed memory to return to the system, because
+      // peers keep sending. Collect again, but do not restart the wait, or it might never end.
       memory.collectAll(true);
     } else {
       if (this.eviction === "evicting" && !this.cache.isShrinking) this.eviction = "collecting";

@@ -7,9 +7,9 @@ export interface MemoryUse {
   readonly nodeId: string;
   readonly budgetBytes: number;
   readonly residentBytes: number;
-  /** An estimate for the shards: their messages, jobs and remembered results. */
+  /** Estimated bytes of the shards' messages, jobs, and results that are kept for retries. */
   readonly queueBytes: number;
-  /** An estimate for the control group: mostly its locks and sessions. */
+  /** Estimated bytes of the control group's state, which is mostly locks and sessions. */
   readonly lockBytes: number;
   readonly cacheBytes: number;
   readonly requestBytes: number;

@@ -3,17 +3,28 @@ import { type Refusal, requestMemoryFull } from "../../../admission.ts";
 import { nodeLimits } from "../../../limits.ts";
 import type { Pressure } from "./budget.ts";
 
-/** The fractions of the memory budget for held requests, for requests at work, and for unsent cached values. */
+/**
+ * The fractions of the memory budget for requests that are arriving or waiting, for requests that are being processed,
+ * and for cached values on their way to other nodes.
+ */
 const HELD_FRACTION = 1 / 8;
 const WORK_FRACTION = 1 / 96;
 const UNSENT_FRACTION = 1 / 32;
-/** A request at work takes this many times its size: as text, parsed, as a command, in the log and in peer frames. */
+/**
+ * A request that is being processed takes this many times its size in memory: as text, parsed, as a command, in the log
+ * and in peer frames.
+ */
 const WORK_FACTOR = 6;
 
-/** A request above this size waits unparsed, because parsing would use the memory that waiting is meant to save. */
+/**
+ * A request above this size is not parsed while it waits for memory, because parsing would use the very memory that is
+ * short.
+ */
 export const MAX_INSPECTED_BYTES: number = 256 * 1024;
 
-/** Called once: with true when there is room, or with false when the wait has run out. */
+/**
+ * Called once for a request that waits for memory: with true when there is room, or with false if the wait times out.
+ */
 export type Turn = (hasRoom: boolean) => void;
 
 /**
@@ -23,11 +34,14 @@ export type Turn = (hasRoom: boolean) => void;
  * times out.
  */
 export class Intake {
-  /** The refusal for a request that the node has no memory to work on or to hold. */
+  /** The error for a request that the node has no memory to process or to buffer. */
   readonly refusal: Refusal;
-  /** The requests and frames that have had to wait. */
+  /** The number of requests and frames that have had to wait for memory. */
   delays = 0;
-  /** The runtime keeps a buffer for each open connection, as large as its largest frame. This is their sum. */
+  /**
+   * The runtime keeps a buffer for each open connection, as large as its largest frame. This is the total size of those
+   * buffers.
+   */
   bufferBytes = 0;
   private heldBytes = 0;
   private workBytes = 0;
@@ -35,14 +49,14 @@ export class Intake {
   private maxWorkBytes = 0;
   /** The waiting requests with their timeouts, oldest first. */
   private readonly waiting = new Map<Turn, ReturnType<typeof setTimeout>>();
-  /** Those of {@link waiting} whose time has run out. */
+  /** The entries of {@link waiting} that have timed out. */
   private readonly overdue = new Set<Turn>();
   /** The bodies that are arriving, oldest first: how to abort each, and when it began. */
   private readonly uploads = new Map<() => void, number>();
   private isScheduled = false;
   private isRefusalScheduled = false;
 
-  /** @param began is called with the size of each request whose work begins */
+  /** @param began is called with the size of each request that the node begins to process */
   constructor(
     nodeId: string,
     private readonly budgetBytes: number,
@@ -82,7 +96,11 @@ export class Intake {
     this.schedule();
   }
 
-  /** Counts bytes as held, unless that takes more than `fraction` of the room. @returns whether it has counted them */
+  /**
+   * Counts bytes as buffered, unless the total would exceed `fraction` of the limit.
+   *
+   * @returns whether it counted them
+   */
   tryHold(bytes: number, fraction: number = 1): boolean {
     const maxBytes = fraction * this.maxHeldBytes;
     if (this.heldBytes + bytes > maxBytes) this.abortSlowUpload();
@@ -91,7 +109,7 @@ export class Intake {
     return true;
   }
 
-  /** Counts bytes that have already arrived as held. */
+  /** Counts bytes as buffered without checking the limit, for bytes that have already arrived. */
   hold(bytes: number): void {
     this.heldBytes += bytes;
   }

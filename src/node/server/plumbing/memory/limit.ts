@@ -19,9 +19,10 @@ export function memoryLimitBytes(root: string = "", machineBytes: number = total
   let lowest = machineBytes;
   for (const [, controllers, path = ""] of readText(`${root}/proc/self/cgroup`).matchAll(MEMBERSHIP)) {
     const mount = `${root}/sys/fs/cgroup${controllers === "" ? "" : "/memory"}`;
-    // The kernel throttles a process above `memory.high`, and ends it above the other two.
+    // The kernel throttles a process above `memory.high`, and kills it above `memory.max` or `memory.limit_in_bytes`.
     const files = controllers === "" ? ["memory.max", "memory.high"] : ["memory.limit_in_bytes"];
-    // A container may see the host's path here, although its own group is mounted as the root.
+    // Try every ancestor of the path. A container may see the host's cgroup path, although its own cgroup is mounted as
+    // the root.
     for (const names = path.split("/"); names.length > 0; names.pop()) {
       for (const file of files) {
         const bytes = Number(readText(`${mount}${names.join("/")}/${file}`));

@@ -19,7 +19,7 @@ const MIB = 2 ** 20;
 const MAX_RECORD_BYTES = 1024;
 /** Below this fraction of its budget, a process has room even for a snapshot's copy of its whole heap. */
 const SMALL_FRACTION = 0.3;
-/** Up to this size of the heap's objects, a full collection is short enough to run on the loop. */
+/** Up to this many bytes of heap objects, a full garbage collection is quick enough to block the event loop for. */
 const MAX_BLOCKING_HEAP_BYTES = 48 * MIB;
 /** The next check comes before a process that grows at this rate can reach `NEAR_FRACTION` of its budget. */
 const GROWTH_BYTES_PER_MS = MIB;
@@ -36,7 +36,10 @@ export interface MemorySubsystem extends Subsystem {
   readonly intake: Intake;
 }
 
-/** Keeps the process within its budget, and tells the engine when it is short. The in-memory node has no budget. */
+/**
+ * Keeps the process within its memory budget, and tells the engine when memory is short. The in-memory node has no
+ * budget.
+ */
 export function openMemory(
   context: MemoryContext,
   configuration: MemoryConfiguration,
@@ -95,7 +98,9 @@ export function memoryWarnings(configuration: MemoryConfiguration): string[] {
   ];
 }
 
-/** Measures the process, more often the nearer it is to its budget, and passes on what the budget decides. */
+/**
+ * Measures the process's memory, more often the nearer it is to the budget, and acts on what `MemoryBudget` decides.
+ */
 class MemoryWatch {
   readonly budget: MemoryBudget;
   readonly intake: Intake;
@@ -115,7 +120,7 @@ class MemoryWatch {
   ) {
     this.garbage = new GarbageLimit(this.collector, budgetBytes);
     this.cache = new CacheQuota(host, () => context.clock.monotonicMs());
-    // A node with too small a budget would otherwise do little but collect.
+    // Use at least the minimum budget here. Otherwise a node with a tiny budget would do little but collect garbage.
     const growthBytes = GROWTH_FRACTION * Math.max(budgetBytes, nodeLimits.minMemoryBytes);
     this.budget = new MemoryBudget(budgetBytes, toProcessMemory(this.collector), this.cache, growthBytes);
     this.intake = new Intake(context.configuration.nodeId, budgetBytes, this.received);
@@ -181,7 +186,9 @@ class MemoryWatch {
     return this.appliedEntries > before;
   }
 
-  /** Estimates each group's state. It divides the heap's objects among the groups by their records. */
+  /**
+   * Estimates the bytes of each group's state, by dividing the heap among the groups in proportion to their records.
+   */
   private groupBytes(): Map<number, number> {
     const groups = this.context.engine.allGroups();
     const records = groups.reduce((sum, { machine }) => sum + (machine.records ?? 0), 1);
@@ -215,7 +222,9 @@ class MemoryWatch {
   }
 }
 
-/** Collects a small heap on the loop, because only that can return the memory to the system at once. */
+/**
+ * A small heap is collected synchronously, because only a synchronous collection returns memory to the system at once.
+ */
 function toProcessMemory(collector: BackgroundCollector): ProcessMemory {
   return {
     residentBytes: () => collector.residentBytes(),

@@ -16,8 +16,8 @@ export interface Credentials {
 }
 
 /**
- * The CAs that a node trusts on other nodes' client ports: the cluster's, and that of `--ca`. With `--client-cert`,
- * the latter defaults to the public ones and the issuers in that file.
+ * The CAs that a node trusts on other nodes' client ports: the cluster's CA, and those in `--ca`. With `--client-cert`
+ * but no `--ca`, the public CAs and the issuers in the `--client-cert` file take the place of `--ca`.
  *
  * @throws {StartError}
  */

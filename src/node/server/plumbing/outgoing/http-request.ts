@@ -156,7 +156,7 @@ export async function httpRequest(
   }
 }
 
-/** One GET: see {@link httpRequest}. */
+/** Sends one GET request with {@link httpRequest}. */
 export function httpGet(url: string, timeoutMs: number): Promise<HttpAnswer> {
   return httpRequest("GET", url, { timeoutMs });
 }
@@ -200,7 +200,8 @@ export async function* httpDownload(
   begun?: (headers: IncomingHttpHeaders) => void,
 ): AsyncGenerator<Uint8Array, void> {
   const request = startRequest(url, { ...credentials, method: "GET" });
-  // A node can take minutes to prepare a backup. Without the probes, a NAT would forget the connection meanwhile.
+  // A node can take minutes to prepare a backup. Without TCP keepalive probes, a NAT would forget the connection
+  // meanwhile.
   request.setSocketKeepAlive(true, nodeLimits.tcpKeepAliveMs);
   const soon = <Value>(awaited: Promise<Value>): Promise<Value> => {
     const { promise, resolve, reject } = withResolvers<Value>();

@@ -1,4 +1,7 @@
-/** Reads what a node needs before it connects to Redis: its client certificate, and which deployment is its own. */
+/**
+ * Reads what a node needs before it connects to Redis: its client certificate, and which Redis deployment the cluster
+ * uses.
+ */
 import { join } from "node:path";
 import { z } from "zod";
 import { RedisIdentity } from "../../../../api/cluster.ts";
@@ -59,7 +62,7 @@ function followCertificate(files: NonNullable<RedisAddress["certificateFiles"]>,
   };
 }
 
-/** @returns undefined if the node has no usable record */
+/** Reads the stored record of the node's Redis deployment. @returns undefined if there is no usable record */
 function readKnown(path: string, address: RedisAddress, log: Logger): KnownDeployment | undefined {
   try {
     const text = readFileIfThere(path);
@@ -86,8 +89,8 @@ function namesSameDeployment(former: RedisAddress, present: RedisAddress): boole
 }
 
 /**
- * Asks the cluster which Redis deployment it uses. A joining node adopts that answer as its record, even if its own URL
- * leads to another deployment.
+ * Asks the cluster which Redis deployment it uses. A joining node stores that answer as its own Redis deployment, even
+ * if its own URL leads to another deployment.
  */
 async function queryCluster(configuration: BaseConfiguration, log: Logger): Promise<KnownDeployment> {
   if (configuration.join === undefined) return NO_DEPLOYMENT;
@@ -98,7 +101,7 @@ async function queryCluster(configuration: BaseConfiguration, log: Logger): Prom
   return identity === undefined ? NO_DEPLOYMENT : toKnownDeployment(identity);
 }
 
-/** Keeps a node's knowledge of its deployment in the data directory. */
+/** Stores in the data directory what the node knows about its Redis deployment. */
 class StoredMemory implements DeploymentMemory {
   readonly isReadOnly = false;
   private written: string | undefined;

@@ -25,7 +25,7 @@ export function parseRedisUrl(text: string): RedisAddress | undefined {
   if (options === undefined || servers.includes(undefined) || masterName === undefined) return undefined;
   if (type === "sentinel" && masterName === "") return undefined;
   const seeds = servers.flatMap((server) => (server === undefined ? [] : [{ host: server.host, port: server.port }]));
-  // Sorted, because the nodes compare their addresses.
+  // Sort the hosts, because the nodes compare this text to check that they use the same Redis.
   const listed = seeds.map(formatHostPort).toSorted().join(",");
   return {
     options,

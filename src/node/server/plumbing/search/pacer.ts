@@ -3,14 +3,16 @@ import { checkFeature } from "../../../admission.ts";
 import type { NodeClock } from "../../../io/clocks.ts";
 import { nodeLimits } from "../../../limits.ts";
 
-/** On a busy node, the pause after a step is this many times as long as the step. */
+/** On a busy node, the pause after a step of a search is this many times as long as the step. */
 const MAX_PAUSE_FACTOR = 15;
 /**
  * The pause may last this long for each log entry that the node has applied since the previous step. An idle node
  * therefore does not pause, and one that applies 200 entries a second counts as fully busy.
  */
 const PAUSE_PER_ENTRY_MS = 5;
-/** Caps the pause, because a long step may only have waited for another node, without keeping this one busy. */
+/**
+ * Caps the pause. A step may have taken long only because it waited for another node, which is no load on this node.
+ */
 const MAX_PAUSE_MS = 200;
 
 /** Runs the steps of all searches on a node one at a time, with pauses that grow with the node's other work. */

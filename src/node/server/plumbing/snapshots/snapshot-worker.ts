@@ -48,8 +48,8 @@ const WORK_MS = 12;
 const REST_MS = 4;
 
 /**
- * The lock table of the last build, so that the next one only applies the new entries. It is freed when the idle
- * worker exits. A shard needs none: its checkpoints share their pages.
+ * The lock table of the last build, so that the next one only applies the new entries. It is freed when the idle worker
+ * exits. No such state is kept for a shard, because its checkpoints share their unchanged pages.
  */
 let kept: { readonly of: string; readonly machine: ReturnType<typeof machineOf> } | undefined;
 

@@ -133,7 +133,9 @@ export class WorkerSnapshotMaker implements SnapshotMaker {
   }
 }
 
-/** Pages on disk pass through the worker one at a time, so they do not count. */
+/**
+ * The bytes that the worker must hold for a captured state. Pages on disk do not count: it reads them one at a time.
+ */
 function bytesInMemory({ pieces }: CapturedState): number {
   let bytes = 0;
   for (const piece of pieces) {

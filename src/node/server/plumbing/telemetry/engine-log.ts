@@ -8,7 +8,10 @@ import { CONTROL_GROUP, type ReplicaId } from "../../../../core/raft/types.ts";
 import type { BaseConfiguration } from "../base/configuration.ts";
 import { TurnWarnings } from "./logging.ts";
 
-/** Long turns are normal while the JIT compiler warms up. */
+/**
+ * Long engine turns are not logged for this long after the start, because they are normal while the JIT compiler warms
+ * up.
+ */
 const WARM_UP_MS = 10_000;
 
 /** The engine's events that a node only logs. */

@@ -25,7 +25,7 @@ export function seriesBy<Value>(label: string, values: Iterable<readonly [string
 }
 
 /**
- * The text of one scrape. Both formats yield the same series. In particular a bound stays `le="1"`, although
+ * The text of one scrape. Both formats yield the same series. In particular a histogram bound stays `le="1"`, although
  * OpenMetrics prefers "1.0": Prometheus asks for OpenMetrics by default, and a changed label would start a new series.
  */
 export class Exposition {

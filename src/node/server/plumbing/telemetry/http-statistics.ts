@@ -119,7 +119,7 @@ export class HttpStatistics {
     this.limitHits.set(limit, (this.limitHits.get(limit) ?? 0) + 1);
   }
 
-  /** Counts the error if one of those limits caused it. */
+  /** Counts the error if one of `CLIENT_LIMITS` caused it. */
   countRefusal({ code, details }: ApiError): void {
     const limit = (code === "too_large" ? "maxBodyBytes" : details?.["limit"]) as ClientLimit;
     if (this.limitHits.has(limit)) this.countHit(limit);

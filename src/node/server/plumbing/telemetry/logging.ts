@@ -11,7 +11,7 @@ export interface LeaderChange {
   readonly wasHandedOver: boolean;
 }
 
-/** The grace period for a transfer, which normally takes a few ms. */
+/** How long a leadership transfer may leave a group without a leader before a warning. It normally takes a few ms. */
 const HAND_OVER_MS = 1_000;
 
 /**

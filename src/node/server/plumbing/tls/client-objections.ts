@@ -27,7 +27,7 @@ export function coveredHost(certificate: X509Certificate, host: string): string 
   return !covers(certificate, host) && covers(certificate, short) ? short : host;
 }
 
-/** @returns causes with their remedies, each to follow "The certificate in FILE" */
+/** @returns why clients will reject the certificate, with remedies. Each text continues "The certificate in FILE" */
 export function certificateObjections(certificate: X509Certificate, advertisedHost: string): string[] {
   const { publicKey, validFromDate, validToDate } = certificate;
   // The runtime puts the extended key usage here, and omits it if the extension is absent.
@@ -55,7 +55,7 @@ export function certificateObjections(certificate: X509Certificate, advertisedHo
  * Follows the chain from a certificate to a trusted root or intermediate.
  *
  * @param presented the certificate, followed by the intermediates that the port sends with it
- * @param trusted the CAs that this node accepts from other nodes, and so presumably they from it
+ * @param trusted the CAs that this node accepts from other nodes, and that they presumably accept from this node
  * @returns a cause with its remedy, to follow "The certificate in FILE"
  */
 export function chainObjection(

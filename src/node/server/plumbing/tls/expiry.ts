@@ -12,7 +12,7 @@ export interface Expiry {
 }
 
 /**
- * Warnings begin 30 days or a quarter of the lifetime before the end, whichever is less.
+ * Warnings begin 30 days or a quarter of the lifetime before the certificate expires, whichever is less.
  *
  * @param validFromMs unknown for the certificate of a node that runs release 0.2.0
  */

@@ -37,7 +37,7 @@ export class FollowedFiles<Content> {
     if (stamp === undefined) return false;
     const isChanged = stamp !== this.stamp;
     const hadProblem = this.problem !== undefined;
-    // A certificate that is not valid yet becomes usable without changing.
+    // Read unchanged files again after a problem, because a certificate that is not valid yet becomes usable in time.
     if (!isChanged && !hadProblem && !isForced) return false;
     this.stamp = stamp;
     try {
@@ -53,7 +53,10 @@ export class FollowedFiles<Content> {
   }
 }
 
-/** Changes with the content or mode of any of the files. Undefined if one is a pipe, which cannot be read again. */
+/**
+ * Returns a fingerprint that changes with the content or mode of any of the files. Undefined if one of them is a pipe,
+ * which cannot be read again.
+ */
 export function stampOf(...paths: readonly string[]): string | undefined {
   const stamps = paths.map((path) => {
     if (path === STANDARD_STREAM) return undefined;

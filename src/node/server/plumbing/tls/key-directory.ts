@@ -19,7 +19,10 @@ export const CA_FILE = "ca.pem";
 export const CA_KEY_FILE = "ca.key";
 export const CA_DAYS = 3_650;
 const NODE_DAYS = 730;
-/** A new certificate works even if the issuer's clock is a day ahead and the verifier's is a day behind. */
+/**
+ * Certificates are backdated by this much, so that a new one works even if the issuer's clock is a day ahead and the
+ * verifier's is a day behind.
+ */
 export const BACKDATED_DAYS = 3;
 const LOOPBACK_HOSTS = ["localhost", "127.0.0.1", "::1"];
 
@@ -41,8 +44,8 @@ interface Authority extends CertifiedKey {
 }
 
 /**
- * Creates the CA and the nodes' certificates, as far as they are missing. It replaces no certificate, and adds none if
- * the CA's key was moved away.
+ * Creates the CA and the nodes' certificates, if they are missing. It replaces no certificate, and adds none if the
+ * CA's key was moved away.
  *
  * @throws {StartError}
  */
@@ -154,7 +157,8 @@ async function writeNodeFile(
 function validity(days: number, latestMs: number = Infinity): Validity {
   const nowMs = Date.now();
   const fromMs = nowMs - BACKDATED_DAYS * DAY_MS;
-  // The backdated days count towards Apple's limit, and so does the last second (RFC 5280, §4.1.2.5).
+  // The backdated days count towards Apple's limit on the validity period, and so does the last second (RFC 5280,
+  // §4.1.2.5).
   const appleMs = days <= APPLE_MAX_DAYS ? fromMs + APPLE_MAX_DAYS * DAY_MS - 1_000 : Infinity;
   return { notBefore: new Date(fromMs), notAfter: new Date(Math.min(nowMs + days * DAY_MS, latestMs, appleMs)) };
 }

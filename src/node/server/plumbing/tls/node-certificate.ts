@@ -73,12 +73,16 @@ export function readNodeCertificate(path: string, nodeId: string, nowMs: number 
   return { pem, certificate, issuer, authorities, hosts: certifiedHosts(certificate) };
 }
 
-/** @returns undefined for a file, which "mufakat certs renew" renews */
+/**
+ * How to renew a certificate in a `--tls` directory.
+ *
+ * @returns undefined for a single file, which "mufakat certs renew" renews
+ */
 export function renewalAdvice(path: string): string | undefined {
   return tlsPaths(path).isDirectory ? OUTSIDE_RENEWAL : undefined;
 }
 
-/** The certificate's issuer, that one's issuer, and so on, as far as they are among the authorities. */
+/** Returns the certificate's issuer, the issuer's issuer, and so on, for as long as each is among `authorities`. */
 function issuerChain(certificate: X509Certificate, authorities: readonly X509Certificate[]): X509Certificate[] {
   const issuer = isRoot(certificate) ? undefined : issuerAmong(authorities, certificate);
   if (issuer === undefined) return [];

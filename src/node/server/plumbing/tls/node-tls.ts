@@ -19,8 +19,8 @@ export interface TlsStatus {
 }
 
 /**
- * The certificate of a running node. It follows the file, and keeps the last good content if the file becomes unusable.
- * New peer connections use the newest content.
+ * The certificate of a running node. It is reloaded when the file changes, and keeps the last good content if the file
+ * becomes unusable. New peer connections use the newest content.
  */
 export class NodeTls {
   /** Set by the client port, if it presents this certificate. */

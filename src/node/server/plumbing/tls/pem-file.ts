@@ -5,7 +5,8 @@ import { readFileWithin } from "../../../../api/text/read-file.ts";
 import { nodeLimits } from "../../../limits.ts";
 import { permissionsOf } from "../../../io/platform.ts";
 
-// These tables recognize key and certificate files that a node cannot use. Each text follows "The file PATH".
+// These tables recognize key and certificate files that a node cannot use. Each text continues an error message that
+// begins "The file PATH".
 
 const PKCS7 = "is a PKCS #7 bundle: convert it with";
 
@@ -32,7 +33,7 @@ const BINARY_FORMATS: readonly (readonly [pattern: string, text: string])[] = [
   ],
 ];
 
-/** By the label of the first PEM block, for a file without any key or certificate. */
+/** Error texts for a file that has no key or certificate, keyed by the label of its first PEM block. */
 const OTHER_LABELS: ReadonlyMap<string, string> = new Map([
   ["PKCS7", `${PKCS7} "openssl pkcs7 -print_certs -in FILE -out NEW.pem"`],
   ["CERTIFICATE REQUEST", "is a signing request: use the certificate that the CA issued for it"],

@@ -8,7 +8,7 @@ export interface TlsPaths {
   readonly key: string;
   readonly cert: string;
   readonly ca: string;
-  /** Each of these files once, in that order. */
+  /** The distinct paths among `key`, `cert` and `ca`, in that order. */
   readonly files: readonly string[];
 }
 

@@ -39,7 +39,7 @@ const requests = new AsyncLocalStorage<RequestTrace>();
 
 /**
  * Sends spans to a collector. The SDK reads its sampler, headers and batch sizes from the OTEL_* variables, and drops
- * spans while its queue is full. Import this module dynamically, so that other nodes never load the SDK.
+ * spans while its queue is full. Import this module dynamically, so that nodes without tracing never load the SDK.
  */
 export class OtlpTracer implements Tracer {
   readonly counts: SpanCounts = { ended: 0, exported: 0 };
@@ -66,7 +66,7 @@ export class OtlpTracer implements Tracer {
 
   start(operation: string, traceparent: unknown, tracestate: unknown, attributes: Attributes): RequestTrace {
     const parent = parseTraceparent(traceparent);
-    // The SDK drops invalid members, and a whole value above 512 characters.
+    // The SDK drops the invalid members of a `tracestate`, and drops all of it if it has more than 512 characters.
     const state = typeof tracestate === "string" && { traceState: createTraceState(tracestate) };
     const context =
       parent === undefined ? ROOT_CONTEXT : trace.setSpanContext(ROOT_CONTEXT, { ...parent, ...state, isRemote: true });
@@ -143,7 +143,7 @@ class RequestSpan implements RequestTrace {
     };
   }
 
-  /** A refusal such as a held lock is an answer, not a failure of the node. */
+  /** Ends the span. A refusal such as "the lock is held" is a normal answer, and does not mark the span as failed. */
   end(status: number, errorCode: string | undefined): void {
     this.span.setAttribute("mufakat.status", status);
     finish(this.span, this.counts, errorCode, status >= 500);

@@ -1,5 +1,5 @@
-// What request handling knows about tracing. It imports no package, because the in-memory cluster and the edge gateway
-// bundle it. otlp-tracer.ts implements it.
+// The tracing interface that request handling uses, and that otlp-tracer.ts implements. This file imports no package,
+// because the in-memory cluster and the edge gateway bundle it.
 
 export type Attributes = Readonly<Record<string, string | number>>;
 
@@ -13,7 +13,9 @@ export interface Tracer {
 /** The span of one request on this node. */
 export interface RequestTrace {
   readonly traceId: string;
-  /** Makes the steps of `work`, and of everything that it awaits, children of this span. */
+  /**
+   * Runs `work` in this span, so that the spans started by `work` and by everything that it awaits become its children.
+   */
   run<Result>(work: () => Result): Result;
   /** @returns undefined if the request is not sampled or has been answered */
   step(name: string, group?: number): Step | undefined;
@@ -62,7 +64,7 @@ export function currentTrace(): RequestTrace | undefined {
   return findTrace?.();
 }
 
-/** Records the time until `work` settles as a step of the current request. */
+/** Records the time until `work` settles, as a child span of the current request. */
 export function asStep<Result>(name: string, work: Promise<Result>, group?: number): Promise<Result> {
   const step = currentTrace()?.step(name, group);
   if (step !== undefined)

@@ -155,7 +155,7 @@ export function memoryCluster(options?: MemoryClusterOptions): MemoryCluster {
 
 /**
  * Advances the clock by `ms`, skipping from one due event to the next. While a handler is running, each skip also stops
- * at the next timer, because the handler's time limit is one.
+ * at the next timer, because that timer may be the handler's time limit.
  */
 async function advance(clock: MemoryClock, node: MemoryNode, handlers: RunningHandlers, ms: number): Promise<void> {
   for (let restMs = Math.ceil(ms); ;) {

@@ -22,7 +22,7 @@ export interface Driven {
  */
 const MAX_STEPS_BEFORE_TIMERS = 20;
 const TIMER_BATCH_MS = 50;
-/** `setTimeout` takes 31 bits. */
+/** Caps a timer's delay, because `setTimeout` overflows above 31 bits. */
 const MAX_DELAY_MS = 2 ** 30;
 
 /**
@@ -135,7 +135,7 @@ export class MemoryClock implements Clock {
     this.tickedAtMs = nowMs;
     const isTimerDue = (this.timers.peek()?.atMs ?? Infinity) <= nowMs;
     if (this.deferred.length === 0 && !isTimerDue) return this.rest(node);
-    // The promises that this step resolves run before the next step.
+    // The callbacks of the promises that this step resolves run before the next step.
     this.wake();
     // Deferred work goes before timers: after a jump in time, a long poll must get its reply before its client's
     // timeout fires.
@@ -144,7 +144,10 @@ export class MemoryClock implements Clock {
     } else for (const run of this.deferred.splice(0)) run();
   }
 
-  /** Runs the earliest timers. Later ones wait, because a reply to these may still cancel them. */
+  /**
+   * Runs only the earliest due timers. Later timers wait for another step, because a reply to the earliest may still
+   * cancel them.
+   */
   private runTimers(nowMs: number): void {
     const { timers, serial } = this;
     const untilMs = Math.min(nowMs, (timers.peek()?.atMs ?? 0) + TIMER_BATCH_MS);
@@ -158,7 +161,7 @@ export class MemoryClock implements Clock {
     const delayMs = Math.min(node.dueInMs(), this.timerInMs);
     if (this.isStepDue) return;
     this.stopAlarm?.();
-    // Read both functions now, because the test may swap them before the alarm is stopped.
+    // Read both functions now, because the test may swap them for fake ones, or back, before this timer is cleared.
     const { setTimeout, clearTimeout } = globalThis;
     const alarm = setTimeout(() => this.wake(), Math.min(Math.max(1, Math.ceil(delayMs)), MAX_DELAY_MS));
     this.stopAlarm = () => clearTimeout(alarm);

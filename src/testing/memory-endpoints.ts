@@ -11,7 +11,7 @@ export type PushFetch = (request: Request) => Response | Promise<Response>;
 const NO_FETCH =
   "The in-memory cluster pushes to a function: create it with memoryCluster({ fetch: (request) => app.fetch(request) }).";
 
-/** A function that throws stands for an endpoint that cannot be reached. */
+/** Delivers pushes to the test's `fetch`. If `fetch` throws, the endpoint counts as unreachable. */
 export function memoryEndpoints(
   fetch: PushFetch | undefined,
   clock: MemoryClock,

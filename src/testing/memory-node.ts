@@ -19,7 +19,7 @@ import type { Run } from "../node/server/plumbing/handlers/handler.ts";
 import { createRun } from "../node/server/plumbing/dispatch/run.ts";
 import type { Endpoints } from "../node/server/features/push/endpoints.ts";
 
-/** Appears in status reports and errors. Nothing listens there. */
+/** The node's address in status reports and errors. Nothing listens there. */
 export const ADDRESS = { host: "memory.invalid", port: 8001 };
 const CLUSTER = "memory";
 const NODE: NodeFacts = { nodeId: "node1", incarnation: 1, peerAddress: ADDRESS, clientAddress: ADDRESS };
@@ -106,7 +106,8 @@ export function startMemoryNode(clock: MemoryClock, endpoints: Endpoints): Memor
   boot(engine, groups, () => cache.host.hasLease);
   let isTickDue = false;
   clock.start({
-    // The engine's own tick comes last. Otherwise, after a jump in time, it would give up on the requests that wait.
+    // The engine's own tick comes last. Otherwise, after a jump in time, the engine would time out the pending
+    // requests.
     tick() {
       for (const host of groups.all) host.tick(engine.nowMs(), true);
       engine.wake();
@@ -140,7 +141,7 @@ function deadlineInMs({ raft }: AnyGroup, deadlineMs: number = Infinity): number
 function leapMsOf(host: AnyGroup): number {
   const { machine } = host;
   if (!(machine instanceof QueueMachine)) return halfwayMs(deadlineInMs(host, machine.nextDeadlineMs()));
-  // A listener must renew its position before a topic vanishes, as a holder must renew its lease.
+  // A listener must renew its position before an unused topic expires, just as a lock's holder must renew its lease.
   const topicMs = halfwayMs(deadlineInMs(host, machine.topics.nextDueMs));
   return Math.min(topicMs, deadlineInMs(host, machine.nextMessageDeadlineMs()));
 }
@@ -190,8 +191,8 @@ function baseDependencies(clock: MemoryClock): Omit<AssemblyDependencies<undefin
     onClose: ignore,
     hosting(created) {
       engine = created;
-      // Lease time normally advances only in small steps. With a single voter it can safely follow any jump of the
-      // clock.
+      // Lease time, the clock that the leader stamps on log entries, normally advances only in small steps. With a
+      // single voter it can safely follow any jump of the clock.
       return finished({ journal, snapshotLimits, suspectsFile: "", maxLeaseStepMs: Infinity });
     },
     report: () => report,

@@ -59,7 +59,7 @@ function noSnapshots(): never {
   throw new Error("The in-memory cluster takes no snapshots.");
 }
 
-/** Counts no crashes: the first one ends the node. */
+/** A crash journal that records nothing, because this node never restarts after a crash. */
 export const journal: ApplyJournal = {
   suspect: () => undefined,
   begin() {},

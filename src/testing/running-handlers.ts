@@ -77,7 +77,11 @@ export class RunningHandlers {
     await Promise.all([...this.all].map(({ ended }) => ended));
   }
 
-  /** Gives each handler one short wait to end. @returns whether there was one to wait for */
+  /**
+   * Waits briefly for the running handlers to end, at most once for each.
+   *
+   * @returns whether any handler was waited for
+   */
   async waitBriefly(): Promise<boolean> {
     const fresh = [...this.all].filter(({ isSlow }) => !isSlow);
     if (fresh.length === 0) return false;

@@ -105,8 +105,8 @@ function lineNumber(lines: readonly string[], forms: readonly string[]): number 
 }
 
 /**
- * In TOML every line below `[peers]` belongs to that table, so `listen = "127.0.0.1:8001"` at the end of the file
- * would add a voter.
+ * Refuses a setting that is written below `[peers]`. In TOML every line below `[peers]` belongs to that table, so
+ * `listen = "127.0.0.1:8001"` at the end of the file would add a voter.
  */
 function refuseSettingsBelow(
   { text, path, table, members }: { text: string; path: string; table: string; members: unknown },

@@ -20,9 +20,9 @@ import { findSecrets } from "./ledger.ts";
 import { kebabCase } from "./setting.ts";
 import { type Environment, findVariable, type NodeSettings } from "./settings.ts";
 
-/** How a node reaches beyond loopback. */
+/** Describes a node that uses an address other than loopback, and so needs TLS and tokens. */
 export interface Exposure {
-  /** Names the setting and the address. */
+  /** Text for an error message, which names the setting and its non-loopback address. */
   readonly cause: string;
   /** The peer addresses that `mufakat init` needs. */
   readonly nodes: ReadonlyMap<string, HostPort>;
@@ -159,7 +159,10 @@ function orInside(path: string | undefined, tls: string | undefined): string | u
   return existsSync(inside) ? inside : path;
 }
 
-/** Warns if {@link orInside} has passed over a file with other contents, which may belong to another cluster. */
+/**
+ * Warns if {@link orInside} has ignored a file whose contents differ from the one in use. The ignored file may belong
+ * to another cluster.
+ */
 export function passedOverFiles(settings: NodeSettings, security: SecurityConfiguration): string[] {
   const tls = pathOf(settings, "tls");
   if (tls === undefined || security.tokens === "off") return [];

@@ -31,7 +31,7 @@ type ValueOf<Definition> =
           : string)
   | (Definition extends { readonly default: unknown } | { readonly type: "switch" } ? never : undefined);
 
-/** The values of the settings that name a `field`, under that name. */
+/** The values of the settings whose definition has a `field`, keyed by that field's name. */
 type FieldsOf<Definitions> = {
   [
     Name in keyof Definitions as Definitions[Name] extends { readonly field: infer Field extends string }

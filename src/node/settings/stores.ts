@@ -21,7 +21,7 @@ export function redisUrl(settings: StoreSettings, environment: Environment): Set
   );
 }
 
-/** Its errors do not echo the URL, which may contain a password. @throws {StartError} */
+/** Parses the Redis URL. Error messages do not quote the URL, which may contain a password. @throws {StartError} */
 function readRedis(settings: StoreSettings, environment: Environment): NonNullable<NodeConfiguration["redis"]> {
   const { text, source } = redisUrl(settings, environment);
   const address = parseRedisUrl(/^[\w.-]+(:\d+)?$/.test(text) ? `redis://${text}` : text);

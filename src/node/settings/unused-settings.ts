@@ -54,7 +54,10 @@ export function unusedNodeSettings(settings: NodeSettings, configuration: NodeCo
   return describeUnused<SettingName>(settings, [...unusedForStores(settings), ...unusedForSecurity(configuration)]);
 }
 
-/** Returns one warning for each remedy. It shows no value, because a value may be a password. */
+/**
+ * Returns the warnings about unused settings, one for all settings that share a remedy. A warning shows no value,
+ * because a value may be a password.
+ */
 export function describeUnused<Name extends SettingName>(
   settings: { find(name: NoInfer<Name>): Setting | undefined },
   unused: readonly Unused<Name>[],

@@ -42,7 +42,7 @@ export function unknownVariables(environment: Environment): string[] {
 }
 
 /**
- * Warns about a variable only if its name resembles one that the commands read, and that one is unset. Other unknown
+ * Warns about a variable only if its name resembles a known variable, and the known variable is unset. Other unknown
  * names are accepted silently, because Compose and users' scripts have variables with the same prefix.
  */
 export function misspelledVariables(environment: Environment): string[] {

@@ -15,7 +15,7 @@ export function checkWorkingDirectory(path: string): void {
   );
 }
 
-/** Detectable on Linux only. */
+/** Only Linux can detect this. Elsewhere the result is false. */
 function isWorkingDirectoryDeleted(): boolean {
   try {
     return readlinkSync("/proc/self/cwd").endsWith(" (deleted)");

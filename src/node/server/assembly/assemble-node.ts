@@ -22,7 +22,7 @@ export type NodeServiceDependencies = Omit<AssemblyContext, keyof NodeCore | key
 /** The part of a node's status that its engine does not know. */
 export type NodeReport = Omit<ReportSources, "identity" | "members" | "groups" | "disk" | "shards" | "isConnected">;
 
-/** A start runs as a generator. `Pause` is the type that it yields: a promise to wait for, or nothing. */
+/** Startup runs as a generator. `Pause` is the type of what the generator yields: a promise to wait for, or nothing. */
 export interface AssemblyDependencies<Pause> extends Basics {
   readonly configuration: AssemblyContext["configuration"] &
     Pick<NodeConfiguration, "heartbeatIntervalMs" | "electionTimeoutMs">;
@@ -46,8 +46,8 @@ export interface AssembledNode {
 }
 
 /**
- * Builds a node's engine, groups and subsystems on its ports. The real node, the simulated one and the one of
- * `memoryCluster` all come from here. The caller then runs the engine's turns.
+ * Builds a node's engine, groups and subsystems on the given I/O interfaces. The real node, the simulated one and the
+ * one of `memoryCluster` all come from here. The caller then runs the engine's turns.
  *
  * @throws {SnapshotFormatError} or a system error, if the stored data cannot be loaded
  */
@@ -79,8 +79,8 @@ export function* assembleNode<Pause>(deps: AssemblyDependencies<Pause>): Steps<A
   try {
     return { context, subsystems, opened: yield* subsystems.open(context) };
   } finally {
-    // Cleanups run in reverse order, so registering this one last closes the subsystems before the stores that they
-    // use. That must also happen after a failed start.
+    // Cleanups run in reverse order, so registering this cleanup last closes the subsystems before the stores that they
+    // use. The order must also hold after a failed start.
     onClose(() => subsystems.close());
   }
 }

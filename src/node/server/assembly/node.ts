@@ -126,7 +126,7 @@ class Node implements RunningNode {
     const self = await bootstrap.settle(directory, peers.facts());
     const stores = await openStores(configuration, directory.identity.clusterName, log, onClose);
 
-    // The initial members stand in until the log or a snapshot provides a membership.
+    // The initial members are used until the log or a snapshot provides the current membership.
     const initialMembers = directory.identity.membership ?? bootstrap.first;
     const progress = new StartProgress(log);
     onClose(() => progress.stop());

@@ -5,7 +5,7 @@ import type { NodeConfiguration } from "./configuration.ts";
 /** The result of a reload, as names of settings. */
 export interface Reloaded {
   readonly reloaded: readonly string[];
-  /** These have changed, but take effect only at the next start. */
+  /** The settings that have changed, but take effect only at the next start. */
   readonly needsRestart: readonly string[];
   /** The settings whose files are unusable. The node has logged why. */
   readonly failed: readonly string[];

@@ -95,7 +95,8 @@ const SUBSYSTEM_TICK_MS = 250;
 /** How long a shutdown lets requests in flight finish before it closes their connections. */
 const STOP_GRACE_MS = 2_000;
 /**
- * This far into `STOP_GRACE_MS`, a shutdown cancels the requests that still wait, which leaves time for their replies.
+ * This long into the shutdown's `STOP_GRACE_MS`, the requests that are still waiting are cancelled. The rest of the
+ * time is for sending their replies.
  */
 const WAIT_MS = 1_500;
 /** A restarted node waits this many election timeouts for a shard's leader before it is ready without that shard. */
@@ -154,7 +155,7 @@ export class ServingNode {
     return runWithPauses(steps, deps.signal);
   }
 
-  /** Starts the turns and answers requests. The caller connects the engine to its peers next. */
+  /** Starts the engine's turns and answers requests. The caller connects the engine to its peers next. */
   serve(node: AssembledNode): void {
     const { deps, turns } = this;
     const { context, subsystems, opened } = node;
@@ -278,7 +279,10 @@ export class ServingNode {
     };
   }
 
-  /** Starts what a node does after its start: the shards' catch-up, and the verification of their old pages. */
+  /**
+   * Starts the background work that follows loading: tracking the shards' catch-up, and verifying their older
+   * checkpoint pages.
+   */
   private finishLoading({ engine, groups }: NodeCore): CatchUp {
     const { configuration, progress, onClose } = this.deps;
     const isUp = (replica: ReplicaId): boolean => replica === groups.control.raft.self || engine.isConnected(replica);

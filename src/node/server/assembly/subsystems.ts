@@ -18,7 +18,10 @@ import { type MonitorContext, type MonitorSubsystem, openMonitor } from "../feat
 import { openTimeSeries } from "../features/monitor/time-series/open.ts";
 import { openTopics } from "../features/topics/open.ts";
 
-/** The union of what the features need. Each feature sees only its own part, and only the assembly sees all of it. */
+/**
+ * The union of what the features need. Each feature sees only its own part, and only the code in `assembly/` sees the
+ * whole type.
+ */
 export type AssemblyContext = CacheContext & LedgerContext & MonitorContext & PushContext & QueueContext;
 
 /** The subsystems that other parts of a node use directly. */

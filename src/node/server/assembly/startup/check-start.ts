@@ -17,7 +17,7 @@ export interface StartCheck {
 /**
  * Reads what a start reads, with the same code. It changes nothing and binds no port, so the node may be running.
  *
- * @throws {StartError} if the start would
+ * @throws {StartError} if a real start would fail
  */
 export async function checkStart(configuration: NodeConfiguration): Promise<StartCheck> {
   const { nodeId, dataDirectory, cache, security } = configuration;
@@ -26,7 +26,7 @@ export async function checkStart(configuration: NodeConfiguration): Promise<Star
   const log: Logger = { debug() {}, info() {}, warn: (_fields, message) => warn(message), error() {} };
   const { firstToken } = new NodeFiles(configuration, log);
   const plan = await planStart(configuration, warn);
-  // Only a warning, because one initial member with the file is enough.
+  // Only a warning, because it is enough if one initial member has the access file.
   if (plan.state === "new" && security?.tokens === "require" && firstToken === undefined) {
     const place = security.accessFile === undefined ? "" : ` at ${security.accessFile}`;
     warn(

@@ -41,14 +41,17 @@ export interface StartPlan {
   readonly clusterName: string;
   /** Peer addresses by node id. */
   readonly members: ReadonlyMap<string, HostPort>;
-  /** `new`: the directory would be created. `awaited`: likewise, but the `--join` node does not answer yet. */
+  /**
+   * `new`: the data directory would be created. `awaited`: it would be created once the `--join` node answers, which
+   * that node does not yet.
+   */
   readonly state: "new" | "exists" | "joins" | "awaited";
 }
 
 /**
  * Dry-runs a start.
  *
- * @throws {StartError} if the real start would
+ * @throws {StartError} if the real start would fail
  */
 export function planStart(configuration: NodeConfiguration, warn: (message: string) => void): Promise<StartPlan> {
   const log = { debug: () => {}, info: () => {}, warn: (_: object, message: string) => warn(message), error: () => {} };
@@ -157,7 +160,7 @@ export class ClusterBootstrap {
   /**
    * Dry-runs {@link openDirectory}, {@link settle} and {@link confirm}.
    *
-   * @throws {StartError} if they would
+   * @throws {StartError} if one of them would throw
    */
   async plan(): Promise<StartPlan> {
     const { dataDirectory, join: url, nodeId, peerAddress, ledger } = this.configuration;
@@ -185,7 +188,7 @@ export class ClusterBootstrap {
 
   private wanted(): WantedIdentity {
     const { nodeId, clusterName, join: url } = this.configuration;
-    // The id is needed only for a directory in the format that predates shards.
+    // The cluster id is needed only to open a data directory in the old format, from before there were shards.
     const id = url === undefined ? clusterId(clusterName ?? DEFAULT_CLUSTER_NAME, this.first, 0) : undefined;
     return { nodeId, clusterName, clusterId: id };
   }
@@ -239,14 +242,15 @@ export class ClusterBootstrap {
 
   /**
    * `--peers` lists the members of a new cluster; later it only supplies addresses. Listing a non-member gives a
-   * warning. It is an error if half or more are unknown, because they could have formed the intended cluster without
-   * this node. A restored node is exempt: it begins alone, and the listed nodes are meant to join it.
+   * warning. It is an error if half or more of the listed nodes are unknown, because they could have formed the
+   * intended cluster without this node. A restored node is exempt: it begins alone, and the listed nodes are meant to
+   * join it.
    */
   private checkNamed({ path, identity }: InspectedDirectory, known: KnownNodes): void {
     const { members = new Map<string, HostPort>(), join: url } = this.configuration;
     const unknownNodes = [...members.keys()].filter((nodeId) => !known.all.has(nodeId));
-    // The genesis file of a successor ledger names the cluster that it runs in. If that is this cluster, the unknown
-    // nodes are validators that have yet to join, and no sign of another cluster.
+    // The genesis file of a ledger that continues an earlier ledger names the cluster that it runs in. If that is this
+    // cluster, the unknown nodes are validators that have yet to join, and no sign of another cluster.
     const isOwn = this.configuration.ledger?.genesis.predecessor?.runsIn === identity.clusterId;
     if (
       url === undefined &&
@@ -270,7 +274,10 @@ export class ClusterBootstrap {
     }
   }
 
-  /** `--join` may stay in a unit file after the node has joined, even while the other node is down. */
+  /**
+   * Checks `--join` on a node that is already a member. The flag may stay in a systemd unit, even while the node that
+   * it names is down.
+   */
   private async checkJoined(url: string, directory: InspectedDirectory, known: KnownNodes): Promise<void> {
     const { path, identity } = directory;
     const remedy = "empty the directory to join, or drop --join to stay in that cluster.";
@@ -343,7 +350,10 @@ function isRestored({ membership }: DirectoryIdentity): boolean {
   return membership?.voters.length === 1 && membership.voters[0] !== 1;
 }
 
-/** Two clusters created with the same names have the same id, so compare incarnations too. */
+/**
+ * Two clusters created with the same names have the same id, so this also compares the random ids of the nodes' data
+ * directories (incarnations).
+ */
 function isSameCluster({ identity, knownIncarnation }: InspectedDirectory, found: ClusterStatus): boolean {
   if (found.cluster_id !== identity.clusterId) return false;
   const replica = found.members.find((member) => member.node_id === found.node_id)?.replica;

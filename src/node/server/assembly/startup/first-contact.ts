@@ -8,7 +8,11 @@ export interface FirstContactDependencies {
   /** Whether an unreachable initial member prevents the start. */
   readonly awaitsAll: boolean;
   readonly engine: PeerEvents;
-  /** Makes the incarnations durable. @returns false if that failed */
+  /**
+   * Durably stores the peers' incarnations (the random ids of their data directories).
+   *
+   * @returns false if that failed
+   */
   persist(incarnations: ReadonlyMap<ReplicaId, number>): boolean;
 }
 
@@ -21,8 +25,8 @@ export interface FirstContactDependencies {
  */
 export class FirstContact implements PeerEvents {
   /**
-   * The latest incarnation of each peer. They stay in memory while frames are held back, so that the data directory
-   * remains unused.
+   * The latest incarnation (data directory id) of each peer. These are not written to disk while the peers' frames are
+   * held back, so that the data directory remains unused.
    */
   readonly incarnations = new Map<ReplicaId, number>();
   private state: "waiting" | "accepted" | "refused" = "waiting";
@@ -40,15 +44,16 @@ export class FirstContact implements PeerEvents {
   }
 
   /**
-   * Whether a peer has recorded this node's incarnation. A held frame proves that, because a peer sends none before.
+   * Whether a peer has recorded this node's incarnation. Any frame in `held` proves it, because a peer sends frames
+   * only after recording the incarnation.
    */
   get isKnown(): boolean {
     return this.held.size > 0;
   }
 
   /**
-   * The incarnation that a peer must keep. A peer that has sent a frame may have voted, so it is bound to its data
-   * directory. Any other peer may still come back with a new one.
+   * The incarnation (data directory id) that a peer must present from now on. A peer that has sent a frame may have
+   * voted, so it is bound to its data directory. Any other peer may still come back with a new one.
    */
   boundIncarnation(peer: ReplicaId): number | undefined {
     return this.senders.has(peer) ? this.incarnations.get(peer) : undefined;
@@ -60,7 +65,7 @@ export class FirstContact implements PeerEvents {
     const held = this.held.get(peer) ?? { frames: [], bytes: 0 };
     held.bytes += frame.length;
     if (held.bytes > limits.maxFrameBytes) {
-      // The connection closes, and the peer begins again on the next one.
+      // Too much is buffered. Returning false closes the connection, and the peer starts over on its next connection.
       this.held.delete(peer);
       return false;
     }

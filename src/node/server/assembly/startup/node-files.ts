@@ -36,7 +36,11 @@ export class NodeFiles {
     this.warn(true, Date.now());
   }
 
-  /** Polls, because a file watcher misses the symbolic link that Kubernetes swaps. @returns a function that stops it */
+  /**
+   * Polls the certificate files for changes, because a file watcher misses the symbolic link that Kubernetes swaps.
+   *
+   * @returns a function that stops it
+   */
   follow(): () => void {
     const timer = setInterval(() => this.refresh(false, Date.now()), REFRESH_MS);
     return () => clearInterval(timer);
@@ -64,7 +68,10 @@ export class NodeFiles {
     return { own, outside, trusted };
   }
 
-  /** Logs a warning when it first applies, and then once a day. Objections are logged only for newly loaded files. */
+  /**
+   * Logs a warning when it first applies, and then once a day. Reasons why clients may reject the certificate are
+   * logged only for newly loaded files.
+   */
   private warn(isLoaded: boolean, nowMs: number): void {
     if (isLoaded) for (const objection of this.clientPort.objections()) this.log.warn({}, objection);
     const warnedAtMs = new Map<string, number>();

@@ -69,8 +69,8 @@ export class NodePeers {
         rememberAlone: (alone) => directory.rememberAlone(alone),
         knownAddress: (peer) => directory.knownAddress(peer),
         rememberAddress: (peer, address) => this.rememberAddress(peer, address),
-        // Guessed addresses are stored only from this level on. After a rollback, release 0.3.0 would trust a stored
-        // guess as if the peer had advertised it.
+        // The IP address at which a peer was last seen is only a guess, and is stored only from this feature level on.
+        // After a rollback, release 0.3.0 would trust a stored guess as if the peer had advertised it.
         remembersGuesses: () => supports(owner.control()?.machine.featureLevel ?? 0, capability.rememberedAddresses),
         onQueueStore: (peer, store) => this.stores.heard(peer, store),
         onSqsKey: (peer, fingerprint) => this.sqsKeys.heard(peer, fingerprint),
@@ -116,7 +116,11 @@ export class NodePeers {
     this.network.start(this.firstContact ?? engine);
   }
 
-  /** Takes this node out of its cluster for good (rule M5). @returns the error with which it stops */
+  /**
+   * Permanently takes this node out of its cluster, because its data was rolled back (rule M5).
+   *
+   * @returns the error with which it stops
+   */
   leaveAsReverted(proof: RevertedError): StartError {
     const { directory } = this;
     const { log } = this.owner;

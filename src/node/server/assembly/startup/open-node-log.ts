@@ -17,7 +17,7 @@ import { runWithPauses } from "./starting.ts";
 
 export interface NodeLogOptions {
   readonly nodeId: string;
-  /** The groups that the node hosts. A lost log cannot tell which groups it held. */
+  /** The groups that the node hosts. They are passed in because a lost log cannot tell which groups it held. */
   readonly groups: readonly GroupId[];
   /** Snapshots must cover all compacted entries; otherwise the log counts as damaged. */
   readonly snapshots: SnapshotStore;
@@ -73,7 +73,7 @@ function open(directory: DataDirectory, options: NodeLogOptions): Promise<Segmen
   return promise;
 }
 
-/** Excludes the ledger, whose compacted records live in its own store. */
+/** Whether a group is a Raft group. The ledger is not, and keeps its compacted records in its own store. */
 function isOfRaft([group]: readonly [GroupId, unknown]): boolean {
   return group !== LEDGER_GROUP;
 }

@@ -57,7 +57,11 @@ export async function openStores(
   return { queueStore, cacheStore, redisHealth };
 }
 
-/** Lets pushes reach what `--push-to` allows. @param bound the addresses at which this node listens */
+/**
+ * Opens the client for webhook pushes, limited to the targets that `--push-to` allows.
+ *
+ * @param bound the addresses at which this node listens
+ */
 export function openEndpoints(
   { pushTo, security }: NodeConfiguration,
   groups: HostedGroups,
@@ -66,7 +70,7 @@ export function openEndpoints(
   const clusterAddresses = (): HostPort[] => {
     const members = [...groups.control.followMembers().replicas.values()];
     const known = [...bound, ...members.flatMap((node) => [node?.clientAddress ?? [], node?.peerAddress ?? []].flat())];
-    // Members do not announce a second client port, but they usually have the same one.
+    // Members do not announce their `--tls-port`, but it is usually the same as this node's.
     const port = security?.tlsPort;
     return port === undefined ? known : [...known, ...known.map(({ host }) => ({ host, port }))];
   };

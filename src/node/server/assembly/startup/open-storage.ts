@@ -75,7 +75,10 @@ export async function openStorage(opening: Opening): Promise<Storage> {
   return { snapshots, log, syncTimes };
 }
 
-/** Crashes are counted per build, because another build of the same version may be able to apply the entry. */
+/**
+ * Opens the journal that counts the crashes caused by applying a log entry. Crashes are counted per build, because
+ * another build of the same version may be able to apply the entry.
+ */
 export function openJournal({ directory, log, onClose }: Opening): ApplyJournalFile {
   const program = commit === undefined ? version : `${version}+${commit}`;
   const onError = (error: unknown): void =>
@@ -87,7 +90,7 @@ export function openJournal({ directory, log, onClose }: Opening): ApplyJournalF
 
 /**
  * Opens the snapshot store and verifies the snapshots in use. `verifyPages` later verifies the older pages of large
- * ones.
+ * snapshots.
  *
  * @param opened registers a cleanup function
  * @param log receives a warning for each damaged file

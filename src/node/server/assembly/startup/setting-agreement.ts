@@ -9,7 +9,10 @@ const DIGEST_BYTES = 2;
  * rolling restart can change the setting.
  */
 export class SettingAgreement {
-  /** The digests by flag, as a query string. Peers of other releases compare them, so their inputs must not change. */
+  /**
+   * A digest of each setting that must match, keyed by flag, as a query string. Peers of other releases compare them,
+   * so their inputs must not change.
+   */
   readonly own: string;
   private readonly told = new Map<string, string | undefined>();
 
@@ -26,7 +29,10 @@ export class SettingAgreement {
     }).toString();
   }
 
-  /** Skips the settings that only one side announces. Releases up to 0.4.0 announce none. */
+  /**
+   * Compares a peer's digests with this node's. It skips the settings that only one side announces; releases up to
+   * 0.4.0 announce none.
+   */
   heard(nodeId: string, digests: string | undefined): void {
     if (this.told.get(nodeId) === digests) return;
     this.told.set(nodeId, digests);
@@ -41,7 +47,10 @@ export class SettingAgreement {
   }
 }
 
-/** Credentials and the query may differ between nodes, and their digest would help to guess a password. */
+/**
+ * Strips the credentials and the query from a URL. They may differ between nodes, and a digest of them would help to
+ * guess a password.
+ */
 function withoutSecrets(url: string): string {
   return url.replace(/[?#].*/, "").replace(/\/\/[^/]*@/, "//");
 }

@@ -1,7 +1,9 @@
 import type { Checkpoints } from "../../../../core/wal/checkpoints.ts";
 import { DatabaseDamagedError, LogDamageError } from "../../../../core/wal/errors.ts";
 
-/** The verification takes a tenth of the loop's time. */
+/**
+ * The length of one slice of verification. With the pauses between slices, it takes a tenth of the event loop's time.
+ */
 const WORK_MS = 2;
 const REST_MS = 18;
 

@@ -80,7 +80,7 @@ function metricsRoute({ dispatcher }: Front, metrics: Metrics): Route {
     const rights = requester?.rights;
     if (chosen === "json") {
       // A node that cannot verify tokens may have missed a revocation. It still serves its metrics, but hides cache
-      // keys, because those are user data.
+      // keys, because the keys are user data.
       const isVerified = dispatcher.access?.store.obstacle === undefined;
       const figures = metrics.json((key) => rights === undefined || (isVerified && rights.allows("cache", key)));
       return new Response(JSON.stringify(figures), { headers: { "Content-Type": "application/json", ...NO_STORE } });

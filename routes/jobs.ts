@@ -39,7 +39,7 @@ import { type Router, routerOf } from "./http/router.ts";
 export const jobRoutes: readonly Route[] = [
   route("GET", "/jobs", listJobQueues),
   route("GET", "/jobs/:queue/failures", listJobFailures, ["queue"]),
-  // Below `/jobs`, these would clash with `:queue`, and force Hono onto a slower router.
+  // Under `/jobs`, these paths would clash with `/jobs/:queue`, and force Hono onto a slower router.
   route("GET", "/job-bound", readJobBound),
   route("PUT", "/job-bound", changeJobBound),
   route("POST", "/jobs/execute", executeJobs),

@@ -14,7 +14,10 @@ import type { Front } from "./http/exchange.ts";
 import { type Route, route } from "./http/route.ts";
 import { type Router, routerOf } from "./http/router.ts";
 
-/** Covers waiting for a quorum and then for the result, even across a view change. */
+/**
+ * The time allowed for a ledger write. It covers waiting for a quorum and then for the result, even across a view
+ * change.
+ */
 const SUBMIT_MS = 20_000;
 
 export const ledgerRoutes: readonly Route[] = [

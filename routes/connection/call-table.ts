@@ -1,7 +1,7 @@
 import { ChurnMap } from "../../src/core/kernel/churn.ts";
 import type { Call } from "./call.ts";
 
-/** The client reuses its ids, so they stay below this unless that many requests are under way. */
+/** The client reuses request ids, so they stay below this number unless that many requests are in progress. */
 const SMALL_IDS = 1_024;
 
 /** A connection's calls by id. Small ids index an array, because a `Map` shrinks and grows again with every frame. */

@@ -41,7 +41,10 @@ export interface CallDependencies {
   readonly oldFrames: OldFrameDetector | undefined;
   /** @throws {ApiError} if the connection refuses the call */
   check(call: Call, name: string): void;
-  /** Sends the call's final reply. If the call has no status yet, sends the interim reply that says it is waiting. */
+  /**
+   * Sends the call's final reply. If the call has no status yet, sends the interim reply that says the call is waiting,
+   * as for a lock.
+   */
   reply(call: Call): void;
   /** Releases the call's `workBytes` in the node's `Intake`. */
   ended(call: Call): void;
@@ -57,7 +60,7 @@ export class Call implements Exchange<Call> {
   isAbandoned = false;
   isWaiting = false;
   readonly isOld: boolean;
-  /** The request had an attachment, so its reply gets one. */
+  /** Whether the request had a binary attachment. If so, its reply gets an attachment too. */
   readonly hasAttachment: boolean;
   sender: Sender | undefined;
   /** The bytes that the node's `Intake` counts for this call. It is 0 unless the call stores data. */
@@ -142,7 +145,8 @@ export class Call implements Exchange<Call> {
   }
 
   hold(_: Stalls, overwrites: boolean): Promise<void> | undefined {
-    // The dispatcher checks for a cancel only after a hold, so a write that is already cancelled gets an empty one.
+    // The dispatcher checks for a cancel only if this returns a promise, so return a resolved one for a write that is
+    // already cancelled.
     if (overwrites && this.isAbandoned) return Promise.resolve();
     return this.deps.oldFrames?.hold(overwrites, this);
   }
@@ -173,7 +177,7 @@ export class Call implements Exchange<Call> {
     (this.interrupt ??= new Interrupt()).abort();
   }
 
-  /** Ends a call whose reply will never be written, and takes back what it was granted (rule L7). */
+  /** Ends a call whose reply will never be written, and revokes any lock or permits that it was granted (rule L7). */
   abandon(): void {
     this.cancel();
     this.revoke?.();

@@ -40,7 +40,10 @@ export interface ConnectionDependencies {
 
 /** The close codes of a client that has left on purpose: normal, going away, and no code. */
 const CLEAN: ReadonlySet<number> = new Set([1000, 1001, 1005]);
-/** How long a stopping node lets requests finish. It assumes that any still unanswered are waits, as for a lock. */
+/**
+ * How long a stopping node lets requests finish. It assumes that any request still unanswered by then is waiting on
+ * purpose, as for a lock.
+ */
 const FINISH_MS = 500;
 const POLL_MS = 5;
 /** The estimated memory of a call's objects and promises, which is counted in addition to its text. */
@@ -70,14 +73,17 @@ export class Connection implements SocketHandler, CallDependencies, FrameTarget 
   private readonly calls = new CallTable();
   private readonly outbox: Outbox;
   private readonly throttle: Throttle | undefined;
-  /** The quota of the connection's token. It is set once the connection has been counted in it. */
+  /** The quota of the connection's token. It is undefined until this connection counts towards that quota. */
   private quota: TokenQuota | undefined;
   private watch: Watch | undefined;
   private heldBack: WireFrame[] = [];
   private heldBackLength = 0;
-  /** The ids of the requests whose `cancel` is in a frame that has arrived, but has not started yet. */
+  /** The ids of the requests whose `cancel` is in a frame that has arrived, but has not been dispatched yet. */
   private readonly withdrawn = new Set<number>();
-  /** The deadline for the hello, for a stalled reader, or for the waiters of a broken connection. */
+  /**
+   * One timer for three deadlines: for the client's first frame, for a client that has stopped reading, or for the lock
+   * waiters of a broken connection.
+   */
   private timer: ReturnType<typeof setTimeout> | undefined;
 
   constructor(
@@ -144,7 +150,7 @@ export class Connection implements SocketHandler, CallDependencies, FrameTarget 
     this.oldFrames?.pong(payload);
   }
 
-  /** Starts a frame or holds it back. A frame that was held back comes here again. */
+  /** Dispatches a frame's requests, or queues the frame for later. A queued frame passes through this method again. */
   private take(frame: WireFrame): void {
     if (this.state === "closed") return;
     try {
@@ -212,13 +218,14 @@ export class Connection implements SocketHandler, CallDependencies, FrameTarget 
     if (this.state === "open") this.state = "stopping";
     this.throttle?.flush();
     await this.whileCallsRemain(Math.min(FINISH_MS, graceMs / 2));
-    // List the requests that have started. Any other may have been in transit, and the list tells the client that it
-    // can safely send that one to another node.
+    // Tell the client which requests have started. Any other request may still have been in transit, and the client can
+    // safely send it to another node.
     const started = this.calls.all().map(({ id }) => id);
     if (this.state === "stopping") this.outbox.announce(JSON.stringify({ type: "stopping", started }));
     this.closed(closeCodes.stopping);
     this.socket.close(closeCodes.stopping, "the node is stopping");
-    // Keep the waiters for a moment, so that the client can retry through another node without losing their places.
+    // Keep the lock waiters for a moment, so that the client can retry through another node without losing their
+    // places.
     await this.whileCallsRemain(Math.min(FINISH_MS, graceMs / 2));
     clearTimeout(this.timer);
     this.abandon(() => true);

@@ -67,8 +67,8 @@ export function readHello(text: string): z.output<typeof Hello> {
 }
 
 /**
- * Returns the text of a frame that arrived before the welcome. Binary frames are not allowed until the welcome has
- * offered them.
+ * Returns the text of a frame that arrived before the node sent its `welcome` frame. Binary frames are not allowed
+ * until that frame has offered them.
  *
  * @throws {ProtocolError}
  */
@@ -109,7 +109,7 @@ export class RequestFrame {
   ) {
     const binary = typeof frame === "string" ? undefined : openBinary(frame);
     const json = (this.json = binary?.json ?? frame);
-    // The runtime checks this for a text frame.
+    // The runtime validates the UTF-8 of a text frame, but not that of the JSON inside a binary frame.
     if (typeof json !== "string" && !isUtf8(json))
       throw new ProtocolError(closeCodes.malformed, "the JSON is not UTF-8");
     const requests: unknown = readFrame(() =>
@@ -150,7 +150,7 @@ export class RequestFrame {
       return { ...input, [payload.content]: decodeContent(payload.content, input[payload.content]) };
     const { split, requests } = this.scanned ?? this.scan();
     const kept = (requests[at]?.[2] ?? {}) as RawInput;
-    // The limits of an HTTP body apply to the part that would be the body there.
+    // The size limits of an HTTP body apply to the part of the input that would be the body of an HTTP request.
     const body = "whole" in payload ? (kept[payload.whole] as JsonText | undefined)?.bytes : split.sourceAt(at);
     if (body === undefined) return kept;
     if (body.length > limits.maxBodyBytes) throw tooLarge();
@@ -159,7 +159,8 @@ export class RequestFrame {
   }
 
   private scan(): ScannedFrame {
-    // A binary frame lists where its bodies are, but the client is not trusted, so the bodies are scanned anyway.
+    // A binary frame lists where its bodies (the user's own JSON values) are, but the client is not trusted, so the
+    // bodies are scanned anyway.
     const bytes = typeof this.json === "string" ? encoder.encode(this.json) : this.json;
     const split = JsonSplit.frame(bytes, (_, name) => placesOf(this.offered.get(name)?.operation.payload));
     // The frame stays in memory until its last call ends, and only the bytes are still needed.

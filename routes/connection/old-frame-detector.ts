@@ -3,7 +3,9 @@ import { type Stalls, WAITED_MS } from "../../src/node/server/plumbing/dispatch/
 import { type Resolvers, withResolvers } from "../../src/node/server/plumbing/base/promises.ts";
 import type { ClientSocket } from "../../src/node/server/plumbing/http/request-controls.ts";
 
-/** A probe ends after this many pings, because on a slow link no pong ever returns quickly. */
+/**
+ * The most pings in one {@link Probe}. The node pings again after a slow pong, and on a slow link every pong is slow.
+ */
 const MAX_PROBE_PINGS = 3;
 
 /** A call that waits for a pong. */
@@ -28,7 +30,7 @@ interface Probe extends Resolvers<void> {
  * other frames. Refusing such writes would starve a throttled producer, so they wait for a pong instead.
  */
 export class OldFrameDetector {
-  /** Whether the frame that started last may have been sent before the node's pause or isolation ended. */
+  /** Whether the most recently dispatched frame may have been sent before the node's pause or isolation ended. */
   isOld = false;
   private pings = 0;
   private received = 0;
@@ -38,11 +40,14 @@ export class OldFrameDetector {
    * while that ping is unanswered.
    */
   private oldFrames = 0;
-  /** The promise that held calls wait for. Later calls wait for it too, so that they do not overtake the held ones. */
+  /**
+   * The promise that delayed calls wait for. Later calls wait for it too, so that they do not overtake the delayed
+   * ones.
+   */
   private held: Promise<void> | undefined;
   /** The promise that was last added to {@link held}. It is remembered so that it is not added twice. */
   private awaited: Promise<void> | undefined;
-  /** For how long the socket has been left unread since the last probe. */
+  /** How long the socket has been left unread since the last round of pings. */
   private unreadMs = 0;
   private probe: Probe | undefined;
   private probes = 0;
@@ -56,7 +61,7 @@ export class OldFrameDetector {
     stalls.listeners.add(this.markFramesOld);
   }
 
-  /** Whether some frames have arrived whose requests have not started yet. */
+  /** Whether some frames have arrived whose requests have not been dispatched yet. */
   get hasBacklog(): boolean {
     return this.started < this.received;
   }
@@ -70,7 +75,7 @@ export class OldFrameDetector {
     this.received++;
   }
 
-  /** Call when a frame's requests start. That is later than its arrival if the frame had to wait. */
+  /** Call when a frame's requests are dispatched. If the frame had to wait, that is later than its arrival. */
   frameStarted(): void {
     this.isOld = ++this.started <= this.oldFrames;
   }

@@ -13,22 +13,22 @@ interface OutboxEvents {
 }
 
 /**
- * Calls `run` after all pending microtasks, which a `nextTick` from within a microtask achieves. `setImmediate` would
- * be too late, because it could wait behind the next fdatasync.
+ * Calls `run` after all pending microtasks, by calling `nextTick` from within a microtask. `setImmediate` would be too
+ * late, because it could wait behind the next fdatasync.
  */
 export function afterMicrotasks(run: () => void): void {
   queueMicrotask(() => process.nextTick(run));
 }
 
 /**
- * Sends the replies of one turn in one frame. A reply is printed only when the socket can take it, so a thousand
- * unread replies with the same cached megabyte still refer to one copy.
+ * Sends the replies of one event loop turn in one frame. A reply is serialized only when the socket can take it, so a
+ * thousand unread replies with the same cached megabyte still refer to one copy.
  */
 export class Outbox {
   isPaused = false;
-  /** The client has sent a binary frame, and so takes them too. */
+  /** Whether the client has sent a binary frame, which shows that it also accepts binary frames. */
   isBinary = false;
-  /** Finished calls, and the ids of calls that have begun to wait. */
+  /** The replies to send: finished calls, and the ids of calls that are due an interim "waiting" reply. */
   private replies: (Call | number)[] = [];
   private announcement: string | undefined;
   private isScheduled = false;

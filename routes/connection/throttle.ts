@@ -3,8 +3,8 @@ import { type Intake, MAX_INSPECTED_BYTES } from "../../src/node/server/plumbing
 import type { ClientSocket, WireFrame } from "../../src/node/server/plumbing/http/request-controls.ts";
 
 /**
- * The total length of waiting frames that may start each time the connection gets its turn in the `Intake`. It is about
- * as much as one read of the socket delivers.
+ * The total length of the queued frames that a connection may dispatch each time the `Intake` has memory for it. It is
+ * about as much as one read of the socket delivers.
  */
 const TURN_LENGTH = 512 * 1024;
 /** A connection with fewer bytes than this in progress may send small frames without waiting behind heavy producers. */
@@ -34,7 +34,7 @@ export interface FrameTarget {
  */
 export class Throttle {
   private isWaiting = false;
-  /** Whether the present wait began while the connection was catching up. */
+  /** Whether the current wait for memory began during a catch-up period: see {@link CATCH_UP_MS}. */
   private isCatchingUp = false;
   private readsAhead = false;
   /** When the socket was paused, or undefined while it is being read. */
@@ -88,20 +88,20 @@ export class Throttle {
     this.intake.end(bytes);
   }
 
-  /** While this is on, frames wait without pausing the socket, so that a pong behind them can arrive. */
+  /** While this is on, frames wait for memory without pausing the socket, so that a pong behind them can arrive. */
   readAhead(isOn: boolean): void {
     this.readsAhead = isOn;
     this.updateSocket();
   }
 
-  /** Starts all waiting frames at once. Their requests that store data are refused. */
+  /** Dispatches all queued frames at once, without waiting for memory. Requests in them that store data are refused. */
   flush(): void {
     if (!this.isWaiting) return;
     this.intake.stopWaiting(this.turn);
     this.turn(false);
   }
 
-  /** Call once, when the target no longer starts frames. */
+  /** Call once, when the connection no longer dispatches frames. */
   close(): void {
     this.flush();
     this.intake.bufferBytes -= this.longestFrame;
@@ -145,7 +145,8 @@ export class Throttle {
     }
     for (const frame of frames) this.intake.free(frame.length);
     this.updateSocket();
-    // Queue the remaining frames first. A frame that starts may close the connection, and `close` must then free them.
+    // Queue the remaining frames first. Dispatching a frame may close the connection, and `close` must then free the
+    // remaining frames.
     if (this.frames.length > 0) this.wait();
     for (const frame of frames) this.target.start(frame, hasRoom);
   };

@@ -57,8 +57,8 @@ export function isFromMember({ headers, url }: Request, addresses: readonly stri
   const origin = withoutLocalhost(headers.get("origin") ?? "");
   // A page that arrived without TLS may have been altered, so it cannot use a node with TLS.
   const schemes = url.startsWith("https:") ? ["https"] : ["http", "https"];
-  // Otherwise a remote member that advertises 127.0.0.1:8001 would admit any program on that port of the user's
-  // machine.
+  // Accept a loopback origin only if the request itself went to loopback. Otherwise a remote member that advertises
+  // 127.0.0.1:8001 would admit any program on that port of the user's machine.
   if (loopbackUrl.test(origin) && !loopbackUrl.test(withoutLocalhost(url))) return false;
   return schemes.some((scheme) =>
     addresses.some((address) => URL.parse(withoutLocalhost(`${scheme}://${address}`))?.origin === origin),
@@ -122,7 +122,8 @@ function foreignHost(host: string): ApiError {
 function isOurs(host: string, names: ReadonlySet<string>): boolean {
   const name = plainName(host.replace(/:\d{0,5}$/, ""));
   if (name === "localhost" || names.has(name) || ipv4.test(name) || ipv6.test(name)) return true;
-  // Resolvers expand the manifest's `mufakat-0.mufakat-nodes` to `mufakat-0.mufakat-nodes.default.svc.cluster.local`.
+  // Resolvers expand the Kubernetes manifest's `mufakat-0.mufakat-nodes` to
+  // `mufakat-0.mufakat-nodes.default.svc.cluster.local`.
   return names.has(name.replace(inCluster, ""));
 }
 

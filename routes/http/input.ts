@@ -81,7 +81,7 @@ export function readQuery(input: RawInput, url: string): void {
 /** A payload that is a part of a JSON object. */
 type Member = Extract<Payload, { readonly member: string }>;
 
-/** Arbitrary JSON is ambiguous in a query: `?data=1` could be a number or a string. */
+/** Refuses a JSON payload in the query string, where it is ambiguous: `?data=1` could be a number or a string. */
 export function refuseInQuery(input: RawInput, payload: Payload): void {
   if ("content" in payload) return;
   const field = "whole" in payload ? payload.whole : payload.member;
@@ -252,7 +252,7 @@ export function tooLarge(maxBytes: number = limits.maxBodyBytes): ApiError {
 
 /** @throws {ApiError} if the field is already set */
 export function add(input: RawInput, name: string, value: unknown): RawInput {
-  // Assigning it would change the object's prototype and bypass the schema.
+  // Assigning `__proto__` would change the object's prototype and bypass the schema.
   if (name === "__proto__") throw badField(name, "unknown field");
   if (Object.hasOwn(input, name)) throw badField(name, "is given more than once");
   input[name] = value;

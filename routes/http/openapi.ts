@@ -8,7 +8,7 @@ import { shownPattern } from "./input.ts";
 import type { Route } from "./route.ts";
 import { type Schema, SharedSchemas } from "./shared-schemas.ts";
 
-/** What the descriptions of the operations refer to. */
+/** The shared parts of the OpenAPI document, to which the descriptions of the operations refer. */
 interface Components {
   readonly schemas: SharedSchemas;
   readonly responses: Record<string, object>;
@@ -80,7 +80,7 @@ export function openApi(routes: readonly Route[]) {
   };
 }
 
-/** A route with an optional tail is described as two paths. */
+/** A route whose last path segment is optional (`tail`) is described as two paths, with and without that segment. */
 function describedPaths(route: Route, components: Components): [path: string, description: object][] {
   const { tail, insteadOfTail } = route;
   const path = pathOf(route);

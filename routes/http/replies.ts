@@ -4,7 +4,7 @@ import { bearerToken, challengeOf } from "./guard.ts";
 import type { Controls } from "./route.ts";
 
 export const NO_STORE = { "Cache-Control": "no-store" };
-/** An election takes about one second. */
+/** The `Retry-After` value. It is one second, because an election takes about that long. */
 const RETRY_AFTER_SECONDS = "1";
 
 /** The HTTP response for an error. */
@@ -20,7 +20,10 @@ function headersOf(error: ApiError): Record<string, string> {
   return closesSocket(error) ? { ...headers, Connection: "close" } : headers;
 }
 
-/** Adds `Connection: close` if the request has no valid token, and too many sockets without one are already open. */
+/**
+ * Adds `Connection: close` if the request has no valid token, and too many sockets without a valid token are already
+ * open.
+ */
 export function closeIfSurplus(
   { access, statistics }: Dispatcher,
   request: Request,

@@ -30,9 +30,11 @@ interface RouteOptions {
   readonly otherReply?: string;
   /** A field taken from an optional last path segment that `routedPath` hides, or from a body of one word. */
   readonly tail?: string;
-  /** A body field that cannot be combined with the tail. */
+  /** A body field that cannot be combined with the optional last path segment (`tail`). */
   readonly insteadOfTail?: string;
-  /** Ignore the body if the tail is present: legacy clients send the message there. */
+  /**
+   * Ignore the body if the optional last path segment (`tail`) is present. Legacy clients send the message as the body.
+   */
   readonly ignoresBodyWithTail?: boolean;
   /** Allow requests without `Host`, as some health checks send them. */
   readonly withoutHost?: boolean;

@@ -10,7 +10,7 @@ export interface HttpEnv {
 
 export type Router = Hono<HttpEnv>;
 
-/** Builds the Hono router of a table. Each of its handlers hands the request to the dispatcher. */
+/** Builds the Hono router for a table of routes. Each of its handlers hands the request to the dispatcher. */
 export function routerOf(front: Front, routes: readonly Route[]): Router {
   const router = new Hono<HttpEnv>();
   for (const route of routes) {

@@ -17,8 +17,8 @@ const RESERVED_FRACTION = 1.25;
 const UNVERIFIED_FRACTION = 0.5;
 
 /**
- * Counts one large body towards the node's {@link Intake}. The body is read before it waits, because the runtime
- * buffers a megabyte of an unread body anyway.
+ * Counts one large body towards the node's {@link Intake}. The body is read before the request waits for memory,
+ * because the runtime buffers a megabyte of an unread body anyway.
  */
 export class Upload {
   private heldBytes = 0;
@@ -85,7 +85,8 @@ export class Upload {
         (this.surelyStores(size) ? 1 : RESERVED_FRACTION) * (this.isUnverified ? UNVERIFIED_FRACTION : 1);
       const moreBytes = size - this.heldBytes;
       if (isAborted || !intake.tryHold(moreBytes, fraction)) throw new ApiError("limit", intake.refusal);
-      // Making room may have aborted this very upload. The end of `read` then frees these bytes.
+      // To make room, the `Intake` aborts a slow upload, which may have been this one. The end of `read` then frees
+      // these bytes.
       this.heldBytes += moreBytes;
     };
     bodyBytes(request, maxBytes, hold).then(resolve, reject);

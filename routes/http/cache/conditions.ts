@@ -23,10 +23,10 @@ export const writeHeaders = {
   run: runUnderConditions,
 };
 
-/** A version that no value has. */
+/** A version that no cached value ever has, so that a condition on it always fails. */
 const NO_VERSION = "0";
 const versionPattern = /^[\w.~-]{1,64}$/;
-/** Bounds the retries of a conditional write. It fails a try only when another client's write has succeeded. */
+/** Bounds the retries of a conditional write. An attempt fails only when another client's write has succeeded. */
 const MAX_TRIES = 64;
 
 type Tags = "*" | readonly { readonly tag: string; readonly isWeak: boolean }[];

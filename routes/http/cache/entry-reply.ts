@@ -16,7 +16,7 @@ export function entryReply(key: string, hit: CacheHit, raw: boolean): Response {
   return new Response(entryText(key, hit), { headers: entryHeaders(hit) });
 }
 
-/** The printed reply to a local hit. Printing is the most expensive part of a hit. */
+/** The serialized reply to a local cache hit. It is kept because serializing is the most expensive part of a hit. */
 export class ReadyReply {
   private init: ResponseInit | undefined;
 
@@ -32,7 +32,7 @@ export class ReadyReply {
   }
 }
 
-/** Approximate memory overhead of a ready reply. */
+/** The approximate memory overhead of a {@link ReadyReply}. */
 const REPLY_BYTES = 512;
 
 /** The reply that {@link rememberReply} has kept for the key, if the cached entry has not changed since. */

@@ -15,7 +15,10 @@ export interface ReceiptFields {
 
 const VERSION = 1;
 const CHECKSUM_BYTES = 4;
-/** Version, four varints of up to eight bytes, the length-prefixed name and the checksum, in base64. */
+/**
+ * The longest token: a version, four varints of up to eight bytes, the length-prefixed name and the checksum, in
+ * base64.
+ */
 const MAX_CHARACTERS = Math.ceil(((1 + 4 * 8 + 2 + limits.maxNameBytes + CHECKSUM_BYTES) * 4) / 3);
 const MAX_NONCE = 2 ** 48;
 

@@ -33,9 +33,9 @@ export function isAttachment(value: unknown): value is Attachment {
 
 /** Collects JSON whose bodies and attachments are still bytes. */
 export class FrameBuilder {
-  /** The JSON after the last body. */
+  /** The JSON text that follows the last body. A body is one of the user's own JSON values, kept as bytes. */
   text = "";
-  /** The JSON up to the last body: text and bodies in turn. */
+  /** The JSON up to and including the last body, as alternating pieces: text, body, text, body. */
   private bodyParts: (string | Uint8Array)[] | undefined;
   /** Like `bodyParts`, this list is created on first use, because most frames are small and need neither. */
   private attachments: Uint8Array[] | undefined;
@@ -105,7 +105,8 @@ export class FrameBuilder {
 }
 
 /**
- * A received binary frame. Its parts are views of it. Its methods throw a `SyntaxError` that says what is malformed.
+ * A received binary frame. Its fields are views of the frame's bytes, not copies. The methods throw a `SyntaxError`
+ * that says what is malformed.
  */
 export class BinaryFrame<Bytes extends Uint8Array = Uint8Array> {
   readonly json: Bytes;

@@ -68,8 +68,8 @@ export const clusterStatus = operation({
     /** The random id of this node's data directory, which changes after a wipe (rule M1). */
     incarnation: z.string(),
     /**
-     * The known incarnations of the voters, by replica id. If one changes, the cluster has been recreated or that node
-     * has been wiped. Only with `detail=all`.
+     * The known incarnations (data directory ids) of the voters, by replica id. If one changes, the cluster has been
+     * recreated or that node has been wiped. Only with `detail=all`.
      */
     incarnations: z.record(z.string(), z.string()).optional(),
     /**
@@ -90,7 +90,7 @@ export const clusterStatus = operation({
     /** This node's use of its disk. Only with `detail=all`. */
     space: z
       .strictObject({
-        /** The free space beyond the reserve, if it is known. */
+        /** The free space beyond what the node reserves for draining queues and for checkpoints, if it is known. */
         spare_bytes: z.int().optional(),
         /** The approximate size of this node's replica of each shard, from shard 1 on. */
         shard_bytes: z.array(z.int()).readonly(),
@@ -100,7 +100,9 @@ export const clusterStatus = operation({
     memory_short: z.boolean().optional(),
     /** Present while this node's disk has no space for new data: how much must become free. Only with `detail=all`. */
     disk_missing_bytes: z.int().optional(),
-    /** Present while this node refuses new waits to save file descriptors. Only with `detail=all`. */
+    /**
+     * Present while this node refuses new requests that would wait, to save file descriptors. Only with `detail=all`.
+     */
     descriptors_short: z.strictObject({ limit: z.int() }).optional(),
     /** Present while this node is unhealthy. Only with `detail=all`. */
     unfit_to_lead: UnfitToLead.optional(),
@@ -115,7 +117,10 @@ export const clusterStatus = operation({
      * How far this node's clock is ahead of the other nodes'. Only with `detail=all`, and if the skew is 1 s or more.
      */
     clock_skew_ms: z.int().optional(),
-    /** The members that this node has found `reverted` or `cloned`. Only with `detail=all`, and if there are any. */
+    /**
+     * The members whose data directory this node has found to be rolled back (`reverted`) or copied (`cloned`). Only
+     * with `detail=all`, and if there are any.
+     */
     peer_notices: z
       .array(z.strictObject({ node_id: z.string(), reason: z.string(), message: z.string() }))
       .readonly()
@@ -170,7 +175,7 @@ export const clusterStatus = operation({
         needs_restart: z.boolean(),
         /** When the warnings about its expiry begin. Only with `detail=all`. */
         renew_at_ms: z.int().optional(),
-        /** Why the node could not start with the changed files. Only with `detail=all`. */
+        /** Why a restart would fail with the changed certificate files. Only with `detail=all`. */
         problem: z.string().optional(),
       })
       .optional(),
@@ -255,14 +260,14 @@ export const clusterStatus = operation({
           /** The node that should lead this shard. It takes over after it has been healthy for 5 s. */
           preferred_leader: z.string().optional(),
           /**
-           * The desired replicas in ring order. Any nodes before the preferred leader were passed over because they
-           * already lead their quota of shards.
+           * The desired replicas in the order of the hash ring. Any nodes before the preferred leader were passed over
+           * because they already lead their quota of shards.
            */
           ring_order: z.array(z.string()).readonly().optional(),
           /**
-           * Explains the placement: every node visited on the ring until there were enough. `full`: the node has
-           * reached its quota of replicas. `kept`: its capacity is reserved for a later shard. Earlier releases omit
-           * it.
+           * Explains the placement: every node visited on the hash ring until the shard had enough replicas. `taken`:
+           * the node gets a replica. `full`: it gets none, because it has reached its quota of replicas. `kept`: it
+           * gets none, because its capacity is reserved for a later shard. Earlier releases omit this field.
            */
           ring_offers: z
             .array(z.strictObject({ node: z.string(), verdict: z.enum(["taken", "full", "kept"]) }))
@@ -290,7 +295,7 @@ export const clusterStatus = operation({
         }),
       )
       .readonly(),
-    /** Advances only while there is a leader (rule T1). */
+    /** The clock by which leases expire. It advances only while there is a leader (rule T1). */
     lease_time_ms: z.int(),
     as_of_index: z.int(),
   }),

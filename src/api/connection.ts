@@ -15,8 +15,8 @@ export const Hello = z.strictObject({
 });
 
 /**
- * Not a callable operation. `AccessGate` checks the token of a hello against this declaration when the connection
- * opens, and for as long as it stays open.
+ * Not a callable operation. `AccessGate` checks the token in the client's first frame against this declaration when the
+ * connection opens, and for as long as it stays open.
  */
 export const greet = operation({
   name: "node.connect",
@@ -38,7 +38,7 @@ export const RequestOptions = z.strictObject({
   tracestate: z.unknown().optional(),
 });
 
-/** The status of an interim reply: the request was applied and now waits. */
+/** The status of an interim reply: the request was applied and is waiting, for example for a lock or a message. */
 export const WAITING = 102;
 
 /** Codes below 4000 are those of RFC 6455 §7.4.1. The others are 4000 plus the nearest HTTP status. */

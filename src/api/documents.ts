@@ -71,7 +71,7 @@ export const upgradeConnection = operation({
   input: z.strictObject({}),
   output: HttpResponse,
   errors: [],
-  // The token of a connection arrives after the upgrade, in its hello.
+  // The token of a connection arrives after the upgrade, in the client's first frame.
   access: { role: "none", scope: "status" },
   retry: "unsafe",
   audit: false,

@@ -38,7 +38,9 @@ export async function dropEvents(send: SendCommands, key: string): Promise<numbe
   }
 }
 
-/** Runs one command. An empty result means that the shard put other work first, so it is sent again (rule J5). */
+/**
+ * Runs one command. An empty result means that the shard put other work first, so the command is sent again (rule J5).
+ */
 async function runStep(send: SendCommands, prefix: string, command: JobCommand): Promise<JobResult> {
   const input = { key_prefix: prefix, commands: base64Of(encode(jobCommands, [command])) };
   for (;;) {

@@ -134,7 +134,7 @@ export const jobQueueFigures = {
   oldest_waiting_ms: z.int(),
   /** Present if the queue has jobs to run, is not paused, and lists no worker. */
   no_worker: z.literal(true).optional(),
-  /** Present if the queue has reached its bound, and refuses new jobs. Needs feature level 17. */
+  /** Present if the queue has reached its size limit, and refuses new jobs. Needs feature level 17. */
   full: z.literal(true).optional(),
   /** The counts since the queue was created. They include the jobs that have been removed. */
   totals: z.strictObject({

@@ -43,7 +43,10 @@ export function checkJson(bytes: Uint8Array, firstLine = 1): JsonBytes {
   return json as JsonBytes;
 }
 
-/** Parses a request, with a {@link JsonText} for each body. These are views of the request: copy them to store them. */
+/**
+ * Parses a request, with a {@link JsonText} in place of each of the user's own JSON values. Those are views of the
+ * request's bytes, so copy them before storing them.
+ */
 export function parseAroundBodies(split: JsonSplit): unknown {
   return split.parse((body) => new JsonText(body as JsonBytes));
 }
@@ -72,11 +75,13 @@ export const AnyJson = z.unknown().transform((value, context) => {
   return z.NEVER;
 });
 
-/** Longer values are copied as bytes. Shorter ones are joined as strings and encoded once. */
+/**
+ * JSON values longer than this are copied into a reply as bytes. Shorter values are joined as strings and encoded once.
+ */
 const MAX_TEXT_BYTES = 4096;
 /**
- * The same threshold for a binary frame. It is lower, because a body that is sent as bytes also saves the client from
- * scanning it.
+ * Like {@link MAX_TEXT_BYTES}, for a binary frame. It is lower, because a body that is sent as bytes also saves the
+ * client from scanning it.
  */
 const MAX_FRAME_TEXT_BYTES = 256;
 

@@ -47,7 +47,10 @@ export const acquireLock = operation({
     lock_type: LockType,
     owner: z.string(),
     fencing_token: z.int(),
-    /** Identifies the holder in a release: the session id, `owner:NAME` or a secret for this request. */
+    /**
+     * Identifies the holder in a release: the session id, `owner:NAME` or a secret that the node generated for this
+     * request.
+     */
     session: z.string(),
     expires_in_ms: z.int(),
     leader: z.string().nullable(),
@@ -85,7 +88,7 @@ export const releaseLock = operation({
     lock_name: z.string(),
     /** The holder of the released grant, even if another client released it. */
     released_by: z.string(),
-    /** The token of the released grant. Absent until every node runs a release that reports it. */
+    /** The fencing token of the released grant. Absent until every node runs a release that reports it. */
     fencing_token: z.int().optional(),
     /** The waiters that were granted the lock in the same step. */
     granted_to: Owners.nullable(),
@@ -104,7 +107,10 @@ export const releaseLock = operation({
   reserved: true,
 });
 
-/** The oldest 100 holders and waiters. Ages are in lease time, which pauses while there is no leader. */
+/**
+ * The oldest 100 holders and waiters. Ages are measured on the cluster's lease clock, which pauses while there is no
+ * leader.
+ */
 const Holders = z
   .array(
     z.strictObject({
@@ -243,7 +249,10 @@ export const acquireLocks = operation({
       )
       .readonly(),
     owner: z.string(),
-    /** Identifies the holder in each release: the session id, `owner:NAME` or a secret for this request. */
+    /**
+     * Identifies the holder in each release: the session id, `owner:NAME` or a secret that the node generated for this
+     * request.
+     */
     session: z.string(),
     leader: z.string().nullable(),
     term: z.int(),

@@ -9,7 +9,7 @@ import { EVERY_NAME, operation } from "./operation.ts";
 import { listQueues } from "./queues/views.ts";
 
 const Numbers = z.array(z.number()).readonly();
-/** `counts` are not cumulative, and have one more element for durations above the last bound. */
+/** A histogram. `counts` is not cumulative, and has an extra last element for durations above the last bound. */
 const Durations = z.strictObject({ bounds_ms: Numbers, counts: Numbers });
 const Subsystem = z.enum(["locks", "queues", "cache", "rate-limits", "ledger"]);
 
@@ -162,7 +162,7 @@ export const lockOverview = operation({
   input: z.strictObject({}),
   output: listLocks.output.pick({ locks: true, wait_for_graph: true, next: true }),
   errors: listLocks.errors,
-  // All readers share the sample, so it cannot be filtered by grants.
+  // The token needs a grant for all locks: all readers share one sample, which cannot be filtered by grants.
   access: { role: "reader", scope: "locks", names: () => [EVERY_NAME] },
   retry: "read",
   audit: false,
@@ -174,7 +174,7 @@ export const queueOverview = operation({
   input: z.strictObject({}),
   output: listQueues.output.extend({ age_ms: z.number() }),
   errors: listQueues.errors,
-  // All readers share the sample, so it cannot be filtered by grants.
+  // The token needs a grant for all queues: all readers share one sample, which cannot be filtered by grants.
   access: { role: "reader", scope: "queues", names: () => [EVERY_NAME] },
   retry: "read",
   audit: false,
@@ -222,7 +222,7 @@ export const cacheLine = operation({
   output: z.strictObject({
     state: z.string(),
     meaning: z.string(),
-    /** Null without an unexpired value. */
+    /** This node's copy of the key, or null if it has no unexpired value. */
     copy: z.strictObject({ version: z.string(), bytes: z.int(), expires_in_ms: z.number().nullable() }).nullable(),
   }),
   errors: ["not_found"],

@@ -49,7 +49,7 @@ export const LockType = z.enum(["exclusive", "shared"], { error: 'must be "exclu
 /** A `linearizable` read costs a round trip to a majority; a `local` read may be stale (rule Q3). */
 export const Consistency = z.enum(["linearizable", "local"], { error: 'must be "linearizable" or "local"' });
 
-/** Twenty decimal places cover the way any language prints a float. */
+/** Allows twenty decimal places, which is enough for a float as any language prints it. */
 const decimal = /^\d{1,9}(\.\d{1,20})?$/;
 
 /**

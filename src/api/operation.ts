@@ -47,8 +47,8 @@ export interface Operation<
   readonly stores?: true | ((input: unknown) => boolean);
   /**
    * Applied late, the request could overwrite a newer write: its client may have timed out and written again. A late
-   * request is therefore refused (rule Q5). The handler must pass the context's `sender` on to the cache or the
-   * ingress, because the change can also become late while it waits there.
+   * request is therefore refused (rule Q5). The handler must pass the context's `sender` on to the cache or with the
+   * Raft command, because the change can also become late while it waits there.
    */
   readonly overwrites?: true | ((input: Fields) => boolean);
   /** A waiting acquire keeps its position among the waiters for a short grace period after its connection breaks. */
@@ -57,7 +57,7 @@ export interface Operation<
   readonly payload?: Payload<FieldOf<Fields>>;
   /** The reply holds the client's own data as `JsonText`, which every transport sends byte for byte. */
   readonly returnsPayload?: true;
-  /** The base64 fields of the input and of the reply that a binary frame may carry as attachments. */
+  /** The base64 fields of the input and of the reply that a binary frame may carry as raw bytes instead. */
   readonly attaches?: readonly [input: string, output: string];
 }
 
@@ -75,6 +75,8 @@ export type Access<Fields = never> = Scope<Fields> & {
   readonly forBackups?: true;
   /**
    * Exempts the operation from a token's rate limit. `renewals` exempts only its requests that renew or acknowledge.
+   * With either value, the operation may also use the reserve on top of `maxTokenRequests`, the token's limit on
+   * concurrent requests: see `admission.ts`.
    */
   readonly spared?: true | "renewals";
   /** Even a node with `--tokens accept` refuses a request without a token. */
@@ -94,11 +96,11 @@ export const EVERY_NAME = "*";
 
 /** What makes it safe to repeat a request whose outcome is unknown (rule Q1). */
 type Retry<Fields> =
-  /** It changes nothing. */
+  /** The request changes nothing. */
   | "read"
-  /** It takes effect once for each `Idempotency-Key`. */
+  /** The request takes effect once for each `Idempotency-Key`. */
   | "key"
-  /** It takes effect once for each `request_id` of its input, or for each key. */
+  /** The request takes effect once for each `request_id` in its input, or for each `Idempotency-Key`. */
   | ("request_id" extends FieldOf<Fields> ? "request_id" : never)
   /** The fields named here make a retry safe. An `Idempotency-Key` is refused, rather than silently ignored. */
   | { readonly insteadOfKey: string }
@@ -131,15 +133,18 @@ export function operation<Input extends z.ZodType, Output extends z.ZodType>(
   return definition as unknown as Operation<Input, Output>;
 }
 
-/** How long a validated input asks the node to wait, in ms. Every operation that waits uses one of these two names. */
+/**
+ * How long a validated input asks the node to wait, in ms. Every operation that waits uses one of the fields `timeout`
+ * and `wait`.
+ */
 export function waitMsOf(input: unknown): number {
   const { timeout, wait } = input as { readonly timeout?: number; readonly wait?: number };
   return timeout ?? wait ?? 0;
 }
 
 /**
- * Whether a request asks the node to hold its reply until a message or a change arrives. The two named operations may
- * do so without a `wait`: a poll always does, and an SQS queue has a default.
+ * Whether a request asks the node to hold its reply until a message or a change arrives. Two operations may do so
+ * without a `wait`: the poll of a near cache always waits, and an SQS receive uses its queue's default wait.
  */
 export function isLongPoll({ name }: Operation, input: unknown): boolean {
   return (

@@ -9,9 +9,9 @@ import { integer, text } from "./names.ts";
 const SearchText = text(limits.maxSearchTextBytes);
 const decoder = new TextDecoder();
 
-/** The year 5138. A larger number is probably in microseconds. */
+/** The latest time accepted, in the year 5138. A larger number is probably in microseconds. */
 const MAX_WALL_MS = 99_999_999_999_999;
-/** The year 1973. A smaller number, other than 0, is probably in seconds. */
+/** The earliest time accepted, in the year 1973. A smaller number, other than 0, is probably in seconds. */
 const MIN_WALL_MS = 100_000_000_000;
 const wallTimeError = "must be a time in milliseconds since 1970";
 export const WallTime = integer(0, MAX_WALL_MS, wallTimeError).refine((ms) => ms === 0 || ms >= MIN_WALL_MS, {
@@ -38,13 +38,13 @@ export const filterInputs = {
    * that has since completed is not searched.
    */
   anywhere: SearchText.optional(),
-  /** Occurs in the data. Letter case is ignored. */
+  /** Matches an item whose data contains this text. Letter case is ignored. */
   text: SearchText.optional(),
   /** A dotted path into the data, such as `customer.id`. A list matches if one of its elements does. */
   field: SearchText.optional(),
   /** The exact value of `field`. The number 7 and the string "7" match alike. */
   value: Scalar.optional(),
-  /** Occurs in the reason of the last failure. Letter case is ignored. */
+  /** Matches an item whose last failure reason contains this text. Letter case is ignored. */
   error: SearchText.optional(),
   /** Selects the failures of one error group. Pass the group's `error` from {@link ErrorGroups}. */
   error_group: z
@@ -63,7 +63,7 @@ export function isDottedPath(path: string): boolean {
   return !path.split(".").includes("") && !/^\$\.|\[(\d*|\*)\]/.test(path);
 }
 
-/** For `superRefine`. */
+/** Refuses invalid combinations of conditions. Pass it to `superRefine`. */
 export function checkFilter({ field, value, since_ms, until_ms }: FilterInput, context: z.RefinementCtx): void {
   const refuse = (name: string, message: string): void => context.addIssue({ code: "custom", path: [name], message });
   if (field !== undefined && value === undefined) refuse("value", "is required with `field`");
@@ -124,18 +124,19 @@ export const dryRunStart = {
   start: z.string().optional(),
 };
 
-/** The failures of the examined part, by the first line of their reason, the most frequent first. */
+/** The failures among the examined items, grouped by the first line of their reason. The largest group comes first. */
 export const ErrorGroups = z
   .array(
     z.strictObject({
       /**
-       * E-mail addresses, ids, times and long numbers are masked. Pass it as `error_group` to select these failures.
+       * The first line of the reason. E-mail addresses, ids, times and long numbers are masked. Pass it as
+       * `error_group` to select these failures.
        */
       error: z.string(),
       count: z.int(),
-      /** The id of one of them. */
+      /** The id of one job or message in the group. */
       example: z.string(),
-      /** When the first and the last of them failed for good, if that is known. */
+      /** When the group's first and last items failed permanently, if that is known. */
       first_at_ms: z.int().optional(),
       last_at_ms: z.int().optional(),
     }),

@@ -46,7 +46,10 @@ export const acquirePermits = operation({
     owner: z.string(),
     /** Larger than the token of every earlier grant of any of these slots. */
     fencing_token: z.int(),
-    /** Identifies the holder in a release: the session id, `owner:NAME` or a secret for this request. */
+    /**
+     * Identifies the holder in a release: the session id, `owner:NAME` or a secret that the node generated for this
+     * request.
+     */
     session: z.string(),
     expires_in_ms: z.int(),
     leader: z.string().nullable(),
@@ -81,7 +84,7 @@ export const releasePermits = operation({
     semaphore: z.string(),
     /** The holder of the released grant, even if another client released it. */
     released_by: z.string(),
-    /** The token of the released grant. Absent until every node runs a release that reports it. */
+    /** The fencing token of the released grant. Absent until every node runs a release that reports it. */
     fencing_token: z.int().optional(),
     /** The waiters that were granted permits in the same step. */
     granted_to: z.array(z.string()).readonly().nullable(),
@@ -106,7 +109,10 @@ const SemaphoreState = z.strictObject({
   limit: z.int().nullable(),
   /** The number of free permits. */
   available: z.int().nullable(),
-  /** All holders, and the oldest 10,000 waiters. Ages are in lease time, which pauses while there is no leader. */
+  /**
+   * All holders, and the oldest 10,000 waiters. Ages are measured on the cluster's lease clock, which pauses while
+   * there is no leader.
+   */
   holders: z
     .array(
       z.strictObject({

@@ -70,9 +70,12 @@ export const renewSession = operation({
   summary: "Renew a session and all its holds for another TTL, and check that it still has the named ones.",
   input: z.strictObject({
     session: SessionId,
-    /** The locks to check. An operator can release one while the session lives on. Nodes before 0.7.0 refuse this. */
+    /**
+     * The locks that the client wants to confirm it still holds, because an operator can release a lock while the
+     * session lives on. Nodes before 0.7.0 refuse this field.
+     */
     locks: CheckedNames.optional(),
-    /** The semaphores to check, likewise. */
+    /** Like `locks`, for the semaphores whose permits the client wants to confirm it still holds. */
     semaphores: CheckedNames.optional(),
   }),
   output: SessionLease.extend({
@@ -83,7 +86,7 @@ export const renewSession = operation({
       .array(z.strictObject({ lock_name: z.string(), fencing_token: z.int().nullable() }))
       .readonly()
       .optional(),
-    /** If the request has `semaphores`, likewise. */
+    /** Present if the request has `semaphores`, in the same order. The token is null if the session holds no permit. */
     semaphores: z
       .array(z.strictObject({ semaphore: z.string(), fencing_token: z.int().nullable() }))
       .readonly()
@@ -138,7 +141,7 @@ export const listSessions = operation({
           /** The public name, which other clients see as the owner. The id is secret. */
           session: z.string(),
           ttl_ms: z.int(),
-          /** In lease time, which pauses while there is no leader. */
+          /** Measured on the cluster's lease clock, which pauses while there is no leader. */
           expires_in_ms: z.int(),
           /** How many locks it holds, and how many it waits for. */
           holds: z.int(),

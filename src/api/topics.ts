@@ -83,7 +83,10 @@ export const readTopic = operation({
   summary: "Read a topic's events after a position, waiting up to `wait` seconds for the first.",
   input: z.strictObject({
     topic: TopicName,
-    /** Without it, the read begins at the topic's end. `start` begins with the oldest event that is kept. */
+    /**
+     * The position after which to read. If omitted, the read begins at the topic's end. `start` begins with the oldest
+     * event that is kept.
+     */
     after: After.optional(),
     key: KeyText.default("*"),
     limit: ReceiveMax.default(limits.maxReceiveMessages),
@@ -199,7 +202,7 @@ export const topicStatistics = operation({
         z.strictObject({
           queue: z.string(),
           keys: z.array(z.string()).readonly(),
-          /** The queue has unsubscribed, and still gets its backlog. */
+          /** True if the queue has unsubscribed, but is still receiving its backlog. */
           ending: z.boolean(),
           ...backlog,
         }),

@@ -14,9 +14,9 @@ export const IfVersion = z.string({ error: versionError }).regex(/^[\w.~-]{1,64}
 /** A value without a TTL lives until it is changed or evicted. */
 export const CacheTtl = duration(limits.minCacheTtlMs, limits.maxCacheTtlMs);
 
-/** The MESI state of this node's line (Papamarcos & Patel, ISCA 1984). */
+/** The MESI state of this node's copy of the key (Papamarcos & Patel, ISCA 1984). */
 const LineState = z.enum(["M", "E", "S", "I"]);
-/** The state for legacy clients, which do not know E and see it as S. */
+/** The MESI state for legacy clients, which do not know E (exclusive) and get S (shared) instead. */
 const CacheState = z.enum(["M", "S", "I"]);
 
 /** A value and where it came from. */

@@ -8,10 +8,13 @@ import { CacheData, CacheKey, CacheTtl, entryFields, writtenFields } from "./fie
 const tokenError = "must be the fill_token of a reply";
 const FillToken = z.string({ error: tokenError }).regex(/^[\w-]{1,64}$/, { error: tokenError });
 const idError = "must be the fill_id of a reply";
-/** Identifies a fill in progress. Unlike the fill token, it does not allow a client to complete that fill. */
+/**
+ * Identifies a fill in progress, in which one client loads a missing value while others wait. Unlike the fill token, it
+ * does not allow a client to complete that fill.
+ */
 const FillId = z.string({ error: idError }).regex(/^[\w-]{1,64}$/, { error: idError });
 const defaultLeaseMs = 10_000;
-/** How long the token stays valid without an extension. */
+/** How long the fill token stays valid without an extension. */
 const Lease = duration(limits.minTtlMs, limits.maxFillMs).default(defaultLeaseMs);
 const fillErrors = ["home_unreachable", "store_unavailable", "outcome_unknown"] as const;
 
@@ -22,13 +25,13 @@ export const beginFill = operation({
     key: CacheKey,
     lease: Lease,
     wait: Wait.default(0),
-    /** Ends the wait as soon as a fill other than this one runs. */
+    /** Ends the wait as soon as the key is being loaded by a fill with another id. */
     fill_id: FillId.optional(),
   }),
   output: z.discriminatedUnion("status", [
     z.strictObject({ status: z.literal("found"), ...entryFields }),
     z.strictObject({ status: z.literal("granted"), key: z.string(), fill_token: z.string() }),
-    /** Another client still held the token when the wait ended. `fill_id` needs feature level 9. */
+    /** Another client still held the fill token when the wait ended. `fill_id` needs feature level 9. */
     z.strictObject({ status: z.literal("loading"), key: z.string(), fill_id: z.string().optional() }),
   ]),
   errors: ["read_only_origin", "feature_level", ...fillErrors],
@@ -67,7 +70,7 @@ export const cancelFill = operation({
   name: "cache.cancelFill",
   summary: "Give up a fill token, so that another client can load the value.",
   input: z.strictObject({ key: CacheKey, fill_token: FillToken }),
-  /** `absent`: the token was no longer valid. */
+  /** `absent`: the fill token was no longer valid. */
   output: z.strictObject({ status: z.enum(["cancelled", "absent"]), key: z.string() }),
   errors: fillErrors,
   access: { role: "writer", scope: "cache", names: ({ key }) => [key], spared: true },

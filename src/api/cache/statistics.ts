@@ -18,7 +18,7 @@ export const cacheStatistics = operation({
     node: z.string(),
     hits: count,
     misses: count,
-    /** Lines invalidated here by writes on other nodes. */
+    /** The cached entries on this node that writes on other nodes have invalidated. */
     invalidations: count,
     evictions: count,
     write_backs: count,
@@ -29,7 +29,7 @@ export const cacheStatistics = operation({
     max_entries: count,
     max_bytes: count,
     states: z.strictObject({ M: count, E: count, S: count, I: count }),
-    /** Without a lease, every read goes to another node. */
+    /** Whether this node holds its cache lease. Without the lease, every read goes to another node. */
     has_lease: z.boolean(),
     epoch: count,
     latency: z.strictObject({

@@ -5,7 +5,7 @@ import { integer, text } from "../names.ts";
 import { operation } from "../operation.ts";
 import { missReasons, CacheKey, entryFields } from "./fields.ts";
 
-/** A reader's token needs this grant for a near cache, because a client with copies can delay writes. */
+/** A reader's token needs this grant for a near cache, because a client that caches values locally can delay writes. */
 export const NEAR_CACHE_GRANT = "near-cache:*";
 
 const Count = integer(0, Number.MAX_SAFE_INTEGER);
@@ -44,9 +44,12 @@ export const pollRecalls = operation({
     borrower: Count.default(0),
     /** The number of this poll. It must rise with each poll, so that the node can ignore a delayed one. */
     round: integer(1, Number.MAX_SAFE_INTEGER).default(1),
-    /** The `recalls` of the last reply. It confirms that the client has dropped those keys. */
+    /** The `recalls` of the last reply. It confirms that the client has dropped the keys in that reply's `recalled`. */
     acked: Count.default(0),
-    /** `resting` gives up the lease and keeps the tracked copies. `leaving` gives up both. */
+    /**
+     * `resting`: the client gives up its near cache's lease, but the node keeps tracking the keys that it has cached.
+     * `leaving`: the client gives up the lease and the keys.
+     */
     intent: z.enum(["reading", "resting", "leaving"], { error: "must be reading, resting or leaving" }),
     /** The reads that the client has served since the last poll. The node only counts them. */
     hits: integer(0, 2 ** 32).default(0),
@@ -66,8 +69,8 @@ export const pollRecalls = operation({
     /** The length of the lease, counted from when the request was sent. 0 leaves the current lease unchanged. */
     lease_ms: z.int(),
     /**
-     * If positive, the client gets neither a tracked copy nor a lease for this long. That happens if the client was
-     * slow, the node is stopping, or the feature level is below 13.
+     * If positive, the node neither lets the client cache a value nor gives it a lease for this long. That happens if
+     * the client was slow, the node is stopping, or the feature level is below 13.
      */
     barred_ms: z.int(),
     /**
@@ -81,7 +84,8 @@ export const pollRecalls = operation({
   }),
   errors: [],
   access: { role: "reader", scope: "cache", names: ({ refresh = [] }) => refresh, spared: true },
-  // A poll cannot be retried, because the node gives an empty reply to a round that it has already seen.
+  // A poll cannot be retried, because the node gives an empty reply to a poll number (`round`) that it has already
+  // seen.
   retry: "unsafe",
   audit: false,
   reserved: true,

@@ -18,7 +18,7 @@ export function toNumber(value: unknown): number | undefined {
   return typeof number === "number" && !Number.isNaN(number) ? number : undefined;
 }
 
-/** Rounds a limit down, but not to 0, which would stop the queue. */
+/** Rounds a limit down to an integer. A positive limit below 1 becomes 1, because 0 would stop the queue. */
 export function toLimit(value: unknown): number | undefined {
   return Number(value) > 0 && Number(value) < 1 ? 1 : toIntegerIfSet(value);
 }

@@ -37,7 +37,7 @@ export function toPriority(value: number | undefined): number {
 
 export function toRateLimit(limiter: Limiter | undefined): RateLimit | undefined {
   const max = toLimit(limiter?.max);
-  // The job that opens a rate window always runs, so a `max` of 0 behaves like 1.
+  // The first job of each rate-limit window always runs, so a `max` of 0 behaves like 1.
   return max === undefined
     ? undefined
     : { max: max || 1, durationMs: toNonNegativeInteger(Math.abs(limiter?.duration ?? 0)) };

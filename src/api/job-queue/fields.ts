@@ -7,7 +7,7 @@ import { utf8Length } from "../../core/kernel/utf8.ts";
 import { duration, integer, Switch, text } from "../names.ts";
 import { numberedErrors, readErrors } from "../queues/fields.ts";
 
-/** BullMQ's highest number, and so its lowest priority. */
+/** The highest priority number that BullMQ allows. A higher number means that the job runs later. */
 const MAX_PRIORITY = 2 ** 21 - 1;
 const MAX_COUNT = 2 ** 31;
 
@@ -81,7 +81,10 @@ export const jobOptionInputs = {
       { error: 'must be an object such as {"type": "exponential", "delay": 1}' },
     )
     .optional(),
-  /** Groups take turns. The limits replace those of the workers for this group. */
+  /**
+   * The job's group. Workers serve the groups round-robin. Limits given here override the workers' limits for this
+   * group.
+   */
   group: z
     .strictObject(
       { id: text(limits.maxGroupKeyBytes), ...groupLimitInputs },
@@ -94,7 +97,10 @@ export const jobOptionInputs = {
 };
 export type JobOptionInput = z.output<z.ZodObject<typeof jobOptionInputs>>;
 
-/** A job is not added while another with this deduplication `id` is unfinished, or, with `ttl`, for that long. */
+/**
+ * Skips adding a job while another with the same deduplication `id` is unfinished. With `ttl`, duplicates are skipped
+ * for that long instead.
+ */
 export const Deduplication = z.strictObject(
   {
     id: JobId,
@@ -112,7 +118,7 @@ export const shownJob = {
   name: z.string(),
   state: JobStateName,
   data: z.unknown(),
-  /** Only a completed job has it. */
+  /** The job's return value. Only a completed job has one. */
   result: z.unknown().optional(),
   /** Why its last attempt has failed. */
   reason: z.string().optional(),
@@ -132,7 +138,7 @@ export const shownJob = {
   /** The name of the last named worker that took the job. */
   worker: z.string().optional(),
   added_at_ms: z.int(),
-  /** Only a delayed job has it. */
+  /** When the job becomes ready to run. Present only for a delayed job. */
   due_at_ms: z.int().optional(),
   started_at_ms: z.int().optional(),
   finished_at_ms: z.int().optional(),
@@ -145,7 +151,7 @@ export type ShownJob = z.input<typeof ShownJob>;
 /** The reply of an operation that moves one job. */
 export const MovedJob = z.strictObject({ queue: z.string(), id: z.string(), state: JobStateName });
 
-/** A position in a list that is paged by rank. */
+/** A page cursor: the numeric position of an item in its list. */
 export const Rank = z
   .string()
   .regex(/^\d{1,9}$/, { error: "must be the `next` of the previous page" })
@@ -163,7 +169,10 @@ export const jobRead = {
   returnsPayload: true,
 } as const;
 
-/** What the declarations of an application's everyday writes have in common. Their input must include `numbered`. */
+/**
+ * The fields shared by the declarations of ordinary writes to jobs. The input of such an operation must include
+ * `numbered`, which adds `request_id`.
+ */
 export const jobChange = {
   errors: numberedErrors,
   access: { role: "writer", scope: "jobs", names },

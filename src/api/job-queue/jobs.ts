@@ -40,7 +40,7 @@ export type NewJobInput = z.output<z.ZodObject<typeof newJobInputs>>;
 
 const added = {
   queue: z.string(),
-  /** Pass it to `jobs.get`, which then finds the outcome even if the job is removed when it finishes. */
+  /** A cursor to pass to `jobs.get`, which then finds the job's outcome even if the job is removed when it finishes. */
   after: z.string(),
 };
 
@@ -80,7 +80,7 @@ export const getJob = operation({
   input: z.strictObject({
     ...oneJob,
     wait: Wait.default(0),
-    /** From `jobs.add`, or from the last wait. */
+    /** The `after` cursor from the reply of `jobs.add`, or from the previous `jobs.get` with a wait. */
     after: z
       .string()
       .regex(/^\d{1,15}$/, { error: "must be the `after` of an earlier reply" })
@@ -88,7 +88,7 @@ export const getJob = operation({
       .optional(),
   }),
   output: z.union([
-    /** The reply to a wait has the `after` for the next one. */
+    /** If the request waited, the reply has the `after` to pass in the next request. */
     z.strictObject({ queue: z.string(), ...shownJob, after: z.string().optional() }),
     z.strictObject({
       queue: z.string(),

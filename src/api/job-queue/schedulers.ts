@@ -1,4 +1,4 @@
-/** Job schedulers, which add a job at each of their times. */
+/** Job schedulers, which add a job at each tick of a cron pattern or an interval. */
 import { z } from "zod";
 import { limits } from "../../core/kernel/limits.ts";
 import { AnyJson } from "../json-text.ts";
@@ -20,7 +20,7 @@ export const setJobScheduler = operation({
     ...oneScheduler,
     /** A pattern as BullMQ reads it: five fields, or six with seconds first. Give either this or `every`. */
     cron: text(limits.maxCronBytes).optional(),
-    /** The first job is due at once. */
+    /** The interval between jobs. The first job is due at once. */
     every: duration(1, limits.maxJobDelayMs).optional(),
     /** The time zone of `cron`: an IANA name, such as Asia/Jakarta. The default is UTC. */
     zone: text(limits.maxZoneBytes).optional(),
@@ -72,7 +72,7 @@ export const listJobSchedulers = operation({
           limit: z.int().optional(),
           start_at_ms: z.int().optional(),
           end_at_ms: z.int().optional(),
-          /** How many jobs it has added, and when the latest is due. */
+          /** How many jobs the scheduler has added, and when the latest of them is due. */
           iterations: z.int(),
           next_at_ms: z.int(),
         }),

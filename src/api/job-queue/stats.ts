@@ -11,7 +11,7 @@ export const jobQueueStatistics = operation({
   output: z.strictObject({
     ...jobQueueFigures,
     exists: z.boolean(),
-    /** The size of its jobs, and the size at which it refuses new ones, or 0 for no bound. */
+    /** The total size of the queue's jobs, and the size at which the queue refuses new jobs (0 for no limit). */
     bytes: z.int(),
     max_bytes: z.int(),
     /** The limits for all workers together, if they are set. */
@@ -20,7 +20,8 @@ export const jobQueueStatistics = operation({
     /** The time until `rate_limit` lets the next job start, or 0. */
     rate_limited_ms: z.int(),
     /**
-     * `name` is empty for an unnamed worker. `client` names its process, or is `http` for one that uses these routes.
+     * `name` is empty for an unnamed worker. `client` names the worker's process, or is `http` for a worker that uses
+     * the JSON API.
      */
     workers: z.array(z.strictObject({ name: z.string(), client: z.string() })).readonly(),
     /** The number of all workers, including those that did not fit into `workers`. */

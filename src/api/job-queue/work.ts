@@ -35,7 +35,7 @@ export const claimJobs = operation({
     worker: text(limits.maxClientNameBytes).default("http"),
     /** A job that stalls more often than this fails. */
     max_stalls: Count.default(DEFAULT_MAX_STALLS),
-    /** Limits the starts of the whole queue, across all workers. */
+    /** Limits the rate at which the queue's jobs start, across all workers. */
     limiter: StartLimit.optional(),
     /** Limits each group, across all workers. */
     group: z.strictObject(groupLimitInputs, { error: 'must be an object such as {"concurrency": 1}' }).optional(),
@@ -57,7 +57,7 @@ const Token = text(limits.maxJobIdBytes).refine((token) => token !== "0", {
 });
 const heldJob = { ...oneJob, token: Token, ...numbered };
 
-/** `stale_attempt` means that the token does not hold the job, or no longer does. */
+/** `stale_attempt` means that the request's token is not that of the job's current attempt. */
 const settlement = {
   ...jobChange,
   output: MovedJob,

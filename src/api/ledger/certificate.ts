@@ -35,7 +35,8 @@ const Bytes = z.union([
 ]);
 
 /**
- * The client, identified by its own key or by a name that the node vouches for. With neither, it is the node itself.
+ * The client, identified by its own key or by a name that the node vouches for. If both are absent, the client is the
+ * node itself.
  */
 export const clientFields = {
   client: z.string().optional(),
@@ -47,7 +48,10 @@ export const clientFields = {
 /** Proof of an entry, for a verifier that knows the validators of its batch. */
 export const EntryText = z.strictObject({
   sequence: Count,
-  /** The node that received the request, and the number of its bundle. */
+  /**
+   * The node that received the request, and the number of the bundle (group of requests) in which that node submitted
+   * it.
+   */
   node: z.string(),
   bundle: Count,
   ...clientFields,
@@ -82,7 +86,7 @@ export const EvidenceText = z.strictObject({
   node: z.string(),
   first: VoteText,
   second: VoteText,
-  /** The validator set in which the node signed, unless that is the first. */
+  /** The number of the validator set in which the node signed. Absent for the first set, that of the genesis file. */
   validator_set: z.int().min(2).optional(),
 });
 

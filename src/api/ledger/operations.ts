@@ -131,7 +131,7 @@ export const listBatches = operation({
   input: z.strictObject({
     from: Sequence.default(1),
     limit: integer(1, limits.maxListedBatches).default(16),
-    /** The `cluster_id` of an earlier genesis, whose batches are wanted. */
+    /** To read the batches of an earlier ledger, the `cluster_id` of that ledger's genesis file. */
     ledger: Sha256Text.optional(),
   }),
   output: z.strictObject({ batches: z.array(BatchText).readonly(), last: Count, next: z.int().optional() }),
@@ -181,7 +181,7 @@ export const ledgerStatus = operation({
     validators: z.array(z.string()).readonly(),
     /** The number of reachable validators that sign, including this node. */
     reachable: z.int(),
-    /** How many of the validators that still sign may crash. */
+    /** How many more of the signing validators may crash before the ledger loses its quorum. */
     tolerated_silent: Count,
     /** A view change is in progress. */
     changing_view: z.boolean(),
@@ -211,7 +211,7 @@ export const listValidators = operation({
   input: z.strictObject({}),
   output: z.strictObject({
     cluster_id: z.string(),
-    /** 1 for the validators of the genesis file. */
+    /** The number of the validator set. The validators of the genesis file are set 1. */
     validator_set: z.int(),
     validators: ValidatorList,
     changes: ChangesText.optional(),
@@ -231,7 +231,10 @@ export const changeValidators = operation({
     /** The whole next set. */
     validators: ValidatorList,
     timestamp: Sequence,
-    /** The operator's signature over the first two fields, made in the same way as a client's signature of an entry. */
+    /**
+     * The operator's signature over `replaces_validator_set` and `validators`, made in the same way as a client's
+     * signature of an entry.
+     */
     signature: SignatureText,
   }),
   output: z.strictObject({ status: z.literal("changed"), validator_set: z.int(), sequence: z.int() }),
@@ -250,7 +253,8 @@ export const listEvidence = operation({
     cluster_id: z.string(),
     evidence: z.array(EvidenceText).readonly(),
     /**
-     * The changes of validators that a verifier needs to derive, from the genesis, the sets that the evidence names.
+     * The ledger entries that changed the validators. With these and the genesis file, a verifier can derive the
+     * validator sets that the evidence names.
      */
     changes: ChangesText.optional(),
   }),

@@ -102,9 +102,9 @@ export const numbered = {
     .optional(),
 };
 
-/** Only a queue that exists for SQS has these. */
+/** The reply fields that only a queue created for the SQS protocol has. */
 export const sqsOutputs = {
-  /** Whether the SQS queue is a FIFO queue. Absent unless the queue exists for SQS. */
+  /** Whether the SQS queue is a FIFO queue. Absent unless the queue was created for the SQS protocol. */
   fifo: z.boolean().optional(),
   /** The SQS queue drops a message after this time, or never if it is 0. */
   retention_ms: z.int().optional(),

@@ -104,7 +104,9 @@ const delivery = {
   last_attempt: z.boolean().optional(),
 };
 
-/** The commands of release 0.1.0 reject unknown fields in a reply, so a request must ask for these. */
+/**
+ * The CLI of release 0.1.0 rejects unknown fields in a reply, so a request must ask for `failures` and `last_attempt`.
+ */
 const withFailures = {
   /** From feature level 9 on, adds `failures` and `last_attempt` to each message. */
   with_failures: Switch.default(false),
@@ -169,7 +171,7 @@ export const subscribe = operation({
     queue: QueueName,
     /** A random id that identifies the worker. */
     subscription: integer(1, Number.MAX_SAFE_INTEGER),
-    /** The worker raises it when it may have missed a reply. */
+    /** A counter that the worker increments whenever it may have missed a reply. */
     epoch: integer(1, Number.MAX_SAFE_INTEGER),
     /** The most messages that this request may deliver. */
     credit: integer(0, limits.maxReceiveMessages),
@@ -183,7 +185,8 @@ export const subscribe = operation({
     held: Tokens.optional(),
     ...withFailures,
     /**
-     * The worker's report: send it with the first request, and then every few seconds. Ignored below feature level 9.
+     * The worker's description of itself, for the queue's list of workers. Send it with the first request, and then
+     * every few seconds. Ignored below feature level 9.
      */
     worker: z
       .strictObject({
@@ -193,7 +196,7 @@ export const subscribe = operation({
          * workers is delivered on its own, so that it cannot take others down with it (rule U5).
          */
         capacity: integer(1, limits.maxWorkerMessages),
-        /** The queue lists a stopping worker only while it holds messages. */
+        /** Whether the worker is stopping. The queue lists a stopping worker only while the worker holds messages. */
         stopping: Switch.default(false),
       })
       .optional(),

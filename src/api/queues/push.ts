@@ -63,7 +63,9 @@ const shown = {
   target: z.string(),
   concurrency: z.int(),
   timeout_ms: z.int(),
-  /** Present if it was set. */
+  /**
+   * How many unanswered requests a message may have before they count as failed deliveries. Present only if it was set.
+   */
   free_misses: z.int().optional(),
 };
 const access = { scope: "queues", names: ({ queue }: { readonly queue: string }) => [queue] } as const;
@@ -79,7 +81,7 @@ export const setPush = operation({
     /** Adds a second signature during a rotation. */
     previous_secret: Secret.optional(),
     headers: Headers.optional(),
-    /** The most requests at once, from all nodes together. */
+    /** The maximum number of concurrent requests to the endpoint, from all nodes together. */
     concurrency: integer(1, limits.maxPushConcurrency).default(10),
     /** How long the endpoint may take to answer. */
     request_timeout: duration(limits.minPushTimeoutMs, limits.maxPushTimeoutMs).default(30_000),

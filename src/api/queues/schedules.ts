@@ -85,14 +85,17 @@ export const listSchedules = operation({
           missed: Missed,
           /** Absent if overlaps are allowed. */
           overlap: z.literal("skip").optional(),
-          /** With `overlap`: the ticks that were skipped since the last message. */
+          /** With `overlap: "skip"`, the number of firings that were skipped since the last message. */
           skipped: z.int().optional(),
           data: z.unknown(),
           delay_ms: z.int(),
           priority: z.int(),
           ...attributeOutputs,
           expires_ms: z.int(),
-          /** The latest tick, even if `overlap` skipped it. Null if the schedule has not fired yet. */
+          /**
+           * The time of the latest firing, even if `overlap` skipped its message. Null if the schedule has not fired
+           * yet.
+           */
           fired_at_ms: z.int().nullable(),
           /** Null if the schedule will not fire again. */
           next_at_ms: z.int().nullable(),

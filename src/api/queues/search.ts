@@ -137,7 +137,7 @@ export const dropMatches = operation({
       ...change,
       /** Without a state, a filter by error selects only dead letters. Other filters select all three states. */
       state: z.enum(["ready", "delayed", "dead"], { error: 'must be "ready", "delayed" or "dead"' }).optional(),
-      /** With a `state`, it allows a drop without any other condition. */
+      /** Set this together with `state` to drop all messages in that state, without any other condition. */
       all: Switch.default(false),
     })
     .superRefine(checkFilter)

@@ -47,7 +47,7 @@ const figures = {
   /** Present if the queue is bounded, by its own settings or by the cluster's default. 0 stands for no bound. */
   max_messages: z.int().optional(),
   max_bytes: z.int().optional(),
-  /** The state of its push, if it has one. */
+  /** The state of the queue's webhook push, if one is set. */
   push: PushState.optional(),
 };
 
@@ -122,7 +122,8 @@ export const listQueues = operation({
 const page = {
   queue: QueueName,
   /**
-   * The `next` of the previous page, or a message's id. Dead letters restart at the oldest if that position is gone.
+   * The `next` of the previous page, or a message's id. A listing of dead letters restarts at the oldest if that
+   * message is gone.
    */
   after: MessageId.optional(),
   limit: Page.default(DEFAULT_PAGE),
@@ -172,9 +173,9 @@ export const largestQueues = operation({
           kind: z.enum(["messages", "jobs"]),
           /** Includes a job queue's events. */
           bytes: z.int(),
-          /** Its largest part: `live` or `dead` messages, `events`, or the jobs of a state. */
+          /** What takes most of the queue's bytes: `live` or `dead` messages, `events`, or the jobs in one state. */
           mostly: z.string(),
-          /** Present if a job queue has reached its bound. Such queues come first. */
+          /** Present if a job queue has reached its size limit. Such queues come first. */
           full: z.boolean().optional(),
         }),
       )

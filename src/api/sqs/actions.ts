@@ -36,7 +36,10 @@ function queuesOf({ queue, attributes, destination, sources = [] }: Named): stri
   );
 }
 
-/** The actions that are refused if they are late, because they could overwrite a newer write (rule Q5). */
+/**
+ * The actions that could overwrite a newer write. They are refused if their client may have timed out and written again
+ * (rule Q5).
+ */
 const OVERWRITING =
   /^(CreateQueue|DeleteQueue|PurgeQueue|SetQueueAttributes|TagQueue|UntagQueue|ChangeMessage.*|StartMessageMoveTask)$/;
 
@@ -137,7 +140,9 @@ const TaskCancellation = z.object({ TaskHandle: Text }).transform(({ TaskHandle 
   throw invalidValue("TaskHandle: must be the unmodified handle of a message move task");
 });
 
-/** A handle names its queue, so that the grants apply to it. */
+/**
+ * Builds the handle of a move task. The handle includes the queue's name, so that the token's grants can be checked.
+ */
 export function taskHandleOf(queue: string, task: number): string {
   return `${task}:${queue}`;
 }
@@ -174,7 +179,8 @@ export const actions = {
 };
 
 /**
- * An internal step of StartMessageMoveTask. It is exempt from the token's rate, because the task has already counted.
+ * An internal step of StartMessageMoveTask. It is exempt from the token's rate, because the request that started the
+ * task has already been counted.
  */
 export const returnToSources = action("ReturnToSources", "writer", z.object({ sources: z.array(z.string()) }), true);
 

@@ -37,7 +37,7 @@ type ErrorType = keyof typeof ERROR_TYPES;
 /** What a schema says about an absent field. */
 export const REQUIRED = "is required";
 
-/** A fault of the request that SQS has a type for. */
+/** Builds the error for an invalid request, with one of the error types that SQS defines. */
 export function sqsError(type: ErrorType, message: string): ApiError {
   return new ApiError("bad_request", { message, details: { type } });
 }

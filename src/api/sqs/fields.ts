@@ -27,7 +27,7 @@ export function between(min: number, max: number): z.ZodInt {
   return z.int(error).min(min, error).max(max, error);
 }
 
-/** Not `z.record`, which would drop the key `__proto__`. That is a valid name in SQS. */
+/** Not `z.record`, which would drop the key `__proto__`. SQS allows that name. */
 export const AnyMap = z.custom<Record<string, unknown>>(isObject, expecting("a map"));
 export const TextMap = z.custom<Record<string, string>>(
   (map) => isObject(map) && Object.values(map).every((value) => typeof value === "string"),

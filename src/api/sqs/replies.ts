@@ -4,7 +4,10 @@ import { inSqsTerms } from "./errors.ts";
 
 const NO_CREDENTIALS = "This request needs the credentials of a token: `mufakat token env` prints them.";
 
-/** The path does not matter, because some SDKs post to the queue's URL, which another server may have issued. */
+/**
+ * Recognizes an SQS request by its header alone. The path does not matter, because some SDKs post to the queue's URL,
+ * which another server may have issued.
+ */
 export function isSqsRequest(request: Request): boolean {
   return request.headers.has("x-amz-target");
 }

@@ -37,7 +37,7 @@ export function decodeText(bytes: Uint8Array, firstLine = 1): string {
     // A zero byte is valid UTF-8, but at the start it suggests UTF-16.
     if (text[0] !== 0 && text[1] !== 0) return utf8.decode(text);
   } catch {
-    // Diagnosed below.
+    // The `throw` below reports what is wrong with the bytes.
   }
   throw new TextError(foreignEncoding(text) ?? wrongByte(text, firstLine));
 }

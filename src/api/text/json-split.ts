@@ -30,7 +30,10 @@ export interface JsonPlaces {
 /** Makes the value that represents a body. `body` is a view, so keeping it keeps the whole document in memory. */
 type Wrap = (body: Uint8Array) => unknown;
 
-/** Says where the bodies are in the third element of a request or reply, given its first two. */
+/**
+ * Says where the user's own JSON values are in a request `[id, name, input]` or a reply `[id, status, output]`, given
+ * the first two elements.
+ */
 type PlacesOf = (id: unknown, nameOrStatus: unknown) => JsonPlaces | undefined;
 
 /** The input of a request or the output of a reply, if it can have bodies. */
@@ -51,7 +54,7 @@ export class JsonSplit {
   private readonly scanner: JsonScanner;
   /** The start and the end of each body. */
   private readonly cuts: number[] = [];
-  /** The carrier of each request or reply of a frame, in the frame's order. */
+  /** The {@link Carrier} (input or output) of each request or reply of a frame, in the frame's order. */
   private readonly carriers: (Carrier | undefined)[] = [];
   private at = 0;
   /** The start and end offsets of the bodies that the sender has validated, and the index of the next such body. */
@@ -143,7 +146,10 @@ export class JsonSplit {
     }
   }
 
-  /** Enters a container of one kind. Skips an empty one and any other value, and then returns false. */
+  /**
+   * Enters the object or array that begins with `opener`. If it is empty, or the value is of another kind, skips the
+   * value and returns false.
+   */
   private enter(opener: number): boolean {
     const { json } = this;
     const start = skipSpace(json, this.at);
@@ -157,7 +163,7 @@ export class JsonSplit {
     return true;
   }
 
-  /** Passes a comma. At the end of the container, leaves it and returns false. */
+  /** Moves past the next comma. If the object or array ends instead, leaves it and returns false. */
   private next(closer: number): boolean {
     const at = skipSpace(this.json, this.at);
     this.at = at + 1;
@@ -207,7 +213,10 @@ export class JsonSplit {
     }
   }
 
-  /** Visits the same places as {@link value}, and replaces the indexes that it finds there. */
+  /**
+   * Visits the same places as {@link value}, and replaces each placeholder index with the wrapped body that it stands
+   * for.
+   */
   private restore(value: unknown, places: JsonPlaces, wrap: Wrap): void {
     const { json, cuts } = this;
     for (const each of Array.isArray(value) ? (value as unknown[]) : [value]) {

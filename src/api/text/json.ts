@@ -91,8 +91,8 @@ const SHORT_BYTES = 64;
 /** @returns the offset of the closing quote, or the end of the input */
 function endOfString(json: Uint8Array, start: number): number {
   for (let at = start + 1; ; at++) {
-    // Each escape extends the byte loop. JSON inside a string has an escaped quote every few bytes, and a call of
-    // `indexOf` for each would be slower.
+    // After each escape, keep scanning byte by byte for a while. JSON inside a string has an escaped quote every few
+    // bytes, and a call of `indexOf` for each would be slower.
     for (let near = at + SHORT_BYTES; at < near && at < json.length; at++) {
       const byte = json[at];
       if (byte === QUOTE) return at;

@@ -8,67 +8,76 @@ export const libraryLimits = {
 
   /** How many extra pages a long listing of jobs may read to catch up with jobs that moved meanwhile. */
   maxCatchUpSteps: 250,
-  /** The running jobs of one BullMQ Worker that its backend tracks. A Worker fills further slots one at a time. */
+  /** How many running jobs of one BullMQ Worker its backend tracks. Beyond that, jobs are claimed one at a time. */
   maxWorkerSlots: 100_000,
-  /** The `batch.size` of a `batchWorker`. */
+  /** The largest `batch.size` of a `batchWorker`. */
   maxBatchJobs: 1_000,
-  /** The `batch.timeout` of a `batchWorker` and the `waitMs` of `workBatch`, in ms. */
+  /** The largest `batch.timeout` of a `batchWorker` and `waitMs` of `workBatch`, in ms. */
   maxBatchWaitMs: 86_400_000,
   /** How long a partial batch of jobs waits for the fetches that are under way, in ms. */
   maxBatchRefillMs: 1_000,
-  /** The jobs that `moveJobs` holds in memory at once, and about how many bytes of their data. */
+  /** How many jobs `moveJobs` holds in memory at once, and about how many bytes of their data. */
   maxMovedJobs: 250,
   maxMovedBytes: 8 * 1024 * 1024,
-  /** The batches whose copies `moveJobs` recognizes after interruptions. An older copy is reported as `id_taken`. */
+  /**
+   * How many batches of jobs an interrupted `moveJobs` remembers having copied to the target queue. A rerun reports a
+   * job that was copied in an older batch as `id_taken`.
+   */
   maxInterruptedBatches: 8,
-  /** How many more jobs than the queue's initial backlog a late pass of `moveJobs` may take from one list. */
+  /**
+   * After `moveJobs` has moved a queue's initial backlog, further passes move the jobs added meanwhile. Such a pass
+   * takes from one list at most as many jobs as that backlog had, plus this many.
+   */
   maxLateMovedJobs: 20,
-  /** The entries in the list of what `moveJobs` has left in a queue. */
+  /** How many of the jobs that `moveJobs` could not move are listed in a queue's report. */
   maxListedLeftJobs: 1_000,
   /** The longest wait of one request for a job's result, in ms. Proxies end a request that is silent for 30 or 60 s. */
   maxJobWaitStepMs: 20_000,
-  /** The longest wait of one request of a topic's listener, in ms, for the same reason. */
+  /** The longest wait of one request of a topic's listener, in ms. Proxies end requests that stay silent for long. */
   maxListenStepMs: 20_000,
-  /** The packets that a returning Socket.IO client may have missed. Beyond that, it gets a new session. */
+  /** How many packets a returning Socket.IO client may have missed. Beyond that, it gets a new session. */
   maxRecoveredPackets: 10_000,
 
-  /** The name of a cache namespace in bytes, and the tags of one entry or one invalidation. */
+  /** The longest name of a cache namespace in bytes, and the most tags of one entry or one invalidation. */
   maxCacheNamespaceBytes: 256,
   maxCacheTags: 10_000,
   /** How long an entry's tags are kept after it was written, in ms. Without them, the entry misses. */
   maxTaggedTtlMs: 604_800_000,
   /**
-   * The old values that a Keyv store is deleting because their writes have failed. Beyond that, it clears its
-   * namespace.
+   * How many keys a Keyv store may be deleting at once because writes to them have failed. Beyond that, it clears its
+   * whole namespace.
    */
   maxDroppedKeyvValues: 256,
-  /** The reads that a Keyv store runs at once. A write counts for four. Further calls wait for their turn. */
+  /** How many reads a Keyv store runs at once. A write counts as four reads. Further calls wait for their turn. */
   maxRunningKeyvCalls: 256,
-  /** The calls that wait for their turn in a Keyv store. Beyond that, the oldest one starts, and may time out. */
+  /** How many calls may wait for their turn in a Keyv store. Beyond that, the oldest one starts, and may time out. */
   maxWaitingKeyvCalls: 100_000,
-  /** The size of one entry of Next.js, in bytes. */
+  /** The largest cache entry of Next.js, in bytes. */
   maxNextEntryBytes: 64 * 1024 * 1024,
-  /** The tags whose invalidation a Next.js server keeps retrying. Beyond that, it clears its namespace. */
+  /** How many failed tag invalidations a Next.js server keeps retrying. Beyond that, it clears its namespace. */
   maxRetriedTags: 10_000,
   /**
-   * How many marks of its namespace, and how many rendered or stale pages, a Next.js server remembers. A render that
-   * began before the oldest of them is not stored.
+   * How many marks (readings of its cache namespace's clock), and how many rendered or stale pages, a Next.js server
+   * remembers. A render that began before the oldest of them is not stored.
    */
   maxRememberedMarks: 10_000,
-  /** The paths that each of the 64 buckets of a Next.js namespace lists as revalidated. A full bucket starts again. */
+  /**
+   * How many revalidated paths each of a Next.js namespace's 64 hash buckets records. A full bucket is emptied, and all
+   * its paths then count as revalidated.
+   */
   maxBucketPaths: 256,
-  /** The `maxBytes` of a client's near cache. */
+  /** The largest `maxBytes` of a client's near cache. */
   maxNearCacheBytes: 4 * 1024 * 1024 * 1024,
 
-  /** Different warnings that the clients of one process print. */
+  /** How many different warnings the clients of one process print. */
   maxClientWarnings: 200,
-  /** Characters of a name that a client repeats in a warning or an error. */
+  /** How many characters of a name a client repeats in a warning or an error. */
   maxShownName: 100,
-  /** One `advance` of the in-memory cluster, in ms: ten years. */
+  /** The furthest that one `advance` moves the in-memory cluster's clock, in ms: ten years. */
   maxAdvanceMs: 3_650 * 86_400_000,
-  /** After its handlers' time is over, a drain may wait at least this long for its last acks and returns, in ms. */
+  /** The least time that `queue.drain` allows for its last acks and nacks after its handlers' deadline, in ms. */
   drainConfirmMs: 2_000,
-  /** Messages that one client has accepted for publishing and the cluster has not confirmed. */
+  /** How many messages one client may have accepted for publishing that the cluster has not confirmed yet. */
   maxUnconfirmedMessages: 100_000,
   maxUnconfirmedBytes: 256 * 1024 * 1024,
 

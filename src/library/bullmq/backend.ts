@@ -148,7 +148,7 @@ export class JobBackend extends EventEmitter implements IQueueBackend {
     this.emit("ready");
   }
 
-  // Cancelling and moving jobs, which BullMQ's interface lacks.
+  // Methods for `cancelJob` and `moveJobs`, which BullMQ's backend interface lacks.
 
   /** @returns whether the job is active */
   async cancel(jobId: string, reason: string): Promise<boolean> {

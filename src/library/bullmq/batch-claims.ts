@@ -86,7 +86,7 @@ export class BatchClaims {
     return await send();
   }
 
-  /** Must be called through {@link inOrder}. @returns the answer to the first fetch */
+  /** Must be called through {@link inOrder}. @returns the answer to the fetch that has the token `first` */
   async claim(first: LoopToken, terms: ClaimTerms, isAbandoned: () => boolean): Promise<NextJob> {
     const { queue, seen } = this;
     const slots = this.slots.free;
@@ -111,7 +111,8 @@ export class BatchClaims {
 
     const answers = nexts.map((job, at) => ({ token: `${first.tokenStem}${first.firstToken + at}`, job }));
     // The locks have been running since the commit. If the reply was slow, they may have expired, and other workers may
-    // have taken the jobs. So the handover also ends a quarter of the lock duration after the claim was sent.
+    // have taken the jobs. So the Worker may fetch them only until a quarter of the lock duration has passed since the
+    // claim was sent.
     const untilMs = Math.min(nowMs + MAX_HANDOVER_MS, sentMs + terms.lockMs / 4);
     const handover = { answers, limitedMs, untilMs, end };
     this.handover = handover;
@@ -119,7 +120,10 @@ export class BatchClaims {
     return isAbandoned() ? NO_JOB : this.next(handover);
   }
 
-  /** Answers a fetch from the last batch claim. Returns undefined unless that is still valid and expects this token. */
+  /**
+   * Answers a fetch from the last batch claim. Returns undefined unless that claim is still valid and predicted this
+   * token.
+   */
   take(token: string): NextJob | undefined {
     const { handover } = this;
     if (handover?.answers[0]?.token !== token) return undefined;
@@ -127,9 +131,9 @@ export class BatchClaims {
   }
 
   /**
-   * When a burst of jobs is divided among workers, a Worker that has got its batch delays its next claim for as long as
-   * claiming those jobs one by one would have taken. Otherwise it would also take the batch of a worker whose claim is
-   * one commit behind.
+   * When a burst of jobs is divided among workers, a Worker that has got its jobs delays its next claim for as long as
+   * claiming those jobs one by one would have taken. Otherwise it would also take the jobs meant for a worker whose
+   * claim is one commit behind.
    */
   async yieldToOthers(): Promise<void> {
     const restMs = this.yieldUntilMs - performance.now();

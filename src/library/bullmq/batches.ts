@@ -12,18 +12,18 @@ export interface BatchRules {
   readonly timeoutMs: number | undefined;
 }
 
-/** What the batches need of their Worker. */
+/** The parts of the Worker that the batching uses. */
 export interface BatchSource {
   readonly concurrency: number;
   /** The Worker is closing or paused, so it fetches no further jobs. */
   readonly isStopping: boolean;
-  /** Runs at the end of this turn of the event loop. */
+  /** Calls `run` at the end of this turn of the event loop. */
   defer(run: () => void): void;
   /** Resolves when the commands in flight have been answered, and the jobs they claimed have reached the processor. */
   whenFetched(): Promise<void>;
 }
 
-/** A job, from the Worker's call of the processor until the end of its batch. */
+/** One job of a batch, tracked from the Worker's call of the processor until the end of its batch. */
 class Member {
   readonly job: BatchedJob;
   cancellation: { readonly reason: string | undefined } | undefined;
@@ -60,7 +60,7 @@ class Member {
     this.controller?.abort(reason);
   }
 
-  /** The job's own failure or result takes the place of the batch's. */
+  /** Settles the job's promise. A failure or result that was set on this job overrides that of the batch. */
   settle(batchFailure: Error | undefined, batchResult?: unknown): void {
     const failure = this.failure ?? batchFailure;
     this.isSettled = true;

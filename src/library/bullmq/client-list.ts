@@ -5,7 +5,7 @@ import { isUnsupported } from "./errors.ts";
 import type { RunQuery } from "./listing.ts";
 import { pause, type Session } from "./session.ts";
 
-/** A worker stays listed this long after its process has died. A live one renews its entry twice as often. */
+/** A worker stays listed this long after its process has died. A live one renews its entry after half this time. */
 const LISTED_MS = 60_000;
 /** Between renewals, a worker checks this often that its entry still exists. A restored cluster may have lost it. */
 const CHECK_MS = 5_000;
@@ -14,8 +14,8 @@ const CHECKS_PER_RENEWAL = LISTED_MS / 2 / CHECK_MS;
 /** Keeps one worker or listener in its queue's list. */
 export class ClientEntry {
   /**
-   * The id also carries the process name and the start time. They cannot go into `name`, because clients of 0.3.0
-   * compare that as a whole.
+   * The id also carries the process name and the start time. They cannot be appended to `name`, because clients of
+   * 0.3.0 compare the whole name.
    */
   private readonly id = `${randomUUID()} ${toWord(processName() ?? "unknown")} ${Date.now()}`;
   /** Set if the token is read-only. Such a listener cannot add itself to the list, but otherwise works normally. */

@@ -103,8 +103,8 @@ export function toJobJson(prefix: string, view: JobView): JobJson {
   const { id, parent, timestamp } = view;
   const opts = parseOptions(decodeText(view.options)) as JobsOptions;
   if (view.scheduler !== undefined && "repeat" in opts) {
-    // The options were serialized before the cluster chose the due time, so derive these two from the job's id, which
-    // ends with that time.
+    // The options were serialized before the cluster chose the due time, so derive `jobId` and `delay` from the job's
+    // id, which ends with that time.
     opts.jobId = id;
     opts.delay = toNonNegativeInteger(Number(id.slice(id.lastIndexOf(":") + 1)) - timestamp);
   }

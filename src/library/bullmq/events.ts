@@ -66,7 +66,7 @@ export class EventStream {
   }
 }
 
-/** An id has the form of those in a Redis stream. */
+/** Formats an event's number as a Redis stream id. */
 function toStreamId(number: number): string {
   return `${number}-0`;
 }

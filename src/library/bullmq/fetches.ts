@@ -13,14 +13,17 @@ import { toClaim, toClaimTerms } from "./worker-options.ts";
 
 /** How long a Worker that pauses or closes waits for a claim that is under way. */
 const LAST_CLAIM_MS = 250;
-/** How long a forced close waits for a claim in flight and for the return of its jobs. It covers an election. */
+/** How long a forced close waits for a claim in flight and for the return of its jobs. It outlasts an election. */
 const RETURN_MS = 3_000;
 
 /** The methods by which a Worker waits for jobs and fetches them (rule J7). */
 export class Fetches {
-  /** The last wait has just ended without work, so the next fetch can skip its claim. */
+  /** The last long poll has just ended without finding a job, so the next fetch can skip its claim. */
   private isIdle = false;
-  /** When the next delayed job is due, or 0. Only 0.3.0 nodes report it; later ones wake one worker at that time. */
+  /**
+   * When the next delayed job is due, or 0. Only 0.3.0 nodes report it; later nodes instead wake one worker at that
+   * time.
+   */
   private dueMs = 0;
   /** Aborts when the Worker pauses or closes. */
   private fetching = new AbortController();
@@ -46,8 +49,8 @@ export class Fetches {
       if (job === null) this.slots.empty(token);
       else this.slots.fill(token);
       if (job !== null && this.slots.areSeveral) this.queue.session.turns.start();
-      // A Worker fills all its slots before it starts any job, unless it is told that another job is due. So report one
-      // as due. Otherwise, with many slots and a slow disk, the first job's lock could expire before it starts.
+      // A Worker fills all its slots before it starts any job, unless it is told that another job is due. So report a
+      // job as due. Otherwise, with many slots and a slow disk, the first job's lock could expire before it starts.
       return [job, id, limitedMs, job === null ? 0 : Date.now()];
     } catch (error) {
       this.slots.empty(token);
@@ -111,8 +114,8 @@ export class Fetches {
   }
 
   /**
-   * Claims a job. If the Worker pauses or closes during the claim, it still gets the job, as it would from Redis. It
-   * then waits only {@link LAST_CLAIM_MS} for the reply, so that it can close while the cluster is unreachable.
+   * Claims a job. If the Worker pauses or closes during the claim, it still gets the job, as it would from Redis. The
+   * Worker then waits only {@link LAST_CLAIM_MS} for the reply, so that it can close while the cluster is unreachable.
    */
   private claimUnlessStopped(token: string, ofLoop: LoopToken | undefined, signal: AbortSignal): Promise<NextJob> {
     let isAbandoned = false;

@@ -30,7 +30,7 @@ interface CancellableWorker extends Backed {
   emit(event: "error", error: Error): boolean;
 }
 
-/** The delay before a worker retries a cancellation, if it has claimed the job but not started it, or on an error. */
+/** The delay before a worker retries a cancellation that has failed, or whose job is claimed but not started yet. */
 const CANCEL_AGAIN_MS = 250;
 
 /**

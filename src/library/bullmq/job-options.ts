@@ -48,7 +48,7 @@ export function checkGroup(group: GroupOptions | undefined): void {
     warnOnce("A group's limit has no duration, so its max limits nothing. Set limit.duration in milliseconds.");
 }
 
-/** Redis and release 0.3.0 accept a negative priority, so it is not refused. */
+/** Only warns of a negative priority, because BullMQ on Redis and release 0.3.0 accept one. */
 export function checkPriority(priority = 0): void {
   warnOfNonNumbers("A job's", { priority });
   if (priority < 0) warnOnce("A job's priority is negative, so it counts as 0. Pass a number from 0 on.");
@@ -63,7 +63,10 @@ export function checkSchedule({ every, offset, limit, startDate, endDate }: Repe
   if (Number.isNaN(endDate)) throw badValue("A scheduler's endDate", "a valid date", "Invalid Date");
 }
 
-/** JSON would turn `Infinity` into `null`, so that `attempts: Infinity` would allow one attempt. */
+/**
+ * Serializes job options, with `Infinity` as `MAX_MS`. Plain JSON would write `null`, so that `attempts: Infinity`
+ * would allow one attempt.
+ */
 export function stringifyOptions(given: JobsOptions): string {
   // BullMQ expands only a numeric `backoff` to a fixed delay. It would treat a string as an unknown strategy, and leave
   // a failed job active.

@@ -78,7 +78,7 @@ export class JobLink {
     return await this.wait(query, 0);
   }
 
-  /** Resolves when the commands so far have their results or errors. */
+  /** Resolves when all commands issued so far have their results or errors. */
   whenAnswered(): Promise<unknown> {
     return Promise.allSettled([this.last, ...this.underWay.values()]);
   }
@@ -129,9 +129,9 @@ export class JobLink {
   }
 
   /**
-   * A Worker, whose link has a signal, gets each result in a separate event loop task. Within a single task, the
-   * microtasks of all jobs would interleave, and no job could report its result until all the others had done their
-   * synchronous work.
+   * Delivers a command's result. A Worker (the only user with a `signal`) gets each one in its own event loop task.
+   * Within a single task, the microtasks of all jobs would interleave, and no job could report its result until all the
+   * others had done their synchronous work.
    */
   private handOver(resolve: () => void): void {
     if (this.options.signal === undefined) resolve();
@@ -151,7 +151,7 @@ export class JobLink {
       const reader = new ByteReader(bytesOfField(reply.results));
       const results: JobResult[] = [];
       while (reader.remaining > 0) results.push(jobResult.read(reader));
-      // The shard may stop early, even before the first command (rule J5). The other commands stay pending.
+      // The shard may execute only the first few commands, or none (rule J5). The rest go into the next request.
       this.pending.unshift(...batch.slice(results.length));
       results.forEach((result, at) => this.handOver(() => batch[at]?.resolve(result)));
     } catch (error) {

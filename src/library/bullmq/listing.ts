@@ -16,7 +16,7 @@ export interface Listed {
   readonly total: number;
 }
 
-/** @returns one result for each of the subject's lists */
+/** @returns one result for each list that `of` selects */
 export async function readLists(runQuery: RunQuery, queue: string, of: ListSubject, ranks: Ranks): Promise<Listed[]> {
   try {
     return await readByPlace(runQuery, queue, of, ranks);
@@ -45,8 +45,8 @@ async function readByPlace(runQuery: RunQuery, queue: string, of: ListSubject, r
   } while (cursor !== undefined);
 
   const { start, end, ascending } = ranks;
-  // Items that moved into the range during the listing can make it too long. They were read last, so `slice` drops
-  // those.
+  // Items that moved into the range during the listing can make it too long. They were read last, so `slice` below
+  // drops them.
   const most = start < 0 === end < 0 ? end - start + 1 : Infinity;
   return totals.map((total, list) => {
     const items = [...latest.values()].filter((item) => item.list === list).slice(0, most);

@@ -28,7 +28,8 @@ export class OutageReports {
 
   /** @returns the error to report, if one is due */
   failed(cause: MufakatError, nowMs: number): MufakatError | undefined {
-    // These codes mean that another server has answered, such as a proxy that has no working node behind it.
+    // These codes mean that a server outside this cluster has answered, such as a proxy that has no working node behind
+    // it.
     const isForeign = cause.retryable && (cause.code === "bad_reply" || cause.code === "wrong_cluster");
     if (!isForeign && !isOutage(forBullmq(cause, false))) return undefined;
     if (nowMs - this.lastFailureMs > MAX_GAP_MS) this.firstFailureMs = nowMs;

@@ -57,8 +57,8 @@ export class Reads {
   }
 
   /**
-   * Only `waitUntilFinished` sets `returnValue`. It does not handle a rejection, which would end the process. So in
-   * that case this retries during an outage, and returns any other error as status -1.
+   * Only `waitUntilFinished` sets `returnValue`. That caller does not handle a rejection, which would end the process.
+   * So with `returnValue`, this method retries during an outage, and returns any other error as status -1.
    */
   async isFinished(jobId: string, returnValue = false): Promise<number | [number, string]> {
     if (!returnValue) return (await this.readOutcome(jobId))[0];
@@ -209,7 +209,7 @@ export class Reads {
     return Object.fromEntries((await Promise.all(paged.map(entriesOf))).flat());
   }
 
-  /** @param key is `toKey` of `ID:processed` or `ID:dependencies`, the two that BullMQ passes */
+  /** @param key is `toKey` of `ID:processed` or `ID:dependencies`, the only two keys that BullMQ passes */
   async paginate(
     key: string,
     { start, end, fetchJobs }: { start: number; end: number; fetchJobs?: boolean },

@@ -22,7 +22,7 @@ type Factory = ReturnType<typeof backendEntry.backend>;
 /** A sandbox may load this module twice: through NODE_OPTIONS, and through the flag that its worker adds. */
 const REGISTERED = Symbol.for("mufakat.bullmq.registered");
 
-/** The `RedisConnection` class of each copy whose default is the cluster. */
+/** The `RedisConnection` class of each copy of BullMQ whose default backend is the cluster. */
 const knownConnections = new Set<new (...parameters: never[]) => object>();
 let cluster: Cluster | undefined;
 

@@ -47,7 +47,7 @@ export class RemoteQueue {
     return this.session.execute(this.prefix, command);
   }
 
-  /** @throws BullMQ's error for a refusal, or ours for a limit */
+  /** @throws BullMQ's error for a refusal, or a `MufakatError` for an exceeded limit */
   async run<Type extends JobResult["type"]>(
     type: Type,
     command: JobCommand,

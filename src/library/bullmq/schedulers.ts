@@ -90,7 +90,7 @@ export class Schedulers {
       .total;
   }
 
-  /** The list has the scheduler with this id, or is empty. */
+  /** Returns a list that holds the scheduler with this id, or an empty list. */
   private async find(id: string): Promise<AnswerOf<"schedulers">["schedulers"]> {
     return (await this.queue.query({ type: "schedulers", queue: this.queue.name, id, ...toRanks() })).schedulers;
   }
@@ -113,7 +113,7 @@ function unlessEmpty(json: string): string | undefined {
   return json === "{}" ? undefined : json;
 }
 
-/** The fields of the hash that Redis would have. */
+/** Returns the scheduler as the fields of the hash that BullMQ would store in Redis. */
 function toRedisFields(scheduler: AnswerOf<"schedulers">["schedulers"][number]): [string, string][] {
   const fields: Record<string, string | number | null | undefined> = {
     ...(JSON.parse(decodeText(scheduler.details)) as object),

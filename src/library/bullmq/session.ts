@@ -46,7 +46,7 @@ export function pause(delayMs: number, signal: AbortSignal): Promise<void> {
   });
 }
 
-/** What one of BullMQ's objects has in place of a Redis connection: a link for each prefix that it uses. */
+/** Replaces the Redis connection of a Queue, Worker or other BullMQ object. It has a `JobLink` per key prefix. */
 export class Session {
   readonly turns: TurnWatch = new TurnWatch((run) => this.defer(run));
   private readonly links = new Map<string, JobLink>();
@@ -162,7 +162,7 @@ export class Session {
 
   private end(): void {
     this.ender.abort();
-    // Keep the client until the last call has ended, because a retry would connect it again.
+    // Release the client only after the last call has ended, because a retry would reconnect it.
     if (this.pending > 0) return;
     this.releaseClient?.();
     this.releaseClient = undefined;

@@ -25,14 +25,14 @@ export function checkLoopTokens(workerClass: new (...args: never[]) => unknown):
  * initial concurrency, so a later change is inferred from the Worker's fetches.
  */
 export class Slots {
-  /** The tokens that have a job. A slot keeps its token while it ends one job and takes the next. */
+  /** The lock tokens of the slots that have a job. A slot keeps its token while it ends one job and takes the next. */
   private readonly busy = new Set<string>();
   /** The latest tokens whose jobs were moved back to `waiting`. The Worker may or may not fetch with them again. */
   private readonly undecided = new Set<string>();
 
   constructor(private size: number) {}
 
-  /** Includes the slot that is fetching. */
+  /** The estimated number of free slots, including the one that is fetching. */
   get free(): number {
     return Math.max(1, Math.min(Math.ceil(this.size) - this.busy.size, limits.maxJobsPerStep));
   }
@@ -76,7 +76,10 @@ export class Slots {
     if (this.undecided.size > this.size) this.undecided.delete(oldest);
   }
 
-  /** Lowers the estimate after the Worker has left claimed jobs unfetched. Each fetch beyond it raises it again. */
+  /**
+   * Lowers the estimated concurrency after the Worker has left claimed jobs unfetched. It rises again whenever the
+   * Worker fetches more jobs than estimated.
+   */
   shrink(): void {
     this.size = this.busy.size;
   }

@@ -18,7 +18,7 @@ import { DEFAULT_LOCK_MS, toClaim, toStallCheck } from "./worker-options.ts";
 
 export type Finished = Promise<{ result: NextJob | undefined; finishedOn: number }>;
 
-/** The methods by which a worker holds the locks of its jobs, and ends them. */
+/** The methods by which a worker holds the locks of its jobs, and finishes those jobs. */
 export class Work {
   constructor(
     private readonly queue: RemoteQueue,
@@ -141,10 +141,11 @@ export class Work {
     const finishedOn = Date.now();
     const { session, prefix } = this.queue;
     const isOverdue = this.slots.areSeveral && session.turns.isOverdue();
-    // If this job has stalled before, the next one has probably stalled in the same crash, and may be its cause. So
+    // If this job has stalled before, the next job has probably stalled in the same crash, and may have caused it. So
     // leave the next claim to the Worker's loop, which fetches such jobs one by one.
     const hasStalled = (job.stalledCounter ?? 0) > 0;
-    // An overdue result must not claim the next job either, because it would then wait for the batch claim in progress.
+    // A result that a blocked event loop has already delayed must not claim the next job either, because it would then
+    // wait for the batch claim in progress.
     const leavesNextToLoop = (hasStalled || (isOverdue && this.batchClaims.isUnderWay)) && this.slots.isBusy(token);
     const next = fetchNext && !leavesNextToLoop ? toClaim(this.options, token) : undefined;
     const ofWorker = state === "completed" ? this.options.removeOnComplete : this.options.removeOnFail;
@@ -170,7 +171,7 @@ export class Work {
     return { result: next && toNextJob(this.queue.prefix, claimed.jobs[0], claimed.limitedMs), finishedOn };
   }
 
-  /** Runs a command that ends an attempt. It empties the slot, unless it has claimed the next job. */
+  /** Runs a command that ends an attempt. It frees the Worker's slot, unless the command has claimed the next job. */
   private async leave<Type extends "claimed" | "count">(
     type: Type,
     script: string,

@@ -25,7 +25,7 @@ export interface FlowEntry {
   readonly queueName: string;
 }
 
-/** Leaves room for the command's own fields. */
+/** The most bytes of jobs in one command. It leaves room for the command's own fields. */
 const MAX_ADDED_BYTES = MAX_COMMAND_BYTES - 16;
 /** The command for one part of a large flow also carries a queue name and the flow's id. */
 const MAX_PART_BYTES = MAX_ADDED_BYTES - limits.maxNameBytes - 64;
@@ -91,7 +91,7 @@ export class Writes {
     );
   }
 
-  /** A missing job has no logs, so it is no error. */
+  /** Does not fail for a missing job, which simply has no logs. */
   async clearLogs(id: string, keepLogs?: number): Promise<void> {
     if (Number.isNaN(keepLogs)) warnOnce("The count of clearLogs is NaN, so it removes all rows. Pass a number.");
     await this.queue.execute({
@@ -147,7 +147,7 @@ export class Writes {
 
   async removeChildDependency(id: string, parentKey: string | undefined): Promise<boolean> {
     const attempt = { command: "removeChildDependency", jobId: id, parentKey };
-    // A job and its parent have one prefix, and a queue's name has no colon. The id may have some.
+    // A job and its parent have the same prefix. A queue's name has no colon, but the id may contain colons.
     const [queue = "", ...rest] = (parentKey ?? this.queue.toKey("")).slice(this.queue.prefix.length + 1).split(":");
     const parent = { queue, id: rest.join(":") };
     return (await this.queue.count({ type: "detach", queue: this.queue.name, id, parent }, attempt)) === 1;

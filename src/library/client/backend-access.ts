@@ -25,7 +25,7 @@ export interface BackendAccess {
   closeAfter?<Result>(work: Promise<Result>): Promise<Result>;
   /** The `defer` of the client's clock. A client of 0.4.0 lacks it. */
   defer?(run: () => void): void;
-  /** Writes the requests that wait for the end of the turn. Clients before 0.6.0 lack it. */
+  /** Sends buffered requests at once, instead of at the end of the event loop turn. Clients before 0.6.0 lack it. */
   flush?(): void;
 }
 
@@ -41,8 +41,9 @@ export function backendAccessOf(client: object): BackendAccess | undefined {
 }
 
 /**
- * Runs at the end of the event loop turn, as the client's clock defines it. An in-memory cluster has its own turns, and
- * fake timers wait for those. With a real `setImmediate`, they would jump ahead while a request is still unsent.
+ * Calls `run` at the end of the event loop turn, as the client's clock defines it. An in-memory cluster has its own
+ * turns, and fake timers wait for those. With a real `setImmediate`, the fake timers would jump ahead while a request
+ * is still unsent.
  */
 export function deferFor(client: object, run: () => void): void {
   const access = backendAccessOf(client);

@@ -29,7 +29,7 @@ interface ChangeOptions extends RequestOptions {
 }
 
 export interface CacheDeleteOptions extends ChangeOptions {
-  /** Retry after an unknown outcome. Use it to invalidate: a retry may also delete a later value. */
+  /** Retries after an unknown outcome. Use it only for invalidation, because a retry may delete a later value. */
   readonly repeatable?: boolean | undefined;
 }
 
@@ -165,7 +165,7 @@ export function cacheMethods(caller: Caller, options?: NearCacheOptions): CacheM
         const key = readText(given, "The key");
         return (near ? near.handle(key) : plain(key)) as CacheKey<T>;
       } catch (error) {
-        // Making a handle never fails: its methods do.
+        // Creating a handle never throws. Each of its methods rejects with the error instead.
         const refuse = (): Promise<never> => Promise.reject(error);
         return { get: refuse, read: refuse, set: refuse, delete: refuse, getOrLoad: refuse };
       }
@@ -198,7 +198,8 @@ function cacheKey<T>(caller: Caller, loads: Loads, key: string): CacheKey<T> {
     },
     async set(value, given) {
       const options = readOptions("cache.set", given, setOptions);
-      // Pass on only these two. Another option of `call`, such as `repeatable`, could make the write run twice.
+      // Pass on only `signal` and `timeoutMs`. Another option of `call`, such as `repeatable`, could make the write run
+      // twice.
       const { signal, timeoutMs } = options;
       const input = { key, data: caller.stringify(value), ttl: ttlOf(options), if_version: options.ifVersion };
       // The reply echoes the value, which is not needed. For a short value, parsing it is faster than scanning past it.

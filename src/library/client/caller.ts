@@ -79,9 +79,11 @@ export interface CallerOptions extends NodeOptions {
 
 type Fields = Readonly<Record<string, unknown>>;
 
-/** Long enough for three attempts: one at a silent node, one at a node that waits 5 s for a leader, and one more. */
+/**
+ * Long enough for three attempts: one at an unresponsive node, one at a node that waits 5 s for a leader, and one more.
+ */
 const DEFAULT_TIMEOUT_MS = 15_000;
-/** After the time limit of `close`, the last releases get this long to reach the cluster. */
+/** After the time limit of `close`, the last lock releases get this long to reach the cluster. */
 const CLOSE_GRACE_MS = 250;
 /** Once the client is closing, a call that waits, for example for a lock, is aborted after this long. */
 export const CLOSING_WAIT_MS = 1_000;
@@ -175,7 +177,10 @@ export class Caller {
     this.nodes.verify().catch((error: MufakatError) => error.code === "unauthorized" && onRefused(error));
   }
 
-  /** Runs an operation, with retries. If it includes a wait, a retry waits only for the rest. @throws {MufakatError} */
+  /**
+   * Runs an operation, with retries. If it includes a wait, a retry waits only for the remaining time.
+   * @throws {MufakatError}
+   */
   call<Name extends OperationName>(name: Name, input: Input<Name>, options?: InnerOptions): Promise<Output<Name>> {
     const { trace } = this.options;
     if (trace === undefined) return this.run(name, input, options);
@@ -284,7 +289,7 @@ export class Caller {
     }
   }
 
-  /** Resolves when no request id taken so far can execute after a later one. */
+  /** Resolves once all requests numbered so far have ended, so that none of them can execute after a later request. */
   floorRaised(): Promise<void> {
     return this.ids.floorRaised();
   }
@@ -303,7 +308,7 @@ export class Caller {
     }
   }
 
-  /** A later call can set an earlier time limit. */
+  /** Closes the client. Calling it again while it runs can shorten the time limit. */
   async close(timeoutMs: number | undefined = this.options.closeTimeoutMs): Promise<void> {
     const { clock } = this;
     const stopTimers: (() => void)[] = [];
@@ -369,7 +374,8 @@ export class Caller {
 }
 
 /**
- * Adds the operation and its subject to the message. It copies the error, which all attempts on a broken link share.
+ * Adds the operation and its subject to the message. It copies the error first, because all attempts on a broken link
+ * share one error object.
  */
 function naming(error: MufakatError, name: OperationName, input: Fields, { queue }: InnerOptions): MufakatError {
   const locks = Array.isArray(input["locks"]) ? input["locks"].map((lock?: Fields) => lock?.["name"]).join() : queue;
@@ -395,7 +401,7 @@ function shardKeyOf(route: Route, { topic, queue, key_prefix: prefix }: Fields):
   return queue.includes(":") ? queue.slice(0, queue.lastIndexOf(":")) : "bull";
 }
 
-/** A node answers these even if it is cut off from the others. */
+/** Whether a node answers this call by itself, even if it is cut off from the other nodes. */
 function isLocal(name: OperationName, input: Fields): boolean {
   return input["consistency"] === "local" || name.startsWith("node.");
 }
@@ -410,7 +416,7 @@ function routeOf(name: OperationName, { idempotencyKey: key }: CallOptions): Rou
   return routes[name];
 }
 
-/** An invalid wait counts as none here; the node refuses it. */
+/** How long the input lets the node wait, in ms. An invalid wait counts as 0 here, and the node refuses it. */
 function waitOf({ wait }: Route, input: Fields): number {
   const waitMs = wait === undefined ? 0 : Number(input[wait[0]] ?? wait[1]) * 1000;
   return waitMs > 0 && waitMs <= limits.maxWaitMs ? waitMs : 0;

@@ -10,7 +10,7 @@ export interface Clock {
   wallMs(): number;
   /** @returns a function that cancels the timer */
   after(delayMs: number, run: () => void): () => void;
-  /** Runs at the end of this turn of the event loop, so that the calls of one turn can share a frame. */
+  /** Calls `run` at the end of this turn of the event loop, so that the calls of one turn can share a frame. */
   defer(run: () => void): void;
   /** In [0, 1). Only for jitter. */
   random(): number;

@@ -59,8 +59,9 @@ type Settings = ConnectOptions & { readonly token?: string | undefined; readonly
 /** How often a WebSocket is tried before falling back to HTTP. The first try may have hit a node that was starting. */
 const FIRST_SOCKET_TRIES = 2;
 /**
- * The same once a WebSocket has worked before. It is higher, because a load balancer can send several tries in a row to
- * a node that is stopping, and a link that has fallen back stays on HTTP.
+ * How often a WebSocket is tried before falling back to HTTP, once one has worked. It is higher than at first, because
+ * a load balancer can send several tries in a row to a node that is stopping, and a link that has fallen back stays on
+ * HTTP.
  */
 const KNOWN_SOCKET_TRIES = 8;
 const DEFAULT_URL = "http://127.0.0.1:8001";
@@ -166,7 +167,7 @@ function isOptionsObject(first: unknown): first is ConnectOptions {
   return !("href" in first || Symbol.iterator in first || isPromise(first) || isFileContents(first));
 }
 
-/** A list may have gaps, such as an unset variable. */
+/** Converts an address, or a list of them, to text. A list may have empty items, such as an unset variable. */
 function addressText(given: unknown): string {
   const name = "A node's address";
   if (typeof given !== "object" || isFileContents(given) || given instanceof String) return readFileText(given, name);
@@ -228,8 +229,8 @@ function withFallback(socket: Transport | undefined, http: Transport): Transport
         return link;
       } catch (error) {
         if (events.signal.aborted) {
-          // The opening has timed out. Try fewer times from here on, or slow refusals would use up every opening's
-          // time.
+          // Opening the link has timed out. Try the WebSocket fewer times from here on, or slow refusals would make
+          // every later attempt time out before it gets to HTTP.
           tries = FIRST_SOCKET_TRIES;
           throw error;
         }

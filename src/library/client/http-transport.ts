@@ -14,11 +14,14 @@ interface HttpOptions {
   readonly clock: Clock;
   readonly fetch?: Fetch | undefined;
   readonly token?: string | undefined;
-  /** Views shared by short-lived clients. While a node keeps answering, a new client can skip its status request. */
+  /**
+   * Cluster views (members and leaders) shared by short-lived clients. While a node keeps answering, a new client can
+   * skip its status request.
+   */
   readonly views?: RecentViews | undefined;
 }
 
-/** By the node's URL. */
+/** The latest cluster view from each node, by the node's URL. */
 export type RecentViews = Map<string, { readonly view: ClusterView; readonly atMs: number }>;
 
 type HttpCall = Pick<Attempt, "route" | "input" | "idempotencyKey" | "traceparent" | "tracestate">;
@@ -104,13 +107,13 @@ async function exchange(
 function effectOf(route: Route): Effect {
   const { isRead, takesId, takesKey, wait } = route;
   if (isRead === true) return "read";
-  // As `unsafe`, each take could need a health check first. That would double its cost, and help only the first take
-  // after a node fails.
+  // If a rate limit's `take` counted as `unsafe`, each could need a health check first. That would double its cost, and
+  // help only the first call after a node fails.
   if (route === routes["rateLimits.take"]) return "change";
   return (takesId ?? takesKey ?? wait) === undefined ? "unsafe" : "change";
 }
 
-/** Classifies a response that has no output. */
+/** Converts a response that does not carry the operation's output into an error. */
 export function replyFailure(url: string, { status, headers }: Response, bytes: Uint8Array): MufakatError {
   const error = parseObject(bytes)?.error;
   if (typeof error?.code !== "string" || typeof error.message !== "string") return foreignReply(url, status);
@@ -205,7 +208,10 @@ function contentOutput(key: unknown, headers: Headers, bytes: Uint8Array): objec
   };
 }
 
-/** A proxy may send its own error page after it has forwarded the request. */
+/**
+ * The error for a reply that is not a node's. Its outcome is unknown, because a proxy may send its own error page after
+ * it has forwarded the request.
+ */
 function foreignReply(url: string, status: number): MufakatError {
   const message = `${url} answered ${status}, but is not a compatible mufakat node.`;
   return new MufakatError("bad_reply", message, { url, outcome: "unknown", retryable: status >= 500 });

@@ -247,7 +247,7 @@ async function* search(caller: Caller, queue: string, options: JobSearchOptions)
   const filter = { queue, state, id, name, anywhere, text, field, error, error_group: options.errorGroup };
   const input = {
     ...filter,
-    // `JSON.stringify` refuses a bigint, and its digits match alike as a string.
+    // `JSON.stringify` refuses a bigint, so send its digits as a string, which matches the same jobs.
     value: value === undefined ? undefined : toRawJson(typeof value === "bigint" ? String(value) : value),
     since_ms: options.sinceMs,
     until_ms: options.untilMs,

@@ -6,12 +6,12 @@ import type { RemoteNode } from "./remote-node.ts";
 import { isServerRuntime } from "./runtime.ts";
 import type { ClusterView } from "./transport.ts";
 
-/** How long a request waits for the link to its key's home. */
+/** How long a request waits for the link to its key's home, the node that owns the cache key. */
 const OPEN_MS = 250;
 
 /** The links of a client. */
 interface Links {
-  /** The node's link if it works. A missing one is opened for later requests. */
+  /** Returns the node if it has a usable link. Otherwise it starts to open a link, for later requests. */
   linkTo(id: string): RemoteNode | undefined;
   /** The node that {@link linkTo} would open a link to. Undefined if a link is already open. */
   unopened(id: string): RemoteNode | undefined;
@@ -78,7 +78,7 @@ export class KeyHomes {
     if (ring === undefined) return this.links.firstUsable();
     const home = this.links.linkTo(this.nodeIdOf(ring.owner(key)));
     if (home !== undefined || this.homeToWaitFor(key) !== undefined) return home;
-    // The nodes also move the keys of a failed home to the next one on the ring.
+    // The nodes also move the keys of a failed node to the next node on the hash ring.
     for (const replica of ring.walk(key)) {
       const next = this.links.linkTo(this.nodeIdOf(replica));
       if (next !== undefined) return next;
@@ -86,7 +86,9 @@ export class KeyHomes {
     return this.links.firstUsable();
   }
 
-  /** Opens the link to the key's home. Otherwise one node would get all writes of a client's first burst. */
+  /**
+   * Opens the link to the node that owns the key. Otherwise one node would get all writes of a client's first burst.
+   */
   async reach(key: string): Promise<RemoteNode | undefined> {
     // Try more than once, because an address that the user gave may turn out to belong to another node.
     for (let tries = this.ids.size; tries > 0; tries--) {

@@ -131,7 +131,7 @@ export function ledgerMethods(caller: Caller): LedgerMethods {
     let firstCluster: number | undefined;
     do {
       const page = await caller.call("ledger.entries", { from }, options);
-      // Otherwise the list would go on with the entries of another ledger.
+      // Fail if the cluster was replaced, or the list would go on with the entries of another ledger.
       if (clusters !== (firstCluster ??= clusters)) {
         throw new MufakatError("wrong_cluster", "The cluster was replaced during ledger.entries.");
       }
@@ -199,7 +199,7 @@ async function submit(
   }
 }
 
-/** A node before 0.7.0 refuses the field, and gets the same request without it. */
+/** Sends `certificate: false`. A node before 0.7.0 refuses that field, and then gets the request without it. */
 async function sendUncertified<Reply>(send: (certificate?: false) => Promise<Reply>): Promise<Reply> {
   try {
     return await send(false);
@@ -213,7 +213,10 @@ async function sendUncertified<Reply>(send: (certificate?: false) => Promise<Rep
   }
 }
 
-/** Requires both members. The node would accept a request that lacks them, but would then execute every retry. */
+/**
+ * Requires both `client` and `timestamp`. The node would accept a request that lacks them, but would then execute every
+ * retry.
+ */
 function readIdentity(value: unknown, name: string): Identity {
   const { client, timestamp } = readObject(value, name);
   return { client: readText(client, `${name}.client`), timestamp: readNumber(timestamp, `${name}.timestamp`) };
@@ -223,7 +226,10 @@ async function genesisOf({ genesis }: ReceiptOptions): Promise<Genesis | undefin
   return genesis === undefined ? undefined : readGenesis(genesis);
 }
 
-/** Also checks which entry is certified. Otherwise a faulty node could answer with another entry's certificate. */
+/**
+ * Verifies the certificate, and that it is for the wanted entry. Otherwise a faulty node could answer with another
+ * entry's certificate.
+ */
 async function verify(
   certificate: Certificate,
   genesis: Genesis | undefined,

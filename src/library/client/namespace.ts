@@ -123,7 +123,7 @@ export interface CacheNamespace<T> {
   isCurrent(mark: string, options?: MarkOptions): Promise<boolean>;
 }
 
-/** The steps below the public methods, on which `mufakat/next` builds. They do not check their arguments. */
+/** The internal steps of a namespace, on which `mufakat/next` builds. They do not check their arguments. */
 export interface NamespaceProtocol {
   readonly deps: Pick<NamespaceDependencies, "stamps" | "nearHits">;
   mark(options: MarkOptions): Promise<PresentMark>;
@@ -133,7 +133,7 @@ export interface NamespaceProtocol {
 
 const PROTOCOL = Symbol("protocol");
 
-/** An entry's key in the cache. Hashing a long one takes a promise. */
+/** An entry's key in the cache. It is a promise for a long key, which must be hashed asynchronously. */
 type EntryKey = string | Promise<string>;
 
 const DEFAULT_TTL_MS = 86_400_000;
@@ -238,8 +238,9 @@ class Namespace implements NamespaceProtocol {
     if (given?.generation === VOID_MARK.generation) return false;
     try {
       const standing = await stamps.stamp(tags, budget);
-      // Without a given mark, the latest of the tags' stamps serves as one, which saves reading the clock. Any future
-      // invalidation of these tags gets a later time.
+      // If the caller gave no mark (the time at which it read the value), use the latest of the tags' stamps (their
+      // last invalidation times), which saves reading the clock. Any future invalidation of these tags gets a later
+      // time.
       const since = standing.times.reduce<string>((latest, at = "0") => (at > latest ? at : latest), "0");
       const mark = given ?? { generation: standing.generation ?? VOID_MARK.generation, since };
       const isCurrent = counts(mark, standing);
@@ -290,7 +291,7 @@ class Namespace implements NamespaceProtocol {
     return checked.catch((error: unknown) => survive(options, error) ?? false);
   }
 
-  /** An invalidation never fails open, even if the application passes that option. `close()` waits for it. */
+  /** Runs an invalidation or a delete. It ignores the option `failOpen`, and `close()` waits for it. */
   change<Result>({ signal, timeoutMs }: RequestOptions, run: (budget: Budget) => Promise<Result>): Promise<Result> {
     return this.deps.caller.closeAfter(run(this.budget({ signal, timeoutMs })));
   }

@@ -43,13 +43,13 @@ type Json = Pick<TrackedValue, "text">;
 const DEFAULT_MAX_BYTES = 64 * 1024 * 1024;
 /**
  * After this long, consecutive hits yield to the event loop. Otherwise a loop of reads would keep the client from
- * receiving recalls.
+ * receiving the nodes' invalidations.
  */
 const YIELD_MS = 4;
 
 /**
- * Browsers and edge runtimes get no near cache. A hidden tab answers recalls late, which would delay writes, and on
- * Cloudflare Workers the clocks stand still between I/O.
+ * Browsers and edge runtimes get no near cache. A hidden tab confirms invalidations late, which would delay writes, and
+ * on Cloudflare Workers the clocks stand still between I/O.
  */
 export function nearCache(
   caller: Caller,
@@ -146,7 +146,10 @@ export class NearCache {
     return this.afterPause(json, copies[0]) ?? Promise.resolve(this.parse(json, copies[0]));
   }
 
-  /** With `freeze`, a miss is frozen too. Otherwise code that changes a value would fail only on a hit. */
+  /**
+   * With `freeze`, the value that a miss returns is frozen too. Otherwise code that changes a value would fail only on
+   * a hit.
+   */
   likeHit(miss: Promise<unknown>): Promise<unknown> {
     if (!this.freezes) return miss;
     return miss.then((value) => {
@@ -197,12 +200,12 @@ export class NearCache {
 
   /**
    * Fetches a tracked copy of a value that `getOrLoad` has returned, in the background. That takes an extra request,
-   * because the node hands out no tracked copy during a fill.
+   * because the node hands out no tracked copy during a load.
    */
   private keep(key: string, value: unknown): void {
     const now = momentOf(this.caller.clock);
     const isLeased = this.trackers.choose(key, now)?.lease.isAlive(now.monotonicMs, now.wallMs);
-    // Without a lease the cache may be down, and such requests would pile up.
+    // If this client has no lease from the node, the cache may be down, and such requests would pile up.
     if (value === undefined || isLeased !== true) return;
     const node = this.caller.nodes.choose("cache.keep", undefined, key);
     // A node of 0.3.0 has only `cache.borrow`, which it counts as a second read.
@@ -216,8 +219,8 @@ export class NearCache {
   }
 
   /**
-   * Finds one of a namespace's keys. Only entries count in the statistics, not stamps, and an entry's copy counts as a
-   * hit only after the caller has checked its tags.
+   * Finds one of a namespace's keys. Only entries count in the statistics, not the keys of tags, and an entry's copy
+   * counts as a hit only after the caller has checked its tags.
    */
   private findUnchecked(key: string, options: RequestOptions): Found {
     const copy = this.findUncounted(key, options);
@@ -269,9 +272,9 @@ export class NearCache {
 
   /**
    * Reads a key that the near cache has missed. After a write, all readers of a hot key miss at once, so reads without
-   * options wait for the request in flight. They may use the tracked copy that it leaves, since a write would recall
-   * that. They must not use its reply, which the node may have sent before they began (rule C1). If it leaves no copy,
-   * they share a second request.
+   * options wait for the request in flight. They may use the tracked copy that this request leaves in the near cache,
+   * since a write would invalidate the copy. They must not use the request's reply, which the node may have sent before
+   * they began (rule C1). If it leaves no copy, they share a second request.
    */
   private async fetch(key: string, options: RequestOptions | undefined): Promise<TrackedValue | undefined> {
     if (options !== undefined) return this.request(key, options);

@@ -33,8 +33,8 @@ export class Nodes {
   private clusterId: string | undefined;
   private incarnations: Incarnations = {};
   /**
-   * The incarnations that a configured address last reported. They identify the cluster until a node with a leader has
-   * answered.
+   * The incarnations (random ids of the members' data directories) that a configured address last reported. They
+   * identify the cluster until a node with a leader has answered.
    */
   private givenIncarnations: Incarnations = {};
   private groups: ClusterView["groups"] = [];
@@ -71,7 +71,9 @@ export class Nodes {
     return (id && this.linkTo(id)) || this.firstUsable();
   }
 
-  /** Opens a link to another node, or else falls back on the open one that failed longest ago. */
+  /**
+   * Opens a link to another node. If no link is usable, it falls back on the connected node that failed longest ago.
+   */
   async connect(key?: unknown): Promise<RemoteNode> {
     await (this.connecting ??= this.openAnother().finally(() => (this.connecting = undefined)));
     const home = typeof key === "string" && (await this.homes?.reach(key));
@@ -84,7 +86,7 @@ export class Nodes {
     return this.nodes.find(isUsable);
   }
 
-  /** The node's link if it works. A missing one is opened for later requests. */
+  /** Returns the node if it has a usable link. Otherwise it starts to open a link, for later requests. */
   linkTo(id: string): RemoteNode | undefined {
     for (const node of this.nodes) if (node.id === id && isUsable(node)) return node;
     void this.unopened(id)?.open();
@@ -106,7 +108,7 @@ export class Nodes {
     if (!this.nodes.some(({ isOpen }) => isOpen)) await this.connect();
   }
 
-  /** Why no link is open. A node's own explanation comes before a failed connection. */
+  /** Why no link is open. An error that a node has sent is preferred to a connection error. */
   failure(): MufakatError {
     if (this.isClosed) return closedError();
     const failures = this.nodes.map(({ url, failure }) => failure ?? connectionError(url, "no reply yet", "definite"));
@@ -161,8 +163,8 @@ export class Nodes {
     while (isWaiting()) {
       const hasSettled = await settles(this.options.clock, Promise.race(opening), STAGGER_MS);
       if (hasSettled || !isWaiting() || this.isClosed || this.isDisconnected) continue;
-      // Retry the addresses that have worked before. One may be back long before an unreachable advertised one times
-      // out.
+      // Retry the addresses that have worked before. Such a node may be back long before the connection to an
+      // unreachable advertised address times out.
       for (const node of this.nodes) if (node.view && node.failure?.code === "no_connection") void node.open();
     }
   }
@@ -204,7 +206,7 @@ export class Nodes {
     if (!hasSameId || isTwin) {
       // Decide whether our cluster was replaced. Only a configured address can show that, because an advertised name
       // may resolve to an unrelated node from here. A cluster with a new id, such as a restored one, must be at an
-      // address of the old one. One with the same id must have a leader, which rules out a single wiped node.
+      // address of the old one. A cluster with the same id must have a leader, which rules out a single wiped node.
       const isReplaced = isGiven && (hasSameId ? leader : node.view?.cluster_id === this.clusterId);
       if (!isReplaced || this.firstUsable()) {
         for (const other of this.nodes) other.refresh();
@@ -255,14 +257,17 @@ export class Nodes {
 }
 
 /**
- * Detects a different cluster that has the same id because it has the same names. A replica never changes its
- * incarnation, the random id of its data directory (rule M1).
+ * Detects a different cluster that has the same id, because it was set up with the same names. A replica never changes
+ * its incarnation, the random id of its data directory (rule M1).
  */
 function hasOtherIncarnation(known: Incarnations, shown: Incarnations): boolean {
   return Object.entries(shown).some(([id, own]) => (known[id] ?? own) !== own);
 }
 
-/** The stricter check for an advertised address: if both sides list replicas, they must also have one in common. */
+/**
+ * A stricter {@link hasOtherIncarnation} for an advertised address: if both clusters list replicas, they must also have
+ * one in common.
+ */
 export function isUnrelated(known: Incarnations = {}, shown: Incarnations = {}): boolean {
   const ids = Object.keys(shown);
   if (ids.length === 0 || Object.keys(known).length === 0) return false;

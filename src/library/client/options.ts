@@ -11,8 +11,8 @@ export const requestOptions = { signal: readSignal, timeoutMs: readNumber } as c
 
 /**
  * Returns a copy of the options, with the types that their interface declares. The caller may reuse its object at once.
- * `null` counts as absent, and an unknown option gets one warning.
- * Only public methods call it. An inner function would warn of the options that its caller passes on.
+ * `null` counts as absent, and an unknown option gets one warning. Only public methods call `readOptions`. An inner
+ * function would warn of the options that its caller passes on.
  *
  * @throws {MufakatError} `bad_request`
  */

@@ -34,7 +34,8 @@ const HANDLES: readonly PropertyKey[] = [
  *
  * @param create `isShared` is false only for the request that called `connect`, which can be expected to close its
  * client
- * @param createForTake makes a client for one call of a rate limit, which skips the request that opens a link
+ * @param createForTake makes a client for one call of a rate limit, which skips the status request that normally opens
+ * a link
  */
 export function perRequest(create: (isShared?: boolean) => Caller, createForTake: (() => Caller) | undefined): Cluster {
   let isShared = false;

@@ -299,7 +299,7 @@ function misspellsDeadPart(given: unknown): boolean {
   return words.flat().some(namesDead) && (members["part"] ?? undefined) === undefined;
 }
 
-/** Includes the inherited ones, such as the getters of a class. */
+/** Lists an object's property names, including inherited ones such as the getters of a class. */
 function memberNames(object: object | null): string[] {
   if (object === null || object === Object.prototype) return [];
   return [...Object.getOwnPropertyNames(object), ...memberNames(Object.getPrototypeOf(object) as object | null)];

@@ -9,15 +9,15 @@ import type { Attempt, ClusterView, Link, Route, Transport } from "./transport.t
 
 const TICK_MS = 1_000;
 /**
- * A node is probed after two silent ticks, and its link is dropped after this many. Counting ticks instead of time
- * keeps a blocked event loop in this process from being blamed on the node.
+ * A node is probed after two timer ticks without a reply, and its link is dropped after this many. Counting ticks
+ * instead of time keeps a blocked event loop in this process from being blamed on the node.
  */
 const MAX_SILENT_TICKS = 5;
 /** How long other nodes are preferred after a failure. */
 const AVOID_MS = 5_000;
 /**
- * A link that was idle for this long is dropped. A node closes the connection of a frozen process, which on waking
- * would send on it before it notices. The margin is there because the node's timer is coarse.
+ * A link that was idle for this long is dropped. A node closes the connection of a frozen process, and on waking that
+ * process would send on the closed connection. The margin is there because the node's timer is coarse.
  */
 const MAX_IDLE_MS = limits.connectionIdleMs - 6_000;
 
@@ -26,7 +26,7 @@ interface Pending {
   readonly fail: (error: MufakatError) => void;
   readonly route: Route | undefined;
   readonly timeoutMs: number;
-  /** On the monotonic clock. */
+  /** The deadline, on the monotonic clock. */
   readonly dueMs: number;
   slot: number;
   stopTimer: (() => void) | undefined;
@@ -34,7 +34,7 @@ interface Pending {
 
 /** The client's side of one node: it opens the link, times out attempts, and notices when the node falls silent. */
 export class RemoteNode {
-  /** The node's last view. Undefined until it has answered. */
+  /** The cluster view (members and leaders) that the node last reported. Undefined until it has answered. */
   view: ClusterView | undefined;
   /** Why the last link could not be opened. */
   failure: MufakatError | undefined;
@@ -43,7 +43,9 @@ export class RemoteNode {
   private opening: Promise<void> | undefined;
   private avoidUntilMs = Number.NEGATIVE_INFINITY;
   private silentTicks = 0;
-  /** On the wall clock, because the monotonic one may stop while the process is frozen. */
+  /**
+   * When the link was last used. It is wall clock time, because the monotonic one may stop while the process is frozen.
+   */
   private usedAtMs = 0;
   private stopTicking: (() => void) | undefined;
 
@@ -66,7 +68,7 @@ export class RemoteNode {
     return this.isOpen && !this.link?.refresh;
   }
 
-  /** The link's own probe does not count. */
+  /** Whether any request is unanswered, apart from the link's own health probe. */
   get hasRequests(): boolean {
     return this.pending.items.some((pending) => pending && pending.route !== routes["node.health"]);
   }
@@ -115,7 +117,7 @@ export class RemoteNode {
     return new Promise((resolve, reject) => {
       if (this.link === undefined) throw connectionError(this.url, "the connection closed", "definite");
       if (signal?.aborted) throw abortError(signal);
-      // Otherwise the next call could drop the link as idle, and this request with it.
+      // Mark the link as used, or the next call could drop it as idle and so fail this request.
       if (this.pending.size === 0) this.usedAtMs = this.clock.wallMs();
       const end = (): boolean => {
         pending.stopTimer?.();
@@ -248,7 +250,7 @@ export class RemoteNode {
       this.drop(connectionError(this.url, `it was silent for ${MAX_SILENT_TICKS} s`, "unknown"));
     } else if (this.silentTicks === 2 && this.isOpen) {
       const probe = { name: "node.health", route: routes["node.health"], input: {} };
-      // Any reply resets the count, and the ticks handle a missing one.
+      // Ignore the result: any reply resets `silentTicks`, and later ticks drop the link if none comes.
       this.send(probe, MAX_SILENT_TICKS * TICK_MS).catch(() => {});
     }
   };

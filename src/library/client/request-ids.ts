@@ -10,7 +10,7 @@ export class RequestIds {
   private readonly unfinished = new Set<number>();
   private next = 1;
   private floor = 1;
-  /** In ascending order of floor. */
+  /** The callers of `floorRaised`, in ascending order of the floor that they wait for. */
   private readonly watchers: { readonly floor: number; readonly resolve: () => void }[] = [];
 
   take(): number {
@@ -28,7 +28,7 @@ export class RequestIds {
     while ((this.watchers[0]?.floor ?? Infinity) <= this.floor) this.watchers.shift()?.resolve();
   }
 
-  /** Resolves when the floor has passed every sequence taken so far. */
+  /** Resolves when the floor (the lowest unfinished sequence) has passed every sequence taken so far. */
   async floorRaised(): Promise<void> {
     if (this.floor < this.next) await new Promise<void>((resolve) => this.watchers.push({ floor: this.next, resolve }));
   }

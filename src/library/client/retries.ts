@@ -58,7 +58,8 @@ export class Retries {
   mayTry(node: object | undefined, elapsedMs: number): boolean {
     if (!this.tried.has(node)) return elapsedMs < this.deadlineMs;
     const { code } = this.last;
-    // The deadline would cut another slow refusal short, and so turn a definite failure into an unknown outcome.
+    // Retry only if there is time for another equally slow refusal. A timeout would turn a definite failure into an
+    // unknown outcome.
     const neededMs = STEADY.test(code) ? this.lastDurationMs : 0;
     return elapsedMs < this.retryMs && elapsedMs + neededMs < this.deadlineMs && !LASTING.test(code);
   }

@@ -57,11 +57,17 @@ type Refused = { readonly type: "refused"; readonly status: number; readonly err
 
 /** A frame is sent before it exceeds this many characters, unless it has only one request. */
 const FRAME_LENGTH = 256 * 1024;
-/** A paused node never completes the closing handshake, and the open socket would keep the process alive. */
+/**
+ * How long to wait for the closing handshake. A paused node never completes it, and the open socket would keep the
+ * process alive.
+ */
 const CLOSE_WAIT_MS = 500;
 /** The room reserved in a frame for a request's id, the brackets and the trailer, in bytes. */
 const MAX_ID_BYTES = 20;
-/** A request with bodies makes its frame binary from this length on. Shorter ones are faster as text. */
+/**
+ * A request with message bodies or cached values goes in a binary frame from this length on. Shorter ones are faster as
+ * text.
+ */
 const MIN_BINARY_LENGTH = 4096;
 /** The start of a successful reply, with its id. It may also match inside a body. */
 const SUCCESS = /\[(\d+),200,/g;
@@ -106,17 +112,17 @@ export function socketTransport({ clock, WebSocket, token }: SocketOptions): Tra
     });
 }
 
-/** A silent node would never complete the closing handshake. */
+/** Drops the socket, if possible without the closing handshake, which an unresponsive node would never complete. */
 function abandon(socket: Socket): void {
   if (socket.terminate === undefined) socket.close(CLOSE_WILL_RETRY);
   else socket.terminate();
 }
 
 class SocketLink implements Link {
-  /** By id. A withdrawn request keeps its id, as null, until its final reply has come. */
+  /** The unanswered requests by id. A withdrawn request keeps its id, as null, until its final reply has come. */
   private attempts = new NumberedItems<Attempt | null>();
   private readonly offered: ReadonlySet<string>;
-  /** The requests of this turn, without the closing bracket. */
+  /** The frame being built from the requests of this event loop turn, without the closing bracket. */
   private unsent: FrameBuilder | undefined;
   private isUnsentBinary = false;
   private usesBinaryFrames = false;
@@ -214,7 +220,7 @@ class SocketLink implements Link {
 
   /**
    * Parses a frame, and keeps message bodies and cached values as `RawJson`. Plain `JSON.parse` is faster if there are
-   * none, so the frame is first searched for a reply that has some.
+   * none, so the frame is first searched for a reply that carries such values.
    */
   private parse(data: FrameData, bodies: readonly number[] | undefined): unknown {
     const { placesOf } = this;
@@ -262,7 +268,7 @@ class SocketLink implements Link {
     this.isUnsentBinary ||= isBinary;
   }
 
-  /** One more turn lets the replies of other nodes arrive, so that the calls that follow them share this frame. */
+  /** Flushes one event loop turn later, so that calls prompted by other nodes' replies can still join this frame. */
   private readonly flushSoon = (): void => this.clock.defer(this.flush);
 
   readonly flush = (): void => {

@@ -4,19 +4,19 @@ import type { MufakatError } from "./errors.ts";
 /** What the client knows about an operation. The tables in `api/` are generated from the server's definitions. */
 export interface Route {
   readonly method: string;
-  /** With input fields in braces. */
+  /** The URL path, with the names of input fields in braces. */
   readonly path: string;
   /** The field that makes up the whole HTTP body. */
   readonly body?: string;
   /** The field that says how long the node may wait, and its default in seconds. */
   readonly wait?: readonly [field: string, seconds: number];
-  /** It changes nothing, so it can always be repeated. */
+  /** The operation changes nothing, so it can always be repeated. */
   readonly isRead?: boolean;
-  /** It accepts a `request_id` (rule Q1). */
+  /** The operation accepts a `request_id` (rule Q1). */
   readonly takesId?: boolean;
-  /** It takes effect once for each idempotency key. So does every operation that accepts a `request_id`. */
+  /** The operation takes effect once for each idempotency key. So does every operation that accepts a `request_id`. */
   readonly takesKey?: boolean;
-  /** A short form that a connection may offer. Its input is the key alone. */
+  /** The name of a variant of the operation that a WebSocket may offer, whose input is the cache key alone. */
   readonly short?: string;
   readonly sends?: JsonPlaces;
   readonly returns?: JsonPlaces | undefined;
@@ -76,7 +76,10 @@ export interface Link {
   offers?(name: string): boolean;
   /** Fetches a new view. Only HTTP links have this method, because nodes announce changes over a WebSocket. */
   refresh?(): void;
-  /** @param willRetry the client will repeat its requests elsewhere, so its waiters should keep their places */
+  /**
+   * @param willRetry the client will repeat its requests elsewhere, so its waiting requests should keep their queue
+   * positions
+   */
   close(willRetry: boolean): void;
 }
 

@@ -23,7 +23,7 @@ interface Item {
   readonly ttl?: number | undefined;
 }
 
-/** One of Keyv's namespaces, and the changes that are under way in it. */
+/** One of Keyv's namespaces, and the writes and removals that are under way in it. */
 interface Opened {
   readonly name: string;
   readonly handle: CacheNamespace<unknown>;

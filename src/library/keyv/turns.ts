@@ -2,8 +2,8 @@ import type { MufakatError } from "../client/errors.ts";
 import { libraryLimits } from "../limits.ts";
 
 /**
- * Each success takes this much off the timeout count. So rare timeouts never add up to an outage, but those caused by
- * one hung node in seven do.
+ * Each success takes this much off the timeout count. So rare timeouts never add up to an outage, but they do if one of
+ * seven nodes hangs.
  */
 const SUCCESS_WEIGHT = 1 / 16;
 
@@ -26,7 +26,8 @@ export class Turns {
   }
 
   /**
-   * Starts a call after the earlier ones have started. It does not count against the limit, so it may retry for long.
+   * Starts a call after the earlier ones have started. The call does not count against the concurrency limit, so it may
+   * keep retrying for a long time.
    */
   inOrder<Result>(call: () => Promise<Result>): Promise<Result> {
     return this.waiting === 0 && this.hasRoom ? call() : this.wait(call);

@@ -7,22 +7,23 @@ import { endedCalls, isInFunction, type Render, tagsOfCall } from "./internals.t
 export interface Age {
   /** The value reflects every invalidation that was confirmed before this time, by this process's clock. */
   readonly sinceMs: number;
-  /** It is a function's result that was invalidated lazily, or it may contain such a result. */
+  /** The value is, or may contain, a function's result that was invalidated lazily (stale-while-revalidate). */
   readonly isStale: boolean;
   /**
-   * The mark of the value's oldest part that predates the last `revalidatePath`, if there is one. That part was
-   * validated only for the path that read it, so a read from any other path must check its stamps against this mark.
+   * Set if the value was built from a cached value that predates the last `revalidatePath`: the mark (namespace clock
+   * reading) of the oldest such part. That part was validated only for the path that read it, so a read from any other
+   * path must check that path's last invalidation against this mark.
    */
   readonly origin?: string | undefined;
 }
 
-/** A cached value that can end up in an entry. */
+/** A cached value from which a page or another cached result may be built. */
 export interface Part {
   readonly tags: readonly string[];
   readonly age: Age;
 }
 
-/** The age of a value without parts. */
+/** The age of a value that was not built from any cached value. */
 export const NO_AGE: Age = { sinceMs: Infinity, isStale: false };
 
 const AGE_TAG = /^_age_:([\d.]+)(:stale)?(?:@(.+))?$/;
@@ -90,7 +91,10 @@ export class RenderAges {
     this.firstLoadMs ??= atMs;
   }
 
-  /** Dates every load from the render's first load, because it may use an unfinished one that has no age yet. */
+  /**
+   * Returns the time that counts as a load's start: that of the render's first load. A later load may use the result of
+   * an unfinished earlier one, whose age is not known yet.
+   */
   startOfLoad(beganMs: number): number {
     return (this.firstLoadMs = Math.min(beganMs, this.firstLoadMs ?? this.render.requestStartTime));
   }
@@ -130,8 +134,8 @@ export class RenderAges {
       // Inside a `"use cache"` function, results that the request got directly are out of reach, so their staleness is
       // ignored. Otherwise the function's own stale result would cause its refreshed value to be discarded.
       if (mayContain(tags, part)) return isEnclosed && !isNested ? { ...part.age, isStale: false } : part.age;
-      // Without a matching tag, the origin may still apply: an application that revalidates only by path has no reason
-      // to tag its data.
+      // Even without a matching tag, keep the part's `origin`, by which other paths check it against `revalidatePath`:
+      // an application that revalidates only by path has no reason to tag its data.
       return tags.size === 0 || isNested ? { ...NO_AGE, origin: part.age.origin } : NO_AGE;
     });
     return ages.reduce(oldest, NO_AGE);

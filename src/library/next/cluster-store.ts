@@ -23,14 +23,14 @@ import { type Hit, type NewEntry, nowMs, PAGE_TAG, type ReadRequest, type Store 
 /** What is stored under an entry's key. */
 interface Head extends Parts {
   /**
-   * The entry's origin if it has one, and otherwise its own mark. Handlers before 0.6.0 check only this field, so it
-   * must hold the older of the two.
+   * The entry's `Age.origin` if it has one, and otherwise its own mark (the namespace's clock before its load).
+   * Handlers before 0.6.0 check only this field, so it must hold the older of the two.
    */
   readonly mark: string;
   /** The entry's own mark, against which all tags except path tags are checked. Set only if `mark` holds an origin. */
   readonly markOfTags?: string;
   readonly tags: readonly string[];
-  /** It may have been made from a stale value. Handlers before 0.7.0 treat such an entry as a miss. */
+  /** The entry may have been made from a stale value. Handlers before 0.7.0 treat such an entry as a miss. */
   readonly isStale?: boolean;
 }
 
@@ -52,8 +52,8 @@ const USES_LAZY = "uses-lazy";
 export class ClusterStore implements Store {
   private readonly marks = new MarkHistory();
   /**
-   * Marks that are known to fail the {@link ANY_PATH} check, usually because a `revalidatePath` came after them. A hit
-   * with such a mark skips that check, which saves a request.
+   * Marks (readings of the namespace's clock) that are known to fail the {@link ANY_PATH} check, usually because a
+   * `revalidatePath` came after them. A hit with such a mark skips that check, which saves a request.
    */
   private readonly oldMarks = new Set<string>();
   private readonly pending = new PendingChanges();
@@ -82,13 +82,14 @@ export class ClusterStore implements Store {
     const fromMs = nowMs();
     let found = await this.find(key, tags).catch(this.report);
     if (found === undefined || found.isStale || isDue(found.value as never)) {
-      // Next.js begins a load after this read, and that load needs a recent mark.
+      // Next.js begins a load after this read, and storing its result needs a recent mark (a reading of the namespace's
+      // clock).
       const isAvailable = await this.mark(tags).catch(this.report);
       // Another request began to store this entry during the read. Look again, which may save a duplicate load.
       if (isAvailable && this.pending.has(key)) found = await this.find(key, tags).catch(this.report);
     } else if (!this.marks.knowsGenerationOf(parseMark(found.mark))) {
-      // Read a first mark even on a hit. Marks are never backdated to before the first one, so a server that has had
-      // only hits could not store its next load.
+      // Read the namespace's clock once even on a hit. A load is stored only if a reading (a mark) precedes it, so a
+      // server that has had only hits could not store its next load.
       await this.mark([]).catch(this.report);
     }
     if (found === undefined) return undefined;
@@ -96,7 +97,8 @@ export class ClusterStore implements Store {
     // before they arrived, so after a slow read the entry is checked again.
     const isSlow = nowMs() - fromMs > SLOW_READ_MS;
     for (let round = 0; ; round++) {
-      // Add the paths of the requests that share this read. Only an entry with an origin can be too old for them.
+      // Add the paths of the requests that share this read. Only an entry with an `origin` (it holds data from before
+      // the last `revalidatePath`) can be too old for them.
       const all = found.origin && sharedPaths ? withPathPieces([...tags, ...(await inOwnTask(sharedPaths))]) : tags;
       if (all.length === tags.length && !(isSlow && round === 0)) return found;
       tags = all;
@@ -118,7 +120,8 @@ export class ClusterStore implements Store {
         .set(USES_LAZY, true, { ...this.open, ttlMs: libraryLimits.maxTaggedTtlMs })
         .catch(this.report);
     await this.invalidations.run(isLazy ? tags.map(lazyTag) : withAnyPath(tags));
-    // Read a new mark at once. Backdating a later one is too imprecise for a request that follows immediately.
+    // Read the namespace's clock at once. Estimating afterwards when it advanced is too imprecise for a request that
+    // follows immediately.
     await this.mark([]).catch(this.report);
   }
 
@@ -143,9 +146,9 @@ export class ClusterStore implements Store {
     ]);
     if (text === undefined || checked === undefined || this.invalidations.affects(tags)) return undefined;
     const isLazyPending = this.invalidations.affects(lazy);
-    // A lost stamp looks like a lazy invalidation, and would make the entry stale. While Next.js renders a stale page
-    // again, it serves the old one without calling the handler, even after the next invalidation. So an application
-    // that never revalidates lazily gets a miss instead.
+    // A lost stamp (a tag's record of its last invalidation) looks like a lazy invalidation, and would make the entry
+    // stale. While Next.js renders a stale page again, it serves the old one without calling the handler, even after
+    // the next invalidation. So an application that never revalidates lazily gets a miss instead.
     if (!isFresh && !isLazyPending && (await this.namespace.get(USES_LAZY, this.open)) === undefined) return undefined;
     const isStale = !isFresh || isLazyPending || head.isStale === true;
     return { value: unpack(text), isStale, mark, tags, ...checked };
@@ -166,7 +169,8 @@ export class ClusterStore implements Store {
       origin === undefined
         ? holds(mark, [...others, ...paths])
         : (await Promise.all([holds(mark, others), holds(origin, paths)])).every(Boolean);
-    // A tag without a stamp fails the check. `mark` creates the missing stamps, and the entry may then pass.
+    // A tag without a stamp (its invalidation record) fails the check. `this.mark` creates the missing stamps, and the
+    // entry may then pass.
     if (!(await holdsForPath()) && !((await this.mark(asked)) && (await holdsForPath()))) return undefined;
     if (this.oldMarks.size === libraryLimits.maxRememberedMarks) this.oldMarks.clear();
     this.oldMarks.add(origin ?? mark);
@@ -183,8 +187,8 @@ export class ClusterStore implements Store {
     const open = { ...this.open, timeoutMs: WRITE_MS };
     const ttlMs = Math.min(Math.ceil(expire * 1000), libraryLimits.maxTaggedTtlMs);
     if (ttlMs < 1) return;
-    // Create any missing stamps first: without those of its lazy tags, the entry would be stale at once. During an
-    // outage this fails, which also saves serializing the value.
+    // Create the tags' missing stamps (invalidation records) first: without those of its `lazyTags`, the entry would be
+    // stale at once. During an outage this fails, which also saves serializing the value.
     if (!(await this.mark(tags))) return;
     const mark = this.marks.before(entry.loadMs, entry.sinceMs);
     if (mark === undefined) return;
@@ -195,7 +199,7 @@ export class ClusterStore implements Store {
     const text = pack(value);
     if (text.length > libraryLimits.maxNextEntryBytes)
       throw new Error(`An entry has more than ${libraryLimits.maxNextEntryBytes} bytes.`);
-    // Do not send the parts of an entry that is already outdated.
+    // Do not upload a large entry that is already outdated.
     if (text.length > PART_LENGTH && !(await namespace.isCurrent(mark, { ...open, tags }))) return;
     await this.parts.write(key, text, { ...open, ttlMs }, (parts) => {
       const head: Head = { ...parts, ...(origin ? { mark: origin, markOfTags: mark } : { mark }), tags, isStale };
@@ -222,8 +226,8 @@ async function inOwnTask<Result>(look: () => Result): Promise<Result> {
 }
 
 /**
- * Next.js splits a page's tags at commas, so a path with a comma yields a shorter path tag. The page's parts must be
- * valid for that tag too, or the page could never be stored.
+ * Next.js splits a page's tags at commas, so a path with a comma yields a shorter path tag. The cached values in the
+ * page must be valid for that tag too, or the page could never be stored.
  */
 function withPathPieces(tags: readonly string[]): string[] {
   return [...new Set([...tags, ...tags.flatMap((tag) => tag.split(",")).filter(isPathTag)])];
@@ -233,12 +237,15 @@ function withAnyPath(tags: readonly string[]): readonly string[] {
   return tags.some(isPathTag) ? [...tags, ANY_PATH] : tags;
 }
 
-/** A lazy invalidation stamps this companion tag instead of the tag itself, so the entry becomes stale, not invalid. */
+/**
+ * The companion tag that a lazy (stale-while-revalidate) invalidation hits instead of the tag itself, so that the entry
+ * becomes stale, not invalid.
+ */
 function lazyTag(tag: string): string {
   return `_lazy_:${tag}`;
 }
 
-/** `revalidatePath` and `res.revalidate` are never lazy. */
+/** The {@link lazyTag} of each tag, except path and page tags: `revalidatePath` and `res.revalidate` are never lazy. */
 function lazyTags(tags: readonly string[]): string[] {
   return tags.filter((tag) => !isPathTag(tag) && !tag.startsWith(PAGE_TAG)).map(lazyTag);
 }

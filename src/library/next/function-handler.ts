@@ -73,8 +73,8 @@ async function set(key: string, pending: Promise<FunctionEntry>): Promise<void> 
   if (ages !== undefined) addTag(entry.tags, ageTag(age));
   const ownKey = keyOf(key);
   if (buffer === undefined || ownKey === undefined) return;
-  // A result with a stale part is stored as null, which makes the next read miss. Stored as stale, it could count as a
-  // part of its own refresh, and never become fresh.
+  // A result built from a stale cached value is stored as null, which makes the next read miss. Stored as stale, it
+  // could count as an input of its own refresh, and never become fresh.
   const stored: Stored | null = age.isStale ? null : { ...entry, tags: [...tags], bytes: new Uint8Array(buffer) };
   sharedStore().write(ownKey, { value: stored, tags, expire: entry.expire, loadMs: entry.timestamp, ...age });
 }

@@ -137,7 +137,10 @@ export function isLocal(): boolean {
   return variable("NEXT_PHASE") === "phase-production-build" || variable("__NEXT_DEV_SERVER") !== undefined;
 }
 
-/** The name is a parameter, so that no bundler replaces the variable with its value at build time. */
+/**
+ * Reads an environment variable. The name is a parameter, so that no bundler replaces the variable with its value at
+ * build time.
+ */
 export function variable(name: string): string | undefined {
   return process.env[name] || undefined;
 }
@@ -233,7 +236,10 @@ function currentConsumer(): Consumer | undefined {
   return consumers?.getStore ? consumers.getStore() : turnOff("Next.js does not tell who asks for data");
 }
 
-/** Whether the data being read goes into a cached function. A private one is excluded, as its result is not shared. */
+/**
+ * Whether the data being read goes into a cached function. `"use cache: private"` is excluded, as its result is not
+ * shared.
+ */
 export function isNested(): boolean {
   const type = currentConsumer()?.type ?? "";
   return type.endsWith("cache") && type !== "private-cache";

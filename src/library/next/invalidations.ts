@@ -5,9 +5,9 @@ import { warn } from "../client/warnings.ts";
 import { libraryLimits } from "../limits.ts";
 
 const RETRY_MS = 1_000;
-/** Covers the five seconds after which a write to a stalled node fails. */
+/** An invalidation's timeout. It exceeds the five seconds after which a write to a stalled node fails. */
 const TIMEOUT_MS = 10_000;
-/** While earlier invalidations are being retried, the cache is known to be down. */
+/** The shorter timeout while earlier invalidations are being retried, because the cache is then known to be down. */
 const OUTAGE_TIMEOUT_MS = 1_000;
 
 /**

@@ -6,7 +6,7 @@ interface Change {
   readonly mark: NamespaceMark;
   /** When this process first read the mark. */
   readonly learnedAtMs: number;
-  /** The earliest time at which the mark is known to have been the present one. */
+  /** The earliest time at which the mark is known to have been the namespace's current clock value. */
   fromMs: number;
 }
 
@@ -47,8 +47,9 @@ export class MarkHistory {
   }
 
   /**
-   * Finds the latest mark that covers a load. Backdating applies only to the parts of its result. The mark must really
-   * have been read before the load began, so that a wrong timer cannot make the load's own queries look newer.
+   * Finds the latest mark (clock reading) under which a load's result may be stored. For the cached values in the
+   * result, the mark's estimated start (`fromMs`) is enough. But this process must really have read the mark before the
+   * load began, so that a wrong timer cannot make the load's own queries look newer.
    *
    * @param oldestPartMs the time from which the oldest part of the result is dated
    * @returns undefined if no mark is known from before both times

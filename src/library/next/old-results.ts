@@ -23,7 +23,7 @@ interface TimedResult extends Result {
 
 /** How long a record is kept. An older one could matter only to a request that has run for this long. */
 const KEEP_MS = 300_000;
-/** No mark is this old, so an entry with this age is not stored. */
+/** No reading of the namespace's clock is this old, so an entry with this age is not stored. */
 const UNKNOWN_AGE: Age = { sinceMs: 0, isStale: false };
 
 /** Remembers cached results that a request may get although they predate it, so its new entries inherit their age. */
@@ -74,8 +74,8 @@ export class OldResults {
   }
 
   /**
-   * The time from which a request that arrives now is dated: the start of the oldest running page read, because the
-   * request may join it.
+   * The time that counts as the start of a request that arrives now: the start of the oldest running page read, because
+   * the request may join it.
    */
   startOfRequest(): number {
     const [first] = this.pageReads;

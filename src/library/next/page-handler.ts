@@ -50,7 +50,7 @@ interface Reads {
   readonly firstEndedMs: number;
   readonly lastBeganMs: number;
   readonly lastEndedMs: number;
-  /** What the last one found. */
+  /** What the last read found. */
   readonly hit: Hit | undefined;
 }
 
@@ -231,9 +231,9 @@ export class PageCacheHandler {
       ofParts = oldResults.ageOnPath("unstable_cache", firstEndedMs, tags, tags);
     }
     const whole = oldest(age, ofParts);
-    // A page with a stale part is stored as null, so that the next read misses. Next.js would serve a stale page
-    // without calling the handler, even after the next invalidation. Stale data is kept, because it helps if its
-    // refresh fails.
+    // A page built from a stale cached value is stored as null, so that the next read misses. Next.js would serve a
+    // stale page without calling the handler, even after the next invalidation. Stale data is kept, because it helps if
+    // its refresh fails.
     return { ...entry, ...whole, value: whole.isStale && isPage(value) ? null : stored };
   }
 
@@ -248,7 +248,8 @@ export class PageCacheHandler {
     const ofPages = this.ageOfResumeData(tags);
     const isForFunction = this.nestedKeys.has(key) || isInFunction();
     const ofCalls = (await ages?.addUnstableCache(tags, startMs, isForFunction)) ?? NO_AGE;
-    // A page is dated from before its render anyway, so record only calls that are older, stale or have an origin.
+    // A page already counts as being as old as the start of its render. So record only `"use cache"` calls that are
+    // older, stale, or hold data from before the last `revalidatePath` (`origin`).
     if (ofCalls.sinceMs < startMs || ofCalls.isStale || ofCalls.origin !== undefined)
       oldResults.add({ kind: "unstable_cache", key: "", tags: currentPathTags(), age: ofCalls });
     return [ofPages, ofCalls].reduce(oldest, ofRequest);

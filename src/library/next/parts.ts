@@ -35,9 +35,9 @@ export class PartStore {
 
   /**
    * Writes the further parts, and then calls `publish`. Afterwards it deletes the parts that are no longer needed.
-   * Otherwise each render would leave some until their TTL ends.
+   * Otherwise each render would leave unused parts behind until their TTL ends.
    *
-   * @param publish stores the entry of the key, and returns whether it has
+   * @param publish stores the entry of the key, and returns whether it was stored
    */
   async write(
     key: string,

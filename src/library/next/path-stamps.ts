@@ -36,7 +36,9 @@ interface PathStamp extends Stamp {
 /** While this tag is current, no path was revalidated, so the tags of a request's path need no check. */
 export const ANY_PATH: string = `${PATH_TAG}any`;
 
-/** All servers of a namespace must agree on the number and on {@link hashOf}. */
+/**
+ * The number of buckets in which revalidated paths are recorded. All servers must agree on it and on {@link hashOf}.
+ */
 const BUCKET_COUNT = 64;
 const BUCKETS = Array.from({ length: BUCKET_COUNT }, (_, at) => bucketOf(at));
 /** How often a server that loads entries looks for lost buckets, and renews the others. */
@@ -57,7 +59,11 @@ export class PathStamps {
     this.stamps = protocol.deps.stamps;
   }
 
-  /** Like the namespace's `isCurrent`, but a path needs no stamp. @throws if the cache is unavailable */
+  /**
+   * Like the namespace's `isCurrent`, but a path tag may lack a stamp if its bucket shows that the path was not
+   * revalidated.
+   * @throws if the cache is unavailable
+   */
   async isCurrent(mark: string, given: readonly string[]): Promise<boolean> {
     if (given.length === 0) return true;
     const { generation, since } = parseMark(mark);
@@ -74,12 +80,13 @@ export class PathStamps {
     // for this URL would otherwise need a request.
     const missing = doubtful.filter(({ stamp }) => stamp === undefined).map(({ tag }) => tag);
     if (this.protocol.deps.nearHits && missing.length > 0) this.stamps.stamp(missing, budget).catch(this.report);
-    // The buckets must be read after the stamps. Otherwise a path could be listed and lose its stamp in between.
+    // The buckets must be read after the stamps. Otherwise a path could be added to its bucket and lose its stamp in
+    // between.
     const hashes = doubtful.map(({ tag }) => hashOf(tag));
     return this.areUnlisted(hashes, since, budget);
   }
 
-  /** Like the namespace's `invalidate`, but it also lists the paths among the tags. */
+  /** Like the namespace's `invalidate`, but it also records the hash of each path tag in that path's bucket. */
   invalidate(given: Tags, options: RequestOptions = {}): Promise<void> {
     const tags = readTags(given).filter((tag) => tag !== ANY_PATH);
     const hashes = tags.filter(isListable).map(hashOf);
@@ -93,9 +100,9 @@ export class PathStamps {
   }
 
   /**
-   * Stamps any lost buckets. Call it before reading a mark, because a bucket vouches only for marks that are read after
-   * it was stamped. All buckets are stamped in one batch, which concurrent callers share: after a crash, a separate
-   * repair for each miss would overload the nodes.
+   * Recreates (stamps) any buckets that the cache has lost. Call it before reading a mark, because a bucket's list of
+   * revalidated paths is complete only for marks that are read after the bucket was stamped. All buckets are stamped in
+   * one batch, which concurrent callers share: after a crash, a separate repair for each miss would overload the nodes.
    */
   async repairBuckets(): Promise<void> {
     if (nowMs() < this.repairDueMs) return;
@@ -116,8 +123,8 @@ export class PathStamps {
   }
 
   /**
-   * One attempt to invalidate the tags and list their paths. While it runs, their stamps are *blocked*: they have the
-   * state `invalidating`, which fails every check.
+   * One attempt to invalidate the tags and record their paths in the buckets. While it runs, their stamps are
+   * *blocked*: they have the state `invalidating`, which fails every check.
    *
    * @returns false if the stamp of {@link ANY_PATH} was lost meanwhile. A read may then have skipped the paths' blocked
    * stamps, so the caller must try again.
@@ -126,8 +133,8 @@ export class PathStamps {
     const block = await this.blockAnyPath(budget);
     if (block === undefined) return false;
     let at = "";
-    // List the paths after the clock has advanced, so that a bucket that is lost afterwards is stamped again with a
-    // later time. Until a path is listed, its blocked stamp makes reads miss.
+    // Record the paths in their buckets after the clock has advanced, so that a bucket that is lost afterwards is
+    // stamped again with a later time. Until a path is recorded, its `invalidating` stamp makes reads miss.
     await this.stamps.invalidate(tags, budget, async (tick) => {
       at = tick;
       await this.list(hashes, budget);
@@ -145,11 +152,11 @@ export class PathStamps {
     let [found] = (await stamps.read<PathStamp>([ANY_PATH], budget)).cells;
     for (let conflicts = 0; conflicts < MAX_CONFLICTS; conflicts++) {
       const known = found?.stamp?.listedSince ?? found?.stamp?.at;
-      // A stamp with no time may have been blocked by a server before 0.7.0, which lists no paths. Advance the clock
-      // and use that time: a load that begins after it has seen that server's change.
+      // A stamp with no time may have been set to `invalidating` by a server before 0.7.0, which records no paths in
+      // buckets. Advance the clock and use that time: a load that begins after it has seen that server's change.
       const listedSince = known ?? (found?.stamp && (await stamps.tick(budget)));
       found = await stamps.replace<PathStamp>(ANY_PATH, { state: "invalidating", listedSince }, found?.version, budget);
-      // Another writer's block serves as well, because it was written after this invalidation began.
+      // Another server's `invalidating` stamp serves as well, because it was written after this invalidation began.
       if (found.stamp?.state === "invalidating") return found;
     }
     return undefined;
@@ -164,12 +171,15 @@ export class PathStamps {
         return this.addTo(bucket, cells[at], own, budget);
       }),
     );
-    // An invalidated bucket has a new time and no list, which covers all its paths.
+    // An invalidated bucket has a new time and no list, so all its paths count as revalidated.
     const others = buckets.filter((_, at) => !areListed[at]);
     await this.stamps.invalidate(others, budget);
   }
 
-  /** Lists the hashes in a bucket. @returns false if the bucket is lost, being invalidated, full or too contended */
+  /**
+   * Adds path hashes to a bucket's list.
+   * @returns false if the bucket is lost, being invalidated, full or too contended
+   */
   private async addTo(
     bucket: string,
     first: StampCell<PathStamp> | undefined,

@@ -4,7 +4,7 @@
 /** The place from which a render calls a function or reads data. */
 export interface Caller {
   readonly pathTags: readonly string[];
-  /** It is inside a cached function, for which further requests may be waiting. */
+  /** The caller is inside a cached function, for which further requests may be waiting. */
   readonly isNested: boolean;
 }
 
@@ -12,7 +12,7 @@ export interface Caller {
 export interface EndedCall {
   /** Next.js's promise of the result. */
   readonly result: unknown;
-  /** A cached function has waited for it. */
+  /** Whether another cached function has waited for this call. */
   readonly isNested: boolean;
 }
 
@@ -60,7 +60,8 @@ export class PendingCalls extends Map<string, unknown> {
   }
 
   override delete(call: string): boolean {
-    // After a Server Action, two callers can both discard an outdated result and make the call. Each deletes it.
+    // After a Server Action, two callers can both discard an outdated result and make the call. Each then deletes the
+    // call from this map, so it may be gone already.
     if (!this.has(call)) return false;
     const renders = waiting.get(call);
     this.ended.push({ result: super.get(call), isNested: renders?.get(this)?.isNested ?? false });

@@ -12,7 +12,7 @@ import { LocalStore } from "./local-store.ts";
 import type { Store } from "./store.ts";
 
 interface RuntimeDependencies {
-  /** Reads the variables, and the files that they name. */
+  /** Reads the `MUFAKAT_*` environment variables, and the files that they name. */
   readVariables?: () => ClientSettings | undefined;
   /** Returns the path of a file beside the entry point. */
   pathOf?: (file: string) => string;
@@ -46,7 +46,8 @@ export function sharedStore(): Store {
 }
 
 /**
- * The store for an invalid environment variable. The site stays up without its cache, as it does with a wrong token.
+ * The store that is used if an environment variable is invalid. The site stays up without its cache, as it does with a
+ * wrong token.
  */
 function brokenStore(error: unknown): Store {
   const warnOfFailure = failureWarning();

@@ -4,7 +4,7 @@ export interface Store {
   read(key: string, request: ReadRequest): Promise<Hit | undefined>;
   /** Never fails. The write may go on in the background, and reads of the key then wait for it for a short time. */
   write(key: string, entry: NewEntry): void;
-  /** @param isLazy whether the old entries may be served while they are made again */
+  /** @param isLazy whether the old entries may be served while they are regenerated */
   invalidate(tags: readonly string[], isLazy: boolean): Promise<void>;
   /** Whether none of the tags was invalidated, even lazily, since a load began at this time. Never fails. */
   isFresh(beganMs: number, tags: readonly string[]): Promise<boolean>;
@@ -15,7 +15,7 @@ export interface ReadRequest {
   readonly tags: readonly string[];
   /** The path tags of all requests that will get the result. More can join during the read. */
   readonly sharedPaths?: (() => readonly string[]) | undefined;
-  /** Whether Next.js will make the entry again because of its age. */
+  /** Whether Next.js will regenerate the entry because of its age. */
   readonly isDue: (value: never) => boolean;
 }
 
@@ -40,7 +40,7 @@ export interface NewEntry {
   /** When the oldest cached value that went into this entry was last known to be current. See `Age`. */
   readonly sinceMs: number;
   readonly origin?: string | undefined;
-  /** It may contain a function's result that was invalidated lazily, so it is stale from the start. */
+  /** The entry may contain a function's result that was invalidated lazily, so it is stale from the start. */
   readonly isStale: boolean;
 }
 

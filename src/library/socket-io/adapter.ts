@@ -76,7 +76,7 @@ export class TopicAdapter extends ClusterAdapter implements Receiver {
   }
 
   override async fetchSockets(options: BroadcastOptions): Promise<unknown[]> {
-    // `ClusterAdapter` counts the servers even for a local request, which would cost a roll call.
+    // `ClusterAdapter` counts the servers even for a local request, which would cost a query to all other servers.
     if (options.flags?.local) return Adapter.prototype.fetchSockets.call(this, options);
     this.runningFetches++;
     return super.fetchSockets(options).finally(() => {
@@ -103,7 +103,7 @@ export class TopicAdapter extends ClusterAdapter implements Receiver {
     throw new Error("The client may have missed packets that cannot be sent again.");
   }
 
-  /** A socket joins its own room as it connects, which is the moment to send what it has missed. */
+  /** A socket joins its own room as it connects, which is the moment to send it the packets that it has missed. */
   override addAll(id: string, rooms: Set<string>): void {
     void super.addAll(id, rooms);
     const recovery = this.recoveries.get(id);

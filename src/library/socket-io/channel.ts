@@ -33,7 +33,7 @@ interface Unechoed {
   readonly end: (position: number | undefined) => void;
 }
 
-/** The pause after a probe, or the start of the listener, has failed. */
+/** The pause before retrying a failed probe or a failed start of the listener. */
 const RETRY_MS = 500;
 const ignore = (): void => {};
 
@@ -43,7 +43,7 @@ export class Channel {
   readonly rollCalls: RollCalls;
   readonly sessions: Scanner = new Scanner(this, [sessionKey("*")]);
   readonly packets: Scanner = new Scanner(this, RECOVERY_KEYS);
-  /** The topic position of the last note that this server has acted on. */
+  /** The topic position of the last note (an event of this adapter) that this server has acted on. */
   position = 0;
   private readonly unechoed = new Map<number, Unechoed>();
   private readonly stop = new AbortController();
@@ -122,7 +122,8 @@ export class Channel {
     try {
       return encodeNote(note);
     } catch (error) {
-      // If `emit` threw, one large message from a browser could end a server that passes it on.
+      // Report instead of throwing from `emit`, or one large message from a browser could crash a server that passes it
+      // on.
       this.report("has dropped a packet", error);
       return undefined;
     }
@@ -160,7 +161,7 @@ export class Channel {
     this.position = position;
     if (note.from === this.id) {
       const sent = this.unechoed.get(note.id);
-      // The server was cut off while it waited for this echo, and has already acted on the note locally.
+      // The server gave up waiting for its own note to come back from the topic, and has already acted on it locally.
       if (sent === undefined) return;
       sent.end(position);
     }

@@ -12,7 +12,7 @@ export type Note =
   | { readonly kind: "message"; readonly message: ClusterMessage }
   /** An answer to `fetchSockets` comes in parts, and `total` counts the sockets of all of them. */
   | { readonly kind: "response"; readonly to: string; readonly response: ClusterResponse; readonly total?: number }
-  /** Without a namespace, a new server asks which others exist. */
+  /** Asks which servers have the namespace `nsp`. A new server omits `nsp`, to ask which other servers exist. */
   | { readonly kind: "roll-call"; readonly call: number; readonly nsp?: string }
   | {
       readonly kind: "present";
@@ -22,7 +22,10 @@ export type Note =
       readonly servers: readonly string[];
     }
   | { readonly kind: "gone"; readonly server: string }
-  /** `position` is that of the last note that was applied to the socket. */
+  /**
+   * Saves a disconnected client's session. `position` is the topic position of the last note that was applied to the
+   * socket.
+   */
   | { readonly kind: "session"; readonly nsp: string; readonly session: SavedSession; readonly position: number }
   /** Takes the saved session that was published with the same event key, so that it is restored only once. */
   | { readonly kind: "claim" }
@@ -39,7 +42,7 @@ export const GAP_KEY = "gap";
 export const RECOVERY_KEYS: readonly string[] = [PACKET_KEY, GAP_KEY];
 export const sessionKey = (pid: string): string => `session:${pid}`;
 
-/** Marks binary data. It contains the server's random id, so that no object from a browser is taken for it. */
+/** The JSON field that marks binary data. It contains the server's random id, so a browser's object cannot have it. */
 const bytesField = (from: string): string => `$bytes:${from}`;
 
 /** @throws if the note is too large, or JSON cannot hold it */

@@ -30,7 +30,10 @@ export function offsetOf(position: number | undefined): string {
   return `mufakat:${position ?? "none"}`;
 }
 
-/** Socket.IO gives only these packets an offset. Its rule is in `ClusterAdapter.addOffsetIfNecessary`. */
+/**
+ * Returns the broadcast if it is of a kind to which Socket.IO gives a recovery offset. Its rule is in
+ * `ClusterAdapter.addOffsetIfNecessary`.
+ */
 export function recoverablePart(message: ClusterMessage): Broadcast | undefined {
   if (message.type !== MessageType.BROADCAST) return undefined;
   const { packet, opts, requestId } = message.data;

@@ -72,7 +72,8 @@ export class RollCalls {
       stopTimer();
     }
     this.calls.delete(call);
-    // In an outage the silent servers still count, so that the request fails and does not return a part of the answer.
+    // In an outage, servers that did not answer still count, so that the request fails instead of returning a partial
+    // answer.
     return 1 + withNamespace.size + silent.size;
   }
 
@@ -92,7 +93,7 @@ export class RollCalls {
     } else if (note.kind === "present" && note.to === id) {
       for (const server of note.servers) if (server !== id) this.others.add(server);
       if (note.call === DISCOVERY_CALL) {
-        // A server that was unknown when a roll call began will answer that too.
+        // A server that was unknown when a roll call began will answer that roll call too, so wait for it.
         if (isNew) for (const { silent } of this.calls.values()) silent.add(note.from);
         this.endDiscovery?.();
       }
@@ -108,8 +109,8 @@ export class RollCalls {
   }
 
   /**
-   * Publishes that the silent servers are gone. They are removed only when that note comes back from the topic, because
-   * if it does not, this server may be the one that is cut off.
+   * Publishes that the servers that did not answer a roll call are gone. They are removed only when that note comes
+   * back from the topic, because if it does not, this server may be the one that is cut off.
    */
   private async dismiss(id: number): Promise<void> {
     const call = this.calls.get(id);

@@ -30,7 +30,7 @@ export class Scanner {
   private readonly waiting: OpenScan[] = [];
   private isRunning = false;
 
-  /** @param widestFilter matches the keys of all scans. A pass uses it if they are too many for one read */
+  /** @param widestFilter matches the keys of all scans. A pass uses it if their keys are too many for one read */
   constructor(
     private readonly channel: Channel,
     private readonly widestFilter: readonly string[],

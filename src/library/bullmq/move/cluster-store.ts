@@ -95,7 +95,7 @@ export class ClusterStore implements Store {
     await this.run({ type: "dropScheduler", id });
   }
 
-  /** @returns the limit that refused the step, if any */
+  /** @returns an error if the step has exceeded a limit */
   private async run(step: TransferStep): Promise<Error | undefined> {
     const result = await this.backend.transfer(step);
     if (result.type === "limit") return overLimit(result.limit);

@@ -17,10 +17,11 @@ export const JOURNAL_FIELDS: readonly string[] = [...MARK_FIELDS, SOURCE_WRITES]
 
 /**
  * Records, in the target queue's metadata, which source jobs may already have been copied there. Two distinct jobs can
- * be equal in every field, so without it a rerun after an interruption could not tell its own copy from another job.
+ * be equal in every field, so without this journal a rerun after an interruption could not tell its own copy from
+ * another job.
  */
 export class CopyJournal {
-  /** The hashes of the listed originals, the latest first. */
+  /** The hashes of the source jobs that may have been copied, the latest first. */
   private marks = new Set<string>();
   /**
    * How many of the move's writes a Redis source has confirmed. Infinity means that Redis has lost some. Any job that

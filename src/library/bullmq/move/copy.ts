@@ -112,7 +112,10 @@ function leave(route: Route, id: string, obstacle: Obstacle): void {
   if (route.owed.has(id)) throw tornFlow(obstacle);
 }
 
-/** The queues must stay paused while a flow is in both stores, or its parent would miss its children's results. */
+/**
+ * The error for a flow that is split between the two stores. The queues must then stay paused, or the parent would miss
+ * its children's results.
+ */
 export function tornFlow(obstacle: Obstacle): MufakatError {
   const message = `A flow has begun to move, and its rest cannot follow. ${obstacle.message} Then call moveJobs again.`;
   return new MufakatError(obstacle.reason === "refused" ? "limit" : "bad_request", message);
@@ -159,7 +162,7 @@ function findObstacle(
   return objection === undefined ? undefined : refused(`The target refuses ${key}. ${objection}`);
 }
 
-/** Reads the jobs that the store has under the ids of the copies. */
+/** Reads any jobs in the store that have the ids that the candidates get in the target queue. */
 async function readNewIds(store: Store, candidates: readonly Candidate[]): Promise<Map<string, StoredJob>> {
   const present = new Map<string, StoredJob>();
   const ids = candidates.map(({ copy }) => copy.json.id);

@@ -7,7 +7,7 @@ import { readJobs, type StoredJob } from "./store.ts";
 
 interface Member extends Address {
   readonly isFinished: boolean;
-  /** The number of links between this job and the one from which its flow was found. */
+  /** The number of parent-child links between this job and the job where the search of its flow began. */
   readonly distance: number;
 }
 
@@ -16,8 +16,9 @@ export function isUndecided(route: Route, { json, hasChildren }: StoredJob): boo
 }
 
 /**
- * Decides for the flow of each job whether it can move, and adds all its members to `owed` or to `leftJobs`. Finished
- * members that are owed move at once, because no pass over the lists would find them.
+ * Decides for the flow of each job whether it can move, and adds all its members to `owed` (must move) or to `leftJobs`
+ * (must stay). Finished members of a moving flow move at once, because the move scans only the lists of unfinished
+ * jobs.
  */
 export async function decideFlows(routes: readonly Route[], start: Route, jobs: readonly StoredJob[]): Promise<void> {
   const finished = new Map<number, Member[]>();
@@ -38,7 +39,7 @@ export async function decideFlows(routes: readonly Route[], start: Route, jobs: 
   }
 }
 
-/** Moves the jobs that the passes over the lists have missed, but whose flows have already begun to move. */
+/** Moves the jobs that the scans of the source's job lists have missed, but whose flows have already begun to move. */
 export async function moveOwed(routes: readonly Route[]): Promise<void> {
   while (routes.some(({ owed }) => owed.size > 0)) {
     for (const route of routes) {

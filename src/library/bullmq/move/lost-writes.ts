@@ -22,8 +22,8 @@ export async function noteTargetWrites({ from, to }: Route): Promise<void> {
 }
 
 /**
- * Sets the write count that each Redis store must have, from its own metadata and from what an interrupted move has
- * saved. The store's calls fail if its counter is lower.
+ * Sets the write count expected of each Redis store, from its own metadata and from the count that an interrupted move
+ * has saved. If the counter in Redis is lower, Redis has lost writes, and the store's calls fail.
  */
 export function expectWrites({ from, to }: Route, source: Meta, target: Meta): void {
   if (from.writeCount !== undefined) from.writeCount = Number(source[WRITE_COUNT] ?? 0);
@@ -31,7 +31,10 @@ export function expectWrites({ from, to }: Route, source: Meta, target: Meta): v
     to.writeCount = Math.max(Number(target[WRITE_COUNT] ?? 0), Number(source[TARGET_WRITES] ?? 0));
 }
 
-/** Removes the saved counts. It bypasses the store's write counter, because it must also work after a loss. */
+/**
+ * Removes the targets' write counts from the sources' metadata. It skips the check for lost writes, because it must
+ * also work after a loss.
+ */
 export async function forgetTargetWrites(routes: readonly Route[]): Promise<void> {
   for (const { from, to } of routes)
     if (to.writeCount !== undefined) await from.backend.removeQueueMetaFields([TARGET_WRITES]);

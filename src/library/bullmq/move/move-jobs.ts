@@ -109,7 +109,10 @@ async function moveBacklog(
   }
 }
 
-/** Moves as many entries as the list has now, up to `most`, from its front. @returns whether it tried any */
+/**
+ * Moves entries from the front of the list: as many as it has now, up to `most`.
+ * @returns whether it tried to move any
+ */
 async function moveList(
   routes: readonly Route[],
   route: Route,
@@ -127,7 +130,7 @@ async function moveList(
   return foundWork;
 }
 
-/** @returns whether it tried any entry */
+/** @returns whether it tried to move any job or scheduler */
 async function movePage(
   routes: readonly Route[],
   route: Route,
@@ -165,7 +168,7 @@ async function readProgress({ from, moved, schedulers, running }: Route): Promis
   return { queue: from.backend.qualifiedName, moved, schedulers, remaining, running };
 }
 
-/** Lists what the source has now, so the report also covers jobs that the move never saw. */
+/** Lists the jobs that are still in the source, so the report also covers jobs that the move never saw. */
 async function buildReport(route: Route): Promise<MoveReport> {
   const progress = await readProgress(route);
   const wanted = Math.min(progress.remaining, libraryLimits.maxListedLeftJobs);

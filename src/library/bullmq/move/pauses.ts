@@ -39,8 +39,8 @@ export async function pauseAll(routes: readonly Route[]): Promise<void> {
 }
 
 /**
- * Resumes the sources before the targets. If a source loses writes in between, removed jobs reappear in it. Their
- * copies have not run yet and are still in the journal, so a rerun can repair that.
+ * Resumes the sources before the targets. If a Redis source loses writes in between, moved jobs reappear in it. Their
+ * copies have not run yet and are still listed in the `CopyJournal`, so a rerun can remove the duplicates.
  */
 export async function resumeAll(routes: readonly Route[]): Promise<void> {
   await withWritesChecked(routes, ["from", "to"], async () => {
@@ -66,8 +66,8 @@ function hashRoutes(routes: readonly Route[]): string {
 }
 
 /**
- * @throws if the queue is part of an unfinished move with other arguments. This move would not recognize that one's
- * copies, and could split its flows between the stores.
+ * @throws if the queue is part of an unfinished move with other arguments. This move would not recognize the jobs that
+ * the other move has copied, and could split their flows between the stores.
  */
 async function readMeta({ backend }: Store, move: string): Promise<Meta> {
   const meta = await backend.getQueueMeta();

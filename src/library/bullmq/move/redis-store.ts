@@ -98,7 +98,7 @@ export class RedisStore implements Store {
   private async readJob(id: string, { score, ttlMs, successor, ...rest }: Placement): Promise<StoredJob | undefined> {
     const json = rest.stamp === "" ? undefined : await this.backend.getJobData(id);
     if (json === undefined) return undefined;
-    // Older versions of BullMQ store no id for a successor.
+    // Older versions of BullMQ store no id for a successor, the duplicate that `keepLastIfActive` has put aside.
     const later = successor && { id: `after-${id}`, ...successor, opts: bullmq.Job.optsFromJSON(successor.opts) };
     return {
       ...rest,

@@ -63,7 +63,7 @@ export function relativesOf({ json, children }: WholeJob): string[] {
   return [...(json.parentKey ? [json.parentKey] : []), ...children.map(({ key }) => key)];
 }
 
-/** The job as its target will have it. */
+/** Returns the job as the target queue will store it, with its own id and its relatives' keys translated. */
 export function translate(routes: readonly Route[], route: Route, job: WholeJob): WholeJob {
   const newKey = (key: string): string => {
     const found = locate(routes, key);

@@ -44,7 +44,10 @@ export async function moveScheduler(routes: readonly Route[], route: Route, id: 
   route.schedulers += 1;
 }
 
-/** Notes in the journal that the scheduler will be copied, unless the target has one of that id. */
+/**
+ * Records in the `CopyJournal` that the scheduler's job will be copied, unless the target has a scheduler with the same
+ * id.
+ */
 async function reservePlace(
   { to, journal }: Route,
   scheduler: StoredScheduler,
@@ -61,8 +64,8 @@ async function reservePlace(
 }
 
 /**
- * The target has a scheduler with the same id, and the source's still has an unfinished job. Returns an obstacle if the
- * target's cannot take over, because it has ended or may already have run that job.
+ * Handles a scheduler id that exists in both queues while the source's scheduler has an unfinished job. Returns an
+ * obstacle if the target's scheduler cannot take over, because it has ended or may already have run that job.
  */
 async function findConflict(
   to: Store,

@@ -6,7 +6,9 @@ import type { ChildKind, JobState } from "../../../core/jobs/fields.ts";
 import { limits } from "../../../core/kernel/limits.ts";
 import { libraryLimits } from "../../limits.ts";
 
-/** The lists of unfinished jobs, in the order in which their jobs run. BullMQ 5 kept a paused queue's jobs apart. */
+/**
+ * The lists of unfinished jobs, in the order in which their jobs run. BullMQ 5 kept a paused queue's jobs in `paused`.
+ */
 export const LISTS = ["active", "paused", "waiting", "prioritized", "delayed", "waiting-children"] as const;
 export type List = (typeof LISTS)[number];
 
@@ -52,15 +54,18 @@ export interface Drop {
   readonly id: string;
   /** The job's expected `stamp`. Empty for an id that is in a list although its job no longer exists. */
   readonly stamp: string;
-  /** The job is kept if it has more unprocessed children than this, because its copy would not wait for a new child. */
+  /**
+   * The job is not removed if it has more unprocessed children than this, because its copy would not wait for a new
+   * child.
+   */
   readonly maxPending: number;
 }
 
 export interface StoredScheduler {
   readonly id: string;
-  /** Its latest job has the id `repeat:ID:NEXT_MS`. */
+  /** The due time of the scheduler's latest job, which has the id `repeat:ID:NEXT_MS`. */
   readonly nextMs: number;
-  /** The fields of its hash in Redis. */
+  /** The fields of the scheduler's hash in Redis. */
   readonly fields: Readonly<Record<string, string>>;
 }
 
@@ -71,19 +76,19 @@ export interface StoredScheduler {
 export interface Store {
   readonly kind: "redis" | "mufakat";
   readonly backend: IQueueBackend;
-  /** Only Redis counts the move's writes. */
+  /** How many writes of moves the store has confirmed. Only Redis counts them, to detect lost writes. */
   writeCount?: number;
   /** @throws if the store cannot take part in a move */
   prepare(): Promise<void>;
   /** Sets fields, pauses or resumes the queue, and then removes fields. Redis does all of that or nothing. */
   changeMeta(change: MetaChange): Promise<void>;
-  /** Whether the store has lost a confirmed write of this move. A cluster cannot. */
+  /** Whether the store has lost a confirmed write of this move. A mufakat cluster cannot lose one. */
   hasLostWrites?(): Promise<boolean>;
   /** Whether the queue has ever had a job. */
   wasUsed(): Promise<boolean>;
   /** Reads as many of the jobs as fit into one reply, in order, and always at least the first. */
   read(ids: readonly string[]): Promise<(StoredJob | undefined)[]>;
-  /** @returns why the store could never keep the job */
+  /** @returns why this store cannot hold the job, or undefined if it can */
   objection(job: WholeJob): string | undefined;
   /** Stores each job whose id is free, in order. @returns for each job the limit that refused it, if any */
   put(jobs: readonly StoredJob[]): Promise<(Error | undefined)[]>;
@@ -109,7 +114,7 @@ export interface ListedIds {
   readonly ids: readonly string[];
 }
 
-/** Reads the lists in one call, because a job that becomes due changes its list. Each list ends at `maxJobs`. */
+/** Reads the lists in one call, because a job that becomes due changes its list. Each list is cut off at `maxJobs`. */
 export async function listAllIds({ backend }: Store, lists: readonly (List | "repeat")[]): Promise<ListedIds[]> {
   const ranges = await backend.getRanges(lists as JobState[], 0, limits.maxJobs - 1, true);
   return lists.map((list, at) => ({ list, ids: inRunningOrder(list, ranges[at] ?? []) }));

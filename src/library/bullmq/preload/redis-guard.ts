@@ -7,7 +7,8 @@ const MEMBER = "handleClientReady";
  * Reports each connection to Redis that any copy of BullMQ is about to use. If the listener throws, so does BullMQ's
  * constructor. A bundled copy passes through no loader, but its classes still extend Node's `EventEmitter`.
  *
- * The two names are private to BullMQ. The tests of `register` fail if a version changes them.
+ * `handleClientReady` and `checkBlockingOptions` are private to BullMQ. The tests of `register` fail if a version
+ * changes them.
  */
 export function watchRedisConnections(onConnection: (connection: object) => void): void {
   Object.defineProperty(EventEmitter.prototype, MEMBER, {
@@ -19,7 +20,10 @@ export function watchRedisConnections(onConnection: (connection: object) => void
   });
 }
 
-/** Reports each use of a `RedisConnection`. This finds those that were created before {@link watchRedisConnections}. */
+/**
+ * Reports each use of a `RedisConnection`. This finds the connections that were created before
+ * {@link watchRedisConnections}.
+ */
 export function watchRedisUse(prototype: object, onUse: () => void): void {
   const original = Object.getOwnPropertyDescriptor(prototype, "client");
   if (original?.get === undefined) return;

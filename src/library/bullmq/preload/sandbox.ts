@@ -8,7 +8,7 @@ import { withPreload } from "./threads.ts";
  * Makes a worker's sandboxes load `register` with the worker's cluster. Otherwise the queues that a sandboxed processor
  * creates would use Redis.
  *
- * @param options the worker's own copy. BullMQ reads the two members only if the processor is a file.
+ * @param options the worker's own copy. BullMQ reads its fork and thread options only if the processor is a file.
  * @param entry the URL of `mufakat/bullmq`, which an application's bundle may lack
  * @param handoverOf returns undefined if the sandboxes should keep BullMQ's default
  */
@@ -75,7 +75,10 @@ function extendThreadOptions(given: StartOptions | undefined, file: string, hand
   };
 }
 
-/** These flags replace BullMQ's own, so like those they must give each sandbox's debugger a free port (`=0`). */
+/**
+ * These Node flags replace the ones that BullMQ would pass, so they too must give each sandbox's debugger a free port
+ * (`=0`).
+ */
 function flagsWithPreload(given: StartOptions | undefined, file: string): string[] {
   const inherited = process.execArgv.map((flag) => flag.replace(/^(--inspect(?:-brk|-wait)?)(=.*)?$/, "$1=0"));
   return [...(given?.execArgv ?? inherited), "--require", file];

@@ -108,7 +108,8 @@ export class CacheBreaker {
   }
 
   /**
-   * Tests whether the cache answers. A permanent refusal counts as an answer, so that the next call reports it.
+   * Tests whether the cache answers. A permanent refusal counts as an answer, so that the next call reports the
+   * refusal.
    *
    * @returns the error, if it is retryable
    */

@@ -27,7 +27,7 @@ export interface Load {
   readonly steps?: LoadSteps | undefined;
 }
 
-/** What a namespace adds to a load. Neither step counts towards the loader's time limit. */
+/** The steps that a cache namespace runs around a loader. Neither step counts towards the loader's time limit. */
 export interface LoadSteps {
   /** Runs before a loader whose value is to be stored. */
   beforeLoad(): Promise<void>;
@@ -35,7 +35,7 @@ export interface LoadSteps {
   beforeStore(): Promise<boolean>;
 }
 
-/** The timeout for cancelling a fill. If the cancellation fails, the fill token expires by itself. */
+/** The timeout for giving back a fill token, the right to load a key. If that fails, the token expires by itself. */
 const CANCEL_MS = 2_000;
 
 /** Runs the loader, and stores nothing. */
@@ -67,7 +67,7 @@ export function runLoader(caller: Caller, { key, loader, loaderTimeoutMs, signal
  * Runs the loader, and keeps extending the *fill token*, the cluster's exclusive right to load this key. Then it stores
  * the value, or gives the token back.
  *
- * @param restMs how long the call waits for that last step, which then goes on in the background
+ * @param restMs how long the call waits for the store or the give-back, which then goes on in the background
  */
 export async function fill(caller: Caller, load: Load, token: string, restMs: number): Promise<Loaded> {
   const input = { key: load.key, fill_token: token };

@@ -12,7 +12,7 @@ const MEMBER_BYTES = 32;
  * @returns the estimated memory of its objects in bytes, or undefined if it cannot be frozen
  */
 export function freezeDeeply(value: unknown, isJson: boolean): number | undefined {
-  // A Set visits what is added during the loop, and ends cycles.
+  // Iterating a Set also visits the objects added during the loop, and each only once, so cycles are harmless.
   const objects = new Set<object>(isReference(value) ? [value] : []);
   let bytes = 0;
   for (const object of objects) {

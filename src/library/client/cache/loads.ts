@@ -47,7 +47,7 @@ export const loadOptions: OptionReaders<LoadOptions> = {
 
 interface Call extends Load {
   readonly options: LoadOptions;
-  /** The end of `waitMs`. */
+  /** When the call's `waitMs` runs out, on the monotonic clock. */
   readonly untilMs: number;
   /** When the current request's wait at the node ends. `timeoutMs` counts from then. */
   stepEndMs: number;
@@ -66,7 +66,7 @@ interface Round {
   readonly calls: number;
   readonly dueMs: number;
   readonly reply: Promise<Reply>;
-  /** The load that one of its calls has started because of the reply, and that call's signal. */
+  /** The load that one of the sharing calls has started after the reply, and that call's signal. */
   load?: readonly [Promise<Loaded>, AbortSignal | undefined];
 }
 
@@ -154,7 +154,8 @@ export class Loads {
           this.breaker.failed(call.key, error, call.stepEndMs);
           return this.failOpen(call, error);
         }
-        // Another call's signal or earlier deadline is no reason to fail this one.
+        // The shared request may have failed on another call's signal or earlier deadline. That must not fail this
+        // call.
         const isForeign = error.retryable ? dueMs > round.dueMs + timeoutMs / 10 : error.code === "aborted";
         if (joined && isAnswered && isForeign) continue;
         throw error;
@@ -177,7 +178,8 @@ export class Loads {
       hasWaited ||= reply.status !== "found";
       call.fillId = reply.status === "loading" && isFresh ? (reply.fill_id ?? "") : undefined;
       if (call.fillId !== undefined && nowMs >= untilMs) throw lateError(call, true);
-      // A closing client allows one round of waiting, so that a running handler can still get a short load's value.
+      // A closing client still waits one poll for another caller's load, so that a running handler can get a quick
+      // result.
       if (call.fillId !== undefined && isWaiting && caller.isClosing) throw closedError();
       call.stepEndMs = Math.min(untilMs, clock.monotonicMs() + (call.fillId === undefined ? 0 : POLL_MS));
     }
@@ -228,7 +230,7 @@ function failed(error: MufakatError): Reply {
   return { status: "failed", error };
 }
 
-/** Why a call has stopped waiting for a request or a load that it shares. */
+/** The error for a call that has stopped waiting for a request or a load that it shares. */
 function lateError({ key, signal }: Call, isWaiting: boolean): MufakatError {
   if (signal?.aborted) return abortError(signal);
   return isWaiting

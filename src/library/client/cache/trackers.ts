@@ -9,7 +9,7 @@ import type { RemoteNode } from "../remote-node.ts";
 import { warnOnce } from "../warnings.ts";
 
 class PolledTracker extends Tracker {
-  /** A copy was read since the last poll ended. `hits` cannot tell, because the reads of tags do not count there. */
+  /** Whether a near cache copy was read since the last poll ended. `hits` cannot tell, because it omits tag reads. */
   wasRead = false;
 }
 

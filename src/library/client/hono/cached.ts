@@ -102,7 +102,9 @@ export function cached(cluster: Cluster, options: CachedOptions): MiddlewareHand
   };
 }
 
-/** Text lists the names as a `Vary` header does. A list may have gaps, as from `"".split(",")`. */
+/**
+ * Reads header names from comma-separated text or from a list. A list may have empty items, as from `"".split(",")`.
+ */
 function readHeaderNames(value: unknown, name: string): string[] {
   if (Array.isArray(value)) return value.filter(Boolean).flatMap((each) => readHeaderNames(readText(each, name), name));
   return readText(value, name).match(/[^\s,]+/g) ?? [];
@@ -120,7 +122,7 @@ async function serveCached(cluster: Cluster, options: CachedOptions, c: Context,
   const outer = placesOf(c);
   passedPlaces.set(c, [...outer, id]);
   // If nested `cached()` have the same key, only the outermost uses it. An inner one would wait for the outer one's
-  // load, or store a response that the outer one must not.
+  // load, or store a response that the outer one refuses to store.
   if (place === undefined || outer.includes(id)) return next();
   const entry = openEntry(cluster, place);
   const timeout = new AbortController();
@@ -186,7 +188,7 @@ async function findPlace(
   }
 }
 
-/** The two methods that a response needs, of its cache key or of its entry in a namespace. */
+/** Returns the cache methods for one response, bound to its plain cache key or to its entry in a namespace. */
 function openEntry(
   cluster: Cluster,
   { key, namespace, tags }: Place,
@@ -217,7 +219,7 @@ function tagsInHeader({ headers }: Response): string[] {
   return headers.get("cache-tag")?.match(/[^\s,]([^,]*[^\s,])?/g) ?? [];
 }
 
-/** A wrong address or token would otherwise turn the cache off unnoticed. */
+/** Without this warning, a wrong address or token would turn the cache off unnoticed. */
 function warnOfFailure(error: unknown): void {
   if (!(error instanceof MufakatError) || /^(aborted|closed|lock_held)$/.test(error.code)) return;
   const effect = "cached() runs its route without the cache";

@@ -2,7 +2,7 @@ import type { Context } from "./types.ts";
 
 /**
  * Lets `work` go on after the visitor has disconnected. Otherwise Cloudflare Workers would cancel the request's code
- * without running its `finally` blocks, and a lock or fill token that it holds would stay held until it expires.
+ * without running its `finally` blocks, and a lock, or the right to load a cache key, would stay held until it expires.
  */
 export function outlastVisitor(c: Context, work: Promise<unknown>): void {
   // The caller handles the failure.

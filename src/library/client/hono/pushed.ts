@@ -63,8 +63,8 @@ export function pushed<Data = unknown>(
 }
 
 /**
- * The body that earlier middleware has read. Up to Hono 4.8.3, `c.req.json()` keeps only the parsed value. Printing
- * that gives the signed text only if the publisher has used `JSON.stringify` too.
+ * The body that earlier middleware has read. Up to Hono 4.8.3, `c.req.json()` keeps only the parsed value. Serializing
+ * that value gives the signed text only if the publisher has used `JSON.stringify` too.
  *
  * @throws if Hono has kept nothing, because the middleware has read `c.req.raw`
  */

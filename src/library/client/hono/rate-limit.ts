@@ -98,7 +98,8 @@ export function rateLimit(cluster: Cluster, given: RateLimitMiddlewareOptions): 
     }
   };
   return async (c, next) => {
-    // These fail the request instead of failing open. Otherwise a visitor could skip the limit with an odd value.
+    // Errors of `key` and `cost` fail the request instead of failing open. Otherwise a visitor could skip the limit
+    // with an odd value.
     const subject = await usableKey(await key(c));
     const units = readNumber(typeof cost === "function" ? await cost(c) : cost, "cost");
     if (units > rate.limit) {
@@ -128,7 +129,7 @@ async function usableKey(given: unknown): Promise<string> {
   return isUsable ? key : hashedKey(key, NO_HEADERS, []);
 }
 
-/** The fields of draft-ietf-httpapi-ratelimit-headers. They are lists, so stacked limits each add an item. */
+/** Sets the headers of draft-ietf-httpapi-ratelimit-headers. They are lists, so stacked limits each add an item. */
 function announce(c: Context, name: string, { limit, windowMs }: RateLimitOptions, decision: RateDecision): void {
   const policy = JSON.stringify(name.replace(/[^ -~]/g, "?"));
   const waitMs = decision.allowed ? decision.resetMs : decision.retryAfterMs;
@@ -140,7 +141,7 @@ function seconds(ms: number): number {
   return Math.ceil(ms / 1000);
 }
 
-/** A wrong address or token would otherwise leave each process to count by itself, unnoticed. */
+/** Without this warning, a wrong address or token would leave each process to count by itself, unnoticed. */
 function warnOfFailure(error: unknown): void {
   const { retryable, code } = error as MufakatError;
   if (retryable) warnOfOutage("rateLimit() gets no decisions from the cluster", error as MufakatError);

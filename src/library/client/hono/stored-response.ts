@@ -11,7 +11,7 @@ export interface StoredResponse {
 
 /** Leaves room in a cached value for base64 and the headers. */
 const MAX_BODY_BYTES = limits.maxBodyBytes / 2;
-/** A body that takes longer counts as a stream. */
+/** A body that takes longer than this to read counts as a stream, and is not cached. */
 const MAX_BODY_MS = 100;
 const UNSTORED_HEADER = /^(connection|keep-alive|transfer-encoding|content-length)$/;
 

@@ -6,7 +6,7 @@ import { explainOldNode } from "./old-nodes.ts";
 interface AwaitedJob {
   readonly queue: string;
   readonly id: string;
-  /** With it, the node finds the outcome of a job that has been removed. */
+  /** The cursor that `add` returned. It lets the node find the outcome of a job that has been removed. */
   readonly after?: string | undefined;
 }
 

@@ -39,7 +39,7 @@ const OUTCOME = 4;
 const COMMIT = 3;
 const EXECUTED = 4;
 
-/** Also fails if the runtime lacks Ed25519, which must not look like a forged receipt. */
+/** Parses and checks the genesis. A runtime without Ed25519 fails here, so that it does not look like a forgery. */
 export async function readGenesis(given: Genesis | FileContents): Promise<Genesis> {
   if (isPromise(given)) throw wrongValue("The genesis", "the contents of genesis.json", given);
   const text = isFileContents(given) ? readFileText(given, "The genesis") : undefined;
@@ -147,12 +147,12 @@ async function requestLeaf(
   const body = join(request.timestamp, sized(bytesOf(request.operation)));
   exactly(key !== undefined ? 4 : client === "" ? 2 : 3, request);
   if (key === undefined) return sha256(LEAF, 0, sized(utf8(client)), body);
-  // WebCrypto may accept a key of small order, but no honest validator commits a request with one.
+  // WebCrypto may accept a key of small order, but no honest validator commits a request with such a key.
   await checkSignature(key, signature, join(sized(utf8("mufakat request 1")), fromHex(genesis.cluster_id), body));
   return sha256(LEAF, 1, fromHex(key), fromHex(signature, 64), body);
 }
 
-/** @returns the set that signed */
+/** @returns the validator set that signed the votes */
 async function checkVotes(
   genesis: Genesis,
   sets: ValidatorSet[],

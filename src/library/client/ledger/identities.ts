@@ -18,9 +18,10 @@ const EPOCH_MS = Date.UTC(2025, 0);
 const TICKS_PER_MS = 4_096;
 
 /**
- * Identifies submissions. The ledger never forgets a client's name, so a fresh name per process would exhaust
- * `maxNodeClients`. All processes therefore draw from one pool of names. Timestamps follow the wall clock, so that they
- * exceed those of a name's earlier users, and their low bits are random, so that they differ from a concurrent user's.
+ * Gives each submission a client name and a timestamp. The ledger never forgets a client's name, so a fresh name per
+ * process would exhaust `maxNodeClients`. All processes therefore draw from one pool of names. Timestamps follow the
+ * wall clock, so that they exceed those of a name's earlier users, and their low bits are random, so that they differ
+ * from a concurrent user's.
  */
 export class Identities {
   private client = "";

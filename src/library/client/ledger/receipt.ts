@@ -71,7 +71,7 @@ export async function verifyReceipt<T = unknown>(
     const given = (isText ? JSON.parse(readFileText(receipt, "it")) : receipt) as Partial<Receipt> | null;
     demand(!isConfirmation(given), "it has no certificate, which `ledger.entry(sequence)` fetches");
     const { certificate: original, ...claims } = (given?.certificate ? given : { certificate: given ?? {} }) as Receipt;
-    // A copy holds only JSON values, and cannot change between the check and the result.
+    // Verify a copy, which holds only JSON values and which the caller cannot change during the check.
     const certificate = JSON.parse(JSON.stringify(original)) as Certificate;
     await checkCertificate(certificate, trusted);
     checkClaims(claims, certificate, isText ? plain : parse);
@@ -135,7 +135,7 @@ function checkClaims(claims: object, certificate: Certificate, parse: Parse): vo
   }
 }
 
-/** Ignores the order of members, which a database may change. */
+/** Compares two values deeply. It ignores the order of members, which a database may change. */
 function isSame(first: unknown, second: unknown): boolean {
   const a = plain(first);
   const b = plain(second);

@@ -11,7 +11,7 @@ import { holdOptions } from "./options.ts";
 import type { Election, Leader } from "./types.ts";
 import { Withdrawal } from "./waiting.ts";
 
-/** A node that is cut off from the cluster reports no change, so this also bounds how long a new leader goes unseen. */
+/** The length of one long poll. A partitioned node reports no change, so a new leader can go unseen this long. */
 const POLL_SECONDS = 10;
 const RETRY_MS = 500;
 

@@ -3,10 +3,10 @@ import type { LockRequest } from "./lease-target.ts";
 import type { Lease } from "./lease.ts";
 import type { Lock, LockSet, Permits } from "./types.ts";
 
-/** The principal of an outer lock, which its nested locks share so that the cluster can detect their deadlocks. */
+/** The owner id of an outer lock. Its nested locks use the same id, so that the cluster can detect their deadlocks. */
 export interface Owner {
   readonly id: string;
-  /** The names that this owner is using, or for which a late request may still arrive. */
+  /** The lock names that this owner is using, or for which a late request may still arrive. */
   readonly names: string[];
 }
 
@@ -61,7 +61,7 @@ export class Hold implements Lock, LockSet, Permits {
     await this.release();
   }
 
-  /** Loggers must not walk into the client, whose options include its token. */
+  /** Returns only a summary, because a logger must not serialize the client, whose options include its token. */
   toJSON(): unknown {
     return { name: this.name, owner: this.owner, fencingToken: this.fencingToken };
   }
@@ -82,7 +82,8 @@ export class Hold implements Lock, LockSet, Permits {
   /** Finds the innermost valid hold of the lock, starting with this one. */
   find(name: string): Part["outerHold"] {
     const at = this.parts.findIndex((part) => part.name === name);
-    // Hand-over-hand locking would otherwise build an unbounded chain of released holds.
+    // Unlink the outer holds that have ended. Hand-over-hand locking would otherwise build an unbounded chain of
+    // released holds.
     while (this.outer?.check() === false) this.outer = this.outer.outer;
     return at >= 0 ? [this, at] : this.outer?.find(name);
   }

@@ -14,7 +14,7 @@ import { Lease, type LeaseDependencies } from "./lease.ts";
 import type { ClaimOptions, HandlerOptions, HoldOptions, LockOptions } from "./types.ts";
 
 const DEFAULT_WAIT_MS = 10_000;
-/** How many names one owner may track. Beyond that, further nested locks get owners of their own. */
+/** How many lock names one owner may track. Beyond that, further nested locks get owners of their own. */
 const MAX_OWNER_NAMES = 1_000;
 /** How many code points (up to four bytes each) of a name `privateName` keeps, which leaves room for the hold's id. */
 const KEPT_NAME_LENGTH = 100;
@@ -38,7 +38,7 @@ export class Holds implements LeaseDependencies {
     caller.closers.leases.add(() => this.close());
     caller.on("replaced", () => {
       this.generation++;
-      // Waiters go on waiting in the new cluster.
+      // End only the granted leases. Those that still wait for their lock go on waiting in the new cluster.
       for (const lease of this.leases) if (lease.validSinceMs !== undefined) lease.check();
     });
     caller.on("closing", () => {
@@ -200,7 +200,7 @@ export class Holds implements LeaseDependencies {
       await earlier;
       if (this.releases.get(name) === released) this.releases.delete(name);
     });
-    // A loss that is already known is thrown by `run`. Only a later one needs the warning above.
+    // A loss that is already known is thrown by `run`. Only a later loss needs the warning above.
     const { loss } = lease;
     this.releases.set(name, released);
   }
@@ -233,7 +233,7 @@ export class Holds implements LeaseDependencies {
     const waiters = this.waiters();
     this.stopClosingTimer?.();
     for (const lease of [...waiters, ...leases]) revoke(lease, closedError());
-    // Waiters leave first, or the releases below would grant them the locks.
+    // Withdraw the waiting acquires first, or the releases below would grant them the locks.
     await Promise.all(waiters.map((lease) => lease.release()));
     if (this.handlers.size > 0 && !this.isOverdue) {
       const longestMs = [...this.handlers].reduce((mostMs, lease) => Math.max(mostMs, lease.remainingMs), 0);

@@ -52,18 +52,18 @@ const holders = new ChurnMap<string, Map<Lease, number>>();
  * A lost lease stops renewing but is not released until its user says so, because the user's work may still be running.
  */
 export class Lease {
-  /** Ends the wait. */
+  /** Aborts the wait for the lock. */
   readonly waiting = new Withdrawal();
   /** Why the lease ended, unless it was released in time. */
   loss: MufakatError | undefined;
-  /** Attempts without a known result. Such an attempt may still reach the cluster. */
+  /** The number of attempts without a known result. Such an attempt may still reach the cluster. */
   unanswered = 0;
   answer: Answer = { grants: [], monotonicMs: 0, wallMs: 0 };
   validSinceMs: number | undefined;
   /** A leadership is not renewed while the client closes, so that a stuck handler cannot keep a successor waiting. */
   isLeadership = false;
   private readonly caller: Caller;
-  /** The generation of the cluster that got the last attempt to acquire or renew. */
+  /** `deps.generation` at the last attempt to acquire or renew. It differs once the cluster has been replaced. */
   private generation = 0;
   private readonly usableMs: number;
   private hasEnded = false;
@@ -122,8 +122,8 @@ export class Lease {
   /**
    * After a failure, the caller must {@link release} the lease.
    *
-   * @param releases this client's background releases of the same names. The request does not wait for them, because it
-   * seldom overtakes them. If it is refused, it is sent once more when they have finished.
+   * @param releases this client's background releases of the same names. The acquire does not wait for those releases,
+   * because it seldom overtakes them. If the acquire is refused, it is sent once more after they have finished.
    */
   async acquire(waitMs: number, releases: readonly Promise<void>[]): Promise<void> {
     const { clock } = this.caller;
@@ -151,7 +151,7 @@ export class Lease {
           releases = [];
           continue;
         }
-        // Lease time may run faster than this clock, so a nearly complete wait counts as complete.
+        // The cluster's clock for leases may run faster than this clock, so a nearly complete wait counts as complete.
         const isEarly = endMs - clock.monotonicMs() > JUMP_MS;
         if (!isEarly || !KEEPS_WAITING.test(code)) throw error;
         await sleep(clock, PAUSE_MS, this.waiting.signal);
@@ -174,7 +174,7 @@ export class Lease {
     return this.releasing;
   }
 
-  /** Waits for the release only until the time limit or the signal. It then goes on in the background. */
+  /** Waits for the release only until the time limit or the signal. The release then goes on in the background. */
   releaseInTime(signal?: AbortSignal): Promise<boolean> {
     const { caller, timeoutMs } = this;
     const released = this.release();
@@ -239,7 +239,8 @@ export class Lease {
     const { grants, monotonicMs } = this.answer;
     for (const { key, token } of grants) {
       for (const [other, otherToken] of holders.get(key) ?? []) {
-        // Another client may be connected to another cluster, so tokens are not comparable. Check only its deadline.
+        // Another client may be connected to another cluster, so its fencing tokens are not comparable. Check only the
+        // deadline of its lease.
         if (!other.check() || other.caller !== this.caller) continue;
         if (otherToken === token) break;
         if (otherToken > token && (other.validSinceMs ?? 0) >= monotonicMs) return false;
@@ -297,9 +298,9 @@ export class Lease {
   }
 
   private async giveBack(): Promise<boolean> {
-    // Wait for a renewal in flight. If the release overtook it, it would acquire the lock again. A closing client waits
-    // only briefly and accepts that risk: the lock then expires, as it would if the process were killed for closing
-    // slowly.
+    // Wait for a renewal in flight. If the release overtook it, the renewal would acquire the lock again. A closing
+    // client waits only briefly and accepts that risk: the lock then expires, as it would if the process were killed
+    // for closing slowly.
     await (this.renewal && this.caller.isClosing ? sleep(this.caller.clock, CLOSING_ATTEMPT_MS) : this.renewal);
     if (this.unanswered > 0 && !this.caller.isClosing) this.releaseAgainLater();
     if (this.unanswered > 0 || this.answer.grants.length > 0) {
@@ -311,7 +312,7 @@ export class Lease {
 
   /**
    * Sends a second release after a delay, because an abandoned acquire may be granted after the first release. A grant
-   * that comes later still has to expire.
+   * that comes after the second release is left to expire.
    */
   private releaseAgainLater(): void {
     const { caller, target } = this;

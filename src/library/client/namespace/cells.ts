@@ -128,7 +128,8 @@ export class Cells {
       this.reads.set(lane, reply);
       return reply;
     };
-    // The shared request has the deadline of the call that has sent it, so this one may have time for another.
+    // The shared request has the deadline of the call that has sent it, so this call may still have time for its own
+    // request.
     const retry = (error: MufakatError): Promise<Cell | undefined> =>
       error.retryable && !budget.failOpen && this.caller.clock.monotonicMs() < budget.dueMs
         ? read()
@@ -148,12 +149,15 @@ export class Cells {
     return cells;
   }
 
-  /** Skips the batch for a single step, which `finish` sends by itself: going straight to the key's home is faster. */
+  /**
+   * Skips the batch for a single step, which `finish` then sends alone: going straight to the node that owns the key is
+   * faster.
+   */
   private async batch(operations: readonly Step[], budget: Budget): Promise<readonly StepResult[]> {
     if (operations.length === 1) return [];
     const keys = operations.map(({ key }) => key);
     // Route the batch by its first key. Otherwise every client would send its batches to its first node, and that
-    // node's crash would lose all stamps.
+    // node's crash would lose the invalidation times (stamps) of all tags.
     const reply = await this.send(keys, budget, (options) =>
       this.caller.call("cache.batch", { operations }, { ...options, key: keys[0] }),
     );

@@ -13,7 +13,7 @@ export class NamespaceKeys {
 
   constructor(name: string) {
     inRange("The length of the namespace's name", utf8Length(name), 1, limits.maxCacheNamespaceBytes);
-    // Otherwise a key of one namespace could spell a key of another.
+    // `~` ends the name in a cache key. If a name contained it, the keys of two namespaces could collide.
     if (name.includes("~")) throw new MufakatError("bad_request", 'A namespace\'s name must not contain "~".');
     this.prefix = `${requireWellFormed(name, "The namespace's name")}:~`;
     this.clock = `${this.prefix}clock`;
@@ -28,7 +28,7 @@ export class NamespaceKeys {
     return this.unhashedStamps(tags) ?? Promise.all(tags.map(async (tag) => this.fitted("tag", tag)));
   }
 
-  /** @returns undefined if a key needs a hash, which takes a promise */
+  /** @returns the cache keys of the tags, or undefined if one is too long and must be hashed asynchronously */
   unhashedStamps(tags: readonly string[]): string[] | undefined {
     const keys = tags.map((tag) => `${this.prefix}tag:${tag}`);
     return keys.every(fits) ? keys : undefined;

@@ -12,14 +12,17 @@ interface CheckedEntry {
   readonly tags: readonly string[];
   /** The JSON of the entry's value. */
   readonly text: string;
-  /** The entry, the generation and the stamps. */
+  /** The near cache's copies of the entry, of the namespace's generation key and of the keys of the entry's tags. */
   readonly copies: readonly [NearCopy, ...NearCopy[]];
   readonly counted: NearCopy | undefined;
 }
 
-/** Serves an entry at once if the near cache has all that it depends on. Otherwise the ordinary read decides. */
+/** Serves an entry at once if the near cache has all that it depends on. Otherwise the caller does an ordinary read. */
 export class NearHits {
-  /** Keyed by the tracked value, not by its `NearCopy`, which outlives a recall and would keep the text in memory. */
+  /**
+   * Keyed by the tracked value, not by its `NearCopy`, which outlives an invalidation and would keep the text in
+   * memory.
+   */
   private readonly checkedEntries = new WeakMap<TrackedValue, CheckedEntry>();
 
   constructor(

@@ -1,11 +1,14 @@
 import { settles, systemClock } from "../clock.ts";
 
-/** How long a change may hold up a read. After that the cache is probably down, and the read must not wait for it. */
+/**
+ * How long a pending write or removal may hold up a read. After that the cache is probably down, and the read must not
+ * wait for it.
+ */
 const MAX_WAIT_MS = 1_000;
 
 type Change = () => Promise<boolean>;
 
-/** A change that has not begun. */
+/** A write or removal that is queued and has not begun. */
 interface Waiting {
   run: Change;
   readonly result: Promise<boolean>;
@@ -46,7 +49,7 @@ export class PendingChanges {
     return this.lanes.has(key);
   }
 
-  /** Waits for the changes that the key has now. @returns false if they take too long */
+  /** Waits for the key's pending writes and removals. @returns false if they take too long */
   async settled(key: string): Promise<boolean> {
     const lane = this.lanes.get(key);
     if (lane?.last === undefined) return true;
@@ -54,7 +57,7 @@ export class PendingChanges {
     return leftMs > 0 && settles(systemClock, lane.last, leftMs);
   }
 
-  /** Waits for the changes that any key has now, unless they take too long. */
+  /** Waits for the pending writes and removals of all keys, unless they take too long. */
   async allSettled(): Promise<void> {
     await Promise.all(Array.from(this.lanes.keys(), (key) => this.settled(key)));
   }

@@ -13,13 +13,13 @@ export interface NamespaceMark {
   readonly since: string;
 }
 
-/** A mark that has just been read. */
+/** A mark (a reading of the namespace's clock) that has just been taken. */
 export interface PresentMark extends NamespaceMark {
   /** A lower bound on how long ago the namespace's clock last advanced, as measured by a node. */
   readonly ageMs?: number;
 }
 
-/** The value of a tag's key. `mufakat/next` adds members to some. */
+/** The value of a tag's cache key, which says when the tag was last invalidated. `mufakat/next` extends it. */
 export interface Stamp {
   readonly state: "claimed" | "invalidating" | "stamped" | "invalidated";
   /** The namespace's clock when the stamp was written. Undefined while the state is `claimed` or `invalidating`. */
@@ -32,7 +32,7 @@ export interface StampCell<Value extends Stamp> {
   readonly version: string | undefined;
 }
 
-/** The generation and the stamps of some tags, as one call has read them. */
+/** What one call has read: the namespace's generation, and the stamps (last invalidation times) of some tags. */
 export interface Standing {
   readonly generation: string | undefined;
   /** The time of each stamp. Undefined if the stamp is missing or is still being written. */
@@ -69,7 +69,9 @@ export class Stamps {
     private readonly keys: NamespaceKeys,
   ) {}
 
-  /** Writes nothing, so a reader's token is enough. */
+  /**
+   * Whether a value loaded at the mark is still valid for the tags. It writes nothing, so a read-only token suffices.
+   */
   async isCurrent(mark: NamespaceMark, tags: readonly string[], budget: Budget): Promise<boolean> {
     const keys = await this.keys.stamps(tags);
     const [generation, ...stamps] = await this.cells.read([this.keys.generation, ...keys], budget);
@@ -100,7 +102,10 @@ export class Stamps {
     return toStampCell((await this.cells.write(writes, budget))[0]);
   }
 
-  /** Stamps the tags before it reads the clock. Otherwise a new stamp could be later than the mark. */
+  /**
+   * Reads the clock for a load. It first creates the tags' missing stamps, or a new stamp could be later than the
+   * returned mark and invalidate the load.
+   */
   async mark(tags: readonly string[], budget: Budget): Promise<PresentMark> {
     const { generation } = await this.stamp(tags, budget);
     return generation === undefined ? VOID_MARK : { generation, ...(await this.now(budget)) };
@@ -119,8 +124,8 @@ export class Stamps {
     await write(keys.filter((key) => known.get(key) === undefined).map((key) => this.firstWrite(key)));
     const claimed = keys.filter((key) => toStamp(known.get(key))?.state === "claimed");
     if (claimed.length > 0) {
-      // The write is conditional on the claim's version. An invalidation overwrites the claim, so a time from before
-      // that invalidation cannot be stored after it.
+      // The write is conditional on the version of the `claimed` placeholder. An invalidation overwrites the
+      // placeholder, so a time from before that invalidation cannot be stored after it.
       const stamp: Stamp = { state: "stamped", at: (await this.now(budget)).since };
       await write(claimed.map((key) => toWrite(key, stamp, known.get(key)?.version)));
     }
@@ -151,7 +156,7 @@ export class Stamps {
         keys.map((key, at) => toWrite(key, stamp, blocks[at]?.version ?? "none")),
         budget,
       );
-      // If a later invalidation has taken the key over, it covers this one too.
+      // If a later invalidation has overwritten the tag's key, that one covers this invalidation too.
       keys = keys.filter((_, at) => !isFromInvalidation(toStamp(ends[at])));
     }
   }
@@ -168,7 +173,8 @@ export class Stamps {
   }
 
   /**
-   * Reads the clock, bypassing the near cache. Every invalidation would otherwise have to recall the clock's copies.
+   * Reads the clock, bypassing the near cache. Every invalidation would otherwise have to invalidate the clock key in
+   * every near cache.
    */
   private async now(budget: Budget): Promise<Omit<PresentMark, "generation">> {
     const { cells } = this;
@@ -196,7 +202,7 @@ export function isFromInvalidation(stamp: Partial<Stamp> | undefined): boolean {
   return stamp?.state === "invalidating" || stamp?.state === "invalidated";
 }
 
-/** @throws if an invalidation has started again too often */
+/** @throws if an invalidation has been retried too often */
 export function requireRound(round: number): void {
   if (round < MAX_ROUNDS) return;
   const facts = { outcome: "unknown", retryable: true } as const;
@@ -211,8 +217,8 @@ function renewalOf(key: string, cell: Cell | undefined): Write[] {
 
 export function toStanding(generation: Cell | undefined, stamps: readonly (Cell | undefined)[]): Standing {
   return {
-    // Both halves are needed. The version tells generations apart if a retry writes the same random number again, and
-    // the number does if a recreated cluster reuses a version.
+    // The generation combines the key's version and its value, a random number. The version tells generations apart if
+    // a retry writes the same random number again, and the number does if a recreated cluster reuses a version.
     generation: generation && `${generation.version}-${generation.text}`,
     times: stamps.map((cell) => toStamp(cell)?.at),
   };

@@ -39,7 +39,7 @@ export interface TaggedLoadRequest {
   /** In seconds. */
   readonly ttl: number;
   readonly options: LoadOptions;
-  /** Starts the time for the requests of one step. */
+  /** Creates a fresh deadline for the requests of one step of the load. */
   readonly newBudget: () => Budget;
   /** Throws the error, unless the call fails open. */
   readonly survive: (error: MufakatError) => void;
@@ -50,16 +50,18 @@ const MAX_OUTDATED = 3;
 
 /** One call of a namespace's `getOrLoad`. */
 export class TaggedLoad implements LoadSteps {
-  /** The tags of the outdated entry. The loader will probably add the same ones, so they are stamped in advance. */
+  /**
+   * The tags of the outdated entry. The loader will probably add the same ones, so their keys are created in advance.
+   */
   private expected: readonly string[] = [];
   /**
-   * A mark that was read after this call began. Any entry loaded at or after it is new enough for this call, even if it
-   * has been invalidated since.
+   * A mark (a reading of the namespace's clock) taken after this call began. Any entry loaded at or after it is new
+   * enough for this call, even if it has been invalidated since.
    */
   private asked: NamespaceMark | undefined;
-  /** The mark from before this call's own load. It stays `VOID_MARK` if the loader runs without a fill token. */
+  /** The namespace's clock before this call's own load. It stays `VOID_MARK` if the result will not be stored. */
   private mark = VOID_MARK;
-  /** The tags that the loader has added, and that still need stamps. */
+  /** The tags that the loader has added, and whose cache keys (stamps) may still have to be created. */
   private learned: readonly string[] = [];
 
   constructor(
@@ -84,7 +86,8 @@ export class TaggedLoad implements LoadSteps {
         if (round === MAX_OUTDATED) break;
         this.expected = entry?.tags ?? [];
         if (waitedFor) this.asked ??= await this.deps.stamps.mark([], budget);
-        // Delete only this version. A plain delete would invalidate the fill token of a caller that got here first.
+        // Delete only this version. A plain delete would cancel the right to load (fill token) of a caller that got
+        // here first.
         if (cell) await cells.removeVersion(key, cell.version, budget);
       } catch (error) {
         survive(error as MufakatError);
@@ -114,13 +117,14 @@ export class TaggedLoad implements LoadSteps {
   async beforeStore(): Promise<boolean> {
     const { mark, learned } = this;
     if (mark === VOID_MARK) return false;
-    // Like the store itself, this goes on after the call's signal has aborted.
+    // Like the write of the value, this request goes on after the call's signal has aborted.
     if (learned.length > 0) await this.deps.stamps.stamp(learned, { ...this.request.newBudget(), signal: undefined });
     return true;
   }
 
   /**
-   * The call's own tags are checked too, because an older version of the application may have stored it without them.
+   * Whether the entry may be returned. The call's own tags are checked too, because an older version of the application
+   * may have stored the entry without them.
    */
   private isUsable(entry: Entry, budget: Budget): boolean | Promise<boolean> {
     const { asked } = this;

@@ -107,7 +107,7 @@ export async function answerPush<Data>(
     const log = (thrown: unknown): void => console.error("mufakat: push of queue %s:", job.queue, thrown);
     const reported = new Promise((resolve) => resolve((options.onError ?? log)(error, job))).catch(log);
     stopTimer?.();
-    // A platform may freeze the function after its answer, so `onError` gets a moment to end.
+    // A platform may freeze the function after its answer, so `onError` gets a moment to finish first.
     await settles(systemClock, reported, marginMs / 2);
     return failureResponse(error);
   } finally {
@@ -151,7 +151,10 @@ function isErrorResponse(result: unknown): result is Response {
   return response?.ok === false && typeof response.headers?.get === "function";
 }
 
-/** Leaves out the other headers: those of a fetched response describe an encoding that its body no longer has. */
+/**
+ * Copies a handler's error response with only the retry and dead-letter headers. The other headers of a fetched
+ * response may describe an encoding that its body no longer has.
+ */
 async function relayed(response: Response): Promise<Response> {
   const headers = ["retry-after", names.deadLetter, names.retryInMs].flatMap((name): [string, string][] => {
     const value = response.headers.get(name);

@@ -8,7 +8,7 @@ export const pushHeaders = {
   priority: "mufakat-priority",
   publishedAtMs: "mufakat-published-at-ms",
   timeoutMs: "mufakat-timeout-ms",
-  /** These two are in the response. */
+  /** `deadLetter` and `retryInMs` are response headers. */
   deadLetter: "mufakat-dead-letter",
   retryInMs: "mufakat-retry-in-ms",
 } as const;

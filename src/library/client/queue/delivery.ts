@@ -39,7 +39,7 @@ export type Thrown = { readonly error: unknown };
 
 /** Clock rates may differ by 2 %. */
 const DRIFT = 0.98;
-/** Deducted from the visibility for two heartbeats and a late timer, but never more than a quarter of it. */
+/** A safety margin for two heartbeats and a late timer. It takes at most a quarter off the visibility timeout. */
 const MARGIN_MS = 200;
 
 /** A message that a worker holds, from its arrival until the cluster confirms its ack or nack. */
@@ -56,17 +56,17 @@ export class Delivery {
    */
   private controller: AbortController | undefined;
   private stopController: AbortController | undefined;
-  /** Sends the nack once more, while the first one is unanswered. */
+  /** Sends the nack again. A stopping worker calls it if the first nack is still unanswered. */
   nackAgain: (() => void) | undefined;
   /** The parsed message, once its handler has started. */
   data: unknown;
-  /** Set if the message fails apart from the rest of its batch. */
+  /** Set if the message fails on its own, independently of the rest of its batch. */
   failure: Thrown | undefined;
   /** When its batch starts even if it is not full, on the monotonic clock. */
   batchDueMs = 0;
   readonly job: Job;
 
-  /** @param since when the request was sent that delivered the message, or last extended it */
+  /** @param since the send time of the request that delivered the message, or that last extended it */
   constructor(
     readonly message: Message,
     public since: Instant,
@@ -110,7 +110,7 @@ export class Delivery {
 
   /**
    * Whether enough visibility is left to start the handler. The age counts from when the poll was sent, because the
-   * delivery could have been made at any time since. So after a long poll, it must be extended first.
+   * delivery could have been made at any time since. So after a long poll, the visibility must be extended first.
    */
   canStart(now: Instant): boolean {
     return this.ageMs(now) < this.safeMs / (this.extension === "confirmed" ? 1 : 2);
@@ -126,7 +126,7 @@ export class DeliveredJob implements Job {
   readonly priority: number;
   readonly publishedAtMs: number;
   readonly raw: string;
-  /** Hidden, so that a job can be logged as JSON. */
+  /** A `#private` field, so that a job can be logged as JSON. */
   readonly #delivery: Delivery;
 
   constructor(delivery: Delivery) {

@@ -68,7 +68,7 @@ export async function drain<Data>(
   let outage: MufakatError | undefined;
   const stopTimers = [
     clock.after(startingMs, () => {
-      // Otherwise a cluster that is down would look like a queue without work.
+      // Record an outage, or a cluster that is down would look like a queue without work.
       const { state, error } = worker.health();
       if (state === "connecting") outage = error ?? caller.nodes.failure();
       worker.finishRunning();

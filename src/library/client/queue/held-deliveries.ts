@@ -10,8 +10,8 @@ const RETRY_MS = 250;
 
 /**
  * The deliveries that one worker holds. A single timer extends their visibility in batches, and aborts those whose
- * deadline passes. Extensions continue after the deadline: the cluster's lease time stops during an outage, so it may
- * not have redelivered the message.
+ * deadline passes. Extensions continue after the deadline: the cluster's clock for leases stops during an outage, so
+ * the cluster may not have redelivered the message.
  */
 export class HeldDeliveries {
   readonly all = new ChurnSet<Delivery>();
@@ -27,7 +27,7 @@ export class HeldDeliveries {
     private readonly onChange: () => void,
   ) {}
 
-  /** Aborts when the cluster of these deliveries is replaced. Every request that carries their tokens takes it. */
+  /** Aborts when the cluster of these deliveries is replaced. Every request with their ack tokens uses this signal. */
   get signal(): AbortSignal {
     return this.clusterEnd.signal;
   }
@@ -86,7 +86,7 @@ export class HeldDeliveries {
       if (ageMs < safeMs) nextMs = Math.min(nextMs, safeMs - ageMs);
       else if (delivery.state === "running") this.lose(delivery, "it could not be extended in time");
       if (extension === "pending" || extension === "refused") continue;
-      // An extension is due after a third of the time. Deliveries that are nearly due join the request.
+      // An extension is due after a third of `safeMs`. Deliveries that are nearly due join the request.
       const isDue = ageMs >= safeMs / 4 && now[0] >= this.retryAtMs;
       if (isDue && safeMs === (due[0] ?? delivery).safeMs) due.push(delivery);
       else nextMs = Math.min(nextMs, Math.max(safeMs / 3 - ageMs, this.retryAtMs - now[0]));

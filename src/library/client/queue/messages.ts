@@ -47,9 +47,9 @@ export interface Part<Wire> {
   bytes: number;
 }
 
-/** Leaves room for the queue's name and the request id. */
+/** The most bytes of messages in one request. It leaves room for the queue's name and the request id. */
 const MAX_PART_BYTES = limits.maxBodyBytes - 4096;
-/** Covers the field names and numbers of one message. */
+/** An upper bound on the bytes of the field names and numbers of one message. */
 const FIELD_BYTES = 128;
 
 export function fits(messages: number, bytes: number): boolean {

@@ -9,7 +9,7 @@ import { fits, type Part } from "./messages.ts";
 
 /** The parts of publishing that differ between a queue's messages and a topic's events. */
 export interface Destination<Given, Wire, Published> {
-  /** Also the request's field for the name. */
+  /** Also names the request field that holds the queue's or topic's name. */
   readonly kind: "queue" | "topic";
   /** Serialises the items, so that later changes to their objects are not published, and splits them at the limits. */
   split(items: readonly Given[]): Part<Wire>[];
@@ -26,7 +26,10 @@ interface Publish {
   readonly groups: readonly string[];
   readonly published: unknown[];
   readonly deadlineMs: number;
-  /** Calls with the default timeout share their outbox's timer. Their deadlines are in the order of the calls. */
+  /**
+   * Whether the call has its own timer. Calls with the default timeout share one per queue or topic instead, because
+   * their deadlines are in the order of the calls.
+   */
   readonly hasTimer: boolean;
   /**
    * Set while a request carries this call's first part. Calling it aborts the request, unless another call needs it.
@@ -41,7 +44,7 @@ interface Outbox {
   readonly name: string;
   /** In the order of the calls. */
   readonly publishes: ChurnSet<Publish>;
-  /** The groups that have a request under way. */
+  /** The message groups that have a request under way. */
   readonly busy: Set<string>;
   requests: number;
   isDeferred: boolean;
@@ -52,7 +55,7 @@ interface Outbox {
 interface FullQueue {
   /** The last refusal of a single call. */
   error?: MufakatError;
-  /** That call's number of messages. */
+  /** The number of messages in the call that got `error`. */
   messages?: number | undefined;
 }
 
@@ -65,8 +68,8 @@ const MAX_REQUESTS = 16;
 const SWEEP_MS = 20;
 
 /**
- * Combines one client's publishes into a request per queue or topic and turn of the event loop. A group is in at most
- * one request at a time, so that a later message cannot overtake a retry.
+ * Combines one client's publishes into a request per queue or topic and turn of the event loop. A message group is in
+ * at most one request at a time, so that a later message cannot overtake a retry.
  */
 export class Publisher<Given, Wire, Published> {
   private readonly outboxes = new Map<string, Outbox>();
@@ -88,7 +91,7 @@ export class Publisher<Given, Wire, Published> {
       const { caller } = this;
       const { signal, timeoutMs = caller.timeoutMs } = options;
       if (signal?.aborted === true) throw abortError(signal);
-      // A steady publisher would otherwise keep `close` waiting.
+      // Refuse new publishes while closing, or a steady publisher would keep `close` waiting.
       if (this.onEmpty !== undefined) throw closedError();
       const deadlineMs = caller.clock.monotonicMs() + inRange("timeoutMs", timeoutMs, 1, limits.maxRetryMs);
       const parts = this.destination.split(messages);
@@ -255,7 +258,7 @@ export class Publisher<Given, Wire, Published> {
   }
 }
 
-/** Chooses the calls for one request. A call that stays behind holds back the later calls of its groups. */
+/** Chooses the calls for one request. A call that is left out also holds back later calls for its message groups. */
 function nextBatch(outbox: Outbox, nowMs: number): Publish[] {
   const { publishes, busy } = outbox;
   const batch: Publish[] = [];

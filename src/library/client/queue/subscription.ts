@@ -73,7 +73,7 @@ export class Subscription {
   error: MufakatError | undefined;
   private readonly id = randomId();
   private epoch = 1;
-  /** The unanswered requests of this epoch. */
+  /** The unanswered requests of this epoch, that is, since the last failure or restart. */
   private readonly requests = new Set<SubscribeRequest>();
   private epochEnd = new AbortController();
   private acks: Delivery[] = [];
@@ -129,13 +129,15 @@ export class Subscription {
     this.isDeferred = true;
   }
 
-  /** Ends the polls and returns every delivery that is not held. Acks are still sent. */
+  /**
+   * Ends the polls, and makes the cluster requeue every delivery that the worker does not hold. Acks are still sent.
+   */
   stop(): void {
     this.isStopping = true;
     this.restart();
   }
 
-  /** Ignores all earlier requests and resumes at once. */
+  /** Ignores the replies to all earlier requests, and at once sends a request that resynchronizes with the cluster. */
   restart(): void {
     this.failures = 0;
     this.raiseEpoch();
@@ -177,7 +179,7 @@ export class Subscription {
 
   private nextRequest(): SubscribeRequest | undefined {
     const { acks } = this;
-    // A request may refill the slots of its own acks, because the cluster applies the acks first.
+    // A request may ask for a new message for each ack that it carries, because the cluster applies the acks first.
     let credit = this.options.capacity - this.held.all.size + acks.length;
     let granted = 0;
     let waiting = 0;
@@ -216,8 +218,8 @@ export class Subscription {
     };
     let since = instant(caller.clock);
     const options: CallOptions = {
-      // A request that only takes messages ends with its epoch. Otherwise it could be sent after the worker has
-      // stopped.
+      // A request that only takes messages is aborted when the subscription restarts or stops. Otherwise it could be
+      // sent after the worker has stopped.
       signal: wait > 0 || (credit > 0 && request.acks.length === 0) ? this.epochEnd.signal : this.held.signal,
       attemptMs: this.isStopping ? (waits ? STOP_ATTEMPT_MS : DRAIN_ATTEMPT_MS) * 1.25 ** this.failures : undefined,
       // A long series of retries would hide an outage from the worker's health.
@@ -238,7 +240,7 @@ export class Subscription {
     try {
       const { results, messages } = await this.call(input, options, since[0]);
       this.confirm(request, results);
-      // Otherwise the worker would start a message of an earlier epoch, which the resume returns to the queue.
+      // Ignore a reply from before the last restart. The resume request returns its messages to the queue.
       if (!this.requests.delete(request)) return onReply([]);
       this.mustResume = false;
       if (credit > 0 && messages.length === 0) this.emptyAt = Math.max(this.emptyAt, changes);
@@ -289,8 +291,8 @@ export class Subscription {
   private confirm(request: SubscribeRequest, results: readonly string[]): void {
     request.acks.forEach((delivery, at) => {
       if (!this.held.all.delete(delivery)) return;
-      // The cluster also calls an ack stale if it repeats one that succeeded. Before the delivery's deadline, that is
-      // the only possible cause, so it counts as acked.
+      // The cluster also calls an ack stale if it repeats one that succeeded. Before the delivery's deadline, a repeat
+      // is the only possible cause, so the delivery counts as acked.
       const isAcked = (results[at] ?? "acknowledged") === "acknowledged";
       if (isAcked || delivery.ageMs(instant(this.caller.clock)) < delivery.safeMs) this.options.onAcked(delivery);
       else this.held.lose(delivery, "its ack was not confirmed in time");
@@ -300,7 +302,8 @@ export class Subscription {
 
   private backOff(error: MufakatError): void {
     const { clock } = this.caller;
-    // A node's restart or an election interrupts requests, and the resume repairs that without a loss.
+    // A node's restart or an election interrupts requests, and the resume request that follows recovers without losing
+    // messages.
     const isInterruption =
       error.code === "outcome_unknown" && (this.isStopping || this.interruptions++ < MAX_INTERRUPTIONS);
     const isQuiet = isInterruption || (this.isConfirmed && error.retryable && error.code !== "limit");

@@ -221,7 +221,7 @@ export class QueueWorker<Data> implements Worker {
     if (this.isConfirming) return;
     this.isConfirming = true;
     this.after(caller.timeoutMs, () => this.end());
-    // A nack that went to a silent node would delay the stop by seconds.
+    // A nack that went to an unresponsive node would delay the stop by seconds.
     this.after(STOP_ATTEMPT_MS, () => {
       for (const { nackAgain } of this.held.all) nackAgain?.();
     });

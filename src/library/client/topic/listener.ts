@@ -76,7 +76,8 @@ export async function listen<Data>(
   request: ListenRequest<Data>,
 ): Promise<Listener> {
   const { topic, key, after, signal, timeoutMs } = request;
-  // Bind before the first `await`, which may run in another request's context.
+  // Bind the callbacks to the caller's async context before the first `await`, which may run in another request's
+  // context.
   const handler = bindContext(request.handler);
   const bound = { ...request, handler, onGap: bindContext(request.onGap), onError: bindContext(request.onError) };
   const first = await caller.call("topics.read", { topic, key, after }, { signal, timeoutMs });

@@ -10,16 +10,17 @@ type Fields = { readonly [name: string]: Fields | 1 };
 /** The fields of the replies that 0.1.0 parses strictly. */
 const replies = released as unknown as Readonly<Record<string, Fields>>;
 
+const LOCKS = { "*": { election: 1 } } as const;
 const BOUNDS = { max_messages: 1, max_bytes: 1 } as const;
 const SQS = { fifo: 1, retention_ms: 1, dead_letter_queue: 1 } as const;
 const STATISTICS: Fields = { ...BOUNDS, ...SQS, push: 1, moved: 1 };
 
 /**
- * The reply fields that were added after 0.2.0, and that its commands would reject. Other new fields need no entry,
+ * The reply fields that were added after 0.2.0, and that the CLI of 0.2.0 would reject. Other new fields need no entry,
  * because they appear only if the request asks for them.
  */
 const addedAfterSecondRelease: Readonly<Record<string, Fields>> = {
-  "locks.list": { locks: { "*": { election: 1 } } },
+  "locks.list": { locks: LOCKS, lock_table: LOCKS },
   "queues.configure": BOUNDS,
   "queues.list": { queues: STATISTICS },
   "queues.redrive": { dead_letter_queue: 1 },
@@ -47,7 +48,8 @@ export function adaptReply(operation: string, output: unknown, request: Request)
 
 /**
  * Whether the request may come from a command or a joining node of release 0.1.0, which rejects replies with unknown
- * fields. That release does not name itself, so this matches its requests as narrowly as their bytes allow.
+ * fields. That release does not identify itself in `User-Agent`, so this matches its requests as narrowly as their
+ * bytes allow.
  */
 function isOfFirstRelease(operation: string, request: Request): boolean {
   if (!mayBeOfFirstRelease(request) || request.headers.get("accept") !== "application/json") return false;
@@ -60,7 +62,10 @@ function isOfSecondRelease(request: Request): boolean {
   return request.headers.get("user-agent")?.startsWith("mufakat/0.2.") === true;
 }
 
-/** Whether a download may be for the `backup` command of 0.1.0 or 0.2.0, which cannot read a backup with parts. */
+/**
+ * Whether a download may be for the `backup` command of 0.1.0 or 0.2.0, which cannot read a backup that includes the
+ * ledger or the audit log.
+ */
 export function readsOnlyFirstBackups(request: Request): boolean {
   const { headers } = request;
   if (isOfSecondRelease(request)) return true;
@@ -69,7 +74,8 @@ export function readsOnlyFirstBackups(request: Request): boolean {
 
 function mayBeOfFirstRelease({ headers, url }: Request): boolean {
   if (headers.has("user-agent") || headers.has("authorization")) return false;
-  // Release 0.1.0 always sends `Connection: close`. A proxy replaces that header, so it proves nothing behind one.
+  // Release 0.1.0 always sends `Connection: close`. A proxy replaces that header, so it is not checked on a proxied
+  // request.
   if (headers.get("connection") !== "close" && !headers.has("x-forwarded-for")) return false;
   return !new URL(url).pathname.startsWith("/v1/");
 }

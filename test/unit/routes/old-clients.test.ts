@@ -79,10 +79,10 @@ test("user data and maps by node reach the commands of 0.1.0 unchanged", () => {
 
 describe("the commands of 0.2.0", () => {
   const from = (agent: string) => new Request(url, { headers: { "user-agent": agent } });
-  const locks = { locks: { constructor: { status: "held", election: true } }, leader: "node1" };
+  const locks = (state: object) => ({ locks: { constructor: state }, lock_table: { constructor: state } });
 
   test.each([
-    ["locks.list", locks, { locks: { constructor: { status: "held" } }, leader: "node1" }],
+    ["locks.list", locks({ status: "held", election: true }), locks({ status: "held" })],
     ["queues.list", { queues: [{ queue: "q", max_bytes: 9, fifo: true, push: "ok" }] }, { queues: [{ queue: "q" }] }],
     ["queues.redrive", { redriven: 1, dead_letter_queue: "d" }, { redriven: 1 }],
     [
@@ -95,6 +95,6 @@ describe("the commands of 0.2.0", () => {
   });
 
   test("are told apart from those of 0.20.0", () => {
-    expect(adaptReply("locks.list", locks, from("mufakat/0.20.0"))).toBeUndefined();
+    expect(adaptReply("locks.list", locks({}), from("mufakat/0.20.0"))).toBeUndefined();
   });
 });

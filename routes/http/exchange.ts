@@ -35,7 +35,7 @@ import { Upload } from "./upload.ts";
 export interface Front {
   readonly dispatcher: Dispatcher;
   readonly guard: Guard;
-  /** The patterns that refuse HEAD, for the `Allow` header. */
+  /** The route patterns that refuse HEAD, for the `Allow` header. */
   readonly withoutHead: Set<string>;
 }
 
@@ -160,8 +160,8 @@ export class HttpExchange implements Exchange<Response> {
   }
 
   /**
-   * Defined only for acquires, where it marks the request as waiting for the metrics. The handler of a subscription
-   * would conclude from it that the transport can send interim replies, which HTTP cannot.
+   * Defined only for acquires, where it marks the request as waiting for the metrics. If it were defined for a
+   * subscription, the handler would conclude that the transport can send interim replies, which HTTP cannot.
    */
   get onWaiting(): (() => void) | undefined {
     return this.endpoint.operation.keepsPlace && (() => void (this.isWaiting = true));
@@ -260,7 +260,10 @@ export class HttpExchange implements Exchange<Response> {
   fail(error: ApiError, traceId: string | undefined): Response {
     const isStopped = error.code === "outcome_unknown" && isEndedByStop(this.interrupt);
     const stopped = this.endpoint.route.takesMs === undefined ? STOPPED_WAIT : STOPPED_WORK;
-    return this.limitSockets(errorResponse(isStopped ? new ApiError(error.code, stopped) : error, traceId));
+    const response = errorResponse(isStopped ? new ApiError(error.code, stopped) : error, traceId);
+    // The node needs this socket's descriptor, even if another limit has refused the request first.
+    if (this.shortage !== undefined && error.code === "limit") response.headers.set("Connection", "close");
+    return this.limitSockets(response);
   }
 
   end(): void {
@@ -281,7 +284,7 @@ export class HttpExchange implements Exchange<Response> {
     return closeIfSurplus(this.endpoint.front.dispatcher, this.request, this.controls, response);
   }
 
-  /** @throws {ApiError} if the node cannot spare the socket for a wait */
+  /** Reserves the socket for a request that will wait. @throws {ApiError} if the node is short of file descriptors */
   private claimSocket(): void {
     const { sockets, heldSockets } = this.endpoint.front.dispatcher;
     if (sockets === undefined) return;
@@ -292,8 +295,8 @@ export class HttpExchange implements Exchange<Response> {
   }
 
   private prepareToWait(): void {
-    // A slow administrative request (`takesMs`) is exempt from the socket budget, because it may be what ends the
-    // shortage.
+    // A slow administrative request (`takesMs`) may keep its socket even when file descriptors are short, because it
+    // may be what ends the shortage.
     if (this.endpoint.route.takesMs === undefined) this.claimSocket();
     this.interrupt = new Interrupt();
     this.endpoint.front.dispatcher.waits?.add(this.interrupt);

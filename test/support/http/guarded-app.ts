@@ -12,6 +12,7 @@ import { openSqs } from "../../../src/node/server/features/sqs/open.ts";
 import { HttpStatistics } from "../../../src/node/server/plumbing/telemetry/http-statistics.ts";
 import { LocalControlGroup } from "../engine/local-control-group.ts";
 import { localQueues } from "../queues/local-queues.ts";
+import type { SocketBudget } from "../../../src/node/server/plumbing/dispatch/socket-budget.ts";
 import { MemoryCache } from "../cache/memory-cache.ts";
 import { temporaryDirectory } from "../temporary-directory.ts";
 import { metricsOver, runOver } from "./run-over.ts";
@@ -31,7 +32,7 @@ export class GuardedApp implements AsyncDisposable {
   private readonly directory = temporaryDirectory();
   private readonly queues = localQueues();
 
-  constructor(isRequired: boolean = true) {
+  constructor(isRequired: boolean = true, sockets?: SocketBudget) {
     const { group, queues } = this;
     const first = adminToken(this.first, Date.UTC(2027, 0));
     const clock = { monotonicMs: () => this.nowMs, wallMs: () => Date.UTC(2027, 0) + this.nowMs };
@@ -51,6 +52,7 @@ export class GuardedApp implements AsyncDisposable {
       status: () => group.status(),
       metrics: metricsOver({ group, cache }, http, access),
       statistics: http,
+      sockets,
       // The backup is endless.
       backups: {
         open: async () => {
@@ -63,8 +65,8 @@ export class GuardedApp implements AsyncDisposable {
     });
   }
 
-  static async start(isRequired?: boolean): Promise<GuardedApp> {
-    const node = new GuardedApp(isRequired);
+  static async start(isRequired?: boolean, sockets?: SocketBudget): Promise<GuardedApp> {
+    const node = new GuardedApp(isRequired, sockets);
     await node.gate.store.verify();
     node.gate.tick();
     return node;

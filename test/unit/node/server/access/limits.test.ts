@@ -3,6 +3,7 @@ import { limits } from "../../../../../src/core/kernel/limits.ts";
 import { nodeLimits } from "../../../../../src/node/limits.ts";
 import { AddressRate, FairPool, TokenlessSockets } from "../../../../../src/node/server/plumbing/access/addresses.ts";
 import { generateToken } from "../../../../../src/node/server/plumbing/access/secret.ts";
+import { SocketBudget } from "../../../../../src/node/server/plumbing/dispatch/socket-budget.ts";
 import type { AcceptSocket } from "../../../../../src/node/server/plumbing/http/request-controls.ts";
 import { eventually } from "../../../../support/eventually.ts";
 import { GuardedApp } from "../../../../support/http/guarded-app.ts";
@@ -151,4 +152,18 @@ describe("one token", () => {
       nodeLimits.maxOutstandingOperations * 0.9,
     );
   });
+});
+
+test("a node without descriptors closes the socket of an acquire that a token's rate has refused", async () => {
+  await using node = await GuardedApp.start(
+    true,
+    new SocketBudget(1_024, () => 1_024, "node1", { info() {}, warn() {} }),
+  );
+  const token = await node.token("writer", { rate: 1 });
+  await node.ask(token, "GET /locks");
+  const request = { method: "POST", headers: { authorization: `Bearer ${token}` } };
+  const socketOf = () => ({ address: "127.0.0.7", port: 5_000 });
+  const response = await node.app.request("/lock/orders?timeout=5", request, { socketOf });
+  expect(await response.json()).toMatchObject(refusal("tokenRate").body);
+  expect(response.headers.get("connection")).toBe("close");
 });

@@ -4,7 +4,7 @@
  * new names. It never drops one.
  */
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import type { Command, RouteMap } from "@stricli/core";
 import { documentedLimits } from "../../../deploy/build/docs/limits.ts";
 import { allEntries, sourceOf } from "../../../deploy/build/npm/entries.ts";
@@ -14,12 +14,13 @@ import type { CliContext } from "../../../src/cli/context.ts";
 import { exitCode } from "../../../src/cli/support/exit-code.ts";
 import { clusterSettings, nodeSettings } from "../../../src/node/settings/definitions.ts";
 import { kebabCase, variableName } from "../../../src/node/settings/setting.ts";
-import { projectFiles, projectRoot } from "../source-files.ts";
+import { codeOnly, projectFiles, projectRoot, type SourceFile, sourceFiles } from "../source-files.ts";
 
 /** Each key names a place, such as a route or a command. Its value lists the names there, separated by spaces. */
 type Names = Record<string, string>;
 type Place = readonly [place: string, names: Iterable<string>];
 
+const sources = sourceFiles("src", "routes");
 const PINNED = join(projectRoot, "test/recorded/names.json");
 const read = (path: string): string => readFileSync(join(projectRoot, path), "utf8");
 
@@ -64,6 +65,34 @@ function* commandNames(target: Command<CliContext> | RouteMap<CliContext>, path:
   }
 }
 
+/** The public methods, fields and options of an exported class or interface, with those that it inherits. */
+function membersOf(name: string, files: readonly SourceFile[]): string[] {
+  const declaration = new RegExp(
+    `^(?:export )?(?:abstract )?(?:class|interface) ${name}\\b([^{]*)\\{(?:}|([^]*?)^})`,
+    "m",
+  );
+  const [, heritage = "", body = ""] = files.map(({ text }) => declaration.exec(text)).find(Boolean) ?? [];
+  const own = codeOnly(body).matchAll(/^ {2}(?:(?:readonly|static|async|get) )*\*?(\w+)\??(?:[(<:]| =)/gm);
+  const parents = heritage.replaceAll(/<[^]*?>+/g, "").match(/(?<=extends |, )\w+/g) ?? [];
+  return [
+    ...Array.from(own, ([, member = ""]) => member),
+    ...parents.flatMap((parent) => (parent === name ? [] : membersOf(parent, files))),
+  ];
+}
+
+/** The names that only occur as text: variables, the limits in refusals, alerts, and the commands' JSON output. */
+function* spelledNames(): Generator<Place> {
+  const text = sources.map((file) => file.text).join("\n");
+  yield ["variables in the source", text.match(/(?<=")MUFAKAT_[A-Z_]+(?=")|\bMUFAKAT_[A-Z_]+(?=:)/g) ?? []];
+  const unlisted = ["tokenRate", "memoryBudget", "queueMaxMessages", "queueMaxBytes", "topicMaxBytes"];
+  yield ["other limits in refusals", unlisted.filter((limit) => text.includes(`"${limit}"`))];
+  yield ["alerts", read("deploy/monitoring/alerts.yaml").match(/(?<=alert: )\w+/g) ?? []];
+  for (const section of read("docs/reference/commands.md").split(/^## /m)) {
+    const [, fields] = /JSON output: `([^`]*)`/.exec(section) ?? [];
+    if (fields !== undefined) yield [`JSON of ${section.split("\n")[0]}`, fields.match(/\w+/g) ?? []];
+  }
+}
+
 function* libraryNames(): Generator<Place> {
   for (const { subpath, module } of allEntries) {
     const text = read(`src/${sourceOf(module)}.ts`);
@@ -71,7 +100,13 @@ function* libraryNames(): Generator<Place> {
     const listed = [...text.matchAll(/^export (?:type )?\{([^}]*)\}/gm)].flatMap(([, list = ""]) =>
       Array.from(list.matchAll(/(\w+)\s*(?:,|$)/g)),
     );
-    yield [`entry point ${subpath}`, [...declared, ...listed].map(([, name = ""]) => name)];
+    const exported = [...declared, ...listed].map(([, name = ""]) => name);
+    yield [`entry point ${subpath}`, exported];
+    const folder = sources.filter(({ path }) => path.startsWith(`src/${dirname(sourceOf(module))}/`));
+    for (const name of exported) {
+      const members = membersOf(name, folder);
+      if (members.length > 0) yield [`type ${name} of ${subpath}`, members];
+    }
   }
   const [, python = ""] = /__all__ = \[([^\]]*)\]/.exec(read("src/python/mufakat/__init__.py")) ?? [];
   yield ["entry point of Python", python.match(/\w+/g) ?? []];
@@ -88,6 +123,7 @@ function currentNames(): Place[] {
     ["variables", settings.map(variableName)],
     ["limits", Object.values(documentedLimits).flatMap((rows) => Object.keys(rows))],
     ...libraryNames(),
+    ...spelledNames(),
   ];
 }
 

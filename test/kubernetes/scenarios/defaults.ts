@@ -18,7 +18,7 @@ test("five founders on three machines can be evicted, and the page gives the way
     kubectl("get", "pods", "--field-selector=status.phase=Running", "-o=jsonpath={..metadata.name}");
   await until("three running pods", async () => (await running()).split(" ").length === 3);
   const pod = (await running()).split(" ")[0]!;
-  await until("the log's advice", async () => (await kubectl("logs", pod)).includes("all 5 founders"));
+  await until("the log's advice", async () => (await kubectl("logs", pod)).includes("all 5 initial members"));
   expect(await evict(pod)).toBe(true);
   await run(
     "helm upgrade mufakat deploy/helm/mufakat --reuse-values --set replicas=3",

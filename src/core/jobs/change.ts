@@ -52,7 +52,11 @@ export function logInSteps(queue: Queue, job: Job, command: CommandOf<"log">): J
   return refusal;
 }
 
-/** Returns an error if a job's log has no room for the row. */
+/**
+ * Returns an error if a job's log has no room for the row.
+ *
+ * @param count the number of rows that the log would then have
+ */
 function checkLogRow({ table, limits }: Queue, row: Uint8Array, count: number): JobResult | undefined {
   if (row.length > limits.maxJobNoteBytes) return beyond("maxJobNoteBytes");
   if (count > limits.maxJobLogRows) return beyond("maxJobLogRows");

@@ -79,8 +79,9 @@ function checkSizes(
 }
 
 /**
- * Counts the flow's new queues and each parent's children, across all parts of the flow. Returns an error if a count
- * exceeds its limit.
+ * Counts the flow's new queues and each parent's children, across all parts of the flow.
+ *
+ * @returns an error if a count exceeds its limit
  */
 function noteQueuesAndParents(queue: Queue, { scope }: Flow, jobs: readonly NewJob[]): JobResult | undefined {
   const { flowNotes, queues } = queue.tables;

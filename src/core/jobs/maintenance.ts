@@ -21,7 +21,7 @@ export function runMaintenance(table: JobTable): void {
   }
 }
 
-/** Deletes one batch of the rows of a deleted job, queue or flow. Returns true if no rows remain. */
+/** Deletes one batch of the rows of a deleted job, queue or flow. @returns whether no rows remain */
 function clearScope(table: JobTable, scope: number): boolean {
   const { logs, children, clients, flowParts, flowNotes } = table.tables;
   let left = table.deps.limits.maxJobsPerStep;

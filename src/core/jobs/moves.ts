@@ -30,7 +30,11 @@ interface Place {
   readonly front?: boolean | undefined;
 }
 
-/** Moves a job to a state and a position in that state's list. `job` must not have changed since it was read. */
+/**
+ * Moves a job to a state and a position in that state's list. `job` must not have changed since it was read.
+ *
+ * @returns the job's new head
+ */
 export function place(queue: Queue, job: Job | Unplaced, { list, score, front }: Place, changes?: Changes): JobHead {
   const { id } = job;
   const head: JobHead = { ...job.head, token: undefined, sinceMs: queue.nowMs, ...changes };

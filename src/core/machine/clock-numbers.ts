@@ -1,7 +1,7 @@
 /**
- * Numbers that a user may store, such as fencing tokens and message numbers, start from the wall clock (rule M2). A day
- * has 2⁴⁰ numbers, 12 million per second, and no cluster uses a tenth of that. So a cluster that starts later, from
- * any backup or from nothing, starts above every number of an earlier one.
+ * Numbers that a user may store, such as fencing tokens and message numbers, start from the wall clock (rule M2). Each
+ * day is allotted 2⁴⁰ numbers, 12 million per second, and no cluster uses a tenth of that. So a cluster that starts
+ * later, from any backup or from nothing, starts above every number of an earlier one.
  */
 import { limits } from "../kernel/limits.ts";
 
@@ -10,11 +10,11 @@ export const GENERATION_STEP = 2 ** 40;
 /** 2026-01-01, UTC. */
 export const EPOCH_MS = 1_767_225_600_000;
 export const DAY_MS = 86_400_000;
-/** The clock never selects a later generation, so that a wrong clock cannot exhaust them. */
+/** The highest day number that the clock can select. The cap keeps a wrong clock from using up all generations. */
 export const LAST_CLOCK_GENERATION = limits.maxGenerations - 1_024;
 /**
  * The first numbers of each day are skipped, because a cluster restored by release 0.1 may use them. That release
- * starts at 512 times the seconds since 2026.
+ * starts its numbers at 512 times the seconds since 2026.
  */
 const FIRST_OF_DAY = 2 ** 36;
 

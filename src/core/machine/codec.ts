@@ -47,7 +47,7 @@ export function readName(reader: ByteReader): string {
 }
 
 export function writeText(writer: ByteWriter, text: string, minBytes: number, maxBytes: number): void {
-  // An `assert` would build the message on every call.
+  // Throw directly, because an `assert` would build the message on every call.
   if (!fits(text, minBytes, maxBytes)) throw new InvariantError(`text must have ${minBytes} to ${maxBytes} bytes`);
   writer.string(text);
 }

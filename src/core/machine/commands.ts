@@ -13,7 +13,7 @@ export interface CommandContext {
   result: object;
 }
 
-/** A declared command: its format in the log, its admission and its effect. */
+/** A declared command: its format in the log, how it is admitted, and how it executes. */
 export interface Command<
   Context extends CommandContext,
   Value extends object = object,
@@ -41,13 +41,16 @@ export interface CommandOptions<
 > extends VariantOptions<Type, Named> {
   /** Whether an idempotency key applies. If not, a key in the envelope is ignored. */
   readonly keyed: boolean;
-  /** Set if it releases or renews something, and so may use the last tenth of each limit (rule R9). */
+  /** Set if the command releases or renews something, and so may use the last tenth of each limit (rule R9). */
   readonly reserved?: boolean;
-  /** Set if some values of its fields need a later feature level than `since`. */
+  /** Set if some values of the command's fields need a later feature level than `since`. */
   readonly levelOf?: (command: Tagged<Type, Named>) => number;
-  /** What it returns if it succeeds. */
+  /** The type of the result if the command succeeds. */
   readonly result?: Result | readonly Result[];
-  /** Set if a retry may differ from its request. By default, every field enters the fingerprint. */
+  /**
+   * Hashes the fields that identify a request. Set it if some fields can differ in a retry. By default, all fields are
+   * hashed.
+   */
   readonly fingerprint?: (hash: Hash, command: Tagged<Type, Named>) => Hash;
   /** Must be deterministic. @returns the result, or undefined after suspending the operation */
   readonly execute: (

@@ -13,8 +13,8 @@ export function bySerial(a: Timed, b: Timed): number {
 }
 
 /**
- * Pending deadlines, earliest first. Only a time entry pops them (rule T2). Each subsystem extends this class to add
- * the changes to its state hash, because the two hash formulas differ.
+ * Pending deadlines, earliest first. Only a log entry of the kind `time` expires them (rule T2). Each subsystem extends
+ * this class to add the changes to its state hash, because locks and queues hash them differently.
  */
 export class Deadlines<Item extends Timed> {
   private readonly heap: Heap<Item>;

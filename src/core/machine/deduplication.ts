@@ -3,14 +3,19 @@ import { HashTable, hashText } from "../kernel/hash-table.ts";
 import type { Timed } from "./deadlines.ts";
 import type { TransitionHash } from "./transition-hash.ts";
 
-// The tables that deduplicate requests (rule Q1): by ingress and sequence, and by idempotency key.
+// The tables that deduplicate requests (rule Q1): by ingress (the receiving node's process) and sequence number, and by
+// idempotency key.
 
-/** `seen`: it has a result. `stale`: it is below the floor. `beyond`: it is too far above the floor. */
+/**
+ * How an operation's sequence number relates to the window. `seen`: it has a result. `stale`: it is below the window's
+ * `floor`. `beyond`: it is too far above the floor.
+ */
 type WindowVerdict = "new" | "seen" | "stale" | "beyond";
 
 /**
- * The results of one ingress's operations at or above its floor, so that a repeated proposal is answered instead of
- * executed. The ingress raises the floor as it sees its operations applied.
+ * The recent results of one proposing node (an *ingress*), so that a repeated proposal is answered instead of executed.
+ * Results are kept from the sequence number `floor` upwards. The ingress raises the floor as it sees its operations
+ * applied.
  */
 export class OperationWindow<Result> {
   /** The ingress has seen all lower sequences applied. Never decreases. */
@@ -47,7 +52,7 @@ export class OperationWindow<Result> {
     return this.results.get(sequence);
   }
 
-  /** Keeps a result, unless the floor has passed it. */
+  /** Stores a result, unless its sequence is already below `floor`. */
   record(sequence: number, result: Result): void {
     if (sequence >= this.floor) this.results.set(sequence, result);
   }
@@ -67,12 +72,18 @@ export class OperationWindow<Result> {
   }
 }
 
-/** The replicated state of one ingress. All three tables are keyed by sequence. */
+/**
+ * The replicated state of one *ingress*: one run of a node that proposes commands. All three tables are keyed by the
+ * operation's sequence number.
+ */
 export class IngressRecord<Result, Wait, Grant> {
   readonly window = new OperationWindow<Result>();
-  /** Operations without a result yet. They outlive the floor, which tracks what is applied, not what is answered. */
+  /**
+   * Operations without a result yet. They stay here even below `window.floor`, which tracks what is applied, not what
+   * is answered.
+   */
   readonly waiting = new Map<number, Wait>();
-  /** Grants that a cancel can still revoke, even after the floor has passed their operation. */
+  /** Grants that a cancel can still revoke, even if their operation is below `window.floor`. */
   readonly granted = new ChurnMap<number, Grant>();
 
   constructor(
@@ -81,7 +92,10 @@ export class IngressRecord<Result, Wait, Grant> {
   ) {}
 }
 
-/** The ingresses of a group. Each node has one that is *active*, and a bounded number of *retired* predecessors. */
+/**
+ * The ingresses of a Raft group, one for each run of a node. Each node has one ingress that is *active*, and a bounded
+ * number of *retired* predecessors.
+ */
 export class IngressTable<Item extends IngressRecord<unknown, unknown, unknown>> {
   private readonly activeById = new Map<number, Item>();
   private readonly byNode = new Map<string, { active: Item; retired: Item[] }>();
@@ -90,7 +104,7 @@ export class IngressTable<Item extends IngressRecord<unknown, unknown, unknown>>
     return this.byNode.size;
   }
 
-  /** The number of results in all windows. */
+  /** The number of results stored for deduplication, over all ingresses. */
   get results(): number {
     let count = 0;
     for (const { active, retired } of this.byNode.values()) {
@@ -110,8 +124,8 @@ export class IngressTable<Item extends IngressRecord<unknown, unknown, unknown>>
   }
 
   /**
-   * A retired ingress keeps its window for two reasons: a late copy of its registration must not reactivate it, and if
-   * it is still running and registers again, its operations must not execute twice.
+   * A retired ingress keeps its stored results for two reasons: a late copy of its registration must not reactivate it,
+   * and if it is still running and registers again, its operations must not execute twice.
    */
   findRetired(node: string, id: number): Item | undefined {
     return this.byNode.get(node)?.retired.find((ingress) => ingress.id === id);

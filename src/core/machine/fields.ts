@@ -14,7 +14,7 @@ export interface Field<Value> {
    * @throws {DecodeError}
    */
   read(this: void, reader: ByteReader, level?: number): Value;
-  /** Its form in a snapshot, if that differs: a long value spans several blocks there. */
+  /** The value's format in a snapshot, if that differs. In a snapshot, a long value spans several blocks. */
   readonly stored?: StoredForm<Value> | undefined;
 }
 
@@ -96,7 +96,7 @@ export function oneOf<const Value>(values: readonly Value[]): Field<Value> {
   };
 }
 
-/** Takes no bytes. */
+/** A field with a fixed value, which takes no bytes in the encoding. */
 export function constant<const Value>(value: Value): Field<Value> {
   return { write() {}, read: () => value };
 }
@@ -266,7 +266,7 @@ export function converted<Value, Plain>(
   };
 }
 
-/** A value that has one format in messages and another in snapshots. */
+/** A value that has one format in network messages and another in snapshots. */
 export function storedAs<Value>(sent: Field<Value>, stored: Field<Value>): Field<Value> {
   return { write: sent.write, read: sent.read, stored: storedForm(stored) };
 }

@@ -35,7 +35,8 @@ export interface MachineRules<T extends MachineTypes, State extends MachineState
 
   readonly traits: CommandTraits<T["command"]>;
   /**
-   * Whether this command is a renewal in this state. It may then use the reserve, even if its type is not `reserved`.
+   * Whether the command only renews something in this state. It may then use reserved capacity, even if its type is not
+   * `reserved`.
    */
   isRenewal?(state: State, command: T["command"]): boolean;
   /** @throws {DecodeError} */
@@ -52,11 +53,11 @@ export interface MachineRules<T extends MachineTypes, State extends MachineState
 
   /** Answers a waiting operation with {@link CANCELLED}. */
   cancelWait(state: State, wait: T["wait"], operation: OperationId): void;
-  /** Whether an operation that is not in `IngressRecord.granted` was answered with another operation's grant. */
+  /** Whether the operation was answered with a grant that `IngressRecord.granted` lists under another operation. */
   sharesGrant?(state: State, operation: OperationId): boolean;
   /** Takes back what a cancelled operation obtained. */
   revokeGrant(state: State, ingress: IngressOf<T>, sequence: number): void;
-  /** Answers all waiting operations of an ingress that is about to be retired. */
+  /** Answers all waiting operations of a node's previous run (`ingress`), before a new run replaces it. */
   retire(state: State, ingress: IngressOf<T>): void;
 
   /**
@@ -66,7 +67,7 @@ export interface MachineRules<T extends MachineTypes, State extends MachineState
    * @returns the number of expiries performed, at least 1
    */
   expire(state: State, item: T["timed"], budget: number): number;
-  /** Runs after the expiries of a time entry. */
+  /** Runs after a `time` entry has expired the items that were due. */
   afterExpiry?(state: State): void;
   /** Converts the state after the feature level has risen. */
   afterUpgrade?(state: State, previousLevel: number): void;
@@ -152,7 +153,10 @@ export abstract class ReplicatedMachine<T extends MachineTypes, State extends Ma
     return this.state.transitions.hash;
   }
 
-  /** See `StateMachine.changes`. Restoring a snapshot resets the count. */
+  /**
+   * The number of changes that have entered the state hash: see `StateMachine.changes`. Restoring a snapshot resets the
+   * count.
+   */
   get changes(): number {
     return this.state.transitions.count;
   }
@@ -180,7 +184,10 @@ export abstract class ReplicatedMachine<T extends MachineTypes, State extends Ma
     });
   }
 
-  /** Only the control group's log has roster entries, and a time entry with a payload. */
+  /**
+   * Only the control group implements these two methods: only its log has roster entries, and time entries with a
+   * payload.
+   */
   protected applyRoster?(payload: Uint8Array): void;
   protected applyWallTime?(payload: Uint8Array): void;
 
@@ -216,7 +223,7 @@ export abstract class ReplicatedMachine<T extends MachineTypes, State extends Ma
     const { window } = ingress;
     state.transitions.note(rules.changes.operation, id, sequence, floor);
     window.raiseFloor(floor);
-    // Check this before the window: a waiting operation may be below the floor.
+    // Check for a waiting operation first, because its sequence may already be below the window's floor.
     if (ingress.waiting.has(sequence)) return state.reply(envelope, undefined);
     const width = this.quotaOf(state.limits.maxOperationWindow, sequence - floor, command);
     switch (window.classify(sequence, floor, width)) {
@@ -267,8 +274,8 @@ export abstract class ReplicatedMachine<T extends MachineTypes, State extends Ma
   }
 
   /**
-   * The part of `limit` that the command may use (rule R9). The command is checked only once `used` has reached the
-   * reserve.
+   * The part of `limit` that the command may use (rule R9). The command's right to reserved capacity is checked only
+   * once `used` has reached the unreserved part.
    */
   private quotaOf(limit: number, used: number, command: T["command"] | CommonCommand): number {
     const ordinary = unreserved(limit);
@@ -277,7 +284,9 @@ export abstract class ReplicatedMachine<T extends MachineTypes, State extends Ma
     return isReserved(rules.traits, command) || rules.isRenewal?.(state, command) === true ? limit : ordinary;
   }
 
-  /** Makes the ingress its node's active one. @returns a refusal, or undefined if it is now active */
+  /**
+   * Registers a new run of a node as that node's active ingress. @returns a refusal, or undefined if it is now active
+   */
   private register({ ingress: id, sequence }: OperationId, node: string): Refusal | undefined {
     const { state, rules } = this;
     const { ingresses, limits } = state;

@@ -6,7 +6,10 @@ import { available, serveReceivers } from "./receive.ts";
 import { dropOverdue, overdueAtMs } from "./retention.ts";
 import type { QueueState } from "./state.ts";
 
-/** Applies retention, serves receivers, pages out and resets the timer, once for each queue that the entry changed. */
+/**
+ * Runs once for each queue that the log entry changed: applies retention, serves waiting receivers, pages messages out
+ * of memory and resets the queue's timer.
+ */
 export function afterEntry(state: QueueState): void {
   let budget = state.limits.maxExpiriesPerEntry;
   for (const queue of state.touched) {

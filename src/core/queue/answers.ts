@@ -49,7 +49,10 @@ const queueView: Field<QueueView> = struct(viewFields);
 const sqsFigures = optional(struct({ retentionMs: varint, deadLetterQueue: optional(string), moved: varint }));
 /** Only a shard with `capability.fullSqs` sends the SQS statistics, so older releases never have to decode them. */
 const viewWithSqs: Field<QueueView> = struct({ ...viewFields, sqs: sqsFigures });
-/** Only a shard with `capability.queueBounds` and `capability.pushHealth` sends its bounds and its push's state. */
+/**
+ * Only a shard with `capability.queueBounds` and `capability.pushHealth` sends a queue's size limits and the health of
+ * its webhook.
+ */
 const fullView: Field<QueueView> = struct({
   ...viewFields,
   sqs: sqsFigures,
@@ -122,7 +125,7 @@ function messagesAnswer(code: number, withReasons: boolean, withDeathTimes = fal
     fields: {
       /** The lease time to compare `dueAtMs` with. */
       nowMs: varint,
-      /** Whether the answer was truncated at the size limit; the caller must query the rest. */
+      /** Whether the answer was truncated at the size limit; the caller must then query the rest. */
       isTruncated: flag,
       messages: list(withDeathTimes ? viewWithDeathTime : messageView(withReasons)),
       withReasons: constant(withReasons),
@@ -194,7 +197,8 @@ const answers = union([
     },
   }),
   messagesAnswer(45, true, true),
-  // `page` is absent after a restore or recovery, until `setClock` ends the interruption: see `topics/table.ts`.
+  // `page` is absent after a restore or recovery, until a command such as `setClock` has given the shard the wall time:
+  // see `topics/table.ts`.
   variant({ type: "events", code: 46, fields: { page: optional(eventPage) } }),
   variant({ type: "topic", code: 47, fields: { view: topicView, subscriptions: list(subscriptionView) } }),
   variant({ type: "topics", code: 48, fields: { topics: list(topicView) } }),

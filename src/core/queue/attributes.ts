@@ -9,7 +9,9 @@ import { type Field, storedAs, string, text } from "../machine/fields.ts";
 // The format of a message's attributes: a byte with one presence bit for each, then the values that are present.
 // Declaring a new attribute therefore does not change the encoding of messages that lack it.
 
-/** No attribute uses this bit. Pages set it in the same byte to say that a nack's reason follows. */
+/**
+ * No attribute uses this bit. A paged-out message sets it in its attribute byte to say that a nack's reason follows.
+ */
 export const REASON_BIT = 2;
 
 const ATTRIBUTES = MESSAGE_ATTRIBUTES.map(({ name, since, maxBytes }, index) => ({

@@ -6,14 +6,14 @@ import type { Message } from "./records.ts";
 type Part = "live" | "flight" | "dead";
 
 /**
- * A body that is too short to be paged out is copied if its buffer exceeds this size. Otherwise it would keep its whole
- * batch or page in memory.
+ * A body that is too short to be paged out is copied if its buffer exceeds this size. Otherwise the body would keep its
+ * whole batch or page in memory.
  */
 const MAX_SHARED_BYTES = 512;
 
 /** A page of concatenated bodies from one queue. It is dropped when no message refers to it any more. */
 export class BodyPage {
-  /** The bytes that the messages of each part still have here. */
+  /** The bytes of this page that are still in use, by the part of the queue that their message is in. */
   readonly usedBytes: Record<Part, number> = { live: 0, flight: 0, dead: 0 };
 
   constructor(
@@ -28,7 +28,7 @@ export class BodyPage {
   }
 }
 
-/** Takes the place of a body that is in a page. */
+/** A reference to a body that has been paged out. It takes the place of the body's bytes in the message. */
 export class PagedBody {
   constructor(
     readonly page: BodyPage,
@@ -39,7 +39,7 @@ export class PagedBody {
 
 export type Body = Uint8Array | PagedBody;
 
-/** A paged body is copied, because a view would keep its whole page alive. */
+/** Returns a body's bytes. A paged-out body is copied, because a view would keep its whole page in memory. */
 export function bytesOf(body: Body): Uint8Array {
   if (!(body instanceof PagedBody)) return body;
   const { page, offset, length } = body;
@@ -68,7 +68,7 @@ export class Bodies {
 
   constructor(private readonly deps: PageDependencies) {}
 
-  /** Call for each new `Message`, once it has its state. */
+  /** Starts tracking a message's body. Call it for each new `Message`, after its `state` has been set. */
   add(message: Message): void {
     const { body } = message;
     if (body instanceof PagedBody) body.page.usedBytes[partOf(message)] += body.length;
@@ -91,7 +91,11 @@ export class Bodies {
     return body.length;
   }
 
-  /** Forgets all bodies of a part, without visiting the paged ones. @returns the total size of the paged bodies */
+  /**
+   * Forgets the bodies of all live, in-flight or dead messages, without visiting the paged-out bodies one by one.
+   *
+   * @returns the total size of the paged bodies
+   */
   purge(part: Part): number {
     for (const { message } of Array.from(this.hot.values())) if (partOf(message) === part) this.removeHot(message);
     let bytes = 0;
@@ -103,7 +107,7 @@ export class Bodies {
     return bytes;
   }
 
-  /** Moves the newest bodies into a page. There must be at least one in memory. */
+  /** Moves the newest in-memory bodies into a page. At least one body must be in memory. */
   pageOut(maxMessages: number, maxBytes: number): void {
     const messages: Message[] = [];
     let size = 0;
@@ -144,7 +148,7 @@ export class Bodies {
   }
 }
 
-/** Sets a message's state, and moves a paged body to the matching part. */
+/** Sets a message's state. If its body is paged out, also updates the page's count of used bytes for each state. */
 export function setState(message: Message, state: Message["state"]): void {
   const { body } = message;
   if (body instanceof PagedBody) body.page.usedBytes[partOf(message)] -= body.length;

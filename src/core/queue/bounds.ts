@@ -4,7 +4,7 @@ import { struct, upTo, type ValueOf } from "../machine/fields.ts";
 // The bounds of a queue (rule U9). They count its messages in every state, because all of them take disk space.
 
 export const queueBounds = struct({ maxMessages: upTo(limits.maxMessages), maxBytes: upTo(limits.maxQueuedBytes) });
-/** 0 stands for no bound. */
+/** A queue's limits on messages and bytes. 0 means no limit. */
 export type QueueBounds = ValueOf<typeof queueBounds>;
 
 export const NO_BOUNDS: QueueBounds = { maxMessages: 0, maxBytes: 0 };
@@ -14,14 +14,18 @@ export interface QueueContents {
   readonly bytes: number;
 }
 
-/** The bounds in force: each is the queue's own, or else the default. @returns undefined if there is none */
+/**
+ * The size limits that apply to a queue: for each limit, the queue's own value or else the default.
+ *
+ * @returns undefined if the queue is unlimited
+ */
 export function boundsInForce(own: QueueBounds | undefined, defaults: QueueBounds): QueueBounds | undefined {
   const maxMessages = own?.maxMessages || defaults.maxMessages;
   const maxBytes = own?.maxBytes || defaults.maxBytes;
   return maxMessages === 0 && maxBytes === 0 ? undefined : { maxMessages, maxBytes };
 }
 
-/** The bound that these contents would exceed, by its name in a `limit` error. */
+/** The size limit that these contents would exceed, named as in a `limit` error, or undefined if they fit. */
 export function exceededBound(
   { maxMessages, maxBytes }: QueueBounds,
   { messages, bytes }: QueueContents,
@@ -64,7 +68,10 @@ export function contentsOf({ ready, delayed, inFlight, dead, bytes }: Counted): 
   return { messages: ready + delayed + inFlight + dead, bytes };
 }
 
-/** The higher used fraction of the two bounds, or undefined without bounds. It can exceed 1 if a bound was lowered. */
+/**
+ * How full the queue is: the higher used fraction of its message and byte limits, or undefined if it has neither. The
+ * result can exceed 1 if a limit was lowered.
+ */
 export function fillOf(queue: Counted & { readonly bounds?: QueueBounds | undefined }): number | undefined {
   if (queue.bounds === undefined) return undefined;
   const { messages, bytes } = contentsOf(queue);

@@ -20,10 +20,13 @@ export function revokeGrant(state: QueueState, ingress: QueueIngress, sequence: 
   for (const message of inFlight.sort((a, b) => a.number - b.number)) giveBackOne(state, message);
 }
 
-/** Cancels the ingress's receivers. Its deliveries may have reached consumers, so they stay in flight. */
+/**
+ * Cancels the waiting receives of a node that has restarted. Messages already delivered through that node may have
+ * reached consumers, so they stay in flight.
+ */
 export function retire(state: QueueState, ingress: QueueIngress): void {
-  // Sort by sequence (rules R7, R8). One replica has the receivers in arrival order and a restored one has them by
-  // queue, so they would otherwise emit outcomes in different orders and stop as diverged.
+  // Sort by sequence (rules R7, R8). A running replica has the receivers in arrival order, and a restored replica has
+  // them by queue. The replicas would otherwise emit outcomes in different orders, and their state hashes would differ.
   const waiting = [...ingress.waiting].sort(([a], [b]) => a - b);
   for (const [, receiver] of waiting) cancelWait(state, receiver);
   for (const batch of ingress.granted.values()) {

@@ -24,7 +24,7 @@ import { isReservedBatch, type JobBatch, runJobRequest, runJobs } from "./jobs.t
 import { topicCommands } from "./topics.ts";
 import { setClock } from "./wall-clock.ts";
 
-/** The plain commands, most of which act on one queue. Codes up to 51 are taken; a duplicate code fails at start. */
+/** The plain commands, most of which act on one queue. Codes up to 51 are taken; a duplicate code throws at startup. */
 const basicCommands = [
   publish,
   send,
@@ -63,8 +63,9 @@ export const queueCommands = commandTable<QueueContext, OwnQueueCommand, QueueRe
 export const { encode: encodeCommand, decode: decodeCommand, fingerprint } = queueCommands;
 
 /**
- * Whether the command may use reserved capacity (rule R9). A subscribe may only if it takes no message. Otherwise, on a
- * full disk, each ack would fetch the next message, and the workers would use up the space that keepalives need.
+ * Whether the command may use reserved capacity (rule R9). A `subscribe` may use it only if it takes no message.
+ * Otherwise, on a full disk, each ack would fetch the next message, and the workers would use up the space that
+ * keepalives need.
  *
  * The machine calls this while it applies entries, so changing the result for a released command needs a new feature
  * level.

@@ -46,7 +46,9 @@ export function forgetId(state: QueueState, record: DedupeRecord): void {
   state.touched.add(record.queue);
 }
 
-/** Records that the message was requeued, dead-lettered or redriven. */
+/**
+ * Updates the message's dedupe record after a requeue, dead-lettering or redrive, so that purges treat it correctly.
+ */
 export function noteMove(state: QueueState, { number }: Message, part: "live" | "dead"): void {
   const record = state.purgeable.get(number);
   if (record === undefined) return;
@@ -54,7 +56,9 @@ export function noteMove(state: QueueState, { number }: Message, part: "live" | 
   record.sinceIndex = state.appliedIndex;
 }
 
-/** Records an ack. The id now stays until its window ends, regardless of purges. */
+/**
+ * Updates the dedupe record of an acked message. Its id then stays until the dedupe window ends, even after a purge.
+ */
 export function noteAck(state: QueueState, { number }: Message): void {
   const record = state.purgeable.get(number);
   if (record === undefined) return;
@@ -62,7 +66,7 @@ export function noteAck(state: QueueState, { number }: Message): void {
   record.part = undefined;
 }
 
-/** Records a purge of one part of the queue. */
+/** Records the log index of a purge of the queue's live or dead messages, which invalidates their dedupe ids. */
 export function notePurge(
   { featureLevel, appliedIndex }: QueueState,
   { purgedAt }: Queue,
@@ -72,7 +76,7 @@ export function notePurge(
   if (supports(featureLevel, capability.queueCorrections)) purgedAt[part] = appliedIndex;
 }
 
-/** Removes the id of a message that was dropped individually. */
+/** Removes the dedupe id of a message that was dropped individually. */
 export function forgetIdOf(state: QueueState, { number }: Message): void {
   const record = state.purgeable.get(number);
   if (record !== undefined) endWindow(state, record);
@@ -90,7 +94,7 @@ export function makePurgeable(
   state.purgeable.add(record);
 }
 
-/** Messages in flight survive a purge. */
+/** Whether a purge has dropped the record's message. Messages in flight survive a purge. */
 function wasPurged(state: QueueState, { part, sinceIndex, queue, message }: DedupeRecord): boolean {
   return part !== undefined && sinceIndex < queue.purgedAt[part] && !state.inFlight.has(message);
 }

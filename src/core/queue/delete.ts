@@ -58,8 +58,8 @@ function dropFrom(
 
 function dropLive(state: QueueState, queue: Queue): number {
   const count = purgeLive(state, queue);
-  // A move task reports how many messages arrived, so its open move cannot simply be closed. It is withdrawn instead,
-  // and stays open until the target says whether it accepted the messages.
+  // A move task reports how many messages reached the other queue, so its unfinished move cannot simply be forgotten.
+  // The move is withdrawn instead, and stays open until the target says whether it accepted the messages.
   if (queue.move?.task === 0) state.moves.close(queue);
   else withdrawMove(state, queue, "purge");
   const inFlight = [...inFlightOf(state, queue)].filter((message) => queue.move === undefined || !isMoving(message));

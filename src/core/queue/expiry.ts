@@ -8,7 +8,7 @@ import { timeOut } from "./settle.ts";
 import type { Due, QueueState } from "./state.ts";
 import { expireSubscription } from "./subscribe.ts";
 
-/** See `MachineRules.expire`. */
+/** Handles an item whose deadline has passed: see `MachineRules.expire`. */
 export function expire(state: QueueState, due: Due, budget: number): number {
   switch (due.kind) {
     case "message":

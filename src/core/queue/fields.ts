@@ -45,14 +45,14 @@ const recordFields = {
 export const queueRecord: Field<QueueRecord> = struct(recordFields);
 export const storedRecord: Field<StoredRecord> = struct({ ...recordFields, version: positive });
 
-/** A receipt within its shard and queue: see {@link import("./types.ts").Receipt}. */
+/** Identifies a delivery, like {@link import("./types.ts").Receipt} but without the shard and the queue. */
 export interface DeliveryId {
   readonly message: number;
   readonly attempt: number;
   readonly nonce: number;
 }
 
-/** This codec and {@link newMessage} avoid `struct` for speed, because a batch has up to a thousand of them. */
+/** This codec and {@link newMessage} avoid `struct` for speed, because a batch has up to a thousand items. */
 export const deliveryId: Field<DeliveryId> = {
   write(writer, receipt) {
     writePositive(writer, receipt.message);
@@ -111,8 +111,8 @@ const scheduledMessage: Field<Schedule["message"]> = {
 };
 
 /**
- * Both policies in one byte. A schedule that allows overlaps is encoded as it is without
- * `capability.intervalSchedules`, so older releases can read it.
+ * Encodes a schedule's `missed` and `overlap` policies in one byte. A schedule that allows overlaps has the same
+ * encoding with and without `capability.intervalSchedules`, so older releases can read it.
  */
 const policies: Field<Pick<Schedule, "missed" | "overlap">> = {
   write: (writer, { missed, overlap }) => writer.u8((missed === "once" ? 1 : 0) + (overlap === "skip" ? 2 : 0)),

@@ -72,13 +72,14 @@ export const runJobRequest = command({
 });
 
 /**
- * Whether the result is stored under the request's key. If it is not, the node can run the request again with the same
- * key, as it does when an empty claim has waited for a job.
+ * Whether the result is stored under the request's idempotency key. If it is not, the node can run the request again
+ * with the same key, as it does when a long-polling claim has found no job yet.
  */
 function isFinal({ type }: JobCommand, result: JobResult | undefined): boolean {
   if (result === undefined || result.type === "refused" || result.type === "limit") return false;
   if (type !== "claim") return true;
-  // The node fails a job with a deferred failure itself, so the client sees an empty claim.
+  // A job with `deferredFailure` does not count: the node fails it instead of returning it, so the client sees an empty
+  // claim.
   return result.type === "claimed" && result.jobs.some((job) => job.deferredFailure === undefined);
 }
 

@@ -1,19 +1,21 @@
 import { limits } from "../kernel/limits.ts";
 
 /**
- * An optional text that a publisher attaches to a message, and that stays with it. Its place in commands, pages,
- * snapshots, deliveries and views, its API fields and its CLI flag all derive from this declaration. The client library
- * names it by hand, in its options and its `Job`.
+ * An optional text that a publisher attaches to a message, and that stays with it. This declaration determines how the
+ * attribute appears in commands, pages, snapshots, deliveries, views, the API and the CLI. Only the client library's
+ * options and its `Job` must be edited by hand.
  */
 export interface MessageAttribute {
-  /** Its property in the server's types. */
+  /** The attribute's property name in the server's types. */
   readonly name: string;
-  /** Its field in the API. */
+  /** The attribute's field name in the API. */
   readonly field: string;
   readonly maxBytes: number;
-  /** The feature level that introduces it. A shard below that level refuses a message that has it. */
+  /**
+   * The feature level that introduces the attribute. A shard below that level refuses messages that have the attribute.
+   */
   readonly since: number;
-  /** The flag's help. */
+  /** The help text of the CLI flag. */
   readonly brief: string;
 }
 

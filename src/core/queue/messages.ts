@@ -33,7 +33,7 @@ export function makeReady(state: QueueState, message: Message, fresh: boolean): 
     return;
   }
   state.transitions.note(changes.ready, message.number, fresh ? 1 : 0);
-  // This must come first: the list checks `expiry` to pin the message.
+  // This must precede `ready.add`, which checks `message.expiry` to decide whether the message must stay in memory.
   trackExpiry(message);
   queue.ready.add(message, fresh);
 }
@@ -55,7 +55,10 @@ export function takeNext(queue: Queue, order: RetryOrder): Message {
   return message;
 }
 
-/** Takes the message that continues the run of `last`, if there is one. The caller delivers it. */
+/**
+ * Takes the next message of `last`'s group, if the same SQS receive may have it too (`runs.ts`). The caller delivers
+ * it.
+ */
 export function takeFollower(last: Message): Message | undefined {
   const message = extendRun(last);
   if (message !== undefined) takeOut(last.queue, message);
@@ -68,7 +71,9 @@ export function leaveReady(message: Message): void {
   untrackExpiry(message);
 }
 
-/** Puts a message in flight. The caller has removed it from the ready messages. @param nonce that of the receive */
+/**
+ * Puts a message in flight. The caller has removed it from the ready messages. @param nonce the receive request's nonce
+ */
 export function deliver(
   state: QueueState,
   message: Message,
@@ -94,8 +99,8 @@ export function deliver(
 }
 
 /**
- * Marks a message as in flight for a move, without a delivery or a deadline. The caller has already removed it from its
- * list and its group.
+ * Marks a message as in flight while it moves to another queue, without a delivery or a deadline. The caller has
+ * already removed it from its list and its group.
  */
 export function holdForMove(state: QueueState, message: Message): void {
   setState(message, "in_flight");
@@ -106,7 +111,7 @@ export function holdForMove(state: QueueState, message: Message): void {
   message.queue.flightBytes += message.body.length;
 }
 
-/** Whether a message in flight is held by a move, and not by a receiver. */
+/** Whether an in-flight message is being moved to another queue, rather than held by a receiver. */
 export function isMoving({ deadlineMs }: Message): boolean {
   return deadlineMs === 0;
 }
@@ -144,8 +149,8 @@ export function assignDelivery(message: Message, subscriber: Subscriber | undefi
 }
 
 /**
- * Returns a message in flight to its queue, or dead-letters it if it has expired meanwhile.
- * If that were left to the next time entry, a waiting receiver would get the expired message first.
+ * Returns a message in flight to its queue, or dead-letters it if it has expired meanwhile. If expiry were left to the
+ * next clock entry in the log, a waiting receiver would get the expired message first.
  *
  * @param delayMs 0 makes it ready immediately
  */
@@ -215,7 +220,10 @@ export function deadLetter(state: QueueState, message: Message, reason: DeadReas
   queue.dead.push(message);
 }
 
-/** Assigns the message to its group. @returns whether it is deliverable: it is the head, or has no group */
+/**
+ * Assigns the message to its group. @returns whether the message is deliverable: it is first in its group, or has no
+ * group
+ */
 function joinGroup(queue: Queue, message: Message): boolean {
   const { groupKey } = message;
   if (groupKey === undefined) return true;
@@ -226,7 +234,7 @@ function joinGroup(queue: Queue, message: Message): boolean {
   return group.head === message;
 }
 
-/** Detaches the message from its group. If it was the head, the next message becomes deliverable. */
+/** Detaches the message from its group. If it was first in the group, the next message becomes deliverable. */
 export function advanceGroup(state: QueueState, message: Message): void {
   const { group, queue } = message;
   message.group = undefined;
@@ -243,7 +251,7 @@ export function advanceGroup(state: QueueState, message: Message): void {
   queue.ready.add(next, false);
 }
 
-/** Takes a message out of flight. The caller puts it elsewhere. */
+/** Removes a message from the in-flight bookkeeping. The caller then requeues, dead-letters or drops it. */
 export function endDelivery(state: QueueState, message: Message): void {
   const { queue, batch } = message;
   state.deadlines.cancel(message);
@@ -270,7 +278,8 @@ export function takeOut(queue: Queue, message: Message): void {
     group.waiting.remove(message);
     queue.grouped -= 1;
   } else queue.ready.remove(message);
-  // This must come last: the list checks `expiry` to unpin the message.
+  // This must come last: `ready.remove` checks `message.expiry` to update its count of messages that must stay in
+  // memory.
   untrackExpiry(message);
 }
 

@@ -22,16 +22,22 @@ export const movedNumbers = list(positive, 1, limits.maxMoveMessages);
 export const openMove = struct({
   /** Each move of a source shard has a higher id than the one before it. */
   id: positive,
-  /** The target stores its verdict under this number. Each open move of a shard has a different slot. */
+  /**
+   * The target's shard stores its decision on the move under this number. Each open move of a source shard has a
+   * different slot.
+   */
   slot: moveSlot,
   target: name,
-  /** The id of the task that it belongs to, or 0 if it moves the queue's dead letters. */
+  /** The id of the move task that began this move, or 0 if the move carries the queue's dead letters. */
   task: varint,
   messages: movedNumbers,
   /** If set, the leader asks the target to refuse the move. With `purge`, the source then drops the messages. */
   withdrawnBy: optional(oneOf(["cancel", "purge"])),
 });
-/** Messages that a queue holds in flight until their target's shard has answered. */
+/**
+ * An unfinished move to another queue. The source queue holds the messages in flight until the target's shard has
+ * answered.
+ */
 export type OpenMove = ValueOf<typeof openMove>;
 
 export const verdictFields = { id: positive, isAccepted: flag };
@@ -39,7 +45,7 @@ export const verdictFields = { id: positive, isAccepted: flag };
 export type MoveVerdict = Values<typeof verdictFields>;
 
 export const termFields = {
-  /** Undefined returns each message to the queue that it came from. */
+  /** The target queue. If undefined, each message returns to the queue that it came from. */
   destination: optional(name),
   /** The queues to which messages may return. A publisher can forge a message's source, so only these are trusted. */
   sources: list(name, 0, limits.maxMoveSources),
@@ -69,7 +75,7 @@ export const moveTasks = list(
     /** For `perSecond`: the lease time at which the current one-second window began, and the messages taken in it. */
     secondMs: varint,
     takenInSecond: varint,
-    /** The task was cancelled, and ends as soon as its open move has finished. */
+    /** The task was cancelled, and ends as soon as the batch that it is moving has been accepted or refused. */
     isCancelling: flag,
     end: optional(taskEnd),
   }),

@@ -3,19 +3,22 @@ import { limits } from "../kernel/limits.ts";
 import type { MoveVerdict } from "./move-fields.ts";
 import type { Queue } from "./queue.ts";
 
-/** What a shard keeps about moves, besides each queue's open move and tasks. */
+/** A shard's state for moving messages between queues. Each queue stores its own open move and tasks. */
 export class MoveTable {
   lastId = 0;
-  /** The slots of the open moves. */
+  /** The slot numbers that unfinished moves are using. */
   readonly slots = new Set<number>();
-  /** The latest verdict for each slot of each shard, by {@link verdictKey}. It never expires. */
+  /**
+   * This shard's latest decision (accept or refuse) on an incoming move, for each source shard and slot. Keyed by
+   * {@link verdictKey}. Decisions never expire.
+   */
   readonly verdicts = new Map<number, MoveVerdict>();
   /** The queues that have a dead-letter queue, an open move or a running task. */
   readonly queues = new Set<Queue>();
 
   /**
-   * Ids follow the wall clock. Otherwise a shard that lost its newest log entries could reuse an id for which a target
-   * has already stored a verdict.
+   * Move ids follow the wall clock. Otherwise a shard that lost its newest log entries could reuse an id for which a
+   * target has already stored a decision.
    */
   nextId(wallMs: number): number {
     this.lastId = Math.max(this.lastId + 1, numberAt(wallMs));
@@ -33,7 +36,7 @@ export class MoveTable {
     this.track(queue);
   }
 
-  /** Call after a change of the queue's record, move or tasks. */
+  /** Updates `slots` and `queues`. Call it after changing the queue's SQS record, open move or tasks. */
   track(queue: Queue): void {
     if (queue.move !== undefined) this.slots.add(queue.move.slot);
     if ((queue.record?.deadLetterQueue ?? queue.move ?? queue.runningTask) === undefined) this.queues.delete(queue);

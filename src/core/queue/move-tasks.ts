@@ -12,11 +12,14 @@ import { changes } from "./transitions.ts";
 // The queue's state only records a task and its progress. The shard's leader moves the messages through `moves.ts`.
 
 const SECOND_MS = 1_000;
-/** The limit that refuses a second task. A refusal is not kept under the request's key, so a retry can succeed. */
+/**
+ * The limit that refuses a second task. A refusal is not stored under the request's idempotency key, so a retry can
+ * succeed.
+ */
 export const ONE_TASK = "runningMoveTasks";
 
 /**
- * Starts a task, unless the queue already runs one. The result's `count` is the task's id, or 0 if the queue has no
+ * Starts a task, unless the queue already runs one. The result's `count` is the task's id, or 0 if the queue has no SQS
  * record.
  */
 export const startMoveTask = command({
@@ -26,7 +29,7 @@ export const startMoveTask = command({
   keyed: true,
   fields: { queue: name, wallMs: varint, terms: struct(termFields) },
   result: counted,
-  // A retry has another wall time, and may find other sources.
+  // Omit `wallMs` and `sources` from the fingerprint, because they can differ in a retry.
   fingerprint: (hash, { queue, terms }) => hash.text(queue).value(terms.destination).value(terms.max),
   execute(state, { queue: key, wallMs, terms }) {
     const queue = state.queues.find(key);
@@ -92,7 +95,10 @@ export function withdrawMove(state: QueueState, queue: Queue, withdrawnBy: "canc
   state.transitions.note(changes.moveWithdrawn, queue.move.id, withdrawnBy === "purge" ? 1 : 0);
 }
 
-/** Forgets the queue's open move, and counts it towards its task. @param moved 0 if the target has refused it */
+/**
+ * Forgets the queue's open move, and adds the moved messages to its task's progress. @param moved 0 if the target has
+ * refused the move
+ */
 export function closeMove(state: QueueState, queue: Queue, moved: number): void {
   const { move, runningTask } = queue;
   state.moves.close(queue);

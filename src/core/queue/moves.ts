@@ -28,7 +28,9 @@ import { changes } from "./transitions.ts";
  * The last two steps are idempotent, so any leader of the source may repeat them after any delay.
  */
 
-/** The highest value to which a verdict can raise the shard's move ids, so that later ids stay safe integers. */
+/**
+ * The highest value to which a target's answer can raise this shard's move ids, so that later ids stay safe integers.
+ */
 const MAX_ID = Number.MAX_SAFE_INTEGER - 2 ** 40;
 
 /** Opens a move with the listed messages that can still be moved. The result's `count` says how many it took. */
@@ -66,7 +68,10 @@ export const beginMove = command({
 
 const arrival = struct({ message: newMessage, reason: optional(text(0, limits.maxReasonBytes)) });
 
-/** Publishes the messages if the queue has a record. The result is the latest verdict for the slot of `shard`. */
+/**
+ * Publishes messages that another queue is moving here, if this queue has an SQS record. The result is the latest
+ * decision stored for the source's `shard` and `slot`.
+ */
 export const offerMove = command({
   type: "offerMove",
   code: 27,
@@ -101,7 +106,10 @@ export const offerMove = command({
   },
 });
 
-/** Ends the open move if it has this id. The count is the number of messages that have left. */
+/**
+ * Ends the queue's open move if it has this id. The result's `count` is the number of messages that have left the
+ * queue.
+ */
 export const finishMove = command({
   type: "finishMove",
   code: 28,
@@ -113,8 +121,8 @@ export const finishMove = command({
     const queue = state.queues.find(key);
     if (queue?.move?.id !== id) return { type: "counted", count: 0 };
     if (given.id !== id) {
-      // The target has seen a higher id, which this shard issued before it lost entries. The move gets an id above that
-      // one, and the leader offers it again.
+      // The target has seen a higher move id, which this shard issued before it lost log entries. Give the move an id
+      // above that one, and the leader will offer the move again.
       state.moves.lastId = Math.max(state.moves.lastId, Math.min(given.id, MAX_ID));
       queue.move = { ...queue.move, id: state.moves.nextId(0) };
       state.transitions.note(changes.moveBegun, queue.move.id);
@@ -184,7 +192,8 @@ function takeReady(state: QueueState, queue: Queue, id: number, after: number, n
     const group = queue.records.get(number)?.group;
     if (group?.head === undefined) return true;
     const { state: where, number: first } = group.head;
-    // The group's head may have become ready again since the leader chose the messages, and must not be overtaken.
+    // The group's first message may have become ready again since the leader chose the messages, and must not be
+    // overtaken.
     const overtakes = first > after && first < number && !named.has(first);
     return where === "ready" && group.followers === undefined && !overtakes;
   };

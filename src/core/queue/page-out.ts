@@ -3,7 +3,10 @@ import type { PagedList } from "./paged-list.ts";
 import type { Queue } from "./queue.ts";
 import type { QueueState } from "./state.ts";
 
-/** The most pages of each kind that one call writes: a few ms of work, and more bytes than a publish can add. */
+/**
+ * The most pages that one call writes, for whole messages and for bodies. That is a few ms of work, and more bytes than
+ * a publish can add.
+ */
 const MAX_LIST_PAGES = 8;
 const MAX_BODY_PAGES = 16;
 /**

@@ -8,7 +8,7 @@ import type { Message } from "./records.ts";
 export interface PageDependencies {
   /** A list of at most this length is never paged. */
   readonly headMessages: number;
-  /** A shorter body is paged out only with its message. */
+  /** A body shorter than this is paged out only together with its message. */
   readonly minPagedBodyBytes: number;
   /** Stores a page under an id that was never used before. */
   store(content: Uint8Array): number;
@@ -34,7 +34,7 @@ export class PagedList {
   tail = new LinkedList<Message>();
   size = 0;
   private tailBytes = 0;
-  /** The number of tail messages that a group or expiry refers to. They cannot be paged out. */
+  /** The number of messages in `tail` that belong to a group or have an expiry. Such messages cannot be paged out. */
   private pinned = 0;
 
   /** @param revive rebuilds a `Message` from its paged form */
@@ -59,7 +59,7 @@ export class PagedList {
     return "minNumber" in first ? first.minNumber : first.number;
   }
 
-  /** Wall time; undefined for an empty list. */
+  /** The wall time at which the first message was published, or undefined for an empty list. */
   get firstPublishedAtMs(): number | undefined {
     const first = this.head.first ?? this.pages[this.firstPage] ?? this.tail.first;
     if (first === undefined) return undefined;
@@ -93,7 +93,11 @@ export class PagedList {
     this.removeFrom(first !== undefined && message.number >= first.number ? this.tail : this.head, message);
   }
 
-  /** Moves the oldest part of the tail into a page, if it fills one. @returns whether it did */
+  /**
+   * Moves the oldest messages of the tail into a page, if there are enough to fill a page.
+   *
+   * @returns whether a page was written
+   */
   pageOut(maxMessages: number, maxBytes: number): boolean {
     if (this.pinned > 0 || (this.tail.size < maxMessages && this.tailBytes < maxBytes)) return false;
     const messages: Message[] = [];
@@ -149,7 +153,11 @@ export class PagedList {
     return taken;
   }
 
-  /** Removes the messages with these numbers that lie from index `from` to before `to`. @returns them in list order */
+  /**
+   * Removes the messages that have one of these numbers and an index in [`from`, `to`).
+   *
+   * @returns the removed messages, in list order
+   */
   takeBetween(from: number, to: number, numbers: ReadonlySet<number>): Message[] {
     const taken: Message[] = [];
     let index = 0;
@@ -197,7 +205,8 @@ export class PagedList {
   }
 
   /**
-   * The messages above a number. It reads no page below that number. The list must be sorted by number.
+   * The messages numbered above `after`. Pages that hold only lower numbers are not read. The list must be sorted by
+   * number.
    *
    * @param last the message numbered `after`, if it is known to be in this list and in memory. It saves a scan
    */

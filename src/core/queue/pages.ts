@@ -9,7 +9,7 @@ import { type Death, readDeath, writeDeath } from "./death.ts";
 export interface PageStore extends PageFile {
   put(id: number, content: Uint8Array): void;
   get(id: number): Uint8Array;
-  /** The place is valid until the page is deleted, or the store shrinks or is closed. */
+  /** Where the page is stored. The location is valid until the page is deleted, or the store shrinks or is closed. */
   placeOf(id: number): PagePlace;
   delete(id: number): void;
   /** Discards all pages. */

@@ -8,7 +8,7 @@ interface Pin {
   readonly deleted: number[];
 }
 
-/** Postpones the deletion of pages that a frozen state may still read, possibly on another thread. */
+/** Postpones the deletion of pages that a snapshot in progress may still read, possibly on another thread. */
 export class PinnedPages implements PageStore {
   /** Oldest first. */
   private readonly pins: Pin[] = [];
@@ -36,7 +36,10 @@ export class PinnedPages implements PageStore {
     return this.pages.usedBytes;
   }
 
-  /** A frozen state reads pages by their location in the store, so the store must not move any while a pin exists. */
+  /**
+   * A snapshot in progress reads pages by their location in the store, so the store must not move any page while a pin
+   * exists.
+   */
   shrink(): boolean {
     return this.pins.length === 0 && this.pages.shrink?.() === true;
   }

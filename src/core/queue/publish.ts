@@ -19,13 +19,16 @@ import { changes } from "./transitions.ts";
 import type { NewMessage } from "./types.ts";
 import { noteWallTime } from "./wall-clock.ts";
 
-/** Bodies are copied if their frame is larger than this multiple of their size, plus `MIN_FRAME_BYTES`. */
+/** Bodies are copied if their network frame is larger than this multiple of their size, plus `MIN_FRAME_BYTES`. */
 const MAX_EXCESS_FACTOR = 2;
 const MIN_FRAME_BYTES = 4096;
 
 const fields = { queue: name, wallMs: varint, messages: list(newMessage, 1, limits.maxPublishMessages) };
 
-/** Publishes all messages or none. `wallMs` is the ingress's wall time, from which message numbers are derived. */
+/**
+ * Publishes all messages or none. `wallMs` is the wall time of the node that received the request, from which message
+ * numbers are derived.
+ */
 export const publish = command({
   type: "publish",
   code: 1,
@@ -33,7 +36,7 @@ export const publish = command({
   fields,
   levelOf: ({ messages }) => levelOfMessages(messages),
   result: published,
-  // A retry has another wall time.
+  // Omit `wallMs` from the fingerprint, because it differs in a retry.
   fingerprint: (hash, { queue, messages }) => messages.reduce(hashMessage, hash.text(queue)),
   execute: (state, { queue: key, wallMs, messages }) =>
     checkRoom(state, messages, state.queues.find(key)) ??
@@ -46,7 +49,10 @@ export const publish = command({
     }),
 });
 
-/** The publish of SQS. It publishes nothing unless the queue has a record, so it cannot bring a deleted queue back. */
+/**
+ * The publish command for SQS. It publishes nothing unless the queue has an SQS record, so it cannot recreate a deleted
+ * queue.
+ */
 export const send = command({
   type: "send",
   code: 25,
@@ -68,7 +74,7 @@ export const send = command({
   },
 });
 
-/** Publishes a message that does not overtake the delayed ones of its group. */
+/** Publishes a message, delayed if necessary so that it does not overtake the delayed messages of its group. */
 export function sendOne(
   state: QueueState,
   queue: Queue,
@@ -105,7 +111,10 @@ export function checkRoomForSchedule(state: QueueState, message: NewMessage, que
   return checkCapacity(state, [message], queue) ?? (bound && limitReached(bound));
 }
 
-/** A duplicate takes no room. Otherwise the retry of a stored message would be told that it was refused. */
+/**
+ * Returns a refusal if the messages would exceed the queue's size limits. Duplicates do not count. Otherwise a retried
+ * publish could be refused although its message is stored.
+ */
 function checkBounds(
   state: QueueState,
   messages: readonly NewMessage[],
@@ -136,8 +145,8 @@ export function checkCapacity(
   messages: readonly NewMessage[],
   queue?: Queue,
 ): QueueRefusal | undefined {
-  // Do not count an id that the queue already has a record for. Otherwise a queue that is purged and refilled with the
-  // same ids would be full at half the limit.
+  // Do not count a dedupe id that the queue already stores. Otherwise a queue that is purged and refilled with the same
+  // ids would be full at half the limit.
   const known = state.purgeForgetsDedupeIds ? queue?.dedupe : undefined;
   let bytes = 0;
   let ids = 0;
@@ -211,7 +220,10 @@ export function publishNew(
   return number;
 }
 
-/** The expiry in lease time, or 0 for none. A message's own TTL starts now; the queue's starts when it is due. */
+/**
+ * The message's expiry in lease time, or 0 for none. A message's own TTL starts now, but the queue's default TTL starts
+ * when the message's delay ends.
+ */
 function expiryOf(state: QueueState, { settings }: Queue, { expiresMs, delayMs }: NewMessage): number {
   if (expiresMs > 0) return state.nowMs + expiresMs;
   if (settings.expiresMs === 0) return 0;

@@ -84,13 +84,13 @@ function redriveOldest(state: QueueState, queue: Queue, max: number): number {
     const message = queue.dead.shift();
     if (message === undefined) break;
     redriveOne(state, message);
-    // Otherwise one entry could load a thousand large bodies.
+    // Page out as the loop goes. Otherwise one log entry could load a thousand large bodies into memory.
     pageOutBodies(state, queue);
   }
   return count;
 }
 
-/** Makes a message ready that the caller has removed from the dead letters. */
+/** Makes a dead letter ready again. The caller has already removed it from the list of dead letters. */
 export function redriveOne(state: QueueState, message: Message): void {
   const { queue } = message;
   state.transitions.note(changes.redriven, message.number);

@@ -27,8 +27,8 @@ export type PushTarget = ValueOf<typeof pushTarget>;
 export const freeMisses = between(0, limits.maxFreeMisses);
 
 /**
- * The endpoint's health. `throttled`: it asks for a pause. `down`: it neither accepts nor rejects any message.
- * `failing`: it rejects all of them.
+ * The endpoint's health. `throttled`: the endpoint asks for a pause. `down`: it neither accepts nor rejects any
+ * message. `failing`: it rejects all messages.
  */
 export type PushState = "working" | "throttled" | "down" | "failing";
 
@@ -47,16 +47,16 @@ export function isStalled(state: PushState): state is "throttled" | "down" {
   return state === "throttled" || state === "down";
 }
 
-/** What the pusher last reported. The times are wall times. */
+/** The webhook's health, as last reported by the shard's leader, which sends the requests. The times are wall times. */
 export const pushHealth = struct({
   state: pushState,
-  /** When the state last changed. A change between `throttled` and `down` keeps it. */
+  /** When the state last changed. A change between `throttled` and `down` does not update this time. */
   sinceMs: varint,
   failure: optional(struct({ atMs: varint, reason: text(0, limits.maxReasonBytes) })),
 });
 export type PushHealth = ValueOf<typeof pushHealth>;
 
-/** `version` changes with the target, so that a pusher cannot act on one that has been replaced. */
+/** `version` changes with the target, so that the leader cannot act on a webhook that has been replaced. */
 export const storedPush = struct({ target: pushTarget, version: varint, health: pushHealth });
 export type StoredPush = ValueOf<typeof storedPush> & { readonly freeMisses?: number | undefined };
 

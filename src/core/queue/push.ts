@@ -17,12 +17,13 @@ import { delivered, giveBackOne, settleOne } from "./settle.ts";
 import type { QueueState } from "./state.ts";
 import { changes } from "./transitions.ts";
 
-// The queue's state stores the target and counts the pushed deliveries. The shard's leader sends them (rule U8).
+// Push delivery to a webhook. The queue's state stores the target and counts the deliveries in flight. The shard's
+// leader sends the requests (rule U8).
 
 const pushFields = { queue: name, wallMs: varint, target: pushTarget };
 export type SetPush = Tagged<"setPush", typeof pushFields> & { readonly freeMisses?: number | undefined };
 
-/** The result's `count` is 1 if the push has changed. */
+/** Sets a queue's webhook. The result's `count` is 1 if the configuration has changed. */
 export const setPush = command({
   type: "setPush",
   code: 31,
@@ -31,7 +32,7 @@ export const setPush = command({
   fields: pushFields,
   when: (request: Omit<SetPush, "type">) => request.freeMisses === undefined,
   result: counted,
-  // A retry has another wall time.
+  // Omit `wallMs` from the fingerprint, because it differs in a retry.
   fingerprint: (hash, { queue, target }) => hash.text(queue).value(target),
   execute: executeSetPush,
 });
@@ -60,7 +61,7 @@ function executeSetPush(state: QueueState, request: SetPush): VariantValue<typeo
   });
 }
 
-/** The result's `count` is 1 if the queue had a push. Its deliveries stay in flight. */
+/** Removes a queue's webhook. The result's `count` is 1 if the queue had one. Deliveries in flight stay in flight. */
 export const stopPush = command({
   type: "stopPush",
   code: 32,
@@ -78,8 +79,8 @@ export const stopPush = command({
 });
 
 /**
- * The pusher's receive, which never waits. It keeps the deliveries in flight within the target's concurrency, and the
- * retries among them within their quota of slots (see `retries.ts`).
+ * Takes messages for the leader to send to the webhook, without waiting. It limits the deliveries in flight to the
+ * target's concurrency, and retries to their quota of that concurrency (see `retries.ts`).
  */
 export const takePush = command({
   type: "takePush",
@@ -92,7 +93,7 @@ export const takePush = command({
     max: between(1, limits.maxPushConcurrency),
     nonce,
     /**
-     * Messages that the pusher has already tried, to be skipped while others are ready. They are listed in the order in
+     * Messages that the leader has already tried, to be skipped while others are ready. They are listed in the order in
      * which to try them again. If the list is not empty, retries are taken last instead of first.
      */
     tried: list(positive, 0, limits.maxPushConcurrency),
@@ -156,8 +157,8 @@ export const deferPush = command({
 });
 
 /**
- * Ends a delivery whose request got no answer, and stores the message's count of misses. The pusher decides the delay,
- * and whether the miss counts as a failure.
+ * Ends a delivery whose webhook request got no answer (a *miss*), and stores the message's count of misses. The leader
+ * decides the delay, and whether the miss counts as a failure.
  */
 export const missPush = command({
   type: "missPush",
@@ -170,7 +171,7 @@ export const missPush = command({
     receipt: deliveryId,
     misses: varint,
     delayMs: upTo(limits.maxDelayMs),
-    /** Set if the miss is a failure. */
+    /** Set if the unanswered request counts as a failed delivery. */
     reason: optional(text(0, limits.maxReasonBytes)),
   },
   result: done,
@@ -187,7 +188,7 @@ export const missPush = command({
 
 export const pushCommands = [setPush, setPushWithFreeMisses, stopPush, takePush, reportPush, deferPush, missPush];
 
-/** Counts a message in flight against the slots of its queue's push. */
+/** Counts an in-flight message against the concurrency limit of its queue's webhook. */
 export function markPushed(message: Message): void {
   const { queue, number } = message;
   (queue.pushed ??= new Set()).add(number);
@@ -201,11 +202,11 @@ export function storePush(state: QueueState, queue: Queue, push: StoredPush | un
   else state.pushing.add(queue);
 }
 
-/** What a pusher reads from its replica before it takes messages. */
+/** What the leader reads from its replica before it takes messages for a webhook. */
 export interface PushView extends StoredPush {
-  /** The push's concurrency, or the queue's `maxInFlight` if that is lower. */
+  /** The webhook's concurrency, or the queue's `maxInFlight` if that is lower. */
   readonly slots: number;
-  /** The messages that a take would get at `dueAtMs`, if the rate limit allows that many. */
+  /** How many messages `takePush` would get at `dueAtMs`, if the rate limit allows that many. */
   readonly available: number;
   /** The ready messages, including those that wait for their group. A paused queue has none. */
   readonly waiting: number;
@@ -255,14 +256,14 @@ function freeRetrySlots(queue: Queue): number {
   return Math.max(0, slotsForRetries(slotsOf(queue)) - (queue.pushedRetries?.size ?? 0));
 }
 
-/** The slots for retries in a take that prefers all other messages. */
+/** How many retries `takePush` may take when retries go last: none while any other message is ready. */
 function lastRetrySlots(queue: Queue): number {
   return queue.ready.size > queue.ready.retryCount ? 0 : freeRetrySlots(queue);
 }
 
 /**
- * Temporarily removes the `tried` messages from the front of the queue, so that a take gets other ones. If nothing else
- * could be taken, the earliest in `tried` stays. The caller puts the returned messages back.
+ * Temporarily removes the `tried` messages from the front of the queue, so that `takePush` gets other messages. If
+ * nothing else could be taken, the earliest in `tried` stays. The caller puts the returned messages back.
  */
 function setAside(queue: Queue, tried: readonly number[]): Message[] {
   const { ready } = queue;

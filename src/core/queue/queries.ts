@@ -30,19 +30,19 @@ function messagesQuery(code: number, since: number, withReasons: boolean) {
 
 const queries = union([
   variant({ type: "queue", code: 0, fields: { queue: string } }),
-  // By name in code-unit order, after `after`, at most `limit`.
+  // Lists up to `limit` queues whose names sort after `after`, in code-unit order.
   variant({ type: "queues", code: 1, fields: { prefix: string, after: string, limit: varint } }),
   messagesQuery(2, 0, false),
-  // By id, after `after`.
+  // Lists a queue's schedules whose ids sort after `after`.
   variant({ type: "schedules", code: 3, fields: { queue: string, after: string } }),
   messagesQuery(4, capability.queueCorrections, true),
-  // One message by its number: answered as `messages`.
+  // Finds one message by its number. The answer has the type `messages`.
   variant({ type: "message", code: 5, since: capability.singleMessages, fields: { queue: string, message: varint } }),
   // The shard's feature level.
   variant({ type: "level", code: 6, since: capability.queueCorrections, fields: {} }),
   variant({ type: "workers", code: 7, since: capability.namedWorkers, fields: { queue: string } }),
   variant({ type: "record", code: 32, since: capability.sqs, fields: { queue: string } }),
-  // Like `queues`, for those that have a record.
+  // Like `queues`, but lists only the queues that have an SQS record.
   variant({
     type: "recorded",
     code: 33,

@@ -91,7 +91,10 @@ import { wallTimeAt } from "./wall-clock.ts";
  */
 const ROWS_PER_RECORD = 8;
 
-/** Work for the leader: a queue with its open move, with the target for its dead letters, or with its running task. */
+/**
+ * A queue whose messages the leader must move. It comes with its unfinished move, the target for its dead letters, or
+ * its running move task.
+ */
 export type DueMove = { readonly queue: string } & (
   | { readonly move: OpenMove }
   | { readonly target: string }
@@ -146,11 +149,11 @@ const rules: MachineRules<QueueTypes, QueueState> = {
  * machine.apply(entry, ({ ingress, sequence, result }) => { … });
  */
 export class QueueMachine extends ReplicatedMachine<QueueTypes, QueueState> {
-  /** Is called after an entry with the `PREFIX:QUEUE` of each job queue that it may have changed. */
+  /** Called after a log entry, with the `PREFIX:QUEUE` of each job queue that the entry may have changed. */
   onJobQueueChanged: ((queue: string) => void) | undefined;
-  /** Is called after an entry with each queue that it has changed, if that has a push and a ready message. */
+  /** Called after a log entry, with each changed queue that has a webhook and a ready message. */
   onPushReady: ((queue: string) => void) | undefined;
-  /** Is called after an entry with each topic that has new events or changed subscriptions. */
+  /** Called after a log entry, with each topic that has new events or changed subscriptions. */
   onTopicChanged: ((topic: string) => void) | undefined;
   /** The state being restored. Its pages must be released if the restore is abandoned. */
   private restoring: QueueState | undefined;
@@ -202,7 +205,10 @@ export class QueueMachine extends ReplicatedMachine<QueueTypes, QueueState> {
     return Math.ceil((this.state.messages - this.state.hotMessages) / this.bounds.pageMessages);
   }
 
-  /** See `StateMachine.backlog`. Jobs do not count, because their snapshots are captured at any size. */
+  /**
+   * See `StateMachine.backlog`. Jobs do not count, because their snapshot can be captured from the live state at any
+   * size.
+   */
   get backlog(): Pick<QueueState, "messages" | "bytes"> {
     return this.state;
   }
@@ -214,7 +220,7 @@ export class QueueMachine extends ReplicatedMachine<QueueTypes, QueueState> {
     return jobs.store.pageCount + topics.store.pageCount + Math.ceil(rows / ROWS_PER_RECORD);
   }
 
-  /** See `StateMachine.freeze`. The jobs and topics are the frozen part. */
+  /** Captures the state for a snapshot (see `StateMachine.freeze`). Jobs and topics are captured copy-on-write. */
   freeze(): FrozenState {
     const { state } = this;
     const { pages } = state;
@@ -284,14 +290,20 @@ export class QueueMachine extends ReplicatedMachine<QueueTypes, QueueState> {
     return earliestMs;
   }
 
-  /** Prepares another cluster's state for a new cluster. Every replica must start from the next snapshot. */
+  /**
+   * Makes message numbers, job ids and event positions continue above `number`, when a new cluster takes over this
+   * state. The change is not logged, so every replica must start from the next snapshot.
+   */
   skipNumbersTo(number: number): void {
     this.state.messageCounter = Math.max(this.state.messageCounter, number);
     if (this.state.keepsJobs) this.state.jobs.skipNumbersTo(number);
     if (this.state.keepsTopics) this.state.topics.skipPositionsTo(number);
   }
 
-  /** Records the id of the cluster whose state this one takes over. Every replica must start from the next snapshot. */
+  /**
+   * Records the id of the cluster whose state this cluster takes over. The change is not logged, so every replica must
+   * start from the next snapshot.
+   */
   inheritFrom(clusterId: string): void {
     if (this.state.keepsMoves) this.state.firstClusterId ??= clusterId;
   }
@@ -304,7 +316,10 @@ export class QueueMachine extends ReplicatedMachine<QueueTypes, QueueState> {
     return this.state.jobBoundBytes;
   }
 
-  /** The shard's estimate of the wall time, or 0 if it has none. Undefined while no message could need it. */
+  /**
+   * The shard's estimate of the wall time, or 0 if it has none. Undefined while the shard has no messages, or does not
+   * track wall time.
+   */
   wallTimeAt(leaseTimeMs: number): number | undefined {
     const { state } = this;
     return state.keepsWallTime && state.messages > 0 ? wallTimeAt(state, leaseTimeMs) : undefined;
@@ -333,7 +348,7 @@ export class QueueMachine extends ReplicatedMachine<QueueTypes, QueueState> {
     return viewOf(this.state, name, this.state.queues.find(name));
   }
 
-  /** By name in code-unit order, after `after`, at most `limit`. */
+  /** Up to `limit` queues whose names start with `prefix` and sort after `after`, in code-unit order. */
   page(options: { prefix: string; after: string; limit: number }): QueueView[] {
     return this.state.queues
       .page(options, (queue) => !queue.isDeleted)
@@ -345,7 +360,10 @@ export class QueueMachine extends ReplicatedMachine<QueueTypes, QueueState> {
     return { record: queue?.record, isUsed: queue?.isUsed === true, firstClusterId: this.state.firstClusterId };
   }
 
-  /** Like {@link page}, for the queues that have a record, and this dead-letter queue if one is given. */
+  /**
+   * Like {@link page}, but lists only queues with an SQS record. If `target` is given, it must be their dead-letter
+   * queue.
+   */
   recorded(options: { prefix: string; after: string; limit: number }, target: string | undefined): string[] {
     const accepts = ({ record }: Queue): boolean =>
       record !== undefined && (target === undefined || record.deadLetterQueue === target);
@@ -383,7 +401,7 @@ export class QueueMachine extends ReplicatedMachine<QueueTypes, QueueState> {
     return this.state.queues.find(name)?.settings ?? DEFAULT_SETTINGS;
   }
 
-  /** How often a webhook has missed this in-flight message. Without `capability.pushMisses` it is always 0. */
+  /** How many webhook requests for this in-flight message got no answer. Always 0 without `capability.pushMisses`. */
   missesOf(message: number): number {
     return this.state.inFlight.get(message)?.misses ?? 0;
   }
@@ -393,19 +411,19 @@ export class QueueMachine extends ReplicatedMachine<QueueTypes, QueueState> {
     return queue !== undefined && hasUntried(queue, tried);
   }
 
-  /** The queues that have a push and a ready message. */
+  /** The queues that have a webhook and a ready message. */
   *readyPushes(): Generator<string> {
     for (const queue of this.state.pushing) if (queue.ready.size > 0) yield queue.key;
   }
 
-  /** All pushes. `hasMessages` ignores dead letters and a paused queue's messages. */
+  /** All queues that have a webhook. `hasMessages` ignores dead letters and a paused queue's messages. */
   pushes(): { readonly queue: string; readonly health: PushHealth; readonly hasMessages: boolean }[] {
     return [...this.state.pushing].flatMap(({ key, push, paused, readyCount, inFlight }) =>
       push === undefined ? [] : { queue: key, health: push.health, hasMessages: !paused && readyCount + inFlight > 0 },
     );
   }
 
-  /** Reads all present queues, one page at a time. Entries may be applied between pages. */
+  /** Yields the metrics of all queues, `pageSize` queues at a time. Log entries may be applied between the batches. */
   *loads(pageSize: number, wallMs: number): Generator<QueueLoad[]> {
     const queues = [...this.state.queues.values()].filter((queue) => !queue.isDeleted);
     for (let start = 0; start < queues.length; start += pageSize) {
@@ -413,7 +431,10 @@ export class QueueMachine extends ReplicatedMachine<QueueTypes, QueueState> {
     }
   }
 
-  /** Up to `limit` messages in one state that follow message `after`: by number, or dead letters in arrival order. */
+  /**
+   * Up to `limit` messages in one state that follow message `after`. Dead letters are in arrival order, and all others
+   * in order of number.
+   */
   messages(name: string, where: MessageState, after: number, limit: number): StoredMessageView[] {
     const queue = this.state.queues.find(name);
     return queue === undefined ? [] : viewMessages(this.state, queue, where, after, limit);
@@ -444,7 +465,7 @@ export class QueueMachine extends ReplicatedMachine<QueueTypes, QueueState> {
     for (const queue of this.state.scheduled) yield { queue: queue.key, schedules: schedulesOf(queue) };
   }
 
-  /** @param nowMs lease time. A node must pass the present one, because the last entry's may be old. */
+  /** @param nowMs lease time. A node must pass the current time, because the last log entry's time may be old. */
   queryJobs<Query extends JobQuery>(
     prefix: string,
     query: Query,

@@ -9,7 +9,10 @@ import { markPublished, Retention } from "./retention.ts";
 import { levelOfChanges, someSettings } from "./settings.ts";
 import { changes } from "./transitions.ts";
 
-/** Sets a queue's record and changes its settings, if the record still has `version`. 0 stands for no record. */
+/**
+ * Sets a queue's SQS record and changes its settings, if the current record still has `version`. Version 0 means that
+ * the queue must have no record.
+ */
 export const setRecord = command({
   type: "setRecord",
   code: 19,

@@ -6,7 +6,7 @@ import { limits } from "../kernel/limits.ts";
  */
 export interface QueueSetting<Name extends string = string, Unit extends "ms" | "count" = "ms" | "count"> {
   /**
-   * The base of all its names. `dedupeWindow` gives `--dedupe-window` and `dedupe_window`, and with the unit,
+   * The base of the setting's names. `dedupeWindow` gives `--dedupe-window` and `dedupe_window`, and with the unit,
    * `dedupeWindowMs` and `dedupe_window_ms`.
    */
   readonly name: Name;
@@ -15,9 +15,9 @@ export interface QueueSetting<Name extends string = string, Unit extends "ms" | 
   /** Must not change once released, because the stored formats omit default values: see `queue/settings.ts`. */
   readonly default: number;
   readonly range: readonly [min: number, max: number];
-  /** The feature level that introduces it. A shard below that level refuses to change it. */
+  /** The feature level that introduces the setting. A shard below that level refuses to change the setting. */
   readonly since: number;
-  /** The flag's help. */
+  /** The help text of the CLI flag. */
   readonly brief: string;
 }
 

@@ -47,11 +47,14 @@ const NO_TASKS: readonly MoveTask[] = [];
 
 interface ScheduleRecord {
   readonly schedule: Schedule;
-  /** Wall time at which it was set. */
+  /** The wall time at which the schedule was set. */
   setAtMs: number;
-  /** Wall time of the last instant that fired, or 0. Only `correctSchedule` lowers it. */
+  /** Wall time of the last scheduled time that fired, or 0. Only `correctSchedule` lowers it. */
   firedAtMs: number;
-  /** With `overlap`: the number of the last message, and the instants skipped since. Otherwise 0. */
+  /**
+   * With `overlap`: the number of the last message published, and how many firings were skipped since. Otherwise both
+   * are 0.
+   */
   lastMessage: number;
   skipped: number;
 }
@@ -74,14 +77,14 @@ export class Queue implements Hashed<Queue>, Timed, Linked<Queue> {
   settings: QueueSettings = DEFAULT_SETTINGS;
   paused = false;
   record: StoredRecord | undefined = undefined;
-  /** Set if the record has a retention. */
+  /** Set if the queue's SQS record has a retention period. */
   retention: Retention | undefined = undefined;
   /** The serial issued when the queue was last deleted, or 0. Dedupe ids with lower serials are no longer valid. */
   deletedAt = 0;
   push: StoredPush | undefined = undefined;
   /** The numbers of the messages in flight to a webhook, including those sent to a target that was since replaced. */
   pushed: Set<number> | undefined = undefined;
-  /** The part of `pushed` that counts against the slots for retries: see `retries.ts`. */
+  /** The part of `pushed` that counts against the concurrency quota for retries: see `retries.ts`. */
   pushedRetries: Set<number> | undefined = undefined;
   move: OpenMove | undefined = undefined;
   /** Newest first. */
@@ -93,7 +96,7 @@ export class Queue implements Hashed<Queue>, Timed, Linked<Queue> {
   readonly ready: ReadyMessages;
   /** Ready messages that are never paged out, by number: see `isUnpageable`. */
   records = new HashTable<Message, number>();
-  /** The number of ready messages that wait for the head of their group. */
+  /** The number of ready messages that wait behind an earlier message of their group. */
   grouped = 0;
   delayed = new DelayedMessages();
   /** Expiries of ready and delayed messages. */
@@ -106,7 +109,7 @@ export class Queue implements Hashed<Queue>, Timed, Linked<Queue> {
   readonly receivers = new LinkedList<Receiver>();
   readonly subscriptions = new Map<number, Subscription>();
   readonly dedupe = new Map<string, DedupeRecord>();
-  /** Log index of the last purge of each part, or 0. */
+  /** The log index of the last purge of the live messages and of the dead letters, or 0. */
   readonly purgedAt = { live: 0, dead: 0 };
   readonly schedules = new Map<string, ScheduleRecord>();
   /** Body bytes of messages that are ready or delayed, in flight, and dead. */
@@ -140,7 +143,7 @@ export class Queue implements Hashed<Queue>, Timed, Linked<Queue> {
     this.dead = new PagedList(deps, (paged) => this.revive(paged, "dead"));
   }
 
-  /** Includes messages that wait for the head of their group. */
+  /** Includes messages that wait behind an earlier message of their group. */
   get readyCount(): number {
     return this.ready.size + this.grouped;
   }
@@ -158,7 +161,9 @@ export class Queue implements Hashed<Queue>, Timed, Linked<Queue> {
     return this.liveBytes + this.flightBytes + this.deadBytes;
   }
 
-  /** Finds a ready message in constant time, unless it is new and can be paged out. */
+  /**
+   * Finds a ready message in constant time. Does not find a message in a `PagedList` that has neither group nor expiry.
+   */
   findUnpaged(number: number): Message | undefined {
     let message = this.records.get(number);
     for (const lane of this.ready.lanes) message ??= lane?.findReturned(number);
@@ -184,14 +189,14 @@ export class Queue implements Hashed<Queue>, Timed, Linked<Queue> {
     return this.subscriptions.size === 0 && !this.isConfigured;
   }
 
-  /** Whether a client has done more with the queue than to wait for its messages. */
+  /** Whether a client has done more with the queue than wait for its messages. */
   get isUsed(): boolean {
     return this.counters.published > 0 || this.isConfigured;
   }
 
   /**
-   * Whether it was deleted, and stays in memory only for its receivers, workers or invalid dedupe ids. Listings omit
-   * such a queue.
+   * Whether the queue was deleted, and stays in memory only for its receivers, workers or invalid dedupe ids. Listings
+   * omit such a queue.
    */
   get isDeleted(): boolean {
     return this.deletedAt > 0 && !this.isUsed;

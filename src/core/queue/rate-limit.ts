@@ -2,7 +2,8 @@ import type { Queue } from "./queue.ts";
 import type { QueueState } from "./state.ts";
 import type { QueueSettings } from "./queue-settings.ts";
 
-// The delivery rate limit: `RateLog` with `capability.queueCorrections`, and the legacy limiter below it.
+// The delivery rate limit. A shard uses `RateLog` if it has `capability.queueCorrections`, and otherwise the legacy
+// limiter at the end of this file.
 
 /** Deliveries that the limit allows now. */
 export function allowance({ usesRateLog, nowMs }: QueueState, queue: Queue): number {

@@ -18,7 +18,7 @@ interface Rate {
  * interval. This bounds the log, and can only delay a delivery, never allow it early.
  */
 export class RateLog {
-  /** Oldest first. At most `maxRateSteps` + 1. */
+  /** The logged deliveries, oldest first. There are at most `maxRateSteps` + 1 steps. */
   readonly steps: RateStep[] = [];
   private total = 0;
 
@@ -39,9 +39,9 @@ export class RateLog {
     return Math.max(nowMs, this.freeAtMs(rate));
   }
 
-  /** Like {@link allowedAtMs}, but it changes nothing, and the time may have passed. */
+  /** Like {@link allowedAtMs}, but does not change the log, and may return a time in the past. */
   freeAtMs(rate: Rate): number {
-    // The deliveries that have to leave the interval first.
+    // How many deliveries must leave the sliding window before another is allowed.
     let excess = this.total - rate.rateLimit + 1;
     if (excess <= 0) return 0;
     for (const { atMs, count } of this.steps) {

@@ -14,7 +14,7 @@ function older(a: Message | undefined, b: Message | undefined): Message | undefi
 
 /** The ready messages of one priority. */
 class Lane {
-  /** The new messages, by number. */
+  /** The messages that became ready in publish order, sorted by number. */
   readonly fresh: PagedList;
   /** Messages that became ready out of order, such as after a nack or a delay. They are still delivered by number. */
   private readonly returned = new Heap<Message>((a, b) => a.number < b.number);
@@ -42,7 +42,7 @@ class Lane {
     return Math.min(this.fresh.firstNumber, this.oldestReturned?.number ?? Number.POSITIVE_INFINITY);
   }
 
-  /** The message with the lowest number, among those that are not new. */
+  /** The lowest-numbered message that is not in `fresh`. */
   get oldestReturned(): Message | undefined {
     return older(older(this.returned.peek(), this.released?.oldest), this.retries?.oldest);
   }
@@ -53,15 +53,16 @@ class Lane {
     const returned = older(this.returned.peek(), order === "by number" ? this.retries?.oldest : undefined);
     const number = Math.min(this.fresh.firstNumber, returned?.number ?? Number.POSITIVE_INFINITY);
     const released = this.released?.next;
-    // A released message waits for at most `maxReleasedWait` deliveries. Behind a whole backlog it could outlive its
-    // retention, and receivers that fail every message would pull all pages into memory (rule U10).
+    // A message that an SQS receiver has released waits for at most `maxReleasedWait` deliveries. Behind a whole
+    // backlog it could outlive its retention, and receivers that fail every message would pull all pages into memory
+    // (rule U10).
     if (released !== undefined && (released.place < number || this.waitOf(released) >= limits.maxReleasedWait)) {
       return released;
     }
     return returned?.number === number ? returned : undefined;
   }
 
-  /** The messages that are not new, in unspecified order. */
+  /** The messages that are not in `fresh`, in unspecified order. */
   allReturned(): Message[] {
     return [...this.returnedExceptRetries(), ...(this.retries?.values() ?? [])];
   }
@@ -75,12 +76,12 @@ class Lane {
     return this.findReturned(number) ?? this.fresh.find(number);
   }
 
-  /** It may miss a message that is in `Queue.records`. */
+  /** Finds a message that is not in `fresh`. May miss a message that is indexed in `Queue.records` instead. */
   findReturned(number: number): Message | undefined {
     return this.returnedByNumber?.get(number) ?? this.released?.get(number) ?? this.retries?.get(number);
   }
 
-  /** How many other messages were delivered while this released message has waited. */
+  /** How many other messages were delivered since an SQS receiver released this message. */
   waitOf(message: Message): number {
     return this.released?.waitOf(message) ?? 0;
   }
@@ -118,7 +119,10 @@ class Lane {
   }
 }
 
-/** A queue's deliverable messages in delivery order: highest priority first, then lowest number or place. */
+/**
+ * A queue's deliverable messages in delivery order: highest priority first, then lowest number (or `place`, if an SQS
+ * receiver has released the message).
+ */
 export class ReadyMessages {
   /** Indexed by priority and allocated lazily. */
   readonly lanes: (Lane | undefined)[] = new Array<Lane | undefined>(limits.maxPriority + 1).fill(undefined);
@@ -133,7 +137,7 @@ export class ReadyMessages {
     return (this.lanes[priority] ??= new Lane(this.deps, this.revive));
   }
 
-  /** @param fresh whether it has the highest number of its priority */
+  /** @param fresh whether the message has the highest number of its priority */
   add(message: Message, fresh: boolean): void {
     const lane = this.lane(message.priority);
     if (fresh) lane.fresh.push(message);
@@ -162,7 +166,7 @@ export class ReadyMessages {
     return undefined;
   }
 
-  /** A lane that has a message with at most this number. */
+  /** The ready messages of some priority whose lowest number is at most `number`, if there is such a priority. */
   laneUpTo(number: number): Lane | undefined {
     return this.lanes.find((lane) => lane !== undefined && lane.lowestNumber <= number);
   }
@@ -174,7 +178,7 @@ export class ReadyMessages {
     return message;
   }
 
-  /** What {@link shift} would return, unless that is a new message. */
+  /** The message that {@link shift} would return, or undefined if that message is in a `fresh` list. */
   returnedNext(order: RetryOrder): Message | undefined {
     for (let priority = limits.maxPriority; priority >= 0; priority--) {
       const lane = this.lanes[priority];
@@ -183,7 +187,7 @@ export class ReadyMessages {
     return undefined;
   }
 
-  /** Whether a worker's next message is a suspect. */
+  /** Whether the next message to deliver is suspected of having crashed a worker (`suspects.ts`). */
   get isSuspectNext(): boolean {
     return this.returnedNext("by number")?.isSuspect === true;
   }

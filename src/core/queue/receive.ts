@@ -20,7 +20,7 @@ import type { QueueSettings } from "./queue-settings.ts";
 
 /** The fields that a receive and a subscribe share. */
 export const receiveFields = {
-  /** 0: does not wait. */
+  /** How long to wait for a message. With 0, the request returns at once. */
   waitMs: upTo(limits.maxWaitMs),
   /** Undefined selects the queue's setting. */
   visibilityMs: optional(visibility),
@@ -84,7 +84,8 @@ export function takeOrWait(
 ): Received | QueueRefusal | undefined {
   const { operation, max, visibilityMs, nonce, subscriber, takesRuns, isSqs } = parameters;
   state.touched.add(queue);
-  // Waiting receivers go first, even if what they wait for is due and the time entry has not been applied yet.
+  // Waiting receivers go first, even if their message or rate allowance is due but the log entry that would serve them
+  // has not been applied yet.
   const isFirst = firstInLine(queue) === undefined;
   const taken = isFirst ? takeUpTo(state, queue, parameters) : undefined;
   if (taken !== undefined) return taken;
@@ -110,7 +111,10 @@ export function serveReceivers(state: QueueState, queue: Queue): void {
   }
 }
 
-/** The receiver that has waited longest, skipping workers that must wait because of a suspect (`suspects.ts`). */
+/**
+ * The receiver that has waited longest, skipping workers that must wait so that a message suspected of crashing workers
+ * runs alone (`suspects.ts`).
+ */
 function firstInLine(queue: Queue): Receiver | undefined {
   let receiver = queue.receivers.first;
   while (receiver !== undefined && isHeldBack(queue, receiver.subscriber)) receiver = receiver.next;
@@ -118,8 +122,8 @@ function firstInLine(queue: Queue): Receiver | undefined {
 }
 
 /**
- * Answers a receiver with no messages: its wait has ended, a resume has replaced its epoch, or the next message is a
- * suspect, which needs a new request.
+ * Answers a waiting receive with no messages. That happens when its wait ends, when its worker resumes under a higher
+ * epoch, or when the next message is suspected of crashing workers and so needs a new request.
  */
 export function expireReceiver(state: QueueState, receiver: Receiver): void {
   finishReceiver(state, receiver, emptyResult(receiver.visibilityMs, receiver.queue.settings));
@@ -139,7 +143,7 @@ function allowed(state: QueueState, queue: Queue): number {
   return queue.paused ? 0 : Math.max(0, Math.min(roomInFlight(state, queue), allowance(state, queue)));
 }
 
-/** The number of deliveries that a pause and `maxInFlight` allow. It may be negative. */
+/** How many more deliveries `maxInFlight` allows, or 0 if the queue is paused. The result may be negative. */
 export function roomInFlight(state: QueueState, queue: Queue): number {
   if (queue.paused) return 0;
   const { maxInFlight } = queue.settings;
@@ -155,7 +159,7 @@ interface ReceiveParameters {
   readonly subscriber: Subscriber | undefined;
   readonly takesRuns: boolean;
   readonly isSqs: boolean;
-  /** For a push: the most retries that it may take. */
+  /** For webhook delivery: the most retried messages to take. */
   readonly retryRoom?: number;
 }
 

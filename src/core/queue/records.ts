@@ -18,27 +18,28 @@ class Past {
   /** Deliveries that ended in a nack or timeout. Invariant: failures ≤ attempt. */
   failures = 0;
   /**
-   * The number of webhook requests for it that got no answer (rule U8). It must not change while the message is in
-   * `Queue.ready`, whose order depends on it. It is 0 for every message that can be paged out: those that were never
-   * delivered, and dead letters.
+   * The number of webhook requests for the message that got no answer (rule U8). The count must not change while the
+   * message is in `Queue.ready`, whose order depends on it. It is 0 for every message that can be paged out: those that
+   * were never delivered, and dead letters.
    */
   misses = 0;
-  /** It may have killed a worker, so a worker gets it alone (rule U5). Never set on a message that can be paged out. */
+  /**
+   * The message may have crashed a worker, so it is delivered alone (rule U5). Never set on a message that can be paged
+   * out.
+   */
   isSuspect = false;
   /** The nonce of the latest delivery. */
   nonce = 0;
-  /** Set while it is in flight. */
+  /** Set while the message is in flight. */
   batch: DeliveryBatch | undefined = undefined;
-  /** Set while it is in flight to a subscription. */
+  /** Set while the message is in flight to a subscription. */
   subscriber: Subscriber | undefined = undefined;
-  /** Set while it is in flight to an SQS receiver. */
+  /** Set while the message is in flight to an SQS receiver. */
   isWithSqs = false;
-  /**
-   * Its position after an SQS delivery has failed: it is ordered as if this were its number (rule U10). Otherwise 0.
-   */
+  /** After a failed SQS delivery, the message is ordered as if this were its number (rule U10). Otherwise 0. */
   place = 0;
   deadReason: DeadReason | undefined = undefined;
-  /** See `Death`. */
+  /** The wall time at which the message became a dead letter, or 0: see `Death`. */
   deadAtMs = 0;
   /** The most recent nack reason. */
   reason: string | undefined = undefined;
@@ -60,9 +61,9 @@ export class Message implements Timed, Linked<Message>, Hashed<Message, number> 
   chained: Message | undefined = undefined;
   /** Set when the message first becomes ready, and cleared when it is dead-lettered. */
   group: Group | undefined = undefined;
-  /** Set while it is ready or delayed and can expire. */
+  /** Set while the message is ready or delayed and can expire. */
   expiry: Expiry | undefined = undefined;
-  /** Set while its body is in memory and can be paged out. */
+  /** Set while the message's body is in memory and can be paged out. */
   hotBody: HotBody | undefined = undefined;
   private past = NO_PAST;
 
@@ -249,14 +250,20 @@ export class Receiver implements Timed, Linked<Receiver> {
   ) {}
 }
 
-/** One worker's deliveries and waiting requests on one queue (rule U4). Dropped if it has none at its deadline. */
+/**
+ * One worker's deliveries and waiting requests on one queue (rule U4). The subscription is dropped at its deadline if
+ * it has neither.
+ */
 export class Subscription implements Timed {
   readonly kind = "subscription";
   heapIndex = -1;
   deadlineMs = 0;
-  /** The epoch of the latest resume, or 0. Requests of lower epochs get no messages. */
+  /**
+   * A worker raises its epoch when it resumes after possibly missing a reply. This is the latest epoch, or 0. Requests
+   * with lower epochs get no messages.
+   */
   epoch = 0;
-  /** The worker's latest report, if it has sent one, and its lease time. */
+  /** The worker's latest report, if it has sent one, and the lease time at which it arrived. */
   report: WorkerReport | undefined = undefined;
   reportedAtMs = 0;
   /** In an order that may differ between replicas. */
@@ -271,7 +278,7 @@ export class Subscription implements Timed {
   ) {}
 }
 
-/** The subscription and epoch of a request, and of the deliveries to it. */
+/** The subscription and epoch under which a worker sent a request. The request's deliveries carry them too. */
 export interface Subscriber {
   readonly subscription: Subscription;
   readonly epoch: number;
@@ -279,7 +286,7 @@ export interface Subscriber {
 
 /** The result of a request with an id. */
 export interface KeptResult {
-  /** See `shapeOf`. */
+  /** A hash that tells whether a retry is the same kind of command: see `shapeOf`. */
   readonly shape: number;
   readonly result: QueueResult;
 }
@@ -313,9 +320,12 @@ export class DedupeRecord implements Timed, Hashed<DedupeRecord, number> {
   heapIndex = -1;
   /** The chain link in `QueueState.purgeable`. */
   chained: DedupeRecord | undefined = undefined;
-  /** The part whose purge drops the message. Undefined if it was acked or predates `capability.queueCorrections`. */
+  /**
+   * Whether a purge of the live messages or of the dead letters would drop the message. Undefined if the message was
+   * acked or predates `capability.queueCorrections`.
+   */
   part: "live" | "dead" | undefined = undefined;
-  /** The log index at which the message entered that part. */
+  /** The log index at which the message entered `part`. */
   sinceIndex = 0;
 
   constructor(
@@ -336,7 +346,9 @@ export class DedupeRecord implements Timed, Hashed<DedupeRecord, number> {
   }
 }
 
-/** An idempotency key. No keyed queue command waits, so the record is created together with its result. */
+/**
+ * An idempotency key. No queue command that takes a key ever waits, so the record is created together with its result.
+ */
 export class QueueKey extends KeyRecord {
   constructor(
     { key, fingerprint }: KeyClaim,
@@ -353,9 +365,9 @@ export type QueueIngress = IngressRecord<QueueResult, Receiver, DeliveryBatch>;
 
 /** The messages with one group key. Only the head can be delivered; the others wait until it is acked or removed. */
 export class Group {
-  /** Undefined only briefly within a step. */
+  /** The group's first message. Undefined only briefly, while a command is changing the group. */
   head: Message | undefined = undefined;
-  /** The other messages in flight, oldest first, if there are any: see `runs.ts`. */
+  /** The group's messages that are in flight besides `head`, oldest first, if there are any: see `runs.ts`. */
   followers: Message[] | undefined = undefined;
   /** In the order in which they became ready. */
   waiting = new LinkedList<Message>();

@@ -2,7 +2,7 @@ import type { Message } from "./records.ts";
 import { ReorderedMessages, type Turn } from "./reordered.ts";
 
 interface ReleasedTurn extends Turn {
-  /** The count of deliveries when it began to wait. */
+  /** The value of `ReleasedMessages.deliveries` when the message began to wait. */
   readonly since: number;
 }
 

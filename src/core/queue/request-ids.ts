@@ -25,7 +25,7 @@ const BYTES_PER_RESULT = 256;
 export interface NumberedCommand {
   readonly type: "numbered";
   readonly id: RequestId;
-  /** It must be `keyed`. */
+  /** The wrapped command, whose type must be declared as `keyed`. */
   readonly command: BasicCommand | JobBatch;
 }
 
@@ -44,7 +44,7 @@ const requestId: Field<RequestId> = {
   },
 };
 
-/** Declares the command that wraps one of `commands`. */
+/** Declares the command `numbered`, which wraps one of `commands` and adds a request id. */
 export function numbered(commands: readonly Basic[]): Declared<NumberedCommand, QueueResult> {
   const keyedTypes = new Set(commands.filter((each) => each.keyed).map(({ type }) => type));
   const keyed = union(commands.filter(({ type }) => keyedTypes.has(type)));
@@ -60,7 +60,10 @@ export function numbered(commands: readonly Basic[]): Declared<NumberedCommand, 
   });
 }
 
-/** Executes a command, unless its request id has a result or is below its client's floor (rule Q1). */
+/**
+ * Executes a command, unless its request id already has a result or is below the lowest id that its client may still
+ * retry (rule Q1).
+ */
 function executeOnce(
   state: QueueState,
   operation: QueueOperation,
@@ -89,8 +92,8 @@ function executeOnce(
 }
 
 /**
- * A 31-bit hash of a command's kind, queue and number of items. It tells whether a stored result fits a command and,
- * unlike a fingerprint, reads no message.
+ * A 31-bit hash of a command's kind, queue and number of items. It checks that a stored result fits a retried command.
+ * Unlike a fingerprint, it does not read the messages.
  */
 export function shapeOf(command: NumberedCommand["command"]): number {
   if (command.type === "jobs" && command.request !== undefined) return command.request.fingerprint % 2 ** 31;

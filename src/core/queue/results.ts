@@ -28,8 +28,8 @@ import { allSettings, hashedSettings } from "./settings.ts";
 import { changes, type Transitions } from "./transitions.ts";
 import type { FailureHistory } from "./types.ts";
 
-// The results of commands. They are sent to nodes without a replica of the shard, kept in snapshots for retries
-// (rule Q1), and hashed. An index in these tables is a code in all three: append only.
+// The results of commands. They are sent to nodes without a replica of the shard, kept in snapshots for retries (rule
+// Q1), and hashed. All three uses encode a value by its index in the lists below, so only append to the lists.
 
 const ERROR_CODES = [
   "cancelled",
@@ -44,7 +44,7 @@ const SINGLE_RESULTS = ["done", "in_flight", "not_dead", "not_found"] as const;
 
 export type QueueRefusal =
   | Refusal
-  /** The request id is below its client's floor, or belongs to another request. */
+  /** The request id is older than any that its client may still retry, or belongs to another request. */
   | { readonly type: "error"; readonly code: "stale_request" | "request_id_reused" };
 
 const errorCode = oneOf(ERROR_CODES);
@@ -80,7 +80,7 @@ const takenTail = struct({ publishedAtMs: varint, body });
 const plainMessage = joined(struct(takenHead), sentAttributes, takenTail);
 const history = struct({ failures: varint, isLastAttempt: flag });
 const messageWithHistory = joined(struct({ ...takenHead, history }), sentAttributes, takenTail);
-/** A message as it is handed to a consumer, within its shard and queue. `publishedAtMs` is wall time. */
+/** A message as it is handed to a consumer, without its shard and queue. `publishedAtMs` is wall time. */
 export type TakenMessage = ValueOf<typeof plainMessage> & { readonly history?: FailureHistory | undefined };
 
 const publishedMessage = struct({ message: varint, duplicate: flag });
@@ -92,7 +92,10 @@ function batchOf<Item>(item: Field<Item>): Field<readonly Item[]> {
 }
 
 const deliveries = { visibilityMs: varint, messages: list<TakenMessage>(plainMessage, 0, limits.maxReceiveMessages) };
-/** With `capability.failureControl`, every delivered message has a history. */
+/**
+ * With `capability.failureControl`, every delivered message carries its count of failures and whether this is its last
+ * attempt.
+ */
 const withHistory = { visibilityMs: varint, messages: list(messageWithHistory, 1, limits.maxReceiveMessages) };
 const lacksHistory = ({ messages }: Values<typeof deliveries>): boolean => messages[0]?.history === undefined;
 const ends = batchOf(oneOf(SETTLEMENT_RESULTS));
@@ -163,7 +166,7 @@ const results = union([
   variant({ type: "partlyAcked", code: 12, since: capability.failureControl, fields: { ...withHistory, ends } }),
 ]);
 
-/** The result of a command. Errors are values, and each is definite (rule Q2). */
+/** The result of a command. Errors are values, and each means that the command had no effect (rule Q2). */
 export type QueueResult = ValueOf<typeof results>;
 export type Received = VariantValue<typeof received>;
 export type PartlyAcked = VariantValue<typeof partlyAcked>;

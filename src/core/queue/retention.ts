@@ -9,7 +9,10 @@ import type { QueueState } from "./state.ts";
  * periodically stores a *mark*, which pairs a lease time with the highest message number at that time.
  */
 
-/** The number of marks per retention period. A message is dropped late by at most the time between two marks. */
+/**
+ * How many times per retention period a queue records its highest message number (a *mark*). A message is dropped late
+ * by at most the time between two marks.
+ */
 const MARKS = 256;
 
 /** Every message up to `number` was published by the lease time `atMs`. */
@@ -22,12 +25,15 @@ export class Retention {
   constructor(
     /** Oldest first. */
     readonly marks: RetentionMark[] = [],
-    /** The messages up to this number are overdue. Each is dropped as soon as it could be delivered. */
+    /**
+     * The messages up to this number have outlived the retention period. Each is dropped as soon as it could be
+     * delivered.
+     */
     public overdue: number = 0,
   ) {}
 }
 
-/** Call after a publish. */
+/** Records the time of the newest message, for retention. Call it after a publish. */
 export function markPublished({ nowMs, messageCounter }: QueueState, queue: Queue): void {
   if (queue.retention === undefined) return;
   const { marks } = queue.retention;

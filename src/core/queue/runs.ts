@@ -12,8 +12,8 @@ import type { QueueState } from "./state.ts";
  */
 
 /**
- * Adds the group's next waiting message to this message's run, if that keeps the order. The caller removes it from the
- * waiting list and delivers it.
+ * Adds the group's next waiting message to this message's *run* (the group's messages that one receive takes together),
+ * if that keeps the order. The caller removes it from the waiting list and delivers it.
  */
 export function extendRun({ group, queue, number }: Message): Message | undefined {
   const next = group?.waiting.first;
@@ -42,7 +42,7 @@ export function leaveRun(state: QueueState, group: Group, message: Message): boo
   return true;
 }
 
-/** Whether a message whose delivery has ended must wait for others of its run. */
+/** Whether a message whose delivery has ended must wait for other messages of its group that were received with it. */
 export function waitsForRun(state: QueueState, group: Group, message: Message): boolean {
   if (message.queue.record === undefined) return false;
   const isBehind = state.redeliversWithinRuns ? group.head !== message : group.followers !== undefined;

@@ -13,7 +13,7 @@ import { changes } from "./transitions.ts";
 import type { Schedule } from "./types.ts";
 
 /**
- * Creates or replaces a schedule. Instants before `wallMs`, the ingress's wall time, do not fire.
+ * Creates or replaces a schedule. Scheduled times (*instants*) before `wallMs`, the sender's wall time, do not fire.
  *
  * A replacement keeps the last firing, so that no instant fires twice. It also keeps the start time, unless the cron
  * expression or zone changes. Otherwise an application that sets its schedules on every start would lose an instant
@@ -26,7 +26,7 @@ export const setSchedule = command({
   fields: { queue: name, wallMs: varint, schedule: scheduleField },
   levelOf: ({ schedule }) => levelOfSchedule(schedule),
   result: done,
-  // A retry has another wall time.
+  // Omit `wallMs` from the fingerprint, because it differs in a retry.
   fingerprint(hash, { queue, schedule: { id, cron, zone, missed, overlap, message } }) {
     hash.text(queue).text(id).text(cron).text(zone).text(missed);
     if (overlap !== undefined) hash.text(overlap);
@@ -122,7 +122,7 @@ const correctSchedule = command({
     id: name,
     /** The last firing that the leader saw. The command does nothing if that has changed. */
     firedAtMs: varint,
-    /** The latest instant up to `wallMs`, or 0 if there is none. */
+    /** The latest scheduled time at or before `wallMs`, or 0 if there is none. */
     lastMs: varint,
     /** The leader's wall time. */
     wallMs: varint,

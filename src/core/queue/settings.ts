@@ -39,7 +39,8 @@ function recorded(settings: QueueSettings): typeof SETTINGS {
 }
 
 /**
- * For the state hash. `mark` identifies a setting from a later release, which may be omitted. It is 0 for the others.
+ * The settings as they enter the state hash. A setting from a later release may be omitted, so `mark` identifies it.
+ * `mark` is 0 for the original settings.
  */
 export function hashedSettings(settings: QueueSettings): { value: number; mark: number }[] {
   return recorded(settings).map(({ key, bit, isLater }) => ({ value: settings[key], mark: isLater ? bit : 0 }));
@@ -65,7 +66,7 @@ export const someSettings: Field<Partial<QueueSettings>> = {
   },
 };
 
-/** A queue's complete settings, in the same format. */
+/** A queue's complete settings, in the format of {@link someSettings}. */
 export const allSettings: Field<QueueSettings> = {
   write(writer, settings) {
     someSettings.write(writer, Object.fromEntries(recorded(settings).map(({ key }) => [key, settings[key]])));

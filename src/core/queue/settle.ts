@@ -31,7 +31,10 @@ const anySettlement: Field<Settlement> = union([
   variant({ type: "deadLetter", code: 4, since: capability.failureControl, fields: { reason: nackReason } }),
 ]);
 
-/** Requeues deliveries without counting a failure. The result is `settled` only if one has expired meanwhile. */
+/**
+ * Requeues deliveries without counting a failure. The result is `settled` only if one of the messages has expired
+ * meanwhile.
+ */
 export const giveBack = command({
   type: "giveBack",
   code: 3,
@@ -85,16 +88,16 @@ export function giveBackOne(state: QueueState, message: Message, delayMs: number
 /** Fails a delivery whose visibility timeout has expired. */
 export function timeOut(state: QueueState, message: Message): void {
   const { queue } = message;
-  // The pusher reports a webhook's timeout itself. So this timeout means that the pusher is gone, which does not count
-  // as the message's failure (rule U8).
+  // The leader reports a webhook's timeout itself. So a visibility timeout means that the leader which sent the request
+  // is gone, and does not count as a failure of the message (rule U8).
   if (queue.pushed?.has(message.number) === true) return void giveBackOne(state, message);
   state.touched.add(queue);
   queue.counters.timedOut += 1;
   if (becomesSuspect(state, message)) {
     state.transitions.note(changes.suspected, message.number);
     message.isSuspect = true;
-    // A last attempt becomes a suspect only without `capability.countedTimeouts`. The timeout then does not count as a
-    // failure, so that the message is delivered once more, alone.
+    // A message on its last attempt becomes a suspect only without `capability.countedTimeouts`. The timeout then does
+    // not count as a failure, so that the message is delivered once more, alone.
     if (isLastAttempt(queue.settings, message.failures)) return requeue(state, message, 0);
   }
   fail(state, message, 0);
@@ -160,7 +163,8 @@ function fail(state: QueueState, message: Message, delayMs: number | undefined):
     return "dead";
   }
   if (message.isWithSqs) {
-    // Taking the next message number puts it behind all existing messages and ahead of all future ones (rule U10).
+    // Taking the next message number puts the message behind all existing messages and ahead of all future ones (rule
+    // U10).
     message.place = ++state.messageCounter;
     state.transitions.note(changes.released, message.number, message.place);
   }

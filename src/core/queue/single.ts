@@ -37,7 +37,7 @@ export const redriveMessage = command({
   execute: (state, request) => changeMessage(state, request, redrive),
 });
 
-/** An ack that also removes a message whose delivery has ended, unless a later one has begun (rule U1). */
+/** An ack that also removes a message whose delivery has ended, unless a later delivery has begun (rule U1). */
 export const ackLate = command({
   type: "ackLate",
   code: 23,
@@ -84,7 +84,7 @@ function ackOneLate(state: QueueState, key: string, receipt: DeliveryId): Settle
   const end = settleOne(state, key, receipt, { type: "ack" });
   const queue = end === "stale_attempt" ? state.queues.find(key) : undefined;
   const found = queue && findLive(state, queue, receipt.message);
-  // The attempt alone names the delivery, because a page does not keep the nonce.
+  // Match the delivery by its attempt alone, because a paged-out message does not keep its nonce.
   if (queue === undefined || found?.message.attempt !== receipt.attempt || found.state === "in_flight") return end;
   const message = takeLive(queue, found.message);
   if (message === undefined) return end;
@@ -115,7 +115,10 @@ export interface Found {
   readonly message: Message | PagedMessage;
 }
 
-/** Most lookups use a table. Plain ready messages and dead letters need a scan: about 1 ms for a long backlog. */
+/**
+ * Finds a message in any state. Most lookups use a hash table. Dead letters, and ready messages without a group or
+ * expiry, need a scan, which takes about 1 ms for a long backlog.
+ */
 export function findMessage(state: QueueState, queue: Queue, number: number): Found | undefined {
   const live = findLive(state, queue, number);
   if (live !== undefined) return live;

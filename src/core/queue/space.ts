@@ -9,7 +9,7 @@ import { changes } from "./transitions.ts";
 
 // Reports which queues use the most space in a shard, and sets the size limit of its job queues (rule J10).
 
-/** 0 stands for no bound. */
+/** The size limit of each job queue, in bytes. 0 means no limit. */
 export const jobBound = upTo(limits.maxKeptJobBytes);
 
 export const setJobBound = command({
@@ -32,9 +32,12 @@ const holder = struct({
   kind: oneOf(["messages", "jobs"]),
   /** Includes a job queue's events. */
   bytes: varint,
-  /** The state that most of its messages or jobs are in, or `events` if a job queue's events take the most space. */
+  /**
+   * The state that most of the queue's messages or jobs are in, or `events` if a job queue's events take the most
+   * space.
+   */
   mostly: oneOf(["live", "dead", "events", ...JOB_STATES]),
-  /** A job queue has reached its bound. */
+  /** Whether this is a job queue that has reached its size limit. */
   isFull: flag,
 });
 export type SpaceHolder = ValueOf<typeof holder>;
@@ -47,7 +50,7 @@ export function largestOf(holders: readonly SpaceHolder[]): SpaceHolder[] {
     .slice(0, limits.maxLargestQueues);
 }
 
-/** The shard's largest queues of either kind. Full job queues come first, and then the largest. */
+/** The shard's largest message queues and job queues. Full job queues come first, and then the largest. */
 export function largestQueues({ queues, jobs: { tables }, jobBoundBytes }: QueueState): SpaceHolder[] {
   const ofMessages = [...queues.values()].map(({ key, bytes, dead, messageCount }): SpaceHolder => {
     return {

@@ -72,8 +72,9 @@ export class QueueState
   implements PageDependencies, JobTableDependencies, TopicTableDependencies
 {
   /**
-   * Shards start at this level, which every release that has shards supports (rule R7). At level 1, a shard that lost
-   * a replica before it had reported its level could never rise, and so could never remove that replica.
+   * Shards start at this level, which every release that has shards supports (rule R7). If a shard started at level 1
+   * and lost a replica that had not yet reported its level, the shard's level could never rise, and so it could never
+   * remove that replica.
    */
   featureLevel = capability.membership;
   messageCounter = 0;
@@ -81,17 +82,17 @@ export class QueueState
   /** The number and body bytes of all messages in the shard. */
   messages = 0;
   bytes = 0;
-  /** The same for the messages and bodies that are in memory rather than in pages. */
+  /** The number and body bytes of the messages that are in memory rather than paged out. */
   hotMessages = 0;
   hotBytes = 0;
   receivers = 0;
   dedupeIds = 0;
   subscriptions = 0;
-  /** The results kept for request ids. A long result counts as several. */
+  /** The number of results stored for request ids. A long result counts as several. */
   requestResults = 0;
-  /** The bounds of the queues that have none of their own. Every shard has a copy. */
+  /** The size limits of queues that set none of their own. Every shard has a copy. */
   defaultBounds: QueueBounds = NO_BOUNDS;
-  /** See `JobTableDependencies`. Every shard has a copy. */
+  /** The size at which a job queue refuses new jobs, or 0 for no limit. Every shard has a copy. */
   jobBoundBytes = 0;
   /** Wall time minus lease time, or 0 if it is unknown: see `wall-clock.ts`. */
   clockOffsetMs = 0;
@@ -109,12 +110,15 @@ export class QueueState
   readonly purgeable = new HashTable<DedupeRecord, number>();
   /** The queues that have schedules. */
   readonly scheduled = new Set<Queue>();
-  /** The queues that have a push. */
+  /** The queues that have a webhook. */
   readonly pushing = new Set<Queue>();
-  /** The queues with a push and a ready message that the last entry changed. Not part of the replicated state. */
+  /**
+   * The queues that the last log entry changed, and that have a webhook and a ready message. Not part of the replicated
+   * state.
+   */
   readonly readyPushes: string[] = [];
   readonly moves = new MoveTable();
-  /** By number. */
+  /** The messages in flight, by number. */
   readonly inFlight = new ChurnMap<number, Message>();
 
   readonly pages: PinnedPages;
@@ -165,7 +169,7 @@ export class QueueState
     return supports(this.featureLevel, capability.requestIds);
   }
 
-  /** Whether the shard knows its workers by name, and keeps each message's history. */
+  /** Whether the shard knows its workers by name, and keeps each message's history of failures. */
   get knowsWorkers(): boolean {
     return supports(this.featureLevel, capability.namedWorkers);
   }
@@ -203,17 +207,20 @@ export class QueueState
     return supports(this.featureLevel, capability.messageMoves);
   }
 
-  /** Whether the oldest message of a run can be delivered again while later ones are in flight. */
+  /**
+   * Whether the oldest message of those that one SQS receive took from a group can be delivered again while later ones
+   * are in flight.
+   */
   get redeliversWithinRuns(): boolean {
     return supports(this.featureLevel, capability.countedTimeouts);
   }
 
-  /** Whether the shard's queues can have bounds. */
+  /** Whether the shard's queues can have size limits. */
   get keepsBounds(): boolean {
     return supports(this.featureLevel, capability.queueBounds);
   }
 
-  /** Whether a queue's view has the state of its push. */
+  /** Whether a queue's view has the health of its webhook. */
   get showsPushes(): boolean {
     return supports(this.featureLevel, capability.pushHealth);
   }
@@ -223,7 +230,7 @@ export class QueueState
     return supports(this.featureLevel, capability.sqsReleaseOrder);
   }
 
-  /** Whether the shard's job queues can have a bound. */
+  /** Whether the shard's job queues can have a size limit. */
   get keepsJobBound(): boolean {
     return supports(this.featureLevel, capability.jobBounds);
   }
@@ -233,7 +240,7 @@ export class QueueState
     return supports(this.featureLevel, capability.history);
   }
 
-  /** Whether the shard counts the misses of pushed messages. */
+  /** Whether the shard counts each message's unanswered webhook requests. */
   get countsMisses(): boolean {
     return supports(this.featureLevel, capability.pushMisses);
   }
@@ -277,7 +284,7 @@ export class QueueState
     return content;
   }
 
-  /** `read` must not change the state. */
+  /** Runs `read` with a separate, empty page cache. `read` must not change the state. */
   withOwnPageCache<Result>(read: (loadedBytes: () => number) => Result): Result {
     const { recentPages, recentBytes, loadedBytes } = this;
     this.recentPages = new Map();
@@ -326,7 +333,10 @@ export class QueueState
 /** A message has its own deadline only while it is in flight. Otherwise its queue's deadline covers it. */
 export type Due = Message | Receiver | Queue | DedupeRecord | QueueKey | RequestClient | Subscription;
 
-/** Orders equal deadlines of different kinds, because serials are unique only within a kind. Enters the state hash. */
+/**
+ * Orders equal deadlines of different kinds, because serials are unique only within a kind. These values enter the
+ * state hash.
+ */
 const RANKS: Readonly<Record<Due["kind"], number>> = {
   message: 0,
   queue: 1,
@@ -394,7 +404,7 @@ class Queues {
     return queue;
   }
 
-  /** Adds a queue from a snapshot. Call {@link updateIdle} once it is complete. */
+  /** Adds a queue from a snapshot. Call {@link updateIdle} once the queue is fully restored. */
   restore(queue: Queue): void {
     this.byName.add(queue);
   }
@@ -424,7 +434,7 @@ class Queues {
     return this.byName.ordered();
   }
 
-  /** By name in code-unit order, after `after`, at most `limit`. */
+  /** Up to `limit` accepted queues whose names start with `prefix` and sort after `after`, in code-unit order. */
   page(
     { prefix, after, limit }: { prefix: string; after: string; limit: number },
     accepts: (queue: Queue) => boolean,

@@ -25,7 +25,10 @@ const fields = {
   max: upTo(limits.maxReceiveMessages),
   ...receiveFields,
   acks: receipts,
-  /** Set for a resume: the deliveries of lower epochs that the worker keeps. */
+  /**
+   * Set if the worker resumes after possibly missing a reply. It lists the deliveries of lower epochs that the worker
+   * still holds.
+   */
   held: optional(receipts),
 };
 export type Subscribe = Tagged<"subscribe", typeof fields> & { readonly report?: WorkerReport | undefined };
@@ -42,7 +45,10 @@ export const subscribe = command({
   execute: executeSubscribe,
 });
 
-/** A subscribe that also carries the worker's report. A worker sends one every few seconds. */
+/**
+ * A subscribe that also carries the worker's name, capacity and whether it is stopping. A worker sends one every few
+ * seconds.
+ */
 export const subscribeWithReport = command({
   type: "subscribe",
   code: 18,
@@ -60,7 +66,7 @@ function executeSubscribe(
 ): Received | PartlyAcked | QueueRefusal | undefined {
   const ends = request.acks.map((receipt) => settleOne(state, request.queue, receipt, ACK));
   const isAcked = ends.every((each) => each === "done");
-  // Wait only if all acks succeeded, because the worker takes a request that waits as confirmation of its acks.
+  // Wait only if all acks succeeded, because the worker assumes that its acks succeeded if the request waits.
   let result = resumeAndTake(state, operation, request, isAcked ? request.waitMs : 0);
   if (result === undefined) return undefined;
   if (result.type === "error") {
@@ -101,7 +107,8 @@ function resumeAndTake(
   const subscription = findOrAdd(state, request);
   if (!(subscription instanceof Subscription)) return subscription;
   state.transitions.note(changes.subscribed, subscription.serial, subscription.id, epoch);
-  // A resume has replaced this request. The worker would ignore its messages, and they would time out.
+  // The worker has resumed under a higher epoch since it sent this request. It would ignore the request's messages, and
+  // they would time out.
   if (epoch < subscription.epoch) return noMessages(request);
   if (report !== undefined) keepReport(state, subscription, report);
   if (held !== undefined) resume(state, subscription, epoch, held);
@@ -152,7 +159,8 @@ function keepReport(state: QueueState, subscription: Subscription, report: Worke
   subscription.report = report;
   subscription.reportedAtMs = state.nowMs;
   retain(state, subscription);
-  // At a capacity of 1, suspects stop holding back the worker's waiting requests, so they may be served.
+  // A worker with a capacity of 1 already runs each message alone, so requests that were held back to isolate a suspect
+  // message (`suspects.ts`) may now be served.
   state.touched.add(subscription.queue);
 }
 

@@ -9,7 +9,7 @@ import type { QueueState } from "./state.ts";
  * lua/endings.lua and lua/subscribe.lua do the same in Redis.
  */
 
-/** Whether the timeout of this delivery makes its message a suspect. */
+/** Whether this delivery's timeout makes the message a *suspect*: one that may have crashed its worker. */
 export function becomesSuspect(state: QueueState, { isSuspect, subscriber, failures, queue }: Message): boolean {
   if (isSuspect || !holdsSeveral(subscriber)) return false;
   const isLast = isLastAttempt(queue.settings, failures);

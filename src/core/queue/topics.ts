@@ -29,7 +29,7 @@ export const publishEvents = command({
   keyed: true,
   fields: { topic: name, wallMs: varint, events: newEvents },
   result: counted,
-  // A retry has another wall time.
+  // Omit `wallMs` from the fingerprint, because it differs in a retry.
   fingerprint: (hash, { topic, events }) =>
     events.reduce((sum, { key, body }) => sum.text(key).integer(crc32c(body, 0, body.length) >>> 0), hash.text(topic)),
   execute(state, { topic, wallMs, events }) {
@@ -53,7 +53,10 @@ export const configureTopic = command({
   },
 });
 
-/** Follows {@link openInbox}, whose `id` and `version` it carries. */
+/**
+ * Subscribes a queue to a topic. It follows {@link openInbox} in the queue's shard, and carries the id and `version`
+ * that it returned.
+ */
 export const subscribeQueue = command({
   type: "subscribeQueue",
   code: 45,
@@ -61,7 +64,7 @@ export const subscribeQueue = command({
   keyed: true,
   fields: { ...subscriptionKey, inbox: positive, version: positive, keys: optional(keyFilters) },
   result: done,
-  // A retry has another version.
+  // Omit `inbox` and `version` from the fingerprint, because a retry has another version.
   fingerprint: (hash, { topic, queue, keys }) => hash.text(topic).text(queue).value(keys),
   execute(state, request) {
     const limit = subscriptions.subscribe(state.topics, request, request, request.keys);
@@ -98,7 +101,10 @@ export const advanceSubscriptions = command({
   },
 });
 
-/** Forgets a finished subscription, or one whose queue was deleted, unless it has been renewed since `version`. */
+/**
+ * Forgets a finished subscription, or one whose queue was deleted, unless the queue has subscribed again since
+ * `version`.
+ */
 export const forgetSubscription = command({
   type: "forgetSubscription",
   code: 48,
@@ -128,7 +134,10 @@ export const openInbox = command({
   },
 });
 
-/** Publishes the events after the inbox's mark, in order, as many as the queue's bounds admit (rules E4, U9). */
+/**
+ * Publishes a topic's events to a subscribed queue, in order. It skips those that the queue already has (up to the
+ * inbox's `mark`), and stops at the queue's size limits (rules E4, U9).
+ */
 export const deliverEvents = command({
   type: "deliverEvents",
   code: 50,

@@ -8,7 +8,7 @@ import type { PushState } from "./push-fields.ts";
 export interface NewMessage<Body extends Uint8Array = Uint8Array> extends MessageAttributes {
   /** Opaque to the queue. 0…`maxStoredBodyBytes` bytes. */
   readonly body: Body;
-  /** The time from publishing until it is ready. 0…`maxDelayMs`. */
+  /** The time from publishing until the message is ready. 0…`maxDelayMs`. */
   readonly delayMs: number;
   /** 0…`maxPriority`. Higher priorities are delivered first; within a priority, older messages. */
   readonly priority: number;
@@ -56,7 +56,7 @@ export interface Delivery<Body extends Uint8Array = Uint8Array> extends MessageA
   readonly history?: FailureHistory | undefined;
 }
 
-/** How a message has fared before this delivery. */
+/** A message's failures before this delivery. */
 export interface FailureHistory {
   /** The earlier deliveries that count towards `maxDeliveries`. */
   readonly failures: number;
@@ -66,9 +66,9 @@ export interface FailureHistory {
 
 /** What a worker reports about itself. */
 export interface WorkerReport {
-  /** The name of its client: 1…`maxClientNameBytes` bytes. */
+  /** The name of the worker's client: 1…`maxClientNameBytes` bytes. */
   readonly name: string;
-  /** The most messages that it holds at once: 1…`maxWorkerMessages`. */
+  /** The most messages that the worker holds at once: 1…`maxWorkerMessages`. */
   readonly capacity: number;
   readonly isStopping: boolean;
 }
@@ -76,7 +76,7 @@ export interface WorkerReport {
 export interface WorkerView extends WorkerReport {
   readonly subscription: number;
   readonly inFlight: number;
-  /** The time since its last report. */
+  /** The time since the worker's last report. */
   readonly lastSeenMs: number;
 }
 
@@ -134,7 +134,7 @@ export interface MessageView<Body extends Uint8Array = Uint8Array> extends Messa
   readonly dueInMs: number;
   /** Set for dead letters. */
   readonly deadReason: DeadReason | undefined;
-  /** The wall time at which it became a dead letter, if that was recorded. */
+  /** The wall time at which the message became a dead letter, if that was recorded. */
   readonly deadAtMs?: number | undefined;
   /** The most recent nack reason. */
   readonly reason: string | undefined;
@@ -166,11 +166,11 @@ export interface QueueStatistics {
   readonly deadLettered: number;
   readonly redriven: number;
   readonly purged: number;
-  /** Set if the queue has a record, with `capability.fullSqs`. */
+  /** Set if the queue has an SQS record and the shard has `capability.fullSqs`. */
   readonly sqs?: SqsFigures | undefined;
-  /** The bounds in force, if it has any. Only `capability.queueBounds` has them. */
+  /** The queue's effective size limits, if it has any. Needs `capability.queueBounds`. */
   readonly bounds?: QueueBounds | undefined;
-  /** The state of its push, if it has one. Only `capability.pushHealth` shows it. */
+  /** The health of the queue's webhook, if it has one. Needs `capability.pushHealth`. */
   readonly push?: PushState | undefined;
 }
 
@@ -183,7 +183,7 @@ export interface SqsFigures extends Omit<QueueRecord, "content"> {
 export interface QueueRecord {
   /** Opaque to the queue. At most `maxQueueRecordBytes` bytes. */
   readonly content: string;
-  /** A message that has been in the queue for this long is dropped. 0 keeps it. */
+  /** A message that has been in the queue for this long is dropped. 0 means no limit. */
   readonly retentionMs: number;
   /** The queue to which its dead letters are moved (rule U6). */
   readonly deadLetterQueue: string | undefined;
@@ -202,16 +202,16 @@ export interface Schedule<Body extends Uint8Array = Uint8Array> {
   readonly cron: string;
   /** IANA name, such as Asia/Jakarta. */
   readonly zone: string;
-  /** Whether missed instants are coalesced into one firing or skipped. */
+  /** Whether scheduled times that were missed are coalesced into one firing or skipped. */
   readonly missed: "once" | "skip";
-  /** Set if an instant publishes nothing while the last message is ready, delayed or in flight. */
+  /** If set, a firing is skipped while the schedule's previous message is still ready, delayed or in flight. */
   readonly overlap?: "skip";
   readonly message: Omit<NewMessage<Body>, "dedupeId">;
 }
 
 export interface ScheduleView<Body extends Uint8Array = Uint8Array> extends Schedule<Body> {
-  /** Wall time of the last instant that fired, if any. */
+  /** The last scheduled time that fired, as wall time, if any has. */
   readonly firedAtMs: number | undefined;
-  /** Only with `overlap`: the instants that published nothing since the last message. */
+  /** Only with `overlap`: how many firings were skipped since the last message. */
   readonly skipped?: number;
 }

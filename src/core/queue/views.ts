@@ -30,7 +30,7 @@ export interface QueueView extends Readonly<QueueCounters> {
   readonly push?: QueueStatistics["push"];
 }
 
-/** The figures by which metrics rank a queue. They cost much less than a view. */
+/** The statistics by which the metrics rank queues. They are much cheaper to compute than a `QueueView`. */
 export type QueueLoad = Pick<
   QueueStatistics,
   "queue" | "ready" | "delayed" | "inFlight" | "dead" | "bytes" | "bounds" | "oldestReadyMs"
@@ -49,7 +49,7 @@ export interface StoredMessageView extends MessageAttributes {
   /** The lease time at which its delay or visibility timeout ends; 0 if it has neither. */
   readonly dueAtMs: number;
   readonly deadReason: DeadReason | undefined;
-  /** See `MessageView`. */
+  /** The wall time at which the message became a dead letter, if that was recorded. */
   readonly deadAtMs?: number | undefined;
   /** The most recent nack reason. */
   readonly reason: string | undefined;
@@ -57,10 +57,10 @@ export interface StoredMessageView extends MessageAttributes {
 
 export interface ScheduleState {
   readonly schedule: Schedule;
-  /** Wall times at which it was set and last fired (0 if never). */
+  /** Wall times at which the schedule was set and last fired (0 if never). */
   readonly setAtMs: number;
   readonly firedAtMs: number;
-  /** The instants that `overlap` has skipped since the last message. */
+  /** How many firings `overlap` has skipped since the last message. */
   readonly skipped: number;
 }
 
@@ -105,7 +105,7 @@ export function loadOf(queue: Queue, defaults: QueueBounds, wallMs: number): Que
   return { queue: key, ready, delayed: delayed.size, inFlight, dead: dead.size, bytes, bounds, oldestReadyMs };
 }
 
-/** Never negative, although another node's clock may have stamped the message. */
+/** A message's age. It is clamped at 0, because a node whose clock is ahead may have stamped the message. */
 export function ageMs(publishedAtMs: number | undefined, wallMs: number): number | undefined {
   return publishedAtMs === undefined ? undefined : Math.max(0, wallMs - publishedAtMs);
 }
@@ -173,8 +173,8 @@ function listMessages(state: QueueState, queue: Queue, where: MessageState, afte
 }
 
 /**
- * When the oldest ready message was published. This is approximate: it checks only the front of each lane and group,
- * although a delayed or redriven message may wait behind a younger one.
+ * When the oldest ready message was published. This is approximate: it checks only the front of each priority and
+ * group, although a delayed or redriven message may wait behind a younger one.
  */
 function oldestReady(queue: Queue): number | undefined {
   let oldest = Number.POSITIVE_INFINITY;
@@ -182,7 +182,7 @@ function oldestReady(queue: Queue): number | undefined {
     if (lane === undefined) continue;
     oldest = Math.min(oldest, lane.fresh.firstPublishedAtMs ?? oldest, lane.oldestReturned?.publishedAtMs ?? oldest);
   }
-  // Include messages that wait for the head of their group, so that a stuck group is visible.
+  // Include messages that wait behind an earlier message of their group, so that a stuck group is visible.
   if (queue.grouped > 0) {
     for (const { waiting } of queue.groups.values()) oldest = Math.min(oldest, waiting.first?.publishedAtMs ?? oldest);
   }
@@ -196,7 +196,8 @@ function readyMessages(queue: Queue, after: number, limit: number): Listed[] {
     found.push(...records(lane.allReturned(), after, limit));
     found.push(...listed(lane.fresh, after, limit));
   }
-  // Sorting the first messages of a thousand groups would stall the loop, so those that cannot be listed are left out.
+  // Sorting the first messages of a thousand groups would stall the event loop, so skip those whose numbers are too
+  // high to be among the first `limit`.
   const highest = found.sort((a, b) => a.number - b.number)[limit - 1]?.number ?? Number.POSITIVE_INFINITY;
   for (const group of queue.groups.values()) {
     let room = limit;

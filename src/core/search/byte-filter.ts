@@ -1,5 +1,5 @@
 const BACKSLASH = 0x5c;
-/** A longer pattern would skip little more, and could take quadratic time. */
+/** A longer search pattern would barely speed up the scan, and could make it take quadratic time. */
 const MAX_PATTERN_BYTES = 16;
 
 const LOWER_CASE = /* @__PURE__ */ Uint8Array.from({ length: 256 }, (_, byte) =>
@@ -8,8 +8,8 @@ const LOWER_CASE = /* @__PURE__ */ Uint8Array.from({ length: 256 }, (_, byte) =>
 
 /**
  * Rules out most JSON documents that do not contain a text, without decoding them. It takes the text's longest run of
- * printable ASCII without `"`, `\` and `/`, which JSON may escape. It searches the bytes for that run, ignoring case,
- * with Horspool's algorithm.
+ * printable ASCII that has none of the characters that JSON may escape (`"`, `\` and `/`). It searches the bytes for
+ * that run, ignoring case, with Horspool's algorithm.
  */
 export class ByteFilter {
   private readonly pattern: Uint8Array;

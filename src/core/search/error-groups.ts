@@ -11,7 +11,7 @@ const MASKS: readonly (readonly [pattern: RegExp, mask: string])[] = [
   [/(?<!\d)\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(?:\.\d+)?Z?/g, "<time>"],
   // Hashes and MongoDB's ids. A word of only digits is left to the next pattern.
   [/\b(?=\d*[a-f])(?=[a-f]*\d)[\da-f]{16,}\b/gi, "<id>"],
-  // Shorter numbers, such as HTTP status codes, tell errors apart.
+  // Keep numbers of up to three digits, such as HTTP status codes, because they distinguish errors.
   [/\d{4,}/g, "<number>"],
 ];
 

@@ -5,13 +5,15 @@ const searchText = text(0, limits.maxSearchTextBytes);
 
 /** The conditions that searches of jobs and of messages share. An item must meet all that are set. */
 export const contentFilter = struct({
-  /** Matches if it equals the id, or occurs in the data, a job's name or the last failure's reason, ignoring case. */
+  /**
+   * Text that must equal the item's id, or occur in the data, a job's name or the last failure's reason, ignoring case.
+   */
   anywhere: optional(searchText),
-  /** Occurs in the data, in any letter case. */
+  /** Text that must occur in the data, ignoring case. */
   text: optional(searchText),
   /** The data has this value at this dotted path. */
   field: optional(struct({ path: searchText, value: searchText })),
-  /** Occurs in the reason of the last failure, in any letter case. */
+  /** Text that must occur in the reason of the last failure, ignoring case. */
   error: optional(searchText),
   /** Equals the result of `errorGroupOf` for the reason of the last failure. */
   errorGroup: optional(searchText),

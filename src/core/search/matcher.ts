@@ -7,7 +7,10 @@ const SHORT_ESCAPES: Readonly<Record<string, string>> = { b: "\b", f: "\f", n: "
 
 const JSON_NUMBER = /^-?(0|[1-9]\d*)(\.\d+)?([eE][+-]?\d+)?$/;
 
-/** A filter, prepared for many items. Each method is true if the filter has no condition of its kind. */
+/**
+ * A content filter, compiled once to test many items. Each method returns true if the filter has no condition of its
+ * kind.
+ */
 export class Matcher {
   /** Whether {@link matchesData} and {@link matchesError} have anything to check. */
   readonly readsData: boolean;
@@ -32,7 +35,10 @@ export class Matcher {
       anywhere === undefined ? undefined : { folded: foldCase(anywhere), byteFilter: new ByteFilter(anywhere) };
   }
 
-  /** The condition `anywhere` holds if this or one of the next two methods is true, or if it is the item's id. */
+  /**
+   * Whether the search text `anywhere` occurs in the data. An item also matches `anywhere` by its name, its failure
+   * reason or its id.
+   */
   occursInData(json: Uint8Array): boolean {
     const { anywhere } = this;
     return anywhere === undefined || (anywhere.byteFilter.mayMatch(json) && hasText(textOf(json), anywhere.folded));

@@ -16,11 +16,11 @@ import {
 
 // The formats of topics that commands, queries and rows share.
 
-/** A position or a lease time that is never reached. */
+/** An event position or a lease time that is never reached. */
 export const NEVER = Number.MAX_SAFE_INTEGER;
 
 export const eventBody = checked(blob, (body) => body.length <= limits.maxEventBytes, "an event is too large");
-/** An event without a key has the empty one. */
+/** An event without a key has the empty string as its key. */
 const newEvent = struct({ key: text(0, limits.maxEventKeyBytes), body: eventBody });
 export const newEvents = list(newEvent, 1, limits.maxPublishMessages);
 export type NewEvent = ValueOf<typeof newEvent>;
@@ -36,7 +36,7 @@ export const retention = between(limits.minTopicRetentionMs, limits.maxTopicRete
 export const capacity = between(limits.minTopicBytes, limits.maxTopicBytes);
 export const topicSettings = struct({ retentionMs: retention, maxBytes: capacity });
 export type TopicSettings = ValueOf<typeof topicSettings>;
-/** Replicas apply these, so a change needs a feature level (rule R7). */
+/** Replicas use these defaults while applying the log, so changing them needs a feature level (rule R7). */
 export const DEFAULT_TOPIC_SETTINGS: TopicSettings = { retentionMs: 300_000, maxBytes: 64 * 1024 * 1024 };
 
 export const readRequest = {
@@ -82,11 +82,14 @@ export type TopicView = ValueOf<typeof topicView>;
 export const subscriptionView = struct({
   queue: string,
   keys: list(string),
-  /** The queue has unsubscribed, and still gets the events that were published before. */
+  /** The queue has unsubscribed, but still gets the events that were published before it did so. */
   isEnding: flag,
   backlog,
 });
 export type SubscriptionView = ValueOf<typeof subscriptionView>;
 
-/** What a queue's shard knows about one subscription: see `inboxes.ts`. The numbers of a missing inbox are 0. */
+/**
+ * An *inbox*: what a queue's shard knows about one subscription (see `inboxes.ts`). If `state` is `missing`, the
+ * numbers are 0.
+ */
 export const inboxFields = { state: oneOf(["open", "closed", "missing"]), id: varint, version: varint, mark: varint };

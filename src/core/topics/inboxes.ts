@@ -23,7 +23,7 @@ export function findInbox({ tables }: TopicTable, key: SubscriptionKey): Inbox {
   return { state: row.list, id, version, mark };
 }
 
-/** Creates the inbox or raises its version. A closed one stays as it is. */
+/** Creates the inbox (the queue's side of a subscription) or raises its version. A closed inbox is left unchanged. */
 export function openInbox(table: TopicTable, key: SubscriptionKey, wallMs: number): Inbox | TopicLimit {
   const { inboxes } = table.tables;
   const { maxSubscriptionsPerQueue, maxShardSubscriptions } = table.deps.limits;
@@ -33,8 +33,8 @@ export function openInbox(table: TopicTable, key: SubscriptionKey, wallMs: numbe
     if (inboxes.count(rangeOf(key.queue)) >= maxSubscriptionsPerQueue) return "maxSubscriptionsPerQueue";
     if (inboxes.size >= maxShardSubscriptions) return "maxShardSubscriptions";
   }
-  // A position serves as the id. Positions follow the wall clock, so even a shard that has lost log entries does not
-  // issue the same one twice.
+  // Take the id and version from the counter of event positions. Positions follow the wall clock, so even a shard that
+  // has lost log entries does not issue the same one twice.
   const version = table.takePositions(1, wallMs);
   const { topic, queue } = key;
   const head = { queue, topic, id: known.id || version, version, mark: known.mark };

@@ -34,9 +34,9 @@ export function appendEvents(
   const batch = { size, before, leaseTimeMs: nowMs, wallMs };
   batches.put({ scope: head.serial, id: String(last), list: "all", score: last, head: batch, body: scratch.written() });
   const published = { events: before.events + size.events, bytes: before.bytes + size.bytes };
-  // Keep the topic for at least the default retention, even if its own is shorter. Deleting it sooner could raise
-  // `vanishedFloor` above the position of a listener that is connected to another topic, which would report a false
-  // gap.
+  // Keep the topic for at least the default retention, even if its own is shorter. Deleting a topic raises the
+  // shard-wide `vanishedFloor`. Doing so sooner could pass the position of a listener on another topic, and that
+  // listener would be told of a gap that does not exist.
   const keepUntilMs = nowMs + DEFAULT_TOPIC_SETTINGS.retentionMs;
   saveTopic(table, topic, { ...head, last, keepUntilMs, published });
   table.touched.add(topic);

@@ -15,7 +15,10 @@ interface Span {
   readonly limit: number;
 }
 
-/** Reads a page for a listener (rule E2). The table must not be interrupted, and must have applied `after`. */
+/**
+ * Reads a page for a listener (rule E2). `table.isInterrupted` must be false, and this replica must have applied the
+ * log up to the event position `after`.
+ */
 export function readEvents(table: TopicTable, request: ReadRequest): EventPage {
   const { lastPosition, resumedAt } = table;
   const head = table.find(request.topic);
@@ -24,7 +27,8 @@ export function readEvents(table: TopicTable, request: ReadRequest): EventPage {
   if (start > lastPosition) return { events: [], next: lastPosition, hasGap: true, isLast: true };
   const floor = head?.floor ?? table.vanishedFloor;
   const after = Math.max(start, floor);
-  // End the page at an interruption (see `table.ts`), so that the next page reports the gap at the right position.
+  // End the page where a restore or recovery may have lost events (see `table.ts`), so that the next page reports the
+  // gap at the right position.
   const endsEarly =
     after < resumedAt && head !== undefined && (batchAfter(table, head, after)?.score ?? Infinity) < resumedAt;
   const through = endsEarly ? resumedAt - 1 : lastPosition;

@@ -9,7 +9,11 @@ export function settingsOf(head: TopicHead | undefined): TopicSettings {
   return head?.settings ?? DEFAULT_TOPIC_SETTINGS;
 }
 
-/** The head of an existing or a new topic. Only {@link saveTopic} stores it. @returns undefined if the shard is full */
+/**
+ * Returns the record of an existing or a new topic. A new record is not stored until {@link saveTopic}.
+ *
+ * @returns undefined if the shard has no room for a new topic
+ */
 export function openTopic(table: TopicTable, topic: string): TopicHead | undefined {
   const known = table.find(topic);
   if (known !== undefined || table.tables.topics.size >= table.deps.limits.maxTopics) return known;
@@ -18,7 +22,7 @@ export function openTopic(table: TopicTable, topic: string): TopicHead | undefin
   return { serial, floor, last: floor, keepUntilMs: 0, published: NOTHING, dropped: NOTHING, settings: undefined };
 }
 
-/** No subscription needs an event up to this position. */
+/** The highest position up to which no subscription needs the topic's events any more. */
 export function lowestCursor({ tables }: TopicTable, { serial }: TopicHead): number {
   return tables.subscriptions.firstScore({ scope: serial }) ?? NEVER;
 }

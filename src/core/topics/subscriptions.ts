@@ -18,7 +18,7 @@ export interface SubscriptionKey {
   readonly queue: string;
 }
 
-/** Which inbox a subscription feeds: see `inboxes.ts`. */
+/** Identifies the inbox that a subscription feeds, which is its state in the queue's shard: see `inboxes.ts`. */
 type Binding = Pick<SubscriptionHead, "inbox" | "version">;
 
 export interface Subscription extends SubscriptionHead {
@@ -75,16 +75,23 @@ export function subscribe(
   return undefined;
 }
 
-/** The newer of the two bindings. Concurrent subscribes may arrive here in a different order than at the inbox. */
+/**
+ * Picks the newer of two references to the queue's inbox. Concurrent subscribes may reach the topic's shard and the
+ * queue's shard in different orders.
+ */
 function bindingOf(known: Subscription | undefined, given: Binding): Binding {
   if (known === undefined || given.version > known.version) return given;
-  // A command to remove the finished subscription's inbox may be in flight, and would delete the mark. So bind to an id
-  // that no inbox has. The leader must then reopen the inbox before it delivers, which raises the inbox's version and
-  // turns that removal into a no-op.
+  // A command to remove the finished subscription's inbox may be in flight, and would delete the record of which events
+  // the queue has received. So bind to an id that no inbox has. The leader must then reopen the inbox before it
+  // delivers, which raises the inbox's version and turns that removal into a no-op.
   return isFinished(known) ? { inbox: NEVER, version: known.version } : known;
 }
 
-/** Ends a subscription after the events that the topic has now, or at once. @returns whether there was one */
+/**
+ * Ends a subscription: at once with `dropsBacklog`, and otherwise after the topic's current events have been delivered.
+ *
+ * @returns whether the queue was subscribed
+ */
 export function unsubscribe(table: TopicTable, { topic, queue }: SubscriptionKey, dropsBacklog: boolean): boolean {
   const head = table.find(topic);
   const known = head && findSubscription(table, head, queue);
@@ -127,7 +134,7 @@ export function forget(
  * The events that a queue must get next.
  *
  * @param sent the position up to which the caller knows that the queue has its events
- * @returns undefined if it has examined all of them. Otherwise `next` is the last position examined
+ * @returns undefined if all of the topic's events have been examined. Otherwise `next` is the last position examined
  */
 export function nextDelivery(
   table: TopicTable,

@@ -47,12 +47,12 @@ export interface TopicTableDependencies extends StoreDependencies {
 const totals = struct({ events: varint, bytes: varint });
 
 const topicHead = struct({
-  /** The scope of its batches and subscriptions. */
+  /** The topic's unique number, under which its batches and subscriptions are stored. */
   serial: varint,
   floor: varint,
-  /** The position of its newest event, or else its floor. */
+  /** The position of the topic's newest event, or `floor` if it has had none. */
   last: varint,
-  /** The lease time before which it must not vanish. */
+  /** The lease time before which the topic must not be deleted as unused. */
   keepUntilMs: varint,
   published: totals,
   dropped: totals,
@@ -64,11 +64,17 @@ export function keptBytes({ published, dropped }: TopicHead): number {
   return published.bytes - dropped.bytes;
 }
 
-/** The events of one publish, whose positions are consecutive. `before` is the topic's `published` without them. */
+/**
+ * The events of one publish, whose positions are consecutive. `before` is the topic's `published` totals before this
+ * batch.
+ */
 const batchHead = struct({ size: totals, before: totals, leaseTimeMs: varint, wallMs: varint });
 export type Batch = Row<ValueOf<typeof batchHead>>;
 
-/** A filter applies to the events that were published while it was in force. The current one lasts through `NEVER`. */
+/**
+ * A key filter, and the range of positions that were published while it was in force. For the current filter, `through`
+ * is `NEVER`.
+ */
 const period = struct({ after: varint, through: varint, keys: keyFilters });
 export type Period = ValueOf<typeof period>;
 const subscriptionHead = struct({ inbox: varint, version: varint, periods: list(period) });
@@ -88,13 +94,25 @@ const counters = struct({
 /** The order of these tables is part of the snapshot's format. */
 function declareTables(store: JobStore) {
   return {
-    /** In scope 0, by name. The score is the lease time at which the topic drops a batch or vanishes. */
+    /**
+     * The topics, keyed by name. The score is the lease time at which the topic next drops a batch, or is deleted as
+     * unused.
+     */
     topics: store.table(topicHead, ["plain", "subscribed"]),
-    /** In the scope of a topic. The score is the position of the last event, and the body has the events. */
+    /**
+     * Each topic's batches of events. The score is the position of the batch's last event, and the body holds the
+     * events.
+     */
     batches: store.table(batchHead, ["all"]),
-    /** In the scope of a topic, by queue. The score is the *cursor*: the queue needs no event up to this position. */
+    /**
+     * Each topic's subscriptions, keyed by queue. The score is the *cursor*: the queue needs no event up to this
+     * position.
+     */
     subscriptions: store.table(subscriptionHead, ["all"]),
-    /** In scope 0. These belong to the shard's queues, whose topics may be in other shards. */
+    /**
+     * The queues' side of subscriptions (`inboxes.ts`). These rows belong to this shard's queues, whose topics may be
+     * in other shards.
+     */
     inboxes: store.table(inboxHead, ["open", "closed"]),
   };
 }
@@ -106,7 +124,10 @@ export class TopicTable {
   lastPosition = 0;
   vanishedFloor = 0;
   resumedAt = 0;
-  /** True from an interruption until a command brings the wall time, from which `resume` computes `resumedAt`. */
+  /**
+   * True for a new, restored or recovered shard, until a command brings the wall time, from which `resume` computes
+   * `resumedAt`.
+   */
   isInterrupted = true;
   /** Rises when a lost shard is recovered. */
   private generation = 0;
@@ -115,8 +136,8 @@ export class TopicTable {
    */
   readonly touched = new Set<string>();
   /**
-   * The bytes that each topic keeps, so that a listing need not load all rows from their pages. It is no part of the
-   * state. After a restore it is missing until the first listing.
+   * The bytes that each topic keeps, so that a listing need not load all rows from their pages. It is not replicated
+   * state. After a restore it is undefined until the first listing.
    */
   sizes: ChurnMap<string, number> | undefined = new ChurnMap();
 
@@ -151,13 +172,17 @@ export class TopicTable {
   }
 
   /**
-   * Ends an interruption. Positions follow the clock, so the position for `wallMs` is above every one that was lost.
+   * Resumes numbering events in a new, restored or recovered shard. Positions follow the clock, so the position for
+   * `wallMs` is above every one that was lost.
    */
   resume(wallMs: number): void {
     if (this.isInterrupted) this.skipPositionsTo(numberAt(wallMs));
   }
 
-  /** Continues above `position`, and tells each listener of a gap there. It keeps all events. */
+  /**
+   * Makes event positions continue above `position`. Listeners that read across that point are told of a gap. No event
+   * is dropped.
+   */
   skipPositionsTo(position: number): void {
     this.resumedAt = this.lastPosition = Math.max(this.lastPosition + 1, position);
     this.isInterrupted = false;

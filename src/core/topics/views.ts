@@ -45,9 +45,9 @@ export interface TopicListing {
   readonly prefix: string;
   readonly after: string;
   readonly limit: number;
-  /** Leaves out the topics without a subscription, which are often far more. */
+  /** Leaves out the topics without a subscription, which are often the large majority. */
   readonly isSubscribed: boolean;
-  /** The largest come first. Otherwise the order is that of the names' code units. */
+  /** If true, the largest topics come first. Otherwise topics are sorted by name, in code-unit order. */
   readonly isBySize: boolean;
 }
 

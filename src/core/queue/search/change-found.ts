@@ -41,8 +41,8 @@ export const changeFound = command({
 });
 
 /**
- * Searches only the range of dead letters that the step examined. They are not sorted by number, so finding one by its
- * number alone could read every page.
+ * Searches only the range of dead letters that the search step examined. They are not sorted by number, so finding one
+ * by its number alone could read every page.
  */
 function takeDead(queue: Queue, messages: FoundMessages, { fromPlace, toIndex }: DeadRange): Message[] {
   const numbers = new Set(messages.filter(({ state }) => state === "dead").map(({ message }) => message));

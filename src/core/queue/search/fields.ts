@@ -11,7 +11,7 @@ export const searchRequest = {
   /** The number of the message whose id is the filter's `anywhere`, or 0. */
   namedNumber: varint,
   isNewestFirst: flag,
-  /** Undefined for the first step, which puts `searchId` into the cursor that it returns. */
+  /** Undefined for the first step of a search. That step stores `searchId` in the cursor that it returns. */
   cursor: optional(searchCursor),
   searchId: varint,
   /** The step ends after this many matches. */
@@ -21,6 +21,6 @@ export const searchRequest = {
 };
 export type SearchRequest = Values<typeof searchRequest>;
 
-/** The dead letters that a step has examined: see `dead-places.ts`. */
+/** The range of dead letters that a search step has examined. `dead-places.ts` explains a place and an index. */
 export const deadRange = struct({ fromPlace: varint, toIndex: varint });
 export type DeadRange = ValueOf<typeof deadRange>;

@@ -17,7 +17,7 @@ export function failureOf({ reason, deadReason }: Failed): string | undefined {
 
 /**
  * @param body is called only if the other conditions hold, because it may read a page
- * @param isNamed whether the message's id is the condition `anywhere`
+ * @param isNamed whether the search text `anywhere` equals the message's id
  */
 export function isMatch(
   matcher: Matcher,
@@ -33,7 +33,7 @@ export function isMatch(
   return matcher.matchesData(data) && (occursOutsideData || matcher.occursInData(data));
 }
 
-/** The body of an SQS message, or else the stored bytes. */
+/** Unwraps the body from a stored SQS message. Returns any other message unchanged. */
 function withoutEnvelope(stored: Uint8Array): Uint8Array {
   if (!ENVELOPE_START.every((byte, at) => stored[at] === byte)) return stored;
   try {

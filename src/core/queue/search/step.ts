@@ -25,7 +25,7 @@ import type { NumberWindows, UnorderedMessages } from "./windows.ts";
 export interface SearchStep {
   readonly messages: readonly StoredMessageView[];
   readonly scanned: number;
-  /** The cursor that begins this search again, with the same bounds. */
+  /** A cursor that restarts this search, and still excludes the messages that arrived after it first began. */
   readonly start: SearchCursor;
   readonly next: SearchCursor | undefined;
   readonly dead: DeadRange;
@@ -53,7 +53,10 @@ export function searchStep(state: QueueState, windows: NumberWindows, request: S
 class Step {
   private readonly matcher: Matcher;
   private readonly start: SearchCursor;
-  /** The step's own cache of pages of bodies. The shard's cache holds the pages that workers need next. */
+  /**
+   * The step caches pages of bodies itself, so that it does not evict the pages that workers need from the shard's
+   * cache.
+   */
   private readonly bodyPages = new Map<number, Uint8Array>();
   private readonly matches: StoredMessageView[] = [];
   private scanned = 0;
@@ -109,8 +112,9 @@ class Step {
     this.request.isNewestFirst ? this.start.lastNumber + 1 - number : number;
 
   /**
-   * Backwards, the position is a plain index, or 0 at the start. If an older dead letter is removed, the search then
-   * examines one twice. With a place (`dead-places.ts`), it would skip one whenever a newer one is removed.
+   * Examines dead letters from the newest. The position is a plain index, or 0 at the start. If an older dead letter is
+   * removed meanwhile, the search examines one letter twice. The adjusted index of `dead-places.ts` would instead skip
+   * a letter whenever a newer one is removed.
    */
   private examineDeadBackwards(position: number): number | undefined {
     const { dead } = this.queue;
@@ -123,7 +127,7 @@ class Step {
     return undefined;
   }
 
-  /** Like {@link examineLive}. */
+  /** Examines dead letters, and returns where the step ended, as {@link examineLive} does. */
   private examineDead(place: number): number | undefined {
     if (this.request.isNewestFirst) return this.examineDeadBackwards(place);
     const { queue } = this;
@@ -182,7 +186,7 @@ class Step {
     this.readBytes += message.body.length;
     const isNamed = message.number === this.request.namedNumber;
     if (!isMatch(this.matcher, message, () => this.bytesOf(message.body), isNamed)) return;
-    // A view would keep its whole page alive.
+    // Copy the body, because a view would keep its whole page in memory.
     const body = this.request.withBodies ? new Uint8Array(this.bytesOf(message.body)) : NO_BODY;
     this.matches.push(viewFound({ state: where, message }, body));
     this.answerBytes += body.length + (message.reason?.length ?? 0);
@@ -211,7 +215,9 @@ function isWaitingInGroup(message: Message): boolean {
   return message.group !== undefined && message.group.head !== message;
 }
 
-/** The ready messages that are in no list of new messages. */
+/**
+ * The ready messages that are in no `fresh` list: those that became ready out of order, and those that wait in a group.
+ */
 function* unlistedReady(queue: Queue): Generator<Message> {
   for (const lane of queue.ready.lanes) yield* lane?.allReturned() ?? [];
   if (queue.grouped === 0) return;

@@ -4,7 +4,7 @@ import type { Message } from "../records.ts";
 
 /** Messages that can be looked up by number, but are not sorted by it. */
 export interface UnorderedMessages {
-  /** Tells this set from all others, and from the same set in a search that began at another time. */
+  /** A cache key that is unique to this set of messages and to this search. */
   readonly key: string;
   readonly size: number;
   values(): Iterable<Message>;
@@ -30,13 +30,14 @@ const PASSES = 32;
 export class NumberWindows {
   /** Least recently used first. */
   private readonly windows = new Map<string, Window>();
-  /** For tests of growth. */
+  /** Counts the full scans, so that tests can check how the work grows. */
   passes = 0;
 
   /**
-   * A message that has joined the set after its window was found is left out.
+   * Yields the messages whose positions are above `after`. A message that joins the set after its range was scanned is
+   * omitted.
    *
-   * @param rankOf turns a number into a position, and that back into the number
+   * @param rankOf converts a number to a position, and is its own inverse
    */
   *after(messages: UnorderedMessages, after: number, rankOf = (number: number): number => number): Generator<Message> {
     for (let position = after; messages.size > 0;) {

@@ -20,7 +20,7 @@ import { Retention } from "../retention.ts";
 import type { QueueState } from "../state.ts";
 import { readSubscriber, writeSubscriber } from "./clients.ts";
 
-// The snapshot sections for a queue's dedupe ids, schedules, receivers, record and push.
+// The snapshot sections for a queue's dedupe ids, schedules, receivers, SQS record and webhook.
 
 /** The flags of a receiver. `IS_SQS` exists with `capability.sqsReleaseOrder`. */
 const TAKES_RUNS = 1;
@@ -150,7 +150,7 @@ export function* readReceivers(input: BlockReader, state: QueueState, queue: Que
   }
 }
 
-/** A queue's record, its retention and its last deletion. The section exists with `capability.sqs`. */
+/** A queue's SQS record, its retention and its last deletion. The section exists with `capability.sqs`. */
 const recordSection = storedForm(
   struct({
     deletedAt: varint,
@@ -175,12 +175,12 @@ export function* readRecord(input: BlockReader, state: QueueState, queue: Queue)
   state.moves.track(queue);
 }
 
-/** The snapshot section for a queue's push and its messages in flight. */
+/** The snapshot section for a queue's webhook and the messages in flight to it. */
 const pushSection = storedForm(
   struct({ push: optional(storedPush), pushed: list(positive, 0, limits.maxPushConcurrency) }),
 );
 
-/** With `capability.pushMisses`, this follows the push section of each queue that has a push. */
+/** With `capability.pushMisses`, this follows the webhook section of each queue that has a webhook. */
 const optionalFreeMisses = optional(freeMisses);
 
 export function* writePush(out: BlockWriter, state: QueueState, { push, pushed }: Queue): Pieces {

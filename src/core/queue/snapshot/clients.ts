@@ -13,7 +13,7 @@ import { addSubscription } from "../subscribe.ts";
 
 // The snapshot sections for request ids and subscriptions. They exist with `capability.requestIds`.
 
-/** With `capability.namedWorkers`. */
+/** A worker's latest report about itself. Stored only with `capability.namedWorkers`. */
 const latestReport = optional(workerReport);
 
 export function* writeClients(out: BlockWriter, { clients }: QueueState): Pieces {

@@ -25,17 +25,20 @@ import { demandPlace, type ListPlace, readPages, writePages } from "./pages.ts";
 /** Flags. `GROUPED` marks a member of a group; a delayed message joins its group only when it first becomes ready. */
 const GROUPED = 1;
 const WITH_REASON = 2;
-/** With `capability.failureControl`. */
+/** The message is suspected of having crashed a worker. Needs `capability.failureControl`. */
 const SUSPECT = 4;
-/** With `capability.pagedBodies`. The body's page id, offset and length are stored instead of the body. */
+/** The body's page id, offset and length are stored instead of the body. Needs `capability.pagedBodies`. */
 const PAGED = 8;
-/** Both with `capability.sqsReleaseOrder`. `RELEASED` adds the message's place. */
+/**
+ * `WITH_SQS`: the message is in flight to an SQS receiver. `RELEASED`: its `place` in the delivery order follows the
+ * flags. Both need `capability.sqsReleaseOrder`.
+ */
 const WITH_SQS = 16;
 const RELEASED = 32;
-/** With `capability.pushMisses`. It adds the count of misses. */
+/** The count of the message's unanswered webhook requests follows the flags. Needs `capability.pushMisses`. */
 const MISSED = 64;
 
-/** Writes everything except the message's state, which the section implies. */
+/** Writes a message without its `state`, which is implied by the snapshot section that holds the message. */
 export function* writeStoredMessage(out: BlockWriter, message: Message): Pieces {
   if (out.isFull) yield out.take();
   const { bytes } = out;
@@ -162,7 +165,7 @@ function count(state: QueueState, queue: Queue, { state: where, body }: Message)
   else queue.liveBytes += body.length;
 }
 
-/** Adds the message to its group, as the head, a follower or a waiting member. */
+/** Adds a restored message to its group: as the first message, as a further message in flight, or as a waiting one. */
 function joinGroup(queue: Queue, message: Message, waits: boolean): void {
   const { groupKey } = message;
   demand(groupKey !== undefined, "a grouped message has no group key");

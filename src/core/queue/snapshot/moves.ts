@@ -17,7 +17,7 @@ const ofShard = storedForm(
   }),
 );
 
-/** The state of a queue's moves. It is written only for a queue with a record. */
+/** The state of a queue's moves. It is written only for a queue with an SQS record. */
 const ofQueue = storedForm(struct({ moved: varint, stranded: varint, move: optional(openMove), tasks: moveTasks }));
 
 export function* writeShardMoves(out: BlockWriter, { firstClusterId, moves }: QueueState): Pieces {

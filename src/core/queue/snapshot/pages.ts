@@ -13,7 +13,7 @@ import type { QueueState } from "../state.ts";
 /** The message that fills a page is stored whole, and each message has some overhead besides its body. */
 const MAX_PAGE_BYTES = limits.pageBytes + limits.maxStoredBodyBytes + limits.pageMessages * 2048;
 
-/** A paged list has a queue's dead letters, or its ready messages of one priority. */
+/** Identifies a queue's paged list: the dead letters, or the ready messages of this priority. */
 export type ListPlace = "dead" | number;
 
 /** Rejects a ready message in the list of another priority, where later lookups would not find it. */
@@ -65,7 +65,10 @@ export function* readPages(
   }
 }
 
-/** Writes the sizes of a queue's pages of bodies, then their contents. They precede the messages that refer to them. */
+/**
+ * Writes the sizes of a queue's pages of bodies, then their contents. The pages precede the messages that refer to
+ * them.
+ */
 export function* writeBodyPages(out: BlockWriter, state: QueueState, { bodies }: Queue): Pieces<SnapshotPiece> {
   out.bytes.varint(bodies.pages.size);
   if (bodies.pages.size === 0) return;

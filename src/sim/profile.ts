@@ -29,12 +29,12 @@ export interface Profile {
   readonly segmentBytes: number;
   /** Small values split consecutive entries across messages. */
   readonly maxAppendBytes: number;
-  /** Per follower. */
+  /** The maximum number of appends in flight to each follower. */
   readonly maxInflightAppends: number;
   readonly maxUncommittedBytes: number;
   readonly heartbeatIntervalMs: number;
   readonly electionTimeoutMs: number;
-  /** Clocks run at 1 ± this. */
+  /** Each clock runs at a rate between `1 - clockSkew` and `1 + clockSkew`. */
   readonly clockSkew: number;
   readonly clients: number;
   /** The fraction of client requests that are reads. */
@@ -47,7 +47,7 @@ export interface Profile {
   readonly partitionMs: number;
   /** The fraction of crashes that are power cuts. */
   readonly powerLossFraction: number;
-  /** Tiny, so that lagging followers need snapshots. */
+  /** The limits are tiny, so that lagging followers need snapshots. */
   readonly snapshotLimits: SnapshotLimits & SnapshotPace;
   /** A rolling upgrade restarts the leader first instead of last. */
   readonly upgradesLeaderFirst: boolean;
@@ -104,7 +104,7 @@ const MEAN_MS: Readonly<Record<FaultKind, number>> = {
 export function drawProfile(random: Prng, nodes: number | undefined): Profile {
   const everyMs = { ...MEAN_MS };
   for (const kind of faultKinds) {
-    // Disabling some kinds lets a run explore the others more deeply.
+    // Disabling some kinds of fault lets a run explore the others more deeply.
     everyMs[kind] = random.chance(0.35) ? Number.POSITIVE_INFINITY : MEAN_MS[kind] * (0.4 + 1.6 * random.next());
   }
   // Runs with fixed membership are shorter and explore the other faults more deeply.

@@ -11,7 +11,7 @@ import { Violation } from "./checks/violation.ts";
 
 export interface SimOptions extends SimParts {
   readonly seed: number;
-  /** By default the seed chooses three or five. */
+  /** The cluster size. By default the seed chooses three or five. */
   readonly nodes?: number | undefined;
   /** The number of events before all faults are healed. */
   readonly events?: number | undefined;
@@ -30,16 +30,18 @@ export interface SimFigures {
   readonly acknowledged: number;
   /** Zero in runs without queues. */
   readonly messages: { readonly published: number; readonly delivered: number; readonly acked: number };
-  /** The jobs that have finished. */
+  /** The number of jobs that have finished. */
   readonly jobs: number;
-  /** Zero in runs without the cache. `hits` includes `nearHits`, which near caches have answered. */
+  /**
+   * Zero in runs without the cache. `hits` includes `nearHits`, the reads that clients answered from their own copies.
+   */
   readonly cached: {
     readonly hits: number;
     readonly nearHits: number;
     readonly misses: number;
     readonly changes: number;
   };
-  /** Objects whose linearizability search ran out of budget. */
+  /** The number of objects, such as locks, whose linearizability search ran out of budget. */
   readonly undecided: number;
   readonly states: number;
   /** Process crashes from any cause, and power cuts. */
@@ -65,7 +67,7 @@ export interface SimFigures {
 
 export interface SimResult {
   readonly options: SimOptions;
-  /** Equal for two runs of the same options. */
+  /** A hash of the run. Two runs with the same options have the same fingerprint. */
   readonly fingerprint: string;
   readonly figures: SimFigures;
   readonly failure: SimFailure | undefined;
@@ -90,7 +92,7 @@ export interface SimFailure {
 /** The length of a failure's `trace`. */
 const TRACE_LINES = 400;
 const DEFAULT_EVENTS = 5_000;
-/** Long enough for cache leases to expire, excluded nodes to rejoin and workers to resume. */
+/** The events in a long run: enough for cache leases to expire, excluded nodes to rejoin and workers to resume. */
 const LONG_EVENTS = 12_000;
 
 /** An upgrade doubles the length of a run, because the run needs load before and after it. */

@@ -64,8 +64,9 @@ export interface SimParts {
 }
 
 /**
- * Keeps identities far apart, like random ones, since a process numbers requests upward from its identity. Otherwise a
- * restarted node could reuse a request's number, and take the old request's answer for the new one's.
+ * Keeps the identities of processes far apart, like random ones, since a process numbers its requests upward from its
+ * identity. Otherwise a restarted node could reuse a request's number, and mistake the old request's answer for the
+ * answer to the new request.
  */
 const IDENTITY_GAP = 256;
 
@@ -108,7 +109,7 @@ export class Simulation implements World {
   private readonly departures: Departures | undefined;
   events = 0;
   upgraded = false;
-  /** Objects whose linearizability search ran out of budget. */
+  /** The number of objects, such as locks, whose linearizability search ran out of budget. */
   undecided = 0;
   private healedMs: number | undefined;
   private readonly hash = new Hash();
@@ -131,7 +132,7 @@ export class Simulation implements World {
   ) {
     const withQueues = queues || workers || jobs;
     this.losesShard = losses;
-    // Separate streams keep one component's draws from shifting another's.
+    // Each component has its own random stream, so that its draws do not shift those of another.
     const stream = (number: number): Prng => new Prng(seed * 8 + number);
     const profile = drawProfile(stream(0), nodes);
     this.profile = withCache ? profileWithCache(profile, stream(7)) : profile;
@@ -169,8 +170,8 @@ export class Simulation implements World {
       this.add(replica, origin).start();
     });
     this.nemesis = new Nemesis(this, this.nodes, this.administrator, stream(3));
-    // Do not change the replica count in runs that lose a shard, which assume three replicas, or in runs with a poison
-    // entry, after which no change commits.
+    // Keep the replica count fixed in two kinds of run: those that lose a shard, which assume three replicas, and those
+    // with a poison entry (one that crashes every node), after which no change commits.
     if (this.shardChecks !== undefined && !this.losesShard && this.hooks.poisonIndex === undefined) {
       this.replicaChanges = changeReplicas(this.scheduler, this.administrator, new Prng(stream(3).uint32()));
     }

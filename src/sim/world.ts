@@ -50,7 +50,7 @@ export interface World {
   /** Nodes that start from now on run a program in which the poison entry is fixed. */
   readonly upgraded: boolean;
   readonly trace: Trace;
-  /** What a running node remembers of a peer's logs. */
+  /** The positions that the running node `at` remembers for the logs of its peer `of`. */
   progressRecord(at: ReplicaId, of: ReplicaId): readonly LogPosition[];
   /** Returns a small, unused identity. */
   identity(): number;

@@ -13,7 +13,7 @@ export interface TurnStart {
 
 /** Checks what leaders append and commit in each turn, and records the append times. */
 export class AppendedEntries {
-  /** Append time in real ms, by index and term. */
+  /** When each entry was appended, in real ms, keyed by its index and term. */
   private readonly appendedMs = new Map<number, number>();
 
   constructor(private readonly nowMs: () => number) {}

@@ -19,7 +19,7 @@ export interface ComparedMachine {
 
 /** Checks each entry when the first replica applies it. */
 export interface EntryJudge<Result, Machine> {
-  /** @param appendedMs when its leader appended it, in real ms */
+  /** @param appendedMs when the leader appended the entry, in real ms */
   apply(entry: Entry, outcomes: readonly Outcome<Result>[], machine: Machine, appendedMs: number): void;
 }
 
@@ -28,11 +28,11 @@ interface AppliedEntry {
   readonly hash: number;
   readonly leaseMs: number;
   readonly outcomes: number;
-  /** The hash that the nodes themselves compare. It must never raise a false alarm. */
+  /** The state hash that the nodes themselves compare. Replicas with equal states must never differ in it. */
   readonly stateHash: number;
 }
 
-/** Entries between two comparisons of the full state. */
+/** The replicas' full states are compared once per this many entries. */
 const DIGEST_EVERY = 32;
 
 /** Checks that all replicas of a group apply the same entry at each index, with the same outcomes and state. */

@@ -3,7 +3,7 @@ import { check } from "./violation.ts";
 /** What clients had seen of a key when a request was sent. */
 export interface CacheFloor {
   readonly key: string;
-  /** No answer may show an older version. */
+  /** The newest version that clients had seen. No answer may show an older one. */
   readonly version: string;
   /** A version that cannot have been lost, if there is one. */
   readonly safe: string | undefined;
@@ -11,16 +11,19 @@ export interface CacheFloor {
 
 interface History {
   newest: string;
-  /** The last acknowledged write, unless a later event could explain its loss. */
+  /** The version of the last acknowledged write. Cleared by any later event that could have lost the value. */
   safe: string | undefined;
   readonly changes: string[];
   /** Successful compare-and-set writes. */
   readonly swaps: { readonly expected: string; readonly version: string }[];
-  /** Writes in flight. Each may lose the value if it fails. */
+  /** The number of writes in flight. A write that fails may lose the key's value. */
   open: number;
 }
 
-/** A version with this suffix sorts between that version and the next one. No version is a prefix of another. */
+/**
+ * Appending this suffix to a version gives a string that sorts between that version and the next one. This works
+ * because no version is a prefix of another.
+ */
 const AFTER = "~";
 
 /**
@@ -55,7 +58,7 @@ export class CacheJudge {
     this.historyOf(key).open--;
   }
 
-  /** Call after an event that may lose values, such as a departure or an eviction. */
+  /** Call after an event that may lose cached values, such as an eviction or a node leaving the cache. */
   disturbed(): void {
     for (const history of this.histories.values()) history.safe = undefined;
   }
@@ -67,7 +70,7 @@ export class CacheJudge {
     this.seen(key, version);
   }
 
-  /** Checks a read that a near cache answers at this moment. */
+  /** Checks a read that a client answers from its own in-process copy (its near cache) at this moment. */
   nearHit(key: string, version: string, value: string): void {
     this.nearHits++;
     this.hit(this.floor(key), version, value);

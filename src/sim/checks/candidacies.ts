@@ -6,11 +6,14 @@ import { TERMS } from "./map-keys.ts";
 interface Candidacy {
   /** Replicas that granted a pre-vote. */
   readonly supporters: Set<ReplicaId>;
-  /** The voter sets at each pre-vote. They may change while the vote request waits for the candidate's flush. */
+  /**
+   * The candidate's possible voter sets at each pre-vote. The voters may change while the vote request waits for the
+   * candidate's flush.
+   */
   readonly voters: (readonly ReplicaId[])[];
 }
 
-/** Checks that a replica requests votes only after winning a pre-vote or receiving a transfer (rule R1). */
+/** Checks that a replica requests votes only after a won pre-vote or a leadership transfer to it (rule R1). */
 export class Candidacies {
   /** By candidate and term. */
   private readonly candidacies = new Map<number, Candidacy>();

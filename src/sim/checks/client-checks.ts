@@ -6,9 +6,10 @@ import type { AppliedLog } from "./applied-log.ts";
 
 /** The tokens that clients had seen for a lock or resource at one moment. */
 interface Told {
-  /** The highest exclusive token, its holder, and the highest token of any mode. */
+  /** The highest fencing token of an exclusive grant. */
   readonly exclusive: number;
   readonly exclusiveHolder: string;
+  /** The highest fencing token of a grant in any mode. */
   readonly any: number;
   /** The highest token that the fence of this name has acknowledged. */
   readonly fence: number;
@@ -18,7 +19,7 @@ const NOTHING: Told = { exclusive: 0, exclusiveHolder: "", any: 0, fence: 0 };
 
 /** What clients had seen when a request was sent. The answer must not contradict it. */
 export interface Invocation {
-  /** By lock, slot of a semaphore, or resource. */
+  /** The fencing tokens seen so far, by the name of the lock, semaphore slot or fenced resource. */
   readonly told: ReadonlyMap<string, Told>;
   readonly acknowledgedIndex: number;
 }
@@ -37,7 +38,7 @@ interface Granted {
  */
 export class ClientChecks {
   private readonly told = new Map<string, Told>();
-  /** The highest index whose result a client has received. */
+  /** The highest log index whose result a client has received. */
   private acknowledgedIndex = 0;
   private readonly hash = new Hash();
   acknowledged = 0;
@@ -97,7 +98,7 @@ export class ClientChecks {
     });
   }
 
-  /** Whether the highest token seen belongs to this same grant. */
+  /** Whether the highest token that clients have seen is this grant's own, from the same holder's exclusive hold. */
   private isOwnUpgrade({ token, principalId }: Granted, told: Told): boolean {
     return token === told.any && told.exclusive === token && told.exclusiveHolder === principalId;
   }

@@ -21,14 +21,14 @@ const NO_MEMBERS: Configuration = { voters: [], learners: [] };
  */
 export class ConfigurationChecks {
   private readonly written: Written[] = [];
-  /** The levels in feature entries, by index and term. */
+  /** The feature level that each feature entry activates, by the entry's index and term. */
   private readonly levels = new Map<number, number>();
   private readonly raises: { readonly index: number; readonly level: number }[] = [];
   /** Committed configurations in index order. */
   private readonly committed: Written[];
   /** For every replica ever committed as a member: the index of the entry that added it. */
   private readonly members: Map<ReplicaId, number>;
-  /** By node: the term that it still led after its last turn, although its removal had committed. */
+  /** By node: the term that the node still led after its last turn, although its removal had committed. */
   private readonly overIn = new Map<ReplicaId, number>();
 
   constructor(

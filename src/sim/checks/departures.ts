@@ -15,10 +15,11 @@ export class Departures {
     private readonly isLost: (replica: ReplicaId) => boolean,
   ) {}
 
-  /** Takes the newest committed configurations. Unchanged configurations must be the same objects. */
+  /** Call with the newest committed configurations. Changes are detected by object identity. */
   observe(cluster: Configuration, shard: Configuration): void {
     if (cluster === this.cluster && shard === this.shard) return;
-    // Older feature levels do not announce departures. Those are checked when the node is told to stop.
+    // At older feature levels, the configuration does not list leaving nodes. Such a node is checked when it is told to
+    // stop.
     for (const replica of this.cluster.facts?.leaving ?? []) {
       if (roleIn(cluster, replica) === "none") this.gone.add(replica);
     }

@@ -20,9 +20,9 @@ const NOTHING: DurableState = { hardState: { term: 0, vote: 0 }, startIndex: 0, 
  */
 export class DurableNode {
   private state: DurableState = NOTHING;
-  /** The state including the flush in flight. */
+  /** The state that will be durable once the flush in flight completes. */
   private next: DurableState | undefined;
-  /** The state before the log was damaged. It was acknowledged, so it counts until the repair ends. */
+  /** The state before the log was damaged. The node has acknowledged that state, so it counts until the repair ends. */
   private lost: DurableState | undefined;
 
   constructor(private readonly node: ReplicaId) {}
@@ -47,7 +47,7 @@ export class DurableNode {
     return termAt(this.state, index);
   }
 
-  /** Whether the entry is on disk, or was lost but is covered by the floor (rule D7). */
+  /** Whether the entry is on disk, or was lost to damage that the node is still repairing (rule D7). */
   holds(index: number, term: number): boolean {
     return this.termAt(index) === term || (this.lost !== undefined && termAt(this.lost, index) === term);
   }
@@ -96,7 +96,10 @@ export class DurableNode {
     this.next = undefined;
   }
 
-  /** Checks that term and vote are unchanged and that the floor covers the lost entries. */
+  /**
+   * Checks that term and vote are unchanged, and that the repair floor (the log position that the node must regain)
+   * covers the lost entries.
+   */
   private checkRepair(found: DurableState): void {
     const before = [this.state, this.next ?? this.state];
     const { term, vote, floor } = found.hardState;

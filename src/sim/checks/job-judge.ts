@@ -28,7 +28,7 @@ export class JobJudge {
   readonly counts = { added: 0, flowsInParts: 0, parentsStarted: 0, startedAgain: 0, finished: 0, lateFinishes: 0 };
   /** Every job that was added, by id. */
   private readonly jobs = new Map<string, Job>();
-  /** For each flow that is sent in parts, the jobs that have arrived so far. */
+  /** For each flow (a tree of jobs) that is sent in several commands, the jobs that have arrived so far. */
   private readonly staged = new Map<string, NewJob[]>();
   /**
    * The jobs of the flow that the last command has committed. The shard may not hold them yet, but it adds them before
@@ -54,7 +54,7 @@ export class JobJudge {
     }
   }
 
-  /** Checks that the machine holds exactly the jobs that were added and not removed at their end. */
+  /** Checks that the machine holds exactly the jobs that were added, minus those removed when they finished. */
   count(machine: QueueMachine): void {
     for (const { added, end, isKept } of this.jobs.values()) {
       if (this.committed.includes(added)) continue;

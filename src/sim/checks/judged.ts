@@ -5,11 +5,11 @@ export interface JudgedLease {
   readonly holder: string;
   /** The session, if the holder is one. */
   readonly session: string | undefined;
-  /** In lease time. A session's hold expires with the session instead. */
+  /** When the hold expires, in lease time. A session's hold expires with the session instead. */
   deadlineMs: number;
-  /** The only acquire answered with this hold, or 0. Cancelling that acquire releases the hold. */
+  /** The acquire that was answered with this hold, if it was the only one, or 0. Cancelling it releases the hold. */
   operation: number;
-  /** That acquire's idempotency key, as long as every request answered with the hold had it. */
+  /** The idempotency key shared by all requests that were answered with this hold, if they share one. */
   key?: string | undefined;
   /**
    * The lock's name, if an orphaned waiter (see `JudgedSession.orphans`) was granted together with this hold. A cancel
@@ -22,7 +22,7 @@ export interface JudgedLease {
 }
 
 export interface JudgedSession {
-  /** The public name. */
+  /** The name that reads show for this session. */
   name: string;
   deadlineMs: number;
   ttlMs: number;
@@ -55,8 +55,8 @@ export function takeOrphans(session: JudgedSession, name: string, mode: LockMode
 }
 
 /**
- * Updates a hold that a second request was answered with. A cancel no longer releases it, unless both requests have the
- * same idempotency key.
+ * Updates a hold after a second request has been answered with it. A cancel no longer releases the hold, unless both
+ * requests have the same idempotency key.
  *
  * @param corrected whether the feature level is at least `capability.lockCorrections`
  */

@@ -19,7 +19,10 @@ export class LeaseChecks {
   private readonly leaders: (LeaderState | undefined)[] = [];
   /** Largest lease time that any leader ever reached. */
   private highestMs = 0;
-  /** Allows for one unobserved step: a new leader is only noticed at the end of its first turn, if it still leads. */
+  /**
+   * Tolerance for one unobserved step of lease time: this check notices a new leader only at the end of its first turn,
+   * and only if it still leads then.
+   */
   private readonly slackMs: number;
 
   private readonly rounds = new ConfirmedRounds();
@@ -74,7 +77,7 @@ export class LeaseChecks {
       });
       if (running) this.leaders[node] = leaderStateOf(raft.term, leaseMs, clock, nowMs);
     }
-    // A deposed leader's last step was checked above. It counts, since followers may have heard it.
+    // Count a deposed leader's last lease time too (it was checked above), since followers may have heard it.
     if (leaseMs > this.highestMs && (running || before !== undefined)) this.highestMs = leaseMs;
     if (!running) this.leaders[node] = undefined;
   }

@@ -34,7 +34,7 @@ interface JudgedKey {
   first: number | undefined;
   /** Operations that were answered with the grant and have not been cancelled. */
   readonly told: Set<number>;
-  /** Set once all of them are cancelled: the lease time at which the grant is released. */
+  /** Once every operation in `told` is cancelled: the lease time at which the grant is released. */
   keptUntilMs: number | undefined;
 }
 
@@ -62,7 +62,7 @@ export class LockJudge {
   private leaseMs = 0;
   /** When the current entry was appended, in real ms. */
   private appendedMs = 0;
-  /** The current entry registers a node's new process. */
+  /** Whether the current entry registers a node's new process, which ends the requests of its previous process. */
   private ingressEnds = false;
   /** The current entry upgraded a shared hold. */
   private upgraded = false;
@@ -92,7 +92,7 @@ export class LockJudge {
     this.upgraded = false;
   }
 
-  /** Whether an abandoned operation has left no hold or waiter (rule L7). */
+  /** Whether an operation that its client abandoned has left no hold and no waiter behind (rule L7). */
   isCleared(operation: number): boolean {
     const isOpen = this.executed.has(operation) && !this.refused.has(operation);
     return !isOpen || this.cancelledOperations.has(operation);
@@ -176,7 +176,7 @@ export class LockJudge {
     return false;
   }
 
-  /** Checks a wait or a deadlock refusal against the holds and waiters before the command. */
+  /** Checks that a decision to wait, or to refuse as a deadlock, fits the holds and waiters before the command. */
   private checkAnswer(command: AnyAcquire, result: ControlResult | undefined): void {
     const claimant = claimantOf(command.principal);
     if (result === undefined && command.type === "acquire") {
@@ -318,7 +318,7 @@ export class LockJudge {
     for (const hold of [...holds, ...this.permits.holds()]) if (hold.key === name) visit(hold);
   }
 
-  /** The hold for each part of the grant, or undefined where it has ended. */
+  /** The hold on each lock or semaphore in the grant, or undefined for a hold that has ended. */
   private holdsOf(grant: ControlResult, kind: Principal["kind"]): (JudgedLease | undefined)[] {
     if (grant.type === "permitsGranted") {
       return [this.permits.find(grant.semaphore, holderOf(kind, grant), grant.fencingToken)];
@@ -438,7 +438,7 @@ export class LockJudge {
     lock.highestToken = Math.max(lock.highestToken, grant.fencingToken);
     const { mode, fencingToken: token } = grant;
     if (own === undefined) {
-      // If the session's orphaned waiter was granted in the same step, this is a re-entry.
+      // If the same step also granted a waiter that the session kept from an ended process, this grant is a re-entry.
       const session = this.sessions.get(lease.session ?? "");
       const orphaned = session !== undefined && takeOrphans(session, grant.lock, mode);
       if (!orphaned) this.queues.granted(operation, principal, { name: grant.lock, mode });
@@ -552,7 +552,7 @@ export class LockJudge {
     }
   }
 
-  /** Applies an upgrade: a session that holds the lock shared also had an orphaned exclusive waiter. */
+  /** Upgrades a session's shared hold if the session also had an exclusive waiter from an ended process. */
   private upgradeOrphan(name: string, lock: JudgedLock, { mode, fencingToken: token = 0 }: LockView): void {
     const [hold] = lock.holds;
     const id = hold?.session;
@@ -584,7 +584,7 @@ function grantsOf(result: ControlResult): readonly LockGrant[] {
   return result.type === "grantedAll" ? result.grants : [];
 }
 
-/** Prefixes semaphore names, which have a namespace separate from locks. */
+/** The resources that the command requests. Semaphore names get a prefix, because a lock may have the same name. */
 function wantedOf(command: AnyAcquire): { name: string; mode: LockMode }[] {
   if (command.type === "acquire") return [{ name: command.lock, mode: command.mode }];
   if (command.type === "acquirePermits") return [{ name: `semaphore ${command.semaphore}`, mode: "exclusive" }];
@@ -601,7 +601,10 @@ function leftIn(result: ControlResult): number[] {
   return result.type === "granted" || result.type === "permitsGranted" ? [result.expiresInMs] : [];
 }
 
-/** Whether `now` is a valid answer to a retry of `first`: the same result, or an error saying that it has ended. */
+/**
+ * Whether `now` is a valid answer to a retry whose first result was `first`: the same result, or an error saying that
+ * the hold has ended.
+ */
 function isSameAsOfNow(first: ControlResult, now: ControlResult): boolean {
   if (now.type !== "error") return timeless(first) === timeless(now);
   const { code } = now;

@@ -7,7 +7,7 @@ interface LeaderState {
   readonly term: number;
   /** Peers heard since the leader last heard a majority. */
   readonly heard: Set<ReplicaId>;
-  /** The time since then, without pauses. */
+  /** The time since the leader last heard a majority, not counting pauses of its process. */
   silentMs: number;
   tickedMs: number;
 }

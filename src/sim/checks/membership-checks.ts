@@ -46,8 +46,8 @@ export class MembershipChecks {
   }
 
   /**
-   * Whether a majority of voters holds an entry. For a leader, this uses the configurations that were active during its
-   * turn. For a follower, any configuration will do.
+   * Whether a majority of voters holds an entry. For a leader, the majority must be of a configuration that was active
+   * during its turn. For a follower, it may be of any configuration.
    */
   isHeld(node: ReplicaId, { role, term, log }: Raft, holds: (replica: ReplicaId) => boolean): boolean {
     const isMajority = ({ voters }: Configuration): boolean => voters.filter(holds).length >= majority(voters.length);
@@ -107,7 +107,9 @@ export class MembershipChecks {
     );
   }
 
-  /** Called on a shard when the cluster has removed the node. The shard may still list it as a learner. */
+  /**
+   * Called on a shard's checks when the cluster has removed the node. The shard may still list the node as a learner.
+   */
   isLeft(node: ReplicaId): void {
     const role = roleIn(this.inForce, node);
     check(role !== "voter", "R6 a node leaves its shards before the cluster", () => `node${node} is a ${role}`);

@@ -61,8 +61,8 @@ export class ObservedLog implements WriteAheadLog {
   }
 
   /**
-   * Checks that the entries fit the log's free space. Otherwise they would wait for space and block later terms and
-   * votes.
+   * Checks that the entries fit the log's free space. Otherwise the flush would wait for space, and block later writes
+   * of terms and votes.
    */
   private checkRoom(records: readonly LogRecord[]): void {
     const { entryBytes } = this.room;
@@ -91,7 +91,7 @@ export class ObservedMachine<
     this.outcomes.push(outcome);
   };
 
-  /** @param machine `bare`, or a hook's wrapper around it */
+  /** @param machine the same machine as `bare`, or a fault hook's wrapper around it */
   constructor(
     private readonly node: ReplicaId,
     private readonly machine: StateMachine<Result>,

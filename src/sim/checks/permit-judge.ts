@@ -21,7 +21,7 @@ interface JudgedSemaphore {
 export class PermitJudge {
   private readonly semaphores = new Map<string, JudgedSemaphore>();
 
-  /** @returns whether it was a new hold */
+  /** Checks and records a grant. @returns whether the grant began a new hold */
   granted(grant: PermitGrant, lease: JudgedLease, corrected: boolean): boolean {
     const { semaphore: name, slots, permits, limit, fencingToken: token } = grant;
     const semaphore = this.semaphore(name);
@@ -120,7 +120,7 @@ export class PermitJudge {
   }
 }
 
-/** Adopts grants to orphaned waiters, which produce no outcome. */
+/** Copies from the machine the grants to waiters whose node process has ended. Such grants produce no outcome. */
 function adoptOrphans(
   name: string,
   semaphore: JudgedSemaphore,
@@ -142,7 +142,7 @@ function adoptOrphans(
     semaphore.limit = view.limit ?? 0;
     const lease = { lengthMs: 0, deadlineMs: 0, sinceMs: nowMs, operation: 0 };
     const hold = { holder, session: id, slots, token, ...lease };
-    // Other grants of the same entry may come after this one.
+    // Insert the hold where the machine has it, because other grants of the same entry may come after it.
     semaphore.holds.splice(view.holders.indexOf(shown), 0, hold);
   }
 }

@@ -16,11 +16,11 @@ import { ConfigurationChecks } from "./configuration-checks.ts";
 
 /** Checks Raft's safety properties (Raft §5, figure 3) and the durability rules (rules D1, D2, R2). */
 export class RaftChecks {
-  /** By term. */
+  /** The leader of each term. */
   private readonly leaders = new Map<number, ReplicaId>();
   /** Terms whose election has been checked. */
   private readonly judged = new Set<number>();
-  /** By node and term. */
+  /** The candidate that each node voted for, by node and term. */
   private readonly votes = new Map<number, ReplicaId>();
   /** Hash of the entry and of the term before it, by index and term. */
   private readonly entries = new Map<number, number>();
@@ -28,7 +28,7 @@ export class RaftChecks {
   private readonly committedTerms: number[] = [0];
   /** The term in which each entry was first committed, by index. */
   private readonly committedIn: number[] = [0];
-  /** By node: the commit index up to which its process has been checked. */
+  /** By node: the commit index up to which the node's current process has been checked. */
   private readonly compared: number[] = [];
   private readonly looked: Raft[] = [];
   private readonly disks: DurableNode[] = [];
@@ -77,7 +77,10 @@ export class RaftChecks {
     }
   }
 
-  /** Records count only once durable: a single node may lead a term unobserved, crash, and lead it again. */
+  /**
+   * Called when a flush completes. Records count only from then on, because the only voter of a group may lead a term
+   * unobserved, crash, and lead the same term again.
+   */
   durable(node: ReplicaId): void {
     const disk = this.disk(node);
     disk.durable();
@@ -144,7 +147,7 @@ export class RaftChecks {
     }
   }
 
-  /** Whether the node's durable state has a repair floor. */
+  /** Whether the node's durable state says that it has yet to regain entries lost to disk damage. */
   isUnderRepair(node: ReplicaId): boolean {
     return this.disk(node).repairing;
   }
@@ -226,7 +229,7 @@ export class RaftChecks {
 
   private checkElected(node: ReplicaId, raft: Raft): void {
     this.judged.add(raft.term);
-    // A single voter leads before its vote is durable, but reveals nothing until then.
+    // The only voter of a group leads before its own vote is durable, but reveals nothing until then.
     this.members.elected(node, raft, (voter) => voter === node || this.votes.get(voter * TERMS + raft.term) === node);
     this.checkComplete(node, raft);
     const { log, term } = raft;
@@ -237,13 +240,13 @@ export class RaftChecks {
     this.origins.opened(noop, before);
   }
 
-  /** Checks the bound on this term's uncommitted entries, which stay in memory. */
+  /** Checks the limit on the size of this term's uncommitted entries, which stay in memory. */
   private checkBound(node: ReplicaId, { log, term }: Raft): void {
     let first = log.lastIndex + 1;
     while (first - 1 > log.commitIndex && log.term(first - 1) === term) first--;
     if (first > log.lastIndex) return;
     const { index, configuration } = log.configurations.current;
-    // Configuration entries are exempt; at most one is uncommitted.
+    // Configuration entries are exempt from the limit; at most one is uncommitted.
     const change = index >= first ? encodeConfiguration(configuration).length : 0;
     const bytes = log.payloadBytes(first, log.lastIndex) - change;
     check(bytes <= this.maxUncommittedBytes, "R9 uncommitted bytes are bounded", () => {
@@ -251,7 +254,10 @@ export class RaftChecks {
     });
   }
 
-  /** Checks only entries committed in earlier terms: a candidate may win after the next term already has a leader. */
+  /**
+   * Checks leader completeness, but only for entries committed in earlier terms: a candidate may win after the next
+   * term already has a leader.
+   */
   private checkComplete(node: ReplicaId, raft: Raft): void {
     for (let index = Math.max(1, raft.log.compacted.index); index <= this.committedIndex; index++) {
       if ((this.committedIn[index] ?? 0) >= raft.term) continue;

@@ -17,7 +17,10 @@ import { replicasAmong } from "../../core/kernel/replica-count.ts";
 /** The budget for each recovery step, in virtual ms and in events. */
 const WITHIN_MS = 40_000;
 const WITHIN_EVENTS = 400_000;
-/** Allows for forgotten deliveries, which by default return after 30 s plus a backoff. */
+/**
+ * The time allowed for draining the queues. A delivery that is never acked returns only after 30 s plus a backoff, by
+ * default.
+ */
 const DRAINED_WITHIN_MS = 120_000;
 /** Faults injected before healing take effect within this time. */
 const STRUCK_WITHIN_MS = 100;
@@ -99,7 +102,10 @@ export class Recovery {
     }
   }
 
-  /** Loses two of the shard's three disks at once. The cluster must continue, and the shard too after `acceptLoss`. */
+  /**
+   * Destroys two of the shard's three disks at once. The cluster must continue, and so must the shard after
+   * `acceptLoss`.
+   */
   private loseShard(): void {
     const { simulation } = this;
     const { administrator, nodes, shardChecks, scheduler } = simulation;
@@ -109,8 +115,8 @@ export class Recovery {
     for (const group of simulation.groupChecks.keys()) {
       this.until("all new nodes are voters", () => this.isSettled(group));
     }
-    // Wait until all nodes know of the last promotion. Before that, losing two nodes would also cost the control group
-    // its majority.
+    // Wait until all nodes know that the last new node has become a voter. Before that, losing two nodes would also
+    // cost the control group its majority.
     this.until(
       "all nodes have applied the promotions",
       () => simulation.checks.raft.members.committed.learners.length === 0 && this.isCaughtUp(0),
@@ -178,7 +184,8 @@ export class Recovery {
     this.until("all jobs finish", () => shardJudge.jobs.unfinished === 0, DRAINED_WITHIN_MS);
     queues.stop();
     this.until("all queue requests end", () => queues.pending === 0);
-    // Wait for lagging replicas. One can look drained and still hold a dead letter that a later entry has moved.
+    // Wait for lagging replicas. Such a replica can look drained and still hold a dead letter that a later entry has
+    // moved.
     const isCurrent = (shard: SimShard): boolean => shard.queues.appliedIndex === shardJudge.lastIndex;
     this.until("every replica has applied the last entry", () => shards().every(isCurrent));
     for (const { queues: machine } of shards()) shardJudge.count(machine);
@@ -291,7 +298,7 @@ export class Recovery {
     return learners?.length === 0 && String(voters) === String(there.sort((a, b) => a - b));
   }
 
-  /** The nodes on which the ring places the shard. */
+  /** The nodes on which the consistent-hash ring places the shard. */
   private placed(): ReplicaId[] {
     const { nodes, checks } = this.simulation;
     const count = replicasAmong(nodes.length, checks.raft.members.committed.facts?.replicaCount ?? SIM_REPLICAS);

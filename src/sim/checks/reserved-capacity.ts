@@ -9,15 +9,21 @@ interface Turn {
   readonly raft: Raft;
   /** The term at the start of the turn. */
   readonly term: number;
-  /** The commit index at the start of the turn. Entries committed since may have caused the refusal. */
+  /**
+   * The commit index at the start of the turn. Entries that committed during the turn may still have been uncommitted
+   * when the leader refused a proposal.
+   */
   readonly commitIndex: number;
 }
 
-/** Checks that releases and keepalives are shed only when their reserved tenth is used up too (rule R9). */
+/**
+ * Checks that a leader refuses releases and keepalives only when the tenth of its capacity that is reserved for them is
+ * used up too (rule R9).
+ */
 export class ReservedCapacity {
-  /** Payload size of each forwarded reserved proposal, by ingress and attempt. */
+  /** The payload size of each forwarded proposal that may use the reserved capacity, by ingress and attempt. */
   private readonly reservedBytes = new Map<string, number>();
-  /** By node. */
+  /** Each node's state at the start of its turn. */
   private readonly turns: Turn[] = [];
 
   constructor(private readonly maxUncommittedBytes: number) {}

@@ -18,7 +18,7 @@ import { SubscriptionChecks } from "./subscription-checks.ts";
 /** A delivery in flight. */
 interface InFlight {
   readonly operation: number;
-  /** Lease time. */
+  /** When the delivery times out, in lease time. */
   untilMs: number;
 }
 
@@ -44,14 +44,14 @@ interface LiveMessage {
    * If an SQS receiver has released the message: the number of the last message that was published by then (rule U10).
    */
   releasedBehind?: number | undefined;
-  /** Lease time. */
+  /** When the message was published, in lease time. */
   readonly publishedMs: number;
 }
 
 type Receive = Extract<QueueCommand, { type: "receive" | "receiveRuns" | "receiveSqs" | "subscribe" }>;
 type Settle = Extract<QueueCommand, { type: "settle" }>;
 
-/** Entries between two full counts of the messages. */
+/** All messages are counted once per this many entries. */
 const COUNT_EVERY = 16;
 /** A page size larger than any run needs. */
 const ALL = 1_000_000;
@@ -62,7 +62,7 @@ const ALL = 1_000_000;
  */
 export class ShardJudge {
   private readonly live = new Map<number, LiveMessage>();
-  /** Acked or purged. */
+  /** The numbers of the messages that were acked or purged. */
   private readonly gone = new Set<number>();
   private readonly asked = new Map<number, QueueCommand>();
   private readonly ended = new Set<number>();
@@ -70,14 +70,14 @@ export class ShardJudge {
   private readonly keys = new Set<string>();
   private readonly dedupe = new DedupeChecks();
   /**
-   * The last message published without `capability.queueCorrections`. A purge keeps the dedupe ids of messages up to
-   * it.
+   * The number of the last message published without `capability.queueCorrections`. A purge keeps the dedupe ids of all
+   * messages up to that number.
    */
   private lastEarlier = 0;
   private lastNumber = 0;
   /** The index of the latest entry that any replica has applied. */
   lastIndex = 0;
-  /** The retention of each queue that has a record. */
+  /** The retention period of each queue that has a stored record of settings. */
   private readonly retentions = new Map<string, number>();
   /** How often each feature of `capability.sqs` had an effect. */
   readonly sqs = { followers: 0, lateAcks: 0, overdue: 0, moved: 0, emptied: 0 };
@@ -99,7 +99,7 @@ export class ShardJudge {
     const nowMs = entry.leaseTimeMs;
     const envelope = entry.kind === "command" ? decodeCommand(entry.payload) : undefined;
     if (envelope !== undefined) this.asks(envelope);
-    // Expire first: one entry may requeue a message and deliver it again.
+    // Expire deliveries first: one entry may requeue a message and deliver it again.
     if (entry.kind === "time") this.pass(nowMs, machine);
     if (envelope !== undefined) this.subscribes(envelope, outcomes, nowMs, machine);
     for (const { ingress, sequence, result } of outcomes) {
@@ -145,7 +145,10 @@ export class ShardJudge {
     if (command.type === "cancel") this.givenBack(operationKey(command.ingress, command.sequence));
   }
 
-  /** Applies the acks and the resume of a subscribe. They precede the entry's deliveries, even if the request waits. */
+  /**
+   * Applies the acks and the resume that a subscribe command carries. Both take effect before the entry's deliveries,
+   * even if the request then waits for messages.
+   */
   private subscribes(
     { ingress, sequence, command }: QueueEnvelope,
     outcomes: readonly Outcome<QueueResult>[],
@@ -266,7 +269,7 @@ export class ShardJudge {
     }
   }
 
-  /** Accepts the absence of messages whose retention has ended. */
+  /** Forgets the messages that the machine has dropped because their retention period has ended. */
   private retain(machine: QueueMachine): void {
     if (this.retentions.size === 0) return;
     const gone = [...this.live.values()].filter((message) => {
@@ -348,7 +351,7 @@ export class ShardJudge {
     this.inTurn(message, operation, machine);
     this.afterThoseWaiting(message, taken.priority, operation, machine);
     message.releasedBehind = undefined;
-    // A redrive resets the count, and lower levels do not count every timeout.
+    // Adopt the machine's failure count: a redrive resets it, and lower feature levels do not count every timeout.
     if (message.redriven || message.isUncounted) message.failures = taken.history?.failures ?? 0;
     message.isUncounted = !supports(machine.featureLevel, capability.countedTimeouts);
     message.attempt = taken.attempt;
@@ -358,7 +361,7 @@ export class ShardJudge {
     this.isolates(message);
   }
 
-  /** Checks that a worker that holds a suspect message holds no other, now that it has got this one. */
+  /** Checks, after a delivery, that a worker that holds a message suspected of causing crashes holds no other. */
   private isolates(delivered: LiveMessage): void {
     const worker = this.workerOf(delivered);
     if (!this.subscriptions.hasReported(worker)) return;
@@ -367,7 +370,7 @@ export class ShardJudge {
     if (suspect !== undefined) this.subscriptions.holdsSuspect(suspect.number, held.length);
   }
 
-  /** Checks that a group delivers to one receive at a time, in publish order. */
+  /** Checks that a message group delivers to one receive at a time, in publish order. */
   private inTurn(
     { group, queue, number, attempt, redriven }: LiveMessage,
     operation: number,
@@ -400,7 +403,9 @@ export class ShardJudge {
     return asked?.type === "receiveSqs" ? asked.takesRuns : asked?.type === "receiveRuns";
   }
 
-  /** Call before a failed delivery ends. */
+  /**
+   * If an SQS receiver held the message, records the last message published so far. Call before a failed delivery ends.
+   */
   private releases(message: LiveMessage): void {
     if (this.asked.get(message.inFlight?.operation ?? 0)?.type === "receiveSqs")
       message.releasedBehind = this.lastNumber;
@@ -519,8 +524,9 @@ export class ShardJudge {
   }
 
   /**
-   * Whether a suspect message may explain why this request waits. Only a message that has timed out can be a suspect,
-   * and a suspect never delays a worker that holds nothing.
+   * Whether this request may be waiting because of a *suspect*: a message that may have crashed a worker and must be
+   * delivered alone. Only a message that has timed out can be a suspect, and a suspect never delays a worker that holds
+   * nothing.
    */
   private mayBeHeldBack({ queue, subscription }: Subscribe): boolean {
     const own = [...this.live.values()].filter((message) => message.queue === queue);

@@ -25,12 +25,15 @@ export class DurableSnapshots {
     private readonly group: GroupId,
   ) {}
 
-  /** 0 if there is no snapshot. */
+  /** The log index of the newest intact snapshot, or 0 if there is none. */
   get newestIndex(): number {
     return Math.max(0, ...this.wholeSnapshots().map(({ index }) => index));
   }
 
-  /** Checks that compacted entries are covered by two snapshots, in case one is damaged. An install needs only one. */
+  /**
+   * Checks that compacted entries are covered by two snapshots, in case one is damaged. When a snapshot from the leader
+   * is installed, that one is enough.
+   */
   flushing(records: readonly LogRecord[]): void {
     for (const record of records) {
       if (record.type !== "logStart") continue;
@@ -49,7 +52,10 @@ export class DurableSnapshots {
     return [...this.wholeFiles(), ...this.wholeCheckpoints()];
   }
 
-  /** A checkpoint counts if it is intact in both the durable and the current tables. A power cut lands between them. */
+  /**
+   * A checkpoint counts only if it is intact in both the durable and the current tables, because a power cut leaves
+   * some state between the two.
+   */
   private wholeCheckpoints(): Snapshot[] {
     const found: Snapshot[] = [];
     for (const [name, durable, present] of this.disk.checkpoints.durable()) {

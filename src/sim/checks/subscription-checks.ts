@@ -12,7 +12,7 @@ export class SubscriptionChecks {
   readonly counts = { kept: 0, returned: 0, late: 0, timedOutInCompany: 0, isolated: 0 };
   /** The epoch of each subscription's latest resume. */
   private readonly epochs = new Map<number, number>();
-  /** The applied requests without a result, by operation. */
+  /** The subscribe requests that have been applied and still wait for a result, by operation. */
   private readonly waiting = new Map<number, Subscribe>();
   private readonly reported = new Set<number>();
 
@@ -36,10 +36,10 @@ export class SubscriptionChecks {
   }
 
   /**
-   * Checks what a resume did to one delivery of its queue.
+   * Checks what a worker's resume (a subscribe that lists the deliveries it still holds) did to one delivery.
    *
-   * @param owner the request that got the delivery, unless that was a receive
-   * @returns whether the resume returned it
+   * @param owner the subscribe request that got the delivery, or undefined if a receive got it
+   * @returns whether the resume returned the delivery to the queue
    */
   resumes(resume: Subscribe, delivery: DeliveryId, owner: Subscribe | undefined, machine: QueueMachine): boolean {
     const { message, attempt } = delivery;
@@ -75,13 +75,13 @@ export class SubscriptionChecks {
     check(!isKilled, "U5 a timeout in company makes no dead letter", () => `message ${message} of ${queue}`);
   }
 
-  /** @param held how many messages the suspect's worker holds */
+  /** Checks a worker that holds a message suspected of causing crashes. @param held how many messages it holds */
   holdsSuspect(message: number, held: number): void {
     this.counts.isolated++;
     check(held === 1, "U5 a suspect is delivered alone", () => `message ${message} is one of ${held} on its worker`);
   }
 
-  /** @param mayBeHeldBack whether a suspect can explain the wait of this request */
+  /** @param mayBeHeldBack whether the request may be waiting because of a message that must be delivered alone */
   afterEntry(machine: QueueMachine, mayBeHeldBack: (request: Subscribe) => boolean): void {
     const queues = new Set<string>();
     for (const request of this.waiting.values()) {

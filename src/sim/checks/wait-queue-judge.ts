@@ -13,13 +13,13 @@ interface Wanted {
 export interface WaiterPosition {
   readonly claimant: string;
   readonly wanted: readonly Wanted[];
-  /** 0 for locks. */
+  /** The number of permits wanted, or 0 for locks. */
   readonly permits: number;
   /** Equal for requests that share a position. */
   readonly key: string;
   /** The operations that share this position. */
   readonly operations: Set<number>;
-  /** The waiter was orphaned, so it may have ended without an outcome. */
+  /** The process that received the request has ended, so the waiter may have ended without an outcome. */
   uncertain: boolean;
 }
 
@@ -30,7 +30,7 @@ export class WaitQueueJudge {
   /** In the order of arrival. */
   private positions: WaiterPosition[] = [];
   private readonly positionOf = new Map<number, WaiterPosition>();
-  /** There are positions that {@link checkWaits} has not seen. */
+  /** Whether positions have been added since {@link checkWaits} last ran. */
   private grew = false;
 
   /** Queues the operation and returns its position. */
@@ -67,7 +67,7 @@ export class WaitQueueJudge {
    * @param granted the holds if the command were granted
    */
   checkDeadlock(command: AnyAcquire, resource: ResourceOf, granted: ResourceOf): void {
-    // An orphaned waiter's position is unknown.
+    // A waiter whose node process has ended may or may not still be queued, so the deadlock cannot be checked.
     if (this.positions.some(({ uncertain }) => uncertain)) return;
     const asked = positionOf(command);
     const isOne =
@@ -76,7 +76,7 @@ export class WaitQueueJudge {
     check(isOne, "L4 a reported deadlock is real", () => `${asked.claimant} is refused ${asked.key}`);
   }
 
-  /** A retry by idempotency key waits where the first request does. */
+  /** Adds a retry to the position of the first request with the same idempotency key. */
   joins(operation: number, position: WaiterPosition): void {
     position.operations.add(operation);
     this.positionOf.set(operation, position);

@@ -7,7 +7,9 @@ type Greeting = "accepted" | "unknown" | "removed";
 /** The node that a replica id belongs to, in the local view. */
 interface KnownPeer {
   readonly nodeId: string;
-  /** The peer introduced itself under this replica id. A node learns its id only after the id has committed. */
+  /**
+   * Whether the peer has introduced itself under this replica id. A node learns its id only after the id has committed.
+   */
   hasMet: boolean;
 }
 
@@ -33,7 +35,8 @@ export class KnownPeers {
   greet(replica: ReplicaId, nodeId: string, dials: boolean): Greeting {
     if (!this.known.has(replica) && replica < this.settledBelow) return "removed";
     if (dials && this.mayHaveJoined(replica) && !this.knows(replica, nodeId)) {
-      // A real node refuses an impostor by its incarnation. Simulated nodes never use another node's replica id.
+      // A real node also checks the peer's incarnation to refuse impostors. Simulated nodes never use another node's
+      // replica id.
       this.known.set(replica, { nodeId, hasMet: true });
     }
     const known = this.known.get(replica);

@@ -23,7 +23,7 @@ class MemoryDatabase {
   steps: (readonly Change[])[] = [];
   private lastStep = 0;
 
-  /** @returns the number of the step */
+  /** @returns the transaction's sequence number, for `sync` */
   commit(changes: readonly Change[]): number {
     apply(this.tables, changes);
     this.steps.push(changes);

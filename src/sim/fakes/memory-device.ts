@@ -1,5 +1,5 @@
 export interface MemoryDeviceOptions {
-  /** Completions wait for {@link MemoryDevice.pump}. Otherwise they come before the call returns. */
+  /** If set, an I/O completes only in {@link MemoryDevice.pump}. Otherwise it completes before the call returns. */
   readonly delayed?: boolean;
   /** Called when an I/O is pending. The host then schedules a `pump`. */
   readonly onPending?: () => void;
@@ -13,7 +13,7 @@ interface PendingIo {
 
 /** The pending I/O, the free space and the planned failure of an in-memory store. */
 export abstract class MemoryDevice {
-  /** Free space. */
+  /** Free space, in bytes. */
   roomBytes = Number.POSITIVE_INFINITY;
   private readonly queue: PendingIo[] = [];
   private syncFailure: Error | undefined;

@@ -31,9 +31,9 @@ export class MemoryVolume extends MemoryDevice implements Volume {
   /** Files removed since the last directory sync. A power cut may bring them back. */
   private readonly removed = new Map<string, MemoryFile>();
   private createFailure: Error | undefined;
-  /** Overwrites need free space too, as on btrfs or ZFS. */
+  /** Whether overwrites need free space too, as on btrfs or ZFS. */
   copiesOnWrite = false;
-  /** Lifetime counters. */
+  /** This counter and the following ones cover the volume's whole life. */
   writes = 0;
   syncs = 0;
   powerCuts = 0;

@@ -36,7 +36,7 @@ export interface Endpoint {
 export type Tap = (from: ReplicaId, to: ReplicaId, frame: Uint8Array) => Uint8Array | undefined;
 
 const RECONNECT_MS = 60;
-/** A straggler's maximum delay, long enough for several leader changes. */
+/** The maximum delay of a very late frame, long enough for several leader changes. */
 const STRAGGLER_MS = 3_000;
 /** More replicas than any run has. */
 const MAX_REPLICAS = 1_000;
@@ -46,7 +46,7 @@ export class SimNetwork {
   private readonly links = new Map<number, Link>();
   private readonly endpoints = new Map<ReplicaId, Endpoint>();
   private readonly knownPeers = new Map<ReplicaId, KnownPeers>();
-  /** Includes nodes that have left. */
+  /** The node id of each replica, including those that have left. */
   private readonly nodeIds = new Map<ReplicaId, string>();
   framesSent = 0;
   framesLost = 0;
@@ -130,7 +130,7 @@ export class SimNetwork {
     return others.every((other) => !this.knows(node, other) && !this.knows(other, node));
   }
 
-  /** Ends all blocks and clogs, and sends the held frames. */
+  /** Ends all blocks and extra latencies, and sends the frames that blocked links held back. */
   heal(): void {
     this.heals++;
     for (const link of this.links.values()) {
@@ -195,7 +195,7 @@ export class SimNetwork {
     if (to === undefined || !this.shakeHands(link, from, to)) return;
     link.up = true;
     link.generation++;
-    // Real nodes persist the peer before any frame passes (rule M1).
+    // Real nodes record on disk that they have met a peer before any frame passes (rule M1).
     for (const each of [from, to]) each.met();
     this.tell(link, from, () => from.events.onConnected(link.to, to.facts));
   }

@@ -7,7 +7,7 @@ export class SimClock implements Clock {
   private readMs = 0;
   private wallOffsetMs = 0;
   private isSuspended = false;
-  /** Jumps so far, for checks that must allow for them. */
+  /** The number of clock jumps so far, for checks that must allow for them. */
   jumps = 0;
 
   /** @param rate local ms per real ms */

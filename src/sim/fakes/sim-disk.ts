@@ -43,7 +43,7 @@ export class SimDisk {
 
   /** @returns undefined if nothing can be damaged */
   corrupt(random: Prng): DiskCorruption | undefined {
-    // Runs without queues have no database and must not draw a random number here.
+    // Test for a database first: a random draw in runs without queues, which have none, would change those runs.
     if (this.checkpoints.list().length > 0 && random.chance(0.2)) {
       const row = this.checkpoints.corrupt(random);
       if (row !== undefined) return { file: row, how: "a bit flips" };
@@ -83,7 +83,7 @@ export class SimDisk {
     random.pick([this.log, this.log, this.votes, this.snapshots, ...checkpoints]).failNextSync(error);
   }
 
-  /** Cancels planned errors. */
+  /** Cancels the planned sync failures. */
   mend(): void {
     this.log.failNextSync(undefined);
     this.votes.failNextSync(undefined);

@@ -18,7 +18,7 @@ export interface SimMakerOptions {
   readonly random: Prng;
   /** Creates an empty state machine for the group. */
   readonly machine: (group: GroupId) => SnapshotMachine;
-  /** Runs later in the same process. */
+  /** Schedules `work` in the node's current process. */
   readonly later: (delayMs: number, work: () => void) => void;
 }
 
@@ -28,7 +28,7 @@ export interface SnapshotMachine {
   readonly made: () => void;
 }
 
-/** Maximum virtual time between two steps. */
+/** The maximum virtual time between two steps of building a snapshot. */
 const STEP_MS = 4;
 
 /** Stands in for the snapshot worker thread. Runs between turns and dies with the process. */
@@ -42,8 +42,8 @@ export class SimSnapshotMaker implements SnapshotMaker {
     const entries = new ExcerptReader(volume, order.excerpt);
     const deps = { machine, files, checkpoints, entries, afterEntry: (): void => {} };
     const build = new SnapshotBuild(order, deps, (failure, snapshot) => {
-      // A build from captured state has decoded that state without its pages. Restore the machine from the written
-      // snapshot, so that the check sees the whole state.
+      // A snapshot built from captured state was decoded without its pages, so the machine is incomplete. Restore it
+      // from the written snapshot, so that the check sees the whole state.
       if (snapshot !== undefined && order.captured !== undefined) {
         const content = contentOf({ files, checkpoints }, order.group, snapshot, order.target?.database);
         const restoration = machine.restore(content.pages);

@@ -14,8 +14,8 @@ export interface DiskCorruption {
 }
 
 /**
- * Corrupts a node's disk in a detectable way. Spares an unmarked last flush, whose damage is indistinguishable from a
- * torn write, and one of the two copies of the hard state.
+ * Corrupts a node's disk in a detectable way. Spares one of the two copies of the hard state. Also spares the last
+ * flush if no mark of completion follows it, because damage there is indistinguishable from a torn write.
  *
  * @returns undefined if nothing can be damaged
  */
@@ -29,7 +29,7 @@ export function corruptDisk(
   const scan = scanOf(log);
   const copy = HardStateCopy.open(votes).found;
   if (scan?.last === undefined || copy === undefined) return undefined;
-  // A crash during a write may have torn a slot of the copy. The log must then stay intact.
+  // A crash during a write may have torn a slot in the second copy of the votes. The log must then stay intact.
   const corruptsVotes = !copy.isNewest || random.chance(0.2);
   // Corrupt only durable files. If the evidence of the damage or the intact copy were only in the page cache, a power
   // cut would leave a log that ends at the damage and merely looks torn.
@@ -93,7 +93,7 @@ function usedBytes(log: MemoryVolume, name: string): number {
   return log.read(name, 0, log.size(name)).findLastIndex((byte) => byte !== 0) + 1;
 }
 
-/** Flips a bit anywhere in the used part of the log, except in an unmarked last flush. */
+/** Flips a bit anywhere in the used part of the log, except in a last flush that is not marked as complete. */
 function flipBit(random: Prng, log: MemoryVolume, { segments, last, end }: Scan): DiskCorruption | undefined {
   const segment = random.pick(segments);
   const isLast = segment.number === last?.segment.number;
@@ -121,7 +121,7 @@ function loseMore(random: Prng, log: MemoryVolume, { segments, last }: Scan): Di
     return { file: name, how: `is truncated to ${size} bytes` };
   }
   const { name, number } = random.pick([...before, ...segments.filter((each) => each.number === lastNumber)]);
-  // Never destroy the last flush together with its mark.
+  // Never destroy both the last flush and the mark that says it completed.
   const limit = number === lastNumber ? (last?.offset ?? 0) : usedBytes(log, name);
   const sectors = Math.floor(limit / SECTOR_BYTES);
   if (sectors === 0) return undefined;

@@ -20,7 +20,7 @@ export class Duel {
     private readonly world: World,
     private readonly nodes: readonly SimNode[],
     private readonly random: Prng,
-    /** The probability of killing a new leader outside a duel. */
+    /** The probability of killing a new leader between the periods of repeated attacks. */
     private readonly earlyFalls: number,
     private readonly isOver: () => boolean,
   ) {}

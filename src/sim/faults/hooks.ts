@@ -12,9 +12,9 @@ import type { MemoryVolume } from "../fakes/memory-volume.ts";
 
 /** Injection points for planted faults. They sit at the simulator's edges, so production code needs none. */
 export interface SimHooks {
-  /** Between the log and the disk. */
+  /** Wraps the disk that the log writes to. */
   readonly volume?: (volume: MemoryVolume) => Volume;
-  /** Between the engine and the log. */
+  /** Wraps the log that the engine writes to. */
   readonly log?: (log: WriteAheadLog) => WriteAheadLog;
   /** Rewrites each outgoing message. */
   readonly message?: (message: PeerMessage) => PeerMessage;
@@ -33,7 +33,7 @@ export interface SimHooks {
   readonly forgetsMeeting?: boolean;
 }
 
-/** Where a machine runs. */
+/** The replica on which a hooked state machine runs. */
 export interface HookedReplica {
   readonly node: ReplicaId;
   readonly localMs: () => number;

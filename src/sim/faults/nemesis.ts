@@ -8,7 +8,7 @@ import type { CrashKind, SimNode } from "../nodes/sim-node.ts";
 import type { World } from "../world.ts";
 import { FaultSchedule } from "./fault-schedule.ts";
 
-/** The probability of killing a new leader, in runs with duels. */
+/** The probability of killing a new leader, in runs that include attacks on leaders (see `Duel`). */
 const EARLY_FALLS = 0.2;
 /** No joins are requested at this cluster size. */
 const MAX_NODES = 7;
@@ -183,7 +183,7 @@ export class Nemesis {
     // rising.
     const isAble = this.nodes.some(({ process }) => supports(process?.locks.featureLevel ?? 0, capability.membership));
     if (!isCalm || !isAble || voters.length <= 2 || !voters.includes(node.id)) return;
-    // A node that lost its votes must be replaced too. Its next start detects that.
+    // A node that has lost its votes must be replaced too. It detects the loss at its next start.
     if (node.hasMet && this.random.chance(0.5)) {
       node.crash("power");
       node.forget(this.random);

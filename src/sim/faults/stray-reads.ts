@@ -3,7 +3,7 @@ export class StrayReads {
   /** Misdirected reads so far. */
   count = 0;
   private awaited = false;
-  /** By file. */
+  /** The offset of the last read of each file. */
   private readonly lastOffsets = new Map<string, number>();
 
   /** Misdirects the next eligible read. */

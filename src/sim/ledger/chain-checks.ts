@@ -13,7 +13,7 @@ import type { LedgerWorld } from "./ledger-world.ts";
 import { simSha256 as sha256 } from "./sim-keys.ts";
 import { simProgram } from "./sim-program.ts";
 
-/** @param settled the stored batches of an honest machine that is in the last set */
+/** @param settled the executed batches stored by an honest machine in the last validator set */
 export function checkChain(world: LedgerWorld, settled: readonly SettledBatch[]): void {
   const { genesis, keys, checks } = world;
   const verification = { sha256, isSigned: keys.isSigned };
@@ -42,7 +42,7 @@ export function checkChain(world: LedgerWorld, settled: readonly SettledBatch[])
 
 const FOLLOWS = "P6 a verifier follows every change";
 
-/** Builds a proof that all validators of the first set sign, even if the operator did not request the change. */
+/** Builds a proof of the request, signed by all validators of the first set, even if the operator never made it. */
 function proveByCollusion({ genesis, keys }: LedgerWorld, request: PbftRequest): EntryProof {
   const executions: BatchExecution[] = [];
   const initialValidators = {

@@ -9,11 +9,11 @@ import { check } from "../checks/violation.ts";
 import type { LedgerProfile } from "./ledger-profile.ts";
 import { nodeIndex } from "./ledger-world.ts";
 
-/** The statements that one replica has signed. */
+/** The protocol messages that one replica has signed. */
 interface SignedStatements {
-  /** The digest sent for each type, view and number. */
+  /** The digest that the replica sent, by message type, view and sequence number. */
   readonly sent: Map<string, string>;
-  /** The statements that are durable. */
+  /** The signed messages whose records are durable. */
   readonly written: Set<string>;
 }
 
@@ -21,7 +21,7 @@ interface SignedStatements {
 export class LedgerChecks {
   /** The first honest execution of each batch. */
   readonly history: BatchExecution[] = [];
-  /** The validator sets, each with the batch after which it orders. */
+  /** The validator sets. Each orders the batches after batch number `start`. */
   readonly sets: (Members & { readonly start: number })[];
   entries = 0;
   /** Pairs of an honest replica and a replica that it holds evidence against. */
@@ -173,7 +173,7 @@ export class LedgerChecks {
       for (const key of statementsOfRecord(record)) written?.add(`set ${set.number} ${key}`);
   }
 
-  /** Checks that an honest replica persists its own statements before sending them and never contradicts them. */
+  /** Checks that an honest replica persists each message that it signs before sending it, and never contradicts one. */
   said(replica: number, { set, self }: Term, message: Message): void {
     const statement = statementOf(self, message, set.nodes.length);
     const statements = this.statements[replica];
@@ -195,7 +195,7 @@ function faultsOf(replicas: number): number {
   return Math.floor((replicas - 1) / 3);
 }
 
-/** Computed from the definition: any two quorums share f+1 replicas (rule P1). */
+/** The quorum size, computed from its definition: any two quorums share f+1 replicas (rule P1). */
 function quorumOf(replicas: number): number {
   let quorum = 1;
   while (2 * quorum - replicas <= faultsOf(replicas)) quorum++;

@@ -9,7 +9,7 @@ import type { LedgerWorld } from "./ledger-world.ts";
 /** Mean timeout before a client retries on a random node. */
 const TIMEOUT_MS = 2_000;
 
-/** After a node that does not sign has refused a request, the request goes to a random node after this delay. */
+/** The delay before a request that a non-signing node has refused is sent again, to a random node. */
 const FORWARD_MS = 100;
 
 /** More requests than any client has in flight. */
@@ -86,7 +86,7 @@ export class LedgerClient {
           this.world.scheduler.after(FORWARD_MS, 0, () => this.open.has(request) && this.offer(request));
           return;
         }
-        // A real client verifies the certificate. This one ignores answers from Byzantine nodes instead.
+        // A real client verifies the certificate. The simulated client ignores answers from Byzantine nodes instead.
         if (!node.isHonest || !this.open.delete(request)) return;
         this.answered++;
         this.judge(request, end, batch);

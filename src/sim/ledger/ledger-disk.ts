@@ -18,7 +18,10 @@ export interface LedgerDiskOptions {
   readonly identity: () => number;
 }
 
-/** One replica's log and settled batches. Only the log is under test; settled batches are durable immediately. */
+/**
+ * One replica's write-ahead log and its store of executed ("settled") batches. Only the log is under test, so a stored
+ * batch is durable immediately.
+ */
 export class LedgerDisk {
   readonly volume: MemoryVolume;
   readonly settled: SettledBatch[] = [];
@@ -42,7 +45,7 @@ export class LedgerDisk {
 
   settle(batches: readonly SettledBatch[]): void {
     for (const each of batches) {
-      // Some batches are settled again after a crash.
+      // After a crash, the replica hands over some batches that are already stored.
       if (each.batch <= this.settled.length) continue;
       assert(each.batch === this.settled.length + 1, "batches are settled in order");
       this.settled.push(each);

@@ -30,7 +30,7 @@ interface Process {
   readonly succession: Succession<Ticket>;
   readonly log: LedgerLog;
   isFlushing: boolean;
-  /** Requests that this process has taken and not answered. */
+  /** The number of requests that this process has accepted and not answered. */
   unanswered: number;
 }
 
@@ -43,7 +43,7 @@ export class LedgerNode {
   disk: LedgerDisk;
   /** The public keys whose secrets this machine has. */
   readonly keys = new Set<string>();
-  /** The newest validator set at the time when the disk was lost, or 0. */
+  /** The number of the validator set that was newest when this machine lost its disk, or 0 if it never did. */
   private wipedIn = 0;
   /** Set while a Byzantine machine is a validator. */
   private adversary: Adversary | undefined;
@@ -177,7 +177,7 @@ export class LedgerNode {
     };
   }
 
-  /** Gives a Byzantine machine its adversary for a validator set. The adversary outlives a crash. */
+  /** Creates a Byzantine machine's malicious behaviour for a validator set. The behaviour outlives a crash. */
   private corrupt(set: ValidatorSet | undefined): void {
     const { makeAdversary, world, random } = this;
     if (set === undefined || makeAdversary === undefined || set.number === this.corruptedIn) return;
@@ -314,7 +314,8 @@ export class LedgerNode {
     term.replica.persisted(effects);
     for (const { batch } of effects.certified) {
       for (const { ticket, end, batch: of } of pending.certify(batch)) {
-        // An adversary may have given its bundle's number to a shorter bundle. Its client then gets no answer.
+        // A Byzantine node may have reused the number of its bundle of requests for a shorter bundle. The client of a
+        // request that was left out gets no answer.
         if (this.isHonest || end !== undefined) ticket.answer(end, of);
       }
     }

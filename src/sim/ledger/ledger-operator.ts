@@ -12,7 +12,7 @@ const THINK_MS = 200;
 const LATE_KEY_MS = 1_500;
 const MAX_CHANGES = 8;
 
-/** A request with a change, signed by the holder of `publicKey`. */
+/** A request to change the validators, signed by the holder of `publicKey`. */
 export function signedChange(
   world: LedgerWorld,
   publicKey: Uint8Array,
@@ -105,8 +105,8 @@ export class LedgerOperator {
   }
 
   /**
-   * Wipes a random machine if it is outside the current set. It does nothing until that set has started on all its
-   * honest members, because the previous set may still need the machine.
+   * Wipes a random machine if it is outside the current validator set. Does nothing until that set has started on all
+   * its honest members, because the previous set may still need the machine.
    */
   private wipeOutsider(present: Members, number: number): void {
     const node = this.random.pick(this.nodes);

@@ -17,10 +17,10 @@ export interface LedgerProfile {
   readonly base: Profile;
   /** The size of the first validator set. */
   readonly replicas: number;
-  /** The first set's machines and, if validators change, spare ones. */
+  /** The number of machines: those of the first validator set and, if validators change, spare ones. */
   readonly machines: number;
   readonly hasChanges: boolean;
-  /** By machine, undefined for honest ones. At most f are Byzantine. */
+  /** Each machine's Byzantine behaviour, or undefined for an honest machine. At most f are Byzantine. */
   readonly adversaries: readonly (NamedAdversary | undefined)[];
   readonly bounds: Bounds;
   readonly timing: Timing;
@@ -58,9 +58,9 @@ export function drawLedgerProfile(random: Prng, overrides: LedgerOverrides): Led
   };
   const roundMs = ROUNDS * (base.diskMs.max + base.latencyMs.max + 1);
   const isUndisturbed = isCalm && adversary === undefined;
-  // The timeout allows for one round per node, because a batch may hold only one bundle and so each node may have to
-  // wait for all others. Each write may also wait for the one in progress, which causes an occasional view change. A
-  // run without faults or adversaries forbids view changes, so it doubles the timeout.
+  // The timeout allows for one round per node, because a batch may hold only one node's requests, so each node may have
+  // to wait for all others. Each write may also wait for the write in progress, which causes an occasional view change.
+  // A run without faults or adversaries forbids view changes, so it doubles the timeout.
   const requestTimeoutMs = Math.max(300, (isUndisturbed ? 2 : 1) * (replicas + 1) * roundMs);
   const checkpointEvery = random.pick([1, 2, 4, 8]);
   return {

@@ -71,7 +71,8 @@ export class LedgerSimulation implements LedgerWorld {
     for (const node of this.nodes) node.start();
     this.nemesis = new LedgerNemesis(this, this.nodes, stream(4));
     const ofClients = stream(5);
-    // In calm runs clients use only honest nodes, which isolates the harm that adversaries do to the protocol.
+    // In runs without machine or network faults, clients use only honest nodes. That isolates the harm that adversaries
+    // do to the protocol.
     const asked = this.profile.isCalm ? this.honest : this.nodes;
     this.clients = Array.from({ length: clients }, (_, i) => {
       return new LedgerClient(this, asked, ofClients, `client-${i}`, ofClients.pick([1, 3, 20]));

@@ -24,7 +24,7 @@ export interface LedgerFigures {
   readonly changes: number;
   /** The highest view that an honest replica reached. */
   readonly view: number;
-  /** Pairs of an honest replica and a replica that it holds evidence against. */
+  /** The number of pairs of an honest replica and a replica that it holds evidence against. */
   readonly proofs: number;
   readonly crashes: { readonly process: number; readonly power: number };
   /** From the last fault until every request was answered, in virtual ms. */
@@ -32,12 +32,12 @@ export interface LedgerFigures {
   readonly faults: Readonly<Record<LedgerFault, number>>;
 }
 
-/** Its `events` are the last trace lines, unfiltered. */
+/** A failed ledger run. Unlike in `SimFailure`, `events` holds the last trace lines, unfiltered. */
 export type LedgerRunFailure = Omit<SimFailure, "trace">;
 
 export interface LedgerRunResult {
   readonly options: LedgerRunOptions;
-  /** Equal for two runs of the same options. */
+  /** A hash of the run. Two runs with the same options have the same fingerprint. */
   readonly fingerprint: string;
   readonly figures: LedgerFigures;
   readonly failure: LedgerRunFailure | undefined;

@@ -26,7 +26,7 @@ export class SimKeys {
     return (bytes) => this.sign(name, bytes);
   }
 
-  /** A validator's public key. Each generation is another key. */
+  /** A validator's public key. Each `generation` gives the node a different key. */
   validatorKey(node: number, generation: number): Uint8Array {
     return simSha256(Uint8Array.of(node, generation));
   }

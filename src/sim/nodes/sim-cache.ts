@@ -24,7 +24,7 @@ const emptying = [
   "misread",
 ] as const;
 
-/** Speeds up the clients and, in most runs, makes emptying faults rarer so that caches have time to fill. */
+/** Speeds up the clients. In most runs, also makes the faults that empty a cache rarer, so that caches can fill. */
 export function profileWithCache(profile: Profile, random: Prng): Profile {
   const thinkMs = Math.min(profile.thinkMs, 20);
   if (random.chance(0.25)) return { ...profile, thinkMs };

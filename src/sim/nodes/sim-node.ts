@@ -38,7 +38,7 @@ import { timedVolume } from "../fakes/timed-volume.ts";
 import { check, Violation } from "../checks/violation.ts";
 import type { World } from "../world.ts";
 
-/** Entries between two state hash comparisons by the nodes. */
+/** The nodes compare their state hashes once per this many entries. */
 const STATE_HASH_EVERY = 4;
 /** A new cluster's fencing tokens and message numbers start from this time, so they are as large as real ones. */
 const CREATED_AT_MS = 1_800_000_000_000;
@@ -75,7 +75,7 @@ export class SimNode {
   /** The node refused to start because it had lost its votes. */
   amnesiac = false;
   repairs = 0;
-  /** Totals over all processes. */
+  /** The number of crashes of each kind, over all of the node's processes. */
   readonly crashes = { process: 0, power: 0 };
   readonly snapshots = { taken: 0, captured: 0, failed: 0, installed: 0, refused: 0, suspended: 0 };
   readonly trackingMark = new SimTrackingMark();
@@ -93,9 +93,9 @@ export class SimNode {
   /** The value of `misreads` when the current process started. */
   private misreadsBefore = 0;
   private syncTimes = new SyncTimes();
-  /** The highest level that the program supports. In runs with upgrades, a restart raises it. */
+  /** The highest feature level that the program supports. In runs with upgrades, a restart raises it. */
   private featureLevel: number;
-  /** The repair state when last observed, kept while the node is down. */
+  /** Whether the node was repairing its log when last observed. Kept while the node is down. */
   private repairing = false;
 
   constructor(
@@ -216,8 +216,8 @@ export class SimNode {
   }
 
   /**
-   * Shuts down gracefully: hands the cached values over and leaves the cache's roster. The process exits after
-   * `withinMs`, whether or not the handover is done.
+   * Shuts down gracefully: hands the cached values to other nodes and leaves the cache's membership. The process exits
+   * after `withinMs`, whether or not the handover is done.
    */
   stop(withinMs: number): void {
     const cache = this.process?.cache;
@@ -270,7 +270,6 @@ export class SimNode {
     this.diskFactor = factor;
   }
 
-  /** Sets the free disk space. */
   setRoom(bytes: number): void {
     this.disk.setRoom(bytes);
   }
@@ -477,7 +476,7 @@ export class SimNode {
     try {
       this.setTimer(process.engine.pacedTurn());
     } catch (error) {
-      // The last turn still counts: its lease time may have reached peers or the log.
+      // Check the last turn too: its lease time may have reached peers or the log.
       for (const { host, checks } of process.groups) {
         checks.lease.observe(id, host.raft, this.clock, world.scheduler.nowMs);
       }
@@ -565,10 +564,13 @@ export class SimNode {
 export interface SimNodeEvents {
   /** The process died. */
   crashed(node: SimNode): void;
-  /** In its last turn the node became leader, or committed as leader. */
+  /**
+   * Called after a turn in which the node became leader. `committed` is called after one in which it committed as
+   * leader.
+   */
   elected(node: SimNode): void;
   committed(node: SimNode): void;
-  /** A client read could arrive now: after each turn, and after a pause before any message is processed. */
+  /** Called whenever a client read could arrive: after each turn, and after a pause before any message is processed. */
   isAsked(node: SimNode): void;
   /** The node may have lost its vote and must be replaced (rule D7). */
   refused(node: SimNode): void;

@@ -1,8 +1,8 @@
 import type { TraceLine } from "./trace.ts";
 
-/** The last lines are always included. */
+/** This many lines at the end of the trace are always included. */
 const LAST_LINES = 4;
-/** Keeps a report readable. */
+/** The maximum number of lines, which keeps a report readable. */
 const MOST_LINES = 40;
 
 /** The subjects that a violation's message names. */

@@ -10,8 +10,8 @@ import type { ReplicaCount } from "../../core/kernel/replica-count.ts";
 /** The timeout of one attempt, in case the node that received it has died. */
 const TIMEOUT_MS = 3_000;
 /**
- * Every node abandons an attempt within this time, so only a later refusal is final. If a retry's refusal counted while
- * the first attempt could still succeed, the added node would never be started.
+ * Every node abandons an attempt within this time, so only a refusal that comes later is final. If a retry's refusal
+ * counted while the first attempt could still succeed, the added node would never be started.
  */
 const OPEN_MS = 15_000;
 /** Outcomes that need no retry. */

@@ -30,7 +30,7 @@ const REFUSED_PAUSE_MS = 30;
 const utf8 = new TextEncoder();
 const text = new TextDecoder();
 
-/** Clients that read and write a few cache keys through any node. There is no origin. */
+/** Clients that read and write a few cache keys through any node. No origin server stands behind the cache. */
 export class CacheWorkload {
   readonly judge: CacheJudge;
   private readonly requests = new Set<CacheAttempt>();
@@ -41,7 +41,9 @@ export class CacheWorkload {
   private readonly abandoned = new Set<CacheAttempt>();
   private isStopped = false;
   private lastText = 0;
-  /** Evictions and departures on all nodes. A change means that a value may have been lost. */
+  /**
+   * The number of evictions and of nodes leaving the cache, over all nodes. If it changes, a value may have been lost.
+   */
   private disturbances = 0;
 
   constructor(
@@ -194,7 +196,7 @@ export class CacheWorkload {
     this.finish(request);
   }
 
-  /** Checks the cache's bounds and tells the judge about evictions and departures. */
+  /** Checks the cache's size limits, and tells the judge about evictions and about nodes that left the cache. */
   private watch({ node }: CacheHost): void {
     const { entries, bytes, bounds } = node.lines;
     check(

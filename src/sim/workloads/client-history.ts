@@ -150,7 +150,7 @@ function requestOf(
     case "claimLedgerKey":
     case "registerIngress":
     case "cancel":
-    // Already split by `apart`.
+    // Never reached: `apart` has split each multi-lock request into single acquires.
     case "acquireAll":
       return undefined;
     default:
@@ -167,7 +167,7 @@ function meant({
   return { principal: holder.kind === "onceId" ? `once:${holder.id}` : nameOf(holder), shown: undefined, token };
 }
 
-/** Undefined if the request had no effect and the answer reveals nothing. */
+/** The result in the models' terms. Undefined if the request had no effect and the answer reveals nothing. */
 function answerOf(command: ControlCommand, result: ControlResult): ClientAnswer | undefined {
   switch (result.type) {
     case "granted":

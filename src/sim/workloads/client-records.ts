@@ -7,7 +7,7 @@ export type ClientRecord = AttemptRecord | ReadRecord;
 
 export interface AttemptRecord {
   readonly type: "attempt";
-  /** A client has one request at a time. */
+  /** The client's number. Each client has one request in flight at a time. */
   readonly client: number;
   readonly node: string;
   readonly command: ControlCommand;
@@ -44,7 +44,7 @@ export interface SimHistory {
   readonly faults: Readonly<Record<string, number>>;
   /** In order of completion. */
   readonly records: readonly ClientRecord[];
-  /** Node clocks run at 1 ± this rate. */
+  /** Each node's clock runs at a rate between `1 - clockSkew` and `1 + clockSkew`. */
   readonly clockSkew: number;
   /** How much earlier than promised a lease may expire, counted from its request. */
   readonly shortensMs: number;

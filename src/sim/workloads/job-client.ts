@@ -87,7 +87,7 @@ export class JobClient implements CommandSource {
     return isStaged ? this.inParts(jobs) : { type: "add", wallMs: this.wallMs(), jobs };
   }
 
-  /** @returns the first of two parts, which holds at most two jobs; the second part is sent next */
+  /** Splits a flow into two commands. @returns the first, with at most two jobs; the second is sent next */
   private inParts(jobs: NewJob[]): JobCommand {
     const key = { queue: QUEUES[0], flow: this.uniqueName() };
     const part = { type: "stage", ...key, wallMs: this.wallMs() } as const;
@@ -144,7 +144,7 @@ export class JobClient implements CommandSource {
     };
   }
 
-  /** A job, followed by `depth` levels of descendants. A child that fails releases its parent too. */
+  /** A job, followed by `depth` levels of descendants. A parent stops waiting for a child even if the child fails. */
   private flow(parent: JobKey | undefined, depth: number): NewJob[] {
     const { random } = this;
     const key = { queue: random.pick(QUEUES), id: this.uniqueName() };

@@ -8,14 +8,14 @@ interface KnownHold {
   readonly name: string;
   readonly principal: Principal;
   readonly token: number;
-  /** The node through which it was acquired. */
+  /** The node through which the hold was acquired. */
   readonly node: string;
 }
 
 type Release = Extract<ControlCommand, { type: "release" | "releasePermits" }>;
 export type AnyAcquire = Extract<ControlCommand, { type: "acquire" | "acquireAll" | "acquirePermits" }>;
 
-/** Each has a different limit. */
+/** The semaphores that clients use. Each has a different permit limit. */
 export const semaphores = ["pool-0", "pool-1"] as const;
 /** How many released or lost holds a client remembers. */
 const PAST_HOLDS = 4;

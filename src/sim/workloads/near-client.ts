@@ -13,7 +13,7 @@ import type { World } from "../world.ts";
 type TrackedValue = Parameters<NearCopies["fetched"]>[1];
 import { asReceived } from "./poll-replies.ts";
 
-/** A node that tracks copies for this client. */
+/** A node that tracks this client's cached copies, and tells the client when they become invalid. */
 interface Source {
   readonly node: SimNode;
   readonly tracker: Tracker;
@@ -36,7 +36,7 @@ export class NearClient {
   private readonly maxBytes: number;
   private readonly copies: NearCopies;
   private readonly sources = new Map<SimNode, Source>();
-  /** What a paused process will do when it resumes. */
+  /** The work that the process will do when it resumes. Undefined unless it is paused. */
   private backlog: (() => void)[] | undefined;
 
   constructor(
@@ -81,7 +81,7 @@ export class NearClient {
     return false;
   }
 
-  /** Gives up each lease after its next poll, until a read misses. */
+  /** Makes the client idle: it gives up its lease with each node after the next poll, until a read misses. */
   rest(): void {
     this.state = "resting";
   }
@@ -101,7 +101,7 @@ export class NearClient {
     for (const work of backlog) this.later(0, work);
   }
 
-  /** Ends the process. With `saysGoodbye`, it tells its trackers that it is leaving, as `close()` does. */
+  /** Ends the process. With `saysGoodbye`, it first tells the nodes that track its copies, as `close()` does. */
   end(saysGoodbye: boolean): void {
     this.state = "dead";
     if (saysGoodbye) for (const source of this.sources.values()) this.poll(source, "leaving");

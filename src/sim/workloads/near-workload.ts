@@ -20,7 +20,10 @@ const TRACKER_FAULTS = 0.03;
 /** Half of all faults are restarts, because a client that was slow once keeps no copies for the rest of a run. */
 const faults = ["is paused", "sleeps", "is cut off", "rests", "is killed", "is killed", "closes", "closes"] as const;
 
-/** Applications that read through near caches while `CacheWorkload` writes, and their faults (rule C8). */
+/**
+ * Runs applications that read through near caches (in-process copies) while `CacheWorkload` writes, and injects faults
+ * into them (rule C8).
+ */
 export class NearWorkload {
   private readonly clients = new Set<NearClient>();
   private lastClient = 0;

@@ -19,7 +19,7 @@ const VISIBILITIES_MS = [100, 300, 1_500, undefined] as const;
 /** Short enough that backoffs and visibility timeouts expire within a run. */
 const SHORT = { backoffMs: 20, visibilityMs: 400 } as const;
 const MAX_NONCE = 2 ** 48;
-/** A long poll, since remaining messages may stay invisible for 30 s. */
+/** The wait of a receive while draining. It is long, since remaining messages may stay invisible for 30 s. */
 const DRAIN_WAIT_MS = 1_000;
 
 const utf8 = new TextEncoder();

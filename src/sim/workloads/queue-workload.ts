@@ -26,7 +26,7 @@ interface Attempt {
   shard: SimShard | undefined;
   /** The sequence number at the ingress, or 0 before submission. */
   sequence: number;
-  /** The client has stopped waiting for it, but the node does not know. */
+  /** The client has stopped waiting for this attempt, but the node does not know that. */
   readonly isLate: boolean;
 }
 
@@ -44,7 +44,7 @@ const LATE_MS = [1, 100, 1_000];
 const RETRIES = 0.7;
 const ABANDONS = 0.06;
 const LOST_ANSWERS = 0.03;
-/** A claim does not wait, so draining job clients pause between their requests. */
+/** A claim returns at once if there is no job, so job clients pause this long between requests while draining. */
 const JOB_POLL_MS = 300;
 /** Backoff after a refused connection. */
 const REFUSED_PAUSE_MS = 30;
@@ -109,7 +109,7 @@ export class QueueWorkload {
     for (const attempt of this.attempts) if (attempt.node === node) this.end(attempt, "connection lost", true);
   }
 
-  /** @param requests how many the client keeps under way */
+  /** @param requests how many requests the client keeps in flight */
   private add(client: CommandSource, requests: number): void {
     this.clients.push(client);
     for (let i = 0; i < requests; i++) this.think(client);

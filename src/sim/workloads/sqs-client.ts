@@ -6,7 +6,7 @@ import type { QueueResult } from "../../core/queue/results.ts";
 import { type CommandSource, QueueClient } from "./queue-client.ts";
 
 const queue = "tasks.fifo";
-/** The queue's record. Its retention is short enough that messages expire within a run. */
+/** The queue's stored settings. The retention is short enough that messages expire within a run. */
 const RECORD = { content: "{}", retentionMs: 2_000, deadLetterQueue: "dead.fifo" } as const;
 /** How many receipts the client keeps, whether or not it has used them. */
 const RECEIPTS = 100;

@@ -8,7 +8,10 @@ import type { Settlement } from "../../core/queue/types.ts";
 import { type CommandSource, QueueClient, simQueues } from "./queue-client.ts";
 import { RequestNumbers } from "./request-numbers.ts";
 
-/** A worker with this many deliveries grants no credit, so that a resume fits the smallest `maxUncommittedBytes`. */
+/**
+ * A worker with this many deliveries asks for no more, so that a resume, which lists them all, fits the smallest
+ * `maxUncommittedBytes`.
+ */
 const CAPACITY = 8;
 /**
  * `REPORTS` is the fraction of requests that repeat the worker's report. `DEAD_LETTERS` is the fraction of settlements
@@ -80,7 +83,7 @@ export class WorkerClient implements CommandSource {
   unanswered(command: QueueCommand): void {
     if (command.type === "numbered") this.numbers.unanswered(command);
     else if (command.type === "subscribe" && command.epoch === this.epoch) {
-      // A request without credit cannot have lost a delivery, so its epoch may continue.
+      // A request that asked for no messages cannot have lost a delivery, so its epoch may continue.
       if (command.max > 0) this.epoch++;
       this.mustResume = true;
     }

@@ -24,16 +24,19 @@ export interface AcquireRequest {
   readonly mode: LockMode;
   /** The minimum duration of the hold, from when the request was sent. A session's hold expires with the session. */
   readonly leaseUs: number;
-  /** The holder's public name: the owner, or the node for `once:`. A session's name is only known from a grant. */
+  /** The holder's name as reads show it: the owner, or the node for `once:`. Only a grant reveals a session's name. */
   readonly shown: string | undefined;
-  /** Part of a multi-lock (rule L6). While it waits, it holds none of its locks but blocks later requests. */
+  /**
+   * The request is part of a multi-lock (rule L6). A waiting multi-lock holds none of its locks, but blocks later
+   * requests.
+   */
   readonly joint?: boolean;
 }
 
 export interface ReleaseRequest {
   readonly type: "release";
   readonly lock: string;
-  /** Undefined for any `once:` hold whose public name is `shown`. */
+  /** Undefined if the release may end any anonymous (`once:`) hold that reads show under the name `shown`. */
   readonly principal: string | undefined;
   readonly shown: string | undefined;
   readonly token: number | undefined;
@@ -93,7 +96,7 @@ export interface Refused {
   readonly highest?: number | undefined;
   /** With `semaphore_limit`: the current limit. */
   readonly limit?: number | undefined;
-  /** With `permits_conflict`: how many the principal has. */
+  /** With `permits_conflict`: how many permits the principal holds. */
   readonly permits?: number | undefined;
 }
 

@@ -1,6 +1,6 @@
 import type { Model, ModelOperation } from "./model.ts";
 
-/** A token offered to one resource. */
+/** A fencing token offered to one resource. */
 export type FenceInput = number;
 /** The highest token so far. The offer was accepted if this equals the offered token. */
 export type FenceOutput = number;

@@ -1,4 +1,4 @@
-/** The holds of a lock or a semaphore, which both models treat alike. */
+/** What the lock model and the semaphore model both know about a hold. */
 
 export interface Held {
   readonly principal: string;
@@ -38,7 +38,7 @@ export function ownOf(input: {
   return principal === undefined ? (hold) => isAnonymousOf(hold, shown) : (hold) => hold.principal === principal;
 }
 
-/** The holds with this one in place of its principal's previous one, sorted by principal. */
+/** The state's holds, with `hold` replacing any previous hold of the same principal. Sorted by principal. */
 export function holdsWith<Hold extends Held>(state: Holding<Hold>, hold: Hold): Hold[] {
   const others = state.holds.filter(({ principal }) => principal !== hold.principal);
   const at = others.findIndex(({ principal }) => principal > hold.principal);
@@ -50,13 +50,14 @@ export function some<State>(state: State | undefined): readonly State[] {
 }
 
 interface Endings<Hold, State> {
-  /** The state with all holds but these removed. */
+  /** The state with only the given holds left. */
   readonly keepOnly: (state: State, holds: readonly Hold[]) => State;
   readonly without: (state: State, hold: Hold) => State;
   /** The state without the holds that `ends` selects, or undefined if one of them cannot have expired. */
   readonly afterLeases: (state: State, nowUs: number, ends: (hold: Hold) => boolean) => State | undefined;
   /**
-   * The possible states after a session's end. `held` is undefined if the answer does not say whether it had a hold.
+   * The possible states after a session's end. `held` is undefined if the answer does not say whether the session had a
+   * hold.
    */
   readonly afterSession: (
     state: State,
@@ -66,7 +67,10 @@ interface Endings<Hold, State> {
   ) => readonly State[];
 }
 
-/** The ways to end holds. After the last hold, a state is `neverHeld` again, except for its highest tokens. */
+/**
+ * Builds the functions that end holds. Once its last hold ends, a state equals `neverHeld`, except that it keeps its
+ * highest tokens.
+ */
 export function endingsOf<Hold extends Held, State extends Holding<Hold> & { readonly highest: unknown }>(
   neverHeld: State,
 ): Endings<Hold, State> {

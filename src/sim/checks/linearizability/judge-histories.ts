@@ -10,7 +10,7 @@ import { check } from "../violation.ts";
 
 /** The verdict on one object's history. */
 export interface Judgement<Source> {
-  /** `lock x`, `semaphore p`, `session s`, `fence r` */
+  /** The object's kind and name, such as `lock x`, `semaphore p`, `session s` or `fence r`. */
   readonly object: string;
   readonly verdict: SearchResult<unknown, unknown>["verdict"];
   readonly operations: number;
@@ -75,7 +75,10 @@ function judgeParts<State, Input, Output, Source>(
   });
 }
 
-/** Describes the stuck operation, the end of the longest linearization, and the other operations in flight. */
+/**
+ * Describes the operation that cannot be linearized, the end of the longest linearization, and the other operations in
+ * flight.
+ */
 export function explain<State, Input, Output, Op extends Part<Input, Output, unknown>[number]>(
   model: Model<State, Input, Output>,
   { stuck, linearization, state, pending }: Contradiction<State, Op>,
@@ -93,7 +96,7 @@ export function explain<State, Input, Output, Op extends Part<Input, Output, unk
   ];
 }
 
-/** The sources of the stuck operation and of the last ones linearized before it. */
+/** The source records of the operation that cannot be linearized, and of the last three that could. */
 function sourcesOf<Source>({ stuck, linearization }: Contradiction<unknown, { readonly source: Source }>): Source[] {
   return [stuck, ...linearization.slice(-3).reverse()].map(({ source }) => source);
 }

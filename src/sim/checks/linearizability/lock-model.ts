@@ -56,7 +56,7 @@ function released(state: LockState, { principal, token, shown }: LockRelease, no
   if (named === undefined) return [];
   if (principal === undefined) {
     const anonymous = named.holds.filter((hold) => isAnonymousOf(hold, shown)).map((hold) => without(named, hold));
-    // A token alone identifies a sole holder, so all other leases must have expired.
+    // A release that names only a token needs a sole holder, so all other leases must have expired.
     const isOnly = (hold: Held): boolean => named.holds.every((other) => other === hold || isDue(other, nowUs));
     const isNamed = token !== undefined && named.holds.some((hold) => !isAnonymousOf(hold, shown) && isOnly(hold));
     return isNamed ? [...anonymous, keepOnly(named, [])] : anonymous;

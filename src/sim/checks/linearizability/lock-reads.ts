@@ -22,7 +22,7 @@ function standing(holds: readonly Held[], names: readonly string[], nowUs: numbe
   const kept = mine.flatMap((name) =>
     standing(others, names.toSpliced(names.indexOf(name), 1), nowUs).map((rest) => [hold, ...rest]),
   );
-  // The hold must stay if no other hold can match the name.
+  // The hold cannot have expired if it is the only one that matches one of the names.
   const needed = mine.some((name) => !others.some((other) => isShownAs(other, name)));
   const over = isDue(hold, nowUs) && !needed ? standing(others, names, nowUs) : [];
   return [...kept, ...over];

@@ -31,7 +31,7 @@ export function refuse(
     case "stale_token":
       // Only a release that names a token can be refused with `stale_token`.
       if (input.type !== "release" || input.token === undefined || input.token === highest) return [];
-      // An anonymous release is compared with any existing hold.
+      // The token of a release without a principal may have been compared with any existing hold.
       if (!state.holds.some((hold) => input.principal === undefined || isOwn(hold))) return [];
       return some(withToken(state, highest ?? state.token));
     case "semaphore_limit":

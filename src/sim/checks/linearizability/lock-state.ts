@@ -5,7 +5,7 @@ import { endingsOf, type Held, holdsWith } from "./holds.ts";
 export interface LockState {
   /** Undefined if there is no holder. */
   readonly mode: LockMode | undefined;
-  /** The token that all holders share. Undefined if no answer has shown it; it then exceeds `highest`. */
+  /** The token that all holders share. Undefined if no answer has shown it, in which case it exceeds `highest`. */
   readonly token: number | undefined;
   /** The highest token known to have been granted. */
   readonly highest: number;

@@ -12,7 +12,7 @@ import type { PermitAcquire, SemaphoreInput, SemaphoreOutput } from "./semaphore
 import { type SessionFacts, sessionFacts, sessionOf } from "./session-facts.ts";
 import type { SessionInput, SessionOutput } from "./session-model.ts";
 
-/** The operations on one object, each with its source. */
+/** The operations on one object, each with the records that it was built from. */
 export type Part<Input, Output, Source> = (ModelOperation<Input, Output> & { readonly source: Source })[];
 
 /**
@@ -96,7 +96,7 @@ export class Partition<Source> {
   private claim(input: AcquirePermitsRequest, operation: ClientOperation<Source>): PermitAcquire {
     const { type, principal, permits, limit } = input;
     const isBehind = (other: ClientOperation<Source>): boolean => other !== operation && overlap(other, operation);
-    // Only matters for a refusal.
+    // Whether the request queued behind another waiter matters only if it was refused.
     const behind = operation.output?.type === "refused" && this.claims.get(input.semaphore)?.some(isBehind) === true;
     return { type, principal, permits, limit, ...this.terms(input, operation), behind };
   }

@@ -2,17 +2,19 @@ import type { ModelOperation } from "./model.ts";
 
 /** A history, indexed for the search. */
 export interface Schedule<Op> {
-  /** Sorted by return time. An operation's index is its number, and its return is the event with that number. */
+  /**
+   * The answered operations, sorted by return time. "Operation n" is the one at index n, and "event n" is its return.
+   */
   readonly answered: readonly Op[];
   /** Operations with unknown outcome, sorted by invocation time and numbered separately. */
   readonly unknown: readonly Op[];
-  /** By event: operations invoked before that return that return later. */
+  /** At index n: the operations that were invoked before operation n returned, and that return after it. */
   readonly pending: readonly (readonly number[])[];
-  /** By event: the returning and pending operations that only observe (`Model.observes`). */
+  /** At index n: among operation n and `pending[n]`, those that only observe the state (`Model.observes`). */
   readonly observers: readonly (readonly number[])[];
-  /** By event: the observers invoked since the previous return. */
+  /** At index n: those of `observers[n]` that were invoked after operation n - 1 returned. */
   readonly arrivals: readonly (readonly number[])[];
-  /** By event: how many operations with unknown outcome were invoked before that return. */
+  /** At index n: how many operations with unknown outcome were invoked before operation n returned. */
   readonly unknownBefore: readonly number[];
 }
 

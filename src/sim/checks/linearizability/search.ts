@@ -27,15 +27,15 @@ interface Path<Op> {
 
 /** A node of the search. */
 interface Configuration<State, Op> {
-  /** Every operation that returned before this event is linearized. */
+  /** A position in the order of returns. Every operation that returned before this position is linearized. */
   event: number;
   readonly state: State;
-  /** Sorted numbers of the linearized operations that return later. */
+  /** Sorted indexes of the answered operations that are already linearized, although they return after `event`. */
   ahead: readonly number[];
-  /** Sorted numbers of the unknown outcomes that took effect. */
+  /** Sorted indexes of the operations with unknown outcome that are assumed to have taken effect. */
   readonly used: readonly number[];
   path: Path<Op> | undefined;
-  /** How many more unknown outcomes this uses than the first configuration that reached the event. */
+  /** How much longer `used` is here than in the first configuration that reached the same `event`. */
   excess: number;
   /** Order of discovery. */
   serial: number;
@@ -67,17 +67,17 @@ export function linearize<State, Input, Output, Op extends ModelOperation<Input,
 
 class Search<State, Input, Output, Op extends ModelOperation<Input, Output>> {
   private steps = 0;
-  /** Successors by answered operations. These are searched first. */
+  /** The unexplored configurations that follow from linearizing an answered operation. These are searched first. */
   private readonly stack: Iterator<Configuration<State, Op>>[] = [];
   /**
-   * Configurations to extend by an unknown outcome once the stack is empty. Those with the fewest unknown outcomes come
-   * first, since they subsume most others; ties go to the deepest.
+   * Configurations to extend by an operation with unknown outcome once the stack is empty. Those that have used the
+   * fewest such operations come first, since they subsume the most others; ties go to the deepest.
    */
   private readonly stranded = new Heap<Configuration<State, Op>>(isTriedBefore);
   private entered = 0;
-  /** By event: how many unknown outcomes the first configuration to reach it used. */
+  /** By event: the length of `used` in the first configuration that reached the event. */
   private readonly usedFirst: number[] = [];
-  /** The sets of unknown outcomes already searched, keyed by the rest of the configuration. */
+  /** The `used` lists of the configurations already searched, keyed by their event, `ahead` and state. */
   private readonly searched = new Map<string, (readonly number[])[]>();
   private deepest: Configuration<State, Op>;
 
@@ -165,14 +165,14 @@ class Search<State, Input, Output, Op extends ModelOperation<Input, Output>> {
       if (used.includes(number)) continue;
       const operation = unknown[number] as Op;
       for (const next of this.step(state, operation, event)) {
-        // An operation without effect can be deferred.
+        // Skip an operation that would change nothing here. It stays unused, so a later configuration can still try it.
         if (next !== state)
           this.enter(configurationOf(event, next, ahead, inserted(used, number), { operation, before }));
       }
     }
   }
 
-  /** Also marks the configuration as searched. */
+  /** Whether a configuration that subsumes this one has been searched. If not, records this one as searched. */
   private isSearched({ event, state, ahead, used }: Configuration<State, Op>): boolean {
     const nowUs = this.history.answered[event]?.returnedUs ?? Number.POSITIVE_INFINITY;
     const key = `${event}|${ahead.join()}|${this.model.key(state, nowUs)}`;

@@ -34,8 +34,8 @@ export function grant(
 }
 
 /**
- * The states after a grant whose answer was lost. It may be released at any time (rule L7). A renewal matters only if
- * it shortens the lease.
+ * The states after a grant whose answer was lost. Such a grant may be released at any time (rule L7). A renewal matters
+ * only if it shortens the lease.
  */
 export function grantUnknown(state: SemaphoreState, input: PermitAcquire, nowUs: number): readonly SemaphoreState[] {
   const { principal, shown, untilUs, permits, limit } = input;

@@ -47,7 +47,7 @@ function standing(
   return isDue(hold, nowUs) ? [...ways, ...standing(state, others, shown, nowUs)] : ways;
 }
 
-/** The hold completed with the slots and token shown, or undefined if they do not match. */
+/** The hold with the slots and token that a read showed filled in, or undefined if they contradict the hold. */
 function asShown(
   state: SemaphoreState,
   hold: PermitHeld,

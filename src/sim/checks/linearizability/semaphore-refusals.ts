@@ -74,7 +74,7 @@ function otherToken(
   });
 }
 
-/** One state for each set of slots that a grant whose answer was lost may have got with this token. */
+/** For a hold whose grant was never answered: one state for each set of slots that it may have got with `token`. */
 function withToken(state: SemaphoreState, hold: PermitHeld, token: number, nowUs: number): readonly SemaphoreState[] {
   const { limit = 0 } = state;
   const possible = Array.from({ length: limit }, (_, slot) => slot).filter((slot) => rises(state, [slot], token));

@@ -2,9 +2,9 @@ import { endingsOf, type Held, holdsWith } from "./holds.ts";
 
 export interface PermitHeld extends Held {
   readonly permits: number;
-  /** In ascending order. Undefined if no answer has shown them. */
+  /** The slots held, in ascending order. Undefined if no answer has shown them. */
   readonly slots: readonly number[] | undefined;
-  /** Undefined if no answer has shown it. */
+  /** The fencing token. Undefined if no answer has shown it. */
   readonly token: number | undefined;
 }
 

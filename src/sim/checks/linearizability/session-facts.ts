@@ -2,13 +2,13 @@ import type { ClientOperation, ClientRequest } from "./client-operation.ts";
 
 /** Facts about one session, collected from the whole history before the search. */
 export interface SessionFacts {
-  /** The public name, if it is known and never changes. */
+  /** The name that reads show for the session, if that name is known and never changes. */
   shown: string | undefined;
   /** The earliest time at which the session may expire. */
   untilUs: number;
-  /** Locks that it may have held. */
+  /** Locks that the session may have held. */
   readonly locks: Set<string>;
-  /** Semaphores of which it may have held permits. */
+  /** Semaphores of which the session may have held permits. */
   readonly semaphores: Set<string>;
 }
 

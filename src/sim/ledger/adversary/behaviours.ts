@@ -157,7 +157,7 @@ export function slowPrimary(delayMs: number): Adversary {
   };
 }
 
-/** Messages of each kind per tick. */
+/** How many messages of each kind `flooder` sends per tick. */
 const AT_ONCE = 3;
 
 /** Floods peers with its own requests, votes for distant batches and views, and fetches. */

@@ -14,7 +14,10 @@ export interface CliContext extends CommandContext {
   readonly hasTerminal: boolean;
   /** Whether all standard streams are terminals, so that a user can answer a prompt. */
   readonly isInteractive: boolean;
-  /** Whether the signal was inherited as ignored, as under nohup(1). Call before subscribing, which changes that. */
+  /**
+   * Whether the process inherited the signal as ignored, as under nohup(1). Call it before subscribing to the signal,
+   * because a subscription changes the answer.
+   */
   ignores(signal: StopSignal): boolean;
   /** The command of `lock run`: the arguments after `--`. */
   readonly childCommand?: readonly string[];
@@ -45,7 +48,7 @@ export interface CliProcess extends StricliProcess {
 }
 
 export interface CliStream {
-  /** Interpolate untrusted text with `plain`. */
+  /** Writes text. Put untrusted text into it only through the `plain` template tag. */
   readonly write: (text: string) => void;
   readonly isTTY?: boolean | undefined;
   /** Colour depth in bits, which the help printer queries. Absent when colour is off. */
@@ -63,9 +66,9 @@ export interface StopSignals {
    */
   subscribe(listener: (signal: StopSignal) => void, names?: readonly StopSignal[]): () => void;
   /**
-   * Takes SIGHUP as a request to reload.
+   * Treats SIGHUP as a request to reload.
    *
-   * @param closed called as well if the signal came because the terminal of the output was closed
+   * @param closed called as well if the signal came because the terminal that shows the output was closed
    * @returns a function that unsubscribes
    */
   onHangup(reload: () => void, closed: () => void): () => void;

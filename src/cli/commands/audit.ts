@@ -196,7 +196,7 @@ async function locateAuditLog({
   return { node, folder: join(data, AUDIT_FOLDER) };
 }
 
-/** The node that `serve` would run with MUFAKAT_CONFIG, unless that file is unusable. */
+/** The node that `serve` would run with the file in MUFAKAT_CONFIG, unless that file is unusable. */
 function configuredNode(
   { id, data }: FlagValues<typeof logFlags>,
   environment: Environment,

@@ -163,7 +163,8 @@ function downloadOrVerify(
 }
 
 /**
- * Records the backup in the cluster. The file is usable without that, so a failure is an error only with `--confirm`.
+ * Records in the cluster that the backup was made. The file is usable without that record, so a failure is an error
+ * only with `--confirm`.
  */
 async function recordBackup(context: Context, { head }: SavedBackup): Promise<boolean> {
   try {

@@ -7,7 +7,7 @@ import { cacheWorkload, ledgerWorkload, lockWorkload, MIN_PAYLOAD_BYTES, queueWo
 import { defaultedFlag, integerBetween, secondsBetween } from "../support/definition/flags.ts";
 import { clientCommand } from "../support/definition/client-command.ts";
 
-/** The largest payload. It is below the limit of a body, to leave room for the rest of the request. */
+/** The largest payload. It is below the size limit of a request body, to leave room for the rest of the request. */
 const MAX_PAYLOAD_BYTES = 1_000_000;
 const SEE_LOCKS = 'See "mufakat bench locks" for the method and the output.';
 const PERMANENT = "Ledger entries are permanent: the entries of this benchmark cannot be removed.";

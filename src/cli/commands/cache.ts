@@ -138,8 +138,8 @@ interface ReadValue {
 }
 
 /**
- * Reads a key, or returns the error that explains why it has no value. Uses a batch of one because a batch reply is
- * JSON for every content type.
+ * Reads a key, or returns the error that explains why it has no value. Sends a batch with a single read, because a
+ * batch reply is JSON for every content type.
  */
 async function readValue(context: ClientContext, key: string, signal?: AbortSignal): Promise<ReadValue | CliError> {
   const output = await context.call("cache.batch", { operations: [{ op: "get", key }] }, { signal, repeatable: true });

@@ -4,7 +4,7 @@ import type { CliContext } from "../context.ts";
 import { command } from "../support/definition/command.ts";
 import { isGroup, subcommandsOf, type Target, visibleFlags } from "../support/definition/command-line.ts";
 
-/** @param root returns the whole tree, which contains these routes */
+/** @param root returns the whole command tree, which includes the routes built here */
 export function completionRoutes(root: () => RouteMap<CliContext>): RouteMap<CliContext> {
   const bash = command({
     brief: "Print the completion script for bash",

@@ -52,7 +52,8 @@ export const demoCommand = command({
 /** A container may have no writable temporary directory. Its working directory is then its data volume. */
 function makeScratchDirectory(): string {
   const failures: string[] = [];
-  // The working directory may be a node's data directory, in which the node tolerates only a hidden extra folder.
+  // The working directory may be a node's data directory, where a node tolerates an unknown folder only if it is
+  // hidden.
   for (const prefix of [join(tmpdir(), "mufakat-demo-"), ".mufakat-demo-"]) {
     try {
       return resolve(mkdtempSync(prefix));

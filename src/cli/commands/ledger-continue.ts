@@ -113,9 +113,9 @@ export const continueCommand = clientCommand({
 });
 
 /**
- * Names every node that may have entries after the ledger's end.
+ * Warns about every node that may have entries beyond the point at which the old ledger is ended.
  *
- * @param outside the absent nodes that were removed, or have not joined since a restore or recovery
+ * @param outside the nodes that did not answer, and were removed or have not joined since a restore or recovery
  */
 export function lossWarnings(
   ledgerEnd: LedgerEnd,
@@ -142,7 +142,7 @@ export function lossWarnings(
   return [...(down.length > 0 ? [startable] : []), ...(outside.length > 0 ? [gone] : []), ...unproven];
 }
 
-/** @param absent the nodes that did not answer for the ledger */
+/** @param absent the nodes that did not answer the query for their ledger status */
 function missingWarning(missing: EarlierEntries, absent: readonly string[], successors: readonly string[]): string {
   const entries = rangesText([missing]);
   const effect = "Without them, the new ledger cannot serve them, and a retry of one of them is appended again.";
@@ -155,7 +155,7 @@ function missingWarning(missing: EarlierEntries, absent: readonly string[], succ
   return `No node that answered has ${entries}. ${elsewhere}. ${effect}${awaited === "" ? "" : wait}`;
 }
 
-/** What to do about nodes that are members but not validators, and the reverse. */
+/** The advice about nodes that are cluster members but not validators, or validators but not members. */
 function memberSteps(validators: readonly string[], answers: readonly Validator[], cluster: ClusterStatus): string[] {
   const outside = validators.filter((node) => !cluster.members.some((member) => member.node_id === node));
   const former = answers.map(({ status }) => status.node_id).filter((node) => !validators.includes(node));

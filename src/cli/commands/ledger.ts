@@ -46,7 +46,7 @@ const submitCommand = clientCommand({
   async run(context, text) {
     const { client: name = CLIENT, timestamp = Date.now() * 1000 } = context.flags;
     const operation = jsonOf(new TextEncoder().encode(text), "the entry");
-    // The ledger deduplicates by client and timestamp.
+    // A retry is safe, because the ledger deduplicates by client and timestamp.
     const options = { attemptMs: SUBMIT_MS, repeatable: true };
     const output = await context.call("ledger.submit", { operation, client: name, timestamp }, options);
     if (context.json)

@@ -174,7 +174,7 @@ async function stopCommand(context: CliContext, child: Child, loss: string, grac
   if (survivors !== undefined && survivors !== outOfReach) say(context, stillRuns(survivors));
 }
 
-/** @param processes such as `process 7` */
+/** @param processes a description such as `process 7` */
 function stillRuns(processes: string): string {
   return `the command still runs: mufakat may not signal ${processes}. Stop it yourself, and next time run mufakat as the command's user.`;
 }

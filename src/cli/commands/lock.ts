@@ -69,9 +69,9 @@ const releaseFlags = {
 };
 
 /**
- * Returns the fields that identify the grant.
+ * Returns the request fields that identify the grant to release.
  *
- * @throws {CliError} if no grant is identified: the node would release its latest anonymous grant
+ * @throws {CliError} if the flags identify no grant, because the node would then release its latest anonymous grant
  */
 function grantFields(
   command: string,

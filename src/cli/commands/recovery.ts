@@ -70,7 +70,11 @@ function nodeAndData(flags: FlagValues<typeof dataFlags>, environment: Environme
   return { nodeId, dataDirectory: resolve(data), listen: listenAddress(settings.find("listen")) };
 }
 
-/** Reads the flag, or else the variable or the configuration file, as `serve` would. @throws {StartError} */
+/**
+ * Reads the queues' replica count from the flag, the environment or the configuration file, as `serve` would.
+ *
+ * @throws {StartError}
+ */
 function chosenReplicas(queueReplicas: string | undefined, environment: Environment): ReplicaCount | undefined {
   const chosen = loadSettings("serve", { queueReplicas }, environment).settings.value("queueReplicas");
   return chosen === undefined ? undefined : replicaCountOf(chosen);
@@ -180,7 +184,7 @@ function bootstrappedJson({
   };
 }
 
-/** Advice to append to errors that give none. */
+/** The advice to append to a backup error whose own message gives none, by error code. */
 const remedies: Readonly<Record<BackupError["code"], string>> = {
   damaged_backup: ": restore another backup",
   not_a_backup: ': pass a file that "mufakat backup" wrote',
@@ -292,7 +296,7 @@ export const restoreCommand = command({
   },
 });
 
-/** The bytes of the backup, or undefined if the file can be read as it is. */
+/** The decrypted bytes of the backup, or undefined if the file can be read as it is. */
 async function decrypted(
   context: CliContext,
   file: string,

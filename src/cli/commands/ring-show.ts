@@ -65,7 +65,10 @@ function passedOver({ ring_offers: offers = [] }: Group): string[] {
   ];
 }
 
-/** Explains the preferred leader. Nodes before it on the ring already lead their quota of shards. */
+/**
+ * Explains why this node is the shard's preferred leader: any nodes before it on the hash ring already lead their quota
+ * of shards.
+ */
 function whyText(preferred: string | undefined, order: readonly string[]): string {
   if (preferred === undefined) return "this node has no placement yet";
   const before = order.slice(0, order.indexOf(preferred));

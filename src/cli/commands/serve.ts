@@ -116,11 +116,9 @@ function nodeFailure(cause: Error): CliError {
 }
 
 interface StopRequests {
-  /** The first reason to stop. */
+  /** Resolves at the first request to stop, with its reason. */
   readonly reason: Promise<string>;
-  /**
-   * The first reason other than SIGTERM. A repeated SIGTERM is not urgent, because container runtimes may repeat it.
-   */
+  /** Like `reason`, but ignores SIGTERM. A repeated SIGTERM is not urgent, because container runtimes may repeat it. */
   readonly urgentReason: Promise<string>;
   end(): void;
 }
@@ -147,7 +145,7 @@ async function runUntilStop(node: RunningNode, asked: StopRequests, stopWaitMs: 
   return Promise.race([node.failed, asked.urgentReason, node.waitToStop(stopWaitMs).then(() => reason)]);
 }
 
-/** @returns false when the deadline came first */
+/** @returns false if the node had not stopped by the deadline */
 async function stopWithin(node: RunningNode): Promise<boolean> {
   const { promise, resolve } = Promise.withResolvers<boolean>();
   const timer = setTimeout(() => resolve(false), STOP_DEADLINE_MS);
@@ -185,7 +183,7 @@ function checkText({ configuration, configurationFile, plan, probes }: CheckRepo
       return `${index === 0 ? "members " : "        "}  ${id} ${formatHostPort(address)}${self}`;
     }),
     `quorum    ${needed} of ${members.size}: ${survives(members.size - needed)}`,
-    // Up to four nodes, all subsystems survive the same failures.
+    // With up to four nodes, all subsystems survive the same number of failures.
     ...(members.size > 4
       ? ["          That holds for locks and the cache. Queues and the ledger may survive fewer: see `mufakat status`."]
       : []),

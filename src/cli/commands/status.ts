@@ -37,13 +37,13 @@ const VALIDATORS_TIMEOUT_MS = 2_000;
 interface NodeRow extends NodeModes {
   readonly address: string;
   readonly peer_address: string;
-  /** A learner receives the log but does not vote yet. `leaving` means that its removal is not yet committed. */
+  /** A learner receives the log but does not vote yet. `leaving` means that the node's removal is not yet committed. */
   readonly membership: "voter" | "learner" | "leaving";
   /** The node answered, or another node has a connection to it. */
   readonly up: boolean;
-  /** It answered this command directly. */
+  /** The node answered this command directly. */
   readonly reachable: boolean;
-  /** The node that relayed its answer, or else those that have a connection to it. Empty if it is reachable. */
+  /** The peer that relayed this node's answer, or else the peers that are connected to it. Empty if `reachable`. */
   readonly seen_through: readonly string[];
   /** Why the node did not answer. */
   readonly error: Pick<CliError, "code" | "message"> | null;
@@ -53,16 +53,16 @@ interface NodeRow extends NodeModes {
   readonly applied_index: number | null;
   /** `ok`, `full` or `exhausted`. A node with a full disk writes no new locks. */
   readonly disk: string | null;
-  /** Present while its disk has no space for new data. */
+  /** Present while the node's disk has no space for new data. */
   readonly disk_missing_bytes: number | undefined;
   /** Present while the node is near its memory budget. */
   readonly memory_short: boolean | undefined;
   readonly descriptors_short: ClusterStatus["descriptors_short"];
   readonly unfit_to_lead: ClusterStatus["unfit_to_lead"];
-  /** Present while its `/readyz` fails. */
+  /** Present while the node's `/readyz` fails. */
   readonly not_ready: ClusterStatus["not_ready"];
   readonly clock_skew_ms: number | undefined;
-  /** Present if a peer has found it reverted or cloned. */
+  /** Present if a peer has found that this node's data was rolled back or cloned. */
   readonly notices: readonly Omit<PeerNotice, "node_id">[] | undefined;
   readonly waiting_to_stop: boolean | undefined;
   readonly version: string | null;
@@ -71,7 +71,7 @@ interface NodeRow extends NodeModes {
   readonly damaged_snapshots: number;
   /** Why the node has stopped serving, if it has. */
   readonly stopped: string | null;
-  /** Members that it has no connection to. */
+  /** The members to which this node has no connection. */
   readonly unreached: readonly string[];
   /** Absent if the node uses no certificate. */
   readonly tls?: TlsReport;
@@ -371,7 +371,7 @@ function shardText(shard: ShardRow, statuses: readonly ClusterStatus[]): string 
   return `group ${group}: ${led}, ${termText(term)}${isKnown ? `, commit ${commit}` : ""}${replicationText(shard)}\n${why}`;
 }
 
-/** Shows the term relative to its generation. Each recovery starts a new generation. */
+/** Shows the Raft term relative to the first term of its generation. Each recovery starts a new generation. */
 function termText(term: number): string {
   const generation = generationOf(term);
   return generation === 0 ? `term ${term}` : `term ${term - firstTermOf(generation)} since recovery ${generation}`;
@@ -413,7 +413,7 @@ async function validatorsText(nodes: readonly NodeTarget[]): Promise<string> {
   return plain`ledger validators: ${newest.validators.map(({ node }) => node).join(", ")} (set ${newest.validator_set})\n`;
 }
 
-/** The line of `mufakat status` about backups. @param atMs undefined if the cluster's level records none */
+/** The line of `mufakat status` about backups. @param atMs undefined if the feature level does not record backups */
 function backupText(atMs: number | null | undefined, nowMs: number): string {
   if (atMs === undefined) return "";
   if (atMs === null) return "last backup: none recorded\n";

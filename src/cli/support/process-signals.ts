@@ -90,7 +90,7 @@ export class ProcessSignals implements StopSignals {
   }
 
   private watchParent(told: (signal: StopSignal) => void): void {
-    // A second signal would be taken as a forced stop.
+    // Do not treat npm's exit as another stop signal, because a second signal would force the stop.
     if (this.isAsked) return;
     // A failed lookup, for example when file descriptors run out, does not mean that npm has exited.
     const npm = this.npm === undefined ? undefined : this.parentOf(this.parent);
@@ -98,14 +98,14 @@ export class ProcessSignals implements StopSignals {
   }
 }
 
-/** Becomes false when the terminal is closed. */
+/** Whether standard output or standard error is a terminal. Becomes false when that terminal is closed. */
 function writesToTerminal(): boolean {
   return isatty(1) || isatty(2);
 }
 
 /**
- * Whether an npm script runs this program in the foreground. If it was started in the background or by another program,
- * it should outlive the shell.
+ * Whether an npm script runs this program in the foreground. If the program was started in the background or by another
+ * program, it should outlive npm's shell.
  */
 export function isOfNpm({ npm_lifecycle_script: script = "" }: Environment): boolean {
   const startsUs = /(?:^|[\s;&|("'/])(?:mufakat|main\.ts)(?=[\s;|)"']|$)/.test(script);

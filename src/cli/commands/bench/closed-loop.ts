@@ -3,10 +3,10 @@ import { pause } from "../../support/pause.ts";
 import { Latencies } from "./latencies.ts";
 import type { Load, Workload } from "./workloads.ts";
 
-/** A step can fail without any I/O. Without this pause, its lane would spin and starve the event loop. */
+/** A step can fail without any I/O. Without this pause, the loop that repeats it would starve the event loop. */
 const PAUSE_AFTER_FAILURE_MS = 10;
 
-/** Repeats a workload's step in every lane. The figures can be read while it runs. */
+/** Repeats a workload's step in several concurrent loops ("lanes"). The figures can be read while it runs. */
 export class ClosedLoop {
   /** The latencies of the operations that succeeded. */
   readonly latencies = new Latencies();

@@ -1,5 +1,7 @@
 const SMALLEST_MS = 2 ** -7;
-/** The buckets double this often from `SMALLEST_MS`, which covers two hours. The last one takes anything longer. */
+/**
+ * The bucket bounds double this many times from `SMALLEST_MS`, up to two hours. The last bucket takes anything longer.
+ */
 const DOUBLINGS = 30;
 /** The buckets per doubling. With 70, each bucket's upper bound is less than 1 % above its lower bound. */
 const STEPS = 70;

@@ -15,7 +15,7 @@ import type { ClientContext } from "../../support/definition/client-command.ts";
 
 export interface BenchFlags {
   readonly outstanding: number;
-  /** In ms. */
+  /** How long the benchmark runs, in ms. */
   readonly duration: number;
   readonly transport: "http" | "connection";
   readonly size: number;

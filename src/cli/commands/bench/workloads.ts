@@ -3,7 +3,7 @@ import { type Cluster, MufakatError, RawJson } from "../../../library/client/ind
 import { limits } from "../../../core/kernel/limits.ts";
 
 export interface Load {
-  /** Unique to this run. Every lock, queue and key starts with it. */
+  /** A prefix unique to this run. The name of every lock, queue and key starts with it. */
   readonly name: string;
   /** The number of concurrent loops. Each lane runs one step at a time. */
   readonly lanes: number;

@@ -45,7 +45,7 @@ export const secretCommand = command({
   },
 });
 
-/** Checks each file as its node will, because a Secret replaces the files of all nodes at once. */
+/** Checks each TLS file as its node will, because a Secret replaces the files of all nodes at once. */
 function tlsFiles(directory: string, name: string): string[] {
   const remedy = `Give --dir the directory that "mufakat init --kubernetes NAMESPACE/${name}" wrote.`;
   const caPath = join(directory, CA_FILE);
@@ -88,8 +88,8 @@ function accessFiles(directory: string): string[] {
 /**
  * Lists the ledger files for the Secret. An initial member may lack a key, because `ledger remove` retires it.
  *
- * `genesis.json.created` is left out. A pod cannot mark its read-only key as used, so with that file a wrong clock
- * alone would let old keys sign after a restore.
+ * The file `genesis.json.created` is left out. A pod cannot mark its read-only key as used, so if the pod had that
+ * file, a wrong clock alone would let old keys sign after a restore.
  */
 function ledgerFiles(directory: string, name: string): string[] {
   const pods = podsWithLedgerKey(directory, name);

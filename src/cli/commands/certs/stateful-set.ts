@@ -10,8 +10,8 @@ import { optionalFlag } from "../../support/definition/flags.ts";
 const PEER_PORT = 9001;
 const DNS_LABEL = /^[a-z\d]([a-z\d-]{0,61}[a-z\d])?$/;
 /**
- * At most 52 characters, because Kubernetes appends 11 to the name in a pod label that is limited to 63. The name must
- * start with a letter, because it also names a Service.
+ * A StatefulSet's name has at most 52 characters, because Kubernetes appends 11 to it in a pod label that is limited to
+ * 63. The name must start with a letter, because it also names a Service.
  */
 const SET_NAME = /^[a-z]([a-z\d-]{0,50}[a-z\d])?$/;
 

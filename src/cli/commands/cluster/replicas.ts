@@ -21,7 +21,10 @@ import { plain } from "../../support/streams/output.ts";
 
 const POLL_MS = 500;
 const MIB = 2 ** 20;
-/** A new replica keeps the snapshot that it was sent, its working copy and its first own checkpoint. */
+/**
+ * How many copies of a shard's data a new replica has on disk: the snapshot that it was sent, its working copy and the
+ * first snapshot that it takes itself.
+ */
 const COPIES = 3;
 
 interface Progress {
@@ -124,8 +127,10 @@ function progressText({ shards, settled_shards: settled }: Progress): string {
 }
 
 /**
- * Waits until all shards have settled, and reports progress. It tolerates restarts of nodes. @throws {CliError} at the
- * deadline
+ * Waits until every shard's replicas are on the intended nodes and in sync, and reports progress. Tolerates restarts of
+ * nodes.
+ *
+ * @throws {CliError} at the deadline
  */
 async function untilSettled(
   target: ClusterTarget,

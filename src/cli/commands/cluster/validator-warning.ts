@@ -22,7 +22,7 @@ export async function validatorWarning(
   const { url, ...credentials } = target;
   try {
     const ledger = await callNode(target, "ledger.status", {}, SHORT_TIMEOUT).catch(async () => {
-      // Only validators know the ledger.
+      // Only validators know the ledger's status, so look for one among the other nodes.
       const [other] = await queryLedgers(await surveyCluster({ urls: [url], ...credentials, warn }));
       return other?.ledger;
     });

@@ -14,7 +14,7 @@ interface Claim {
 export interface StageNode {
   readonly id: string;
   readonly url: string;
-  /** The node's first process. Stale once the node has been killed. */
+  /** The id of the node's first process. Stale once the node has been killed. */
   readonly processId: number;
 }
 
@@ -54,7 +54,11 @@ export class Stage {
     return httpRequest(method, `${node.url}${path}`, { timeoutMs: REQUEST_MS, body: json }) as Promise<Answer<Body>>;
   }
 
-  /** Like {@link request}, but retries a 503, which has no effect. @throws {Error} for any other failure */
+  /**
+   * Like {@link request}, but retries after a 503, which means that the request had no effect.
+   *
+   * @throws {Error} for any other failure
+   */
   async succeed<Body>(node: StageNode, method: Method, path: string, body?: unknown): Promise<Body> {
     const endMs = performance.now() + REQUEST_MS;
     let answer = await this.request<Body>(node, method, path, body);

@@ -39,7 +39,10 @@ interface Tally {
   skipped: number;
 }
 
-/** The queue and the ids are declared as one argument, because the parser can repeat only a command's sole argument. */
+/**
+ * The queue and the ids are declared as one argument, because the parser allows an argument to repeat only if the
+ * command has no other.
+ */
 const queueAndIds = {
   brief: "The job queue, followed by the ids of any jobs",
   placeholder: "QUEUE [ID]",

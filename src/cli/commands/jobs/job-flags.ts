@@ -13,7 +13,7 @@ import { jsonOf, readAll, readChunks } from "../../support/streams/input.ts";
 type JobFields = Pick<Input<"jobs.add">, keyof typeof jobOptionInputs>;
 
 const backoff = jobOptionInputs.backoff.unwrap().shape;
-/** The API's nested fields, by the names of their flags. */
+/** The job's options, including the API's nested fields, as one flat schema with a field for each flag. */
 const flat = z.object({
   ...jobOptionInputs,
   backoff: backoff.delay,

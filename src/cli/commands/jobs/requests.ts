@@ -9,7 +9,7 @@ import type { ClientContext } from "../../support/definition/client-command.ts";
 import { fieldParser } from "../../support/definition/flags.ts";
 import { jobQueueParameter } from "./queue-key.ts";
 
-/** Yields `PREFIX:NAME`. */
+/** The argument that names a job queue. Its parsed value has the form `PREFIX:NAME`. */
 export const queueArgument = {
   ...jobQueueParameter,
   parse: (name: string): string => withPrefix(fieldParser("QUEUE", JobQueueName)(name)),
@@ -40,7 +40,7 @@ export async function callJobQueue<Name extends OperationName>(
   return callJobs(context, name, input);
 }
 
-/** Adds to an error what the command had done before it. */
+/** Adds to an error a description of what the command had done before it failed. */
 export function withProgress(error: unknown, sentence: string, progress: object): unknown {
   if (!(error instanceof CliError)) return error;
   const { code, message, details, exitCode } = error;

@@ -21,7 +21,7 @@ const DEFAULT_MATCHES = 100;
 
 export const STATES_TEXT = JOB_STATE_NAMES.join(", ");
 
-/** All conditions but the state, whose default differs between the commands. */
+/** The flags for all search conditions except the job's state, whose default differs between the commands. */
 export const conditionFlags = {
   id: fieldFlag(searchJobs.input, "id", "The job has this id", "ID"),
   name: fieldFlag(searchJobs.input, "name", "The job has exactly this name", "NAME"),

@@ -13,13 +13,13 @@ import type { ClusterStatus } from "../../support/cluster/cluster-client.ts";
 export interface Validator {
   readonly target: NodeTarget;
   readonly status: Output<"ledger.status">;
-  /** The last batch that the node can prove. It may have executed more. */
+  /** The last batch for which the node has a proof. The node may have executed later batches. */
   readonly proven: number;
 }
 
 /** The entries of one earlier ledger. */
 export interface EarlierEntries extends EntryRange {
-  /** The nodes that have them. */
+  /** The nodes that have these entries. */
   readonly holders: readonly string[];
 }
 
@@ -41,7 +41,7 @@ export function closedLedger(answers: readonly Validator[], cluster: Membership,
   const answered = new Set(answers.map(({ status }) => status.node_id));
   const absent = validators.filter((name) => !answered.has(name));
   if (answers.some(({ status }) => status.notices.some((notice) => notice.startsWith(CLOSED)))) {
-    // The oldest member is the one that was restored. It has the entries, even if it has left the validators.
+    // The oldest member is the node that was restored. It has the entries, even if it is no longer a validator.
     const [restored] = cluster.members.toSorted((a, b) => a.replica - b.replica);
     if (restored !== undefined && !answered.has(restored.node_id)) absent.unshift(restored.node_id);
     return { source, successors: validators, absent: [...new Set(absent)] };
@@ -51,7 +51,7 @@ export function closedLedger(answers: readonly Validator[], cluster: Membership,
   return { source, successors, absent };
 }
 
-/** The entries that the successor's validators cannot fetch from each other. */
+/** The entries of earlier ledgers that none of the new ledger's validators holds. */
 export function missingEntries(earlier: readonly EarlierEntries[], successors: readonly string[]): EarlierEntries[] {
   return earlier.filter(({ holders }) => !holders.some((node) => successors.includes(node)));
 }
@@ -65,7 +65,8 @@ function longest(answers: readonly Validator[], genesis: LedgerGenesis): Validat
         "restart the nodes that lack the newest genesis file with it, and check --dir.",
     );
   }
-  // Among equally long ledgers, prefer that of a validator, because the source must be a validator of the successor.
+  // Among equally long copies, prefer a current validator's, because the node that supplies the copy must be a
+  // validator of the new ledger.
   const isInSet = ({ status }: Validator): number => Number(status.validators.includes(status.node_id));
   const [source] = answers.toSorted((a, b) => b.proven - a.proven || isInSet(b) - isInSet(a));
   if (source !== undefined) return source;

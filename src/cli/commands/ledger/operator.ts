@@ -88,7 +88,9 @@ export class Operator {
     }
   }
 
-  /** Signs and submits the set that replaces the given one. @returns the entry's sequence number */
+  /**
+   * Signs and submits `next` as the successor of validator set number `replaces`. @returns the entry's sequence number
+   */
   async change(replaces: number, next: Keys): Promise<number> {
     const input = signedChange(this.genesis, this.secrets, replaces, next, Date.now() * 1000);
     return (await this.context.call("ledger.changeValidators", input, { attemptMs: CHANGE_MS })).sequence;

@@ -27,7 +27,7 @@ interface ValidatorChange {
 }
 
 interface Outcome {
-  /** `unchanged`: an earlier run has made the change. */
+  /** `unchanged` means that an earlier run of the command has already made the change. */
   readonly status: "changed" | "unchanged";
   readonly set: number;
   readonly sequence: number;
@@ -115,7 +115,8 @@ async function remove({ node, operator, files, sets, present }: ValidatorChange)
   files.check();
   if (!next.delete(node)) {
     if (!sets.some(({ keys }) => keys.has(node))) throw notValidator(node, present);
-    // Retire the key only if a known set has used it. It may belong to a newer set that a lagging node did not report.
+    // Retire the key only if a known validator set has used it. An unknown key may belong to a newer set that a lagging
+    // node did not report.
     return { ...unchanged(present), retired: wasKeyUsed(sets, files.present) ? files.retire() : undefined };
   }
   if (next.size === 0) throw new CliError("last_voter", `${node} is the ledger's last validator: add another first.`);

@@ -31,7 +31,7 @@ export class Child {
    * On a terminal it stays in this group, because a background group cannot read the terminal.
    */
   private readonly isGroup: boolean;
-  /** Takes the place of the process group on Windows. */
+  /** Tracks the command's descendant processes on Windows, in place of a process group. */
   private readonly descendants: Descendants | undefined;
 
   /** @throws {NotStarted} */
@@ -105,8 +105,8 @@ export class Child {
   }
 
   /**
-   * Names the process group if the command has left processes in it that may not be signalled. A signal to a group
-   * succeeds if it reaches any member, so the refusal shows only after the other members have exited.
+   * Names the process group if it still has processes that mufakat may not signal. A signal to a group succeeds if it
+   * reaches any member, so the permission error appears only after the other members have exited.
    */
   async groupOutOfReach(): Promise<string | undefined> {
     if (!this.isGroup) return undefined;

@@ -20,7 +20,7 @@ type Grant = Pick<Output<"locks.acquire">, "lock_name" | "owner">;
 
 const PAUSE_AFTER_FAILURE_MS = 50;
 const CLOSE_TIMEOUT_MS = 5_000;
-/** Bounds the delay that silent nodes add to the exit. */
+/** The number of attempts to close the session. It bounds how long unresponsive nodes can delay the exit. */
 const CLOSE_ATTEMPTS = 3;
 
 /**
@@ -60,7 +60,7 @@ export class SessionKeeper {
     const retries = { attemptMs: attemptMsOf(ttlMs), retryMs: untilMs - startedAtMs, signal, ...once() };
     const open = (name?: string): Promise<{ session: string }> =>
       client.call("sessions.open", { ttl: ttlMs / 1000, name }, retries).catch((error: MufakatError) => {
-        // Earlier releases refuse the name.
+        // Earlier releases refuse a session that has a name.
         if (name === undefined || error.code !== "bad_request") throw error;
         return open();
       });
@@ -138,7 +138,7 @@ export class SessionKeeper {
       const { locks } = await this.sendRenewal(grant && [grant.lock_name]);
       if (locks?.[0]?.fencing_token === null) this.lose(RELEASED);
     } catch (error) {
-      // Nodes before 0.7.0 refuse `locks`, and have then not renewed the session.
+      // Nodes before 0.7.0 refuse a renewal that has the field `locks`, without renewing the session.
       if (grant === undefined || !(error instanceof MufakatError) || error.code !== "bad_request") throw error;
       await this.sendRenewal(undefined);
       await this.inspectHold(grant);
@@ -157,8 +157,8 @@ export class SessionKeeper {
   }
 
   /**
-   * Checks that the session still holds the lock, for nodes that cannot report it in a renewal. The request times out
-   * before the next renewal is due. If it fails, the check is repeated after that renewal.
+   * Checks that the session still holds the lock, for nodes that cannot report this in a renewal. The request times out
+   * before the next renewal is due. If the request fails, the check is repeated after that renewal.
    */
   private async inspectHold({ lock_name, owner }: Grant): Promise<void> {
     const options = { timeoutMs: attemptMsOf(this.options.ttlMs), signal: this.closed.signal };

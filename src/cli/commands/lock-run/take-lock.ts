@@ -29,7 +29,7 @@ type Step = Output<"locks.acquire"> | MufakatError;
 
 /** Added to the wait to allow for forwarding and an election. */
 const SLACK_MS = 10_000;
-/** Gives up if no node answers for this long, even when the wait is unlimited. */
+/** The command gives up if no node answers for this long, even when its wait for the lock is unlimited. */
 const SILENCE_MS = 30_000;
 
 /**
@@ -77,8 +77,8 @@ async function waitWith(keeper: SessionKeeper, options: LockOptions): Promise<Ta
 }
 
 /**
- * Waits with a chain of requests, each limited to `stepMs`. They overlap so that each joins the previous one's position
- * in the wait queue. After a gap, a request would start at the back.
+ * Waits for the lock with a chain of requests, each limited to `stepMs`. The requests overlap, so that each inherits
+ * the previous one's position in the wait queue. After a gap, a request would start at the back.
  */
 async function waitForGrant(
   keeper: SessionKeeper,
@@ -144,7 +144,7 @@ async function acquire(
   const { client, name, lockType } = options;
   const input = { lock_name: name, lock_type: lockType, session: keeper.id, timeout: Math.round(waitMs) / 1000 };
   try {
-    // A session's hold is re-entrant, so a repeat is safe. A long outage loses the session, which aborts this call.
+    // A session's hold is re-entrant, so a retry is safe. In a long outage the session is lost, which aborts this call.
     return await client.call("locks.acquire", input, {
       attemptMs: SLACK_MS,
       retryMs: waitMs,

@@ -189,8 +189,8 @@ async function describeRest(context: ClientContext, queue: string): Promise<stri
 }
 
 /**
- * Reads the settings, and for an SQS queue also its dead-letter sources. It sends `include` only after a reply with
- * `fifo`, because the earlier releases that lack `fifo` refuse `include`.
+ * Reads a queue's settings and, for an SQS queue, the queues whose dead letters move to it. Sends the field `include`
+ * only after a reply that has `fifo`, because the releases that lack `fifo` refuse `include`.
  */
 async function readAllSettings(context: ClientContext, queue: string): Promise<Output<"queues.settings">> {
   const settings = await context.call("queues.settings", { queue });
@@ -202,7 +202,7 @@ async function readAllSettings(context: ClientContext, queue: string): Promise<O
   });
 }
 
-/** The `jobs` command that does the same for a job queue. */
+/** For each operation on a message queue, the `jobs` command that does the same for a job queue. */
 const FOR_JOBS = {
   "queues.purge": "purge",
   "queues.delete": "purge",

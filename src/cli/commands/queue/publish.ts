@@ -91,7 +91,10 @@ async function publishLines(context: PublishContext, queue: string) {
   context.print({ queue, published, duplicates }, plain`published ${published} messages to ${queue}${note}\n`);
 }
 
-/** Checks only on a terminal. In a script's loop, the extra requests would cost time and use up the token's rate. */
+/**
+ * Warns of a mistyped queue name, but only on a terminal. In a script's loop, the extra requests would cost time and
+ * count against the token's rate limit.
+ */
 async function warnOfTypo(context: ClientContext, queue: string): Promise<void> {
   if (context.hasTerminal) await warnOfUnknownQueue(context, queue, { mayBeNew: true });
 }

@@ -69,7 +69,7 @@ export const receiveCommand = clientCommand({
 });
 
 class Receiver {
-  /** Messages printed. */
+  /** The number of messages printed so far. */
   count = 0;
   /** False once standard output has been closed. */
   isOutputOpen = true;
@@ -107,7 +107,7 @@ class Receiver {
     const { json, flags } = this.context;
     const lines = messages.map((message) => (json ? messageLine(message) : `${jsonLine(message.data)}\n`));
     printExactly(this.context, lines.join(""));
-    // Otherwise `receive --follow --ack | head -1` would ack the whole queue unread.
+    // Ack only what was written out. Otherwise `receive --follow --ack | head -1` would ack the whole queue unread.
     if (!(await this.context.outputTaken(signal))) return this.requeue(messages);
     this.count += messages.length;
     if (flags.ack) await this.ack(messages);

@@ -36,7 +36,7 @@ export const searchCommand = clientCommand({
     const state = context.flags.state as State | undefined;
     const input = { queue, id, state, ...filterFields(context.flags) };
     await refuseJobQueue(context, queue, "search");
-    // A message that changes its state meanwhile can be found twice.
+    // Keyed by id, because a message that changes state during the search can be found twice.
     const found = new Map<string, Match>();
     const { scanned, next } = await follow(context, {
       step: "searching",
@@ -139,7 +139,7 @@ function call<Name extends OperationName>(
   });
 }
 
-/** The total for the progress, which only a terminal shows. */
+/** The number of messages to examine, for the progress bar. Undefined without a terminal, where there is no bar. */
 async function sizeOf(context: ClientContext, queue: string, state: State | undefined): Promise<number | undefined> {
   if (context.process.stderr.isTTY !== true) return undefined;
   const counts = await context.call("queues.stats", { queue });

@@ -60,7 +60,10 @@ export function hasFilter(flags: FilterFlags): boolean {
   return Object.values(filterFields(flags)).some((value) => value !== undefined);
 }
 
-/** Call this if a search has found nothing. It only warns, because the data may really have a field named `data`. */
+/**
+ * Warns if `--field` starts with `data.`. Call it after a search has found nothing. This is no error, because the data
+ * may really have a field named `data`.
+ */
 export function warnOfDataPrefix(context: Pick<ClientContext, "warn">, { field }: FilterFlags): void {
   if (field?.path.startsWith("data.") !== true) return;
   context.warn(`A path begins inside the data: did you mean ${shownName(field.path.slice("data.".length))}?`);

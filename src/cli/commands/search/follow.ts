@@ -21,14 +21,15 @@ interface Search<Reply> {
   /** The number of items to examine, if it is known. */
   readonly total?: number | undefined;
   request(after: string | undefined): Promise<Reply>;
-  /** Must not print, because the progress bar is using the terminal. @returns false to end the search early */
+  /** Handles one reply. Must not print, because the progress bar uses the terminal. @returns false to end the search */
   take(reply: Reply): boolean;
 }
 
 /**
- * Repeats the request with each `next`. On a terminal, it shows progress once the search needs a second request.
+ * Repeats the request with each reply's `next` cursor. On a terminal, shows progress once the search needs a second
+ * request.
  *
- * @returns the sum of `scanned`, and `next` if `take` has ended the search early
+ * @returns the sum of the replies' `scanned` counts, and the cursor if `take` has ended the search early
  */
 export async function follow<Reply extends Progress>(context: CliContext, search: Search<Reply>): Promise<Progress> {
   const { step, total } = search;
@@ -40,7 +41,7 @@ export async function follow<Reply extends Progress>(context: CliContext, search
       scanned += reply.scanned;
       after = reply.next;
       if (!search.take(reply) || after === undefined) return { scanned, next: after };
-      // The queue may grow meanwhile.
+      // The queue may grow during the search, so `scanned` can exceed `total`.
       bar.update(step, scanned, Math.max(scanned, total ?? 0));
     }
   } finally {
@@ -48,7 +49,7 @@ export async function follow<Reply extends Progress>(context: CliContext, search
   }
 }
 
-/** Follows an `errors` operation, and merges its groups. The most frequent come first. */
+/** Reads all pages of an `errors` operation, and merges their groups of equal errors. The most frequent come first. */
 export async function followErrors(
   context: CliContext,
   request: (after: string | undefined) => Promise<GroupsReply>,

@@ -41,7 +41,7 @@ export class Reloader {
     this.applied = settings;
   }
 
-  /** @param node undefined while the node is starting. It notices changed certificates by itself in that case. */
+  /** @param node undefined while the node is starting; a starting node notices changed certificates by itself */
   reload(node: RunningNode | undefined): void {
     const changed = this.startFiles.filter(([, path, digest]) => digestOf(path) !== digest).map(([name]) => name);
     const results = [this.reloadSettings(), node?.reload() ?? NOTHING, { ...NOTHING, needsRestart: changed }];

@@ -6,7 +6,9 @@ import type { FlagValues } from "../../support/definition/command.ts";
 
 export type SimFlags = FlagValues<typeof simFlags>;
 
-/** Duplicates the simulator's list, so that parsing a command line does not load it. A test compares the two. */
+/**
+ * Duplicates the simulator's list, so that parsing a command line does not load the simulator. A test compares the two.
+ */
 export const adversaryNames: readonly string[] = [
   "equivocator",
   "twoFacedVoter",
@@ -22,7 +24,7 @@ export const adversaryNames: readonly string[] = [
   "flooder",
 ];
 
-/** Duplicates the versions in `releaseLevels`, for the same reason. */
+/** Duplicates the versions in `releaseLevels`, so that parsing a command line does not load the simulator. */
 export const releaseVersions: readonly string[] = ["0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0"];
 
 /** Shared by `mufakat sim` and `npm run sim`. */

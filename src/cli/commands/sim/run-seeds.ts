@@ -29,7 +29,7 @@ export interface SeedRunDependencies<Options = SimOptions, Result = SimResult> {
   /** The prefix of the printed replay command. */
   readonly command: string;
   readonly write: (line: string) => void;
-  /** Receives the history instead of the file that `--history` names. */
+  /** If set, receives the history, which is then not written to the file that `--history` names. */
   readonly writeHistory?: ((text: string) => void) | undefined;
 }
 

@@ -8,7 +8,7 @@ export type PeerNotice = NonNullable<ClusterStatus["peer_notices"]>[number];
 /** Uses the nodes' own view of their peers, because this command may not reach every node that is up. */
 export function connectivityOf(statuses: readonly ClusterStatus[]): Connectivity<string> {
   const relayed = statuses.flatMap((status) => relayedBy(status).map(({ node_id: id, peers }) => [id, peers] as const));
-  // Releases up to 0.6.0 report only which peers they are connected to, and not which ones they hear.
+  // Releases up to 0.6.0 report only which peers they are connected to, and not from which ones messages arrive.
   const own = statuses.map((status) => {
     const { node_id: id, hears } = status;
     const connected = connectedOf(status);
@@ -23,8 +23,8 @@ function connectedOf({ members }: ClusterStatus): string[] {
 }
 
 /**
- * What a node reports about its peers' links. For an earlier release, which reports none, this infers that the leader
- * reaches the voters that are in sync.
+ * What a node reports about its peers' links. An earlier release reports none, so for such a node this assumes that the
+ * leader reaches the voters that are in sync.
  */
 function relayedBy(status: ClusterStatus): NonNullable<ClusterStatus["hears"]> {
   if (status.hears !== undefined) return status.hears;
@@ -42,7 +42,10 @@ export function cutLinksText(connectivity: Connectivity<string>, members: readon
   return lines.map((line) => `${line}: check their peer addresses and the network between them\n`).join("");
 }
 
-/** The notices about a member, one for each reason, although several peers may report the same one. */
+/**
+ * The faults that peers report about a member. Keeps one notice per reason, since several peers may report the same
+ * fault.
+ */
 export function noticesAbout(nodeId: string, statuses: readonly ClusterStatus[]): PeerNotice[] {
   const notices = statuses.flatMap(({ peer_notices: each = [] }) => each).filter(({ node_id: id }) => id === nodeId);
   return [...new Map(notices.map((notice) => [notice.reason, notice])).values()];

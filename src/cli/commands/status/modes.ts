@@ -11,7 +11,7 @@ export interface NodeModes {
 
 const LEVEL_RISE_HINT = "it rises once all members are up, support a higher one and hold no lower one";
 
-/** The highest level that any node has applied, or null if none reports one. */
+/** The highest feature level that any node has applied, or null if no node reports its level. */
 export function featureLevelOf(nodes: readonly NodeModes[]): number | null {
   const levels = nodes.flatMap(({ feature_level: level }) => level?.current ?? []);
   return levels.length === 0 ? null : Math.max(...levels);

@@ -16,7 +16,10 @@ export type LargestQueues = Output<"queues.largest">["queues"];
 const TIMEOUT_MS = 5_000;
 const MIB = 2 ** 20;
 
-/** Returns null if the node cannot say: it runs an earlier release, lacks a shard, or the token is restricted. */
+/**
+ * The largest queues, or null if the node cannot list them: it runs an earlier release, it lacks a shard, or the token
+ * is restricted.
+ */
 export function queryLargest(node: NodeTarget): Promise<LargestQueues | null> {
   return callNode(node, "queues.largest", {}, { timeoutMs: TIMEOUT_MS }).then(
     ({ queues }) => queues,
@@ -56,8 +59,8 @@ export function largestText(queues: LargestQueues | null | undefined): string {
 }
 
 /**
- * The lines about the largest topics. A failure is ignored: such a node either keeps its queues in Redis, or has a
- * problem that the line about queues already shows.
+ * The lines about the largest topics. A failed query is ignored: the node then either keeps its queues in Redis, or has
+ * a problem that the line about queues already shows.
  */
 export async function largestTopicsText({ node, status }: AnsweringNode): Promise<string> {
   if (!supports(status.feature_level?.current ?? 0, capability.search)) return "";

@@ -4,7 +4,10 @@ import type { ClusterStatus } from "../../support/cluster/cluster-client.ts";
 import { isClosed, type LedgerStatus, listSigners } from "../../support/cluster/ledger-signers.ts";
 import { plain } from "../../support/streams/output.ts";
 
-/** A negative count is the number of nodes that a quorum lacks. A count is null if it is unknown or does not apply. */
+/**
+ * How many more node failures each subsystem survives. A negative count is the number of nodes that its quorum lacks. A
+ * count is null if it is unknown or does not apply.
+ */
 export type SpareNodes = Readonly<Record<"locks" | "cache" | "queues" | "ledger", number | null>>;
 
 export function countSpareNodes(
@@ -32,7 +35,10 @@ export function spareNodesText({ locks, queues, ledger }: SpareNodes, ledgers: r
   return lines.map(([name, text]) => (text === undefined ? "" : `${name}: ${text}\n`)).join("");
 }
 
-/** @returns undefined unless all nodes agree that no returning node would give the ledger a quorum */
+/**
+ * @returns undefined unless all nodes agree that the ledger would lack a quorum even if every node that is down
+ * returned
+ */
 function describeEndedLedger(ledgers: readonly LedgerStatus[]): string | undefined {
   const [first] = ledgers;
   if (first === undefined) return undefined;
@@ -82,8 +88,8 @@ function countSpareVoters(
 }
 
 /**
- * How many more validators may fail. The node's own count and the count from the links are both upper bounds, because a
- * validator counts only the signers that it is connected to.
+ * How many more validators may fail. This is the lower of two upper bounds: the node's own count, and the count derived
+ * from the links between nodes, since a validator counts only the signers that it is connected to.
  */
 function countSpareValidators(ledger: LedgerStatus, connectivity: Connectivity<string>): number {
   const { reachable, quorum_size: quorum } = ledger;

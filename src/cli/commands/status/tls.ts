@@ -14,7 +14,7 @@ interface NodeWithTls {
   readonly client_certificate?: OutsideReport;
 }
 
-/** The lines of `mufakat status` about certificates. It has none if no node has a certificate. */
+/** The lines of `mufakat status` about certificates. Empty if no node has a certificate. */
 export function tlsText(nodes: readonly NodeWithTls[], nowMs: number): string {
   if (nodes.every((node) => (node.tls ?? node.client_certificate) === undefined)) return "";
   const lines = nodes.flatMap((node) => [...linesOf(node, nowMs), ...outsideLines(node, nowMs)]);

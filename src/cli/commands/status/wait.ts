@@ -25,8 +25,8 @@ interface Steady {
 }
 
 /**
- * Waits until the cluster has settled at `size` members. A cluster that looks settled when the time is up still gets
- * {@link STEADY_MS} to prove it.
+ * Waits until the cluster is healthy with `size` members. A cluster that looks healthy at the deadline still gets
+ * {@link STEADY_MS} to show that it stays so.
  *
  * @throws {CliError} that names what is missing
  */
@@ -44,7 +44,7 @@ export async function waitForCluster(
     let failure: CliError | undefined;
     try {
       const { node, status: local } = await firstNode(target, undefined, (each) => queryStatus(each, SLOW_ANSWER_MS));
-      // Confirm with a linearizable read. A local one may miss a membership change that another node has confirmed.
+      // Confirm with a linearizable read. A local read may miss a membership change that another node has confirmed.
       const status =
         listMissing(local, size).length > 0 ? local : await queryStatus(node, SLOW_ANSWER_MS, "linearizable");
       missing = listMissing(status, size);
@@ -101,8 +101,8 @@ function listSilent({ asked, members }: Survey): string[] {
 }
 
 /**
- * Lists what keeps the cluster from being settled. If members have faults, only those are listed, because each of them
- * would also appear as a fault of most shards.
+ * Lists why the cluster is not healthy yet. If members have faults, only those faults are listed, because each would
+ * also appear as a fault of most shards.
  */
 function listMissing(
   { node_id: own, members, groups, expected_nodes: expected }: ClusterStatus,
@@ -125,7 +125,8 @@ function listMissing(
 }
 
 /**
- * @param wanted the nodes that should hold the group. A move that has not begun shows only as a difference from them.
+ * @param wanted the nodes that should hold the group's replicas. A move that has not begun shows only as a difference
+ * between these nodes and the current ones.
  */
 function describeFault(group: Group, wanted: readonly string[] | undefined, own: string): string | undefined {
   const { learners = [], in_sync: inSync } = group;
@@ -145,8 +146,8 @@ function describeFault(group: Group, wanted: readonly string[] | undefined, own:
 }
 
 /**
- * Lists the replicas that have not reached the `earlier` commit indexes. `in_sync` is too weak for this, because a
- * replica is listed there as soon as it has reached its leader's term.
+ * Lists the replicas that have not reached the `earlier` commit indexes. `in_sync` cannot tell this, because it lists a
+ * replica as soon as the replica has reached its leader's term.
  */
 function listLagging({ node_id: own, members, groups }: ClusterStatus, earlier: readonly number[]): string[] {
   return groups.flatMap((group, at) => {

@@ -54,7 +54,10 @@ export const listenCommand = clientCommand({
   },
 });
 
-/** Each read continues at the `next` of the one before, so a retry on any node skips and repeats nothing (rule E2). */
+/**
+ * Each read continues at the previous reply's `next` cursor, so a retry on any node neither skips nor repeats events
+ * (rule E2).
+ */
 async function listen(context: ListenContext, topic: string, signal: AbortSignal): Promise<void> {
   const { after: given, keys: key, count = Infinity } = context.flags;
   const after = given === undefined || given === "start" ? given : Number(given);
@@ -89,7 +92,7 @@ async function readAfter(context: ListenContext, topic: string, after: number, s
   }
 }
 
-/** Unlike other warnings, this one also appears with `--json`, because a script must not miss it. */
+/** Warns that events were missed. Unlike other warnings, it also appears with `--json`, because scripts need it too. */
 function reportGap({ json, process }: ListenContext, topic: string, after: number): void {
   const sentence =
     `events of ${shownName(topic)} may be missing after position ${after}: ` +

@@ -28,7 +28,7 @@ export async function callTopics<Name extends Extract<OperationName, `topics.${s
   try {
     return await context.call(name, input, options);
   } catch (error) {
-    // A missing subscription has the same code as an unknown path, but it has details.
+    // A missing subscription and an unknown route both give `not_found`, but only the subscription's error has details.
     if (!(error instanceof CliError) || error.code !== "not_found" || error.details !== undefined) throw error;
     throw new CliError("feature_level", "A node's release has no topics: upgrade all nodes to 0.7.0 or later.");
   }

@@ -39,7 +39,7 @@ export interface NodePlan {
 export function planCluster(
   settings: ClusterSettings,
   survey: (dataDirectory: string) => SurveyedData | undefined,
-  /** The memory that the nodes share, unless they have a budget. */
+  /** The total memory to divide among the nodes, unless a memory budget is configured. */
   memoryBytes?: number,
 ): ClusterPlan {
   const count = settings.value("nodes");
@@ -121,7 +121,8 @@ export function withLedger(plan: ClusterPlan, cluster: string): ClusterPlan {
   const addresses = nodes.map(({ id, peerPort }) => [id, { host: "127.0.0.1", port: peerPort }] as const);
   const genesis = existsSync(path) ? readGenesis(path) : writeGenesis(dataDirectory, cluster, new Map(addresses));
   const withKeys = nodes.map(({ id }) => id).filter((id) => existsSync(join(dataDirectory, secretsFile(id))));
-  // If no key file exists, pass the flags to the genesis's validators anyway, so that each reports its missing file.
+  // If no node has a key file, pass the flags to the validators in the genesis file anyway, so that each reports its
+  // missing key file.
   const validators = withKeys.length > 0 ? withKeys : genesis.nodes;
   return {
     ...plan,

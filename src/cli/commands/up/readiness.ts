@@ -17,7 +17,7 @@ interface KnownLeader {
   readonly followers: number;
 }
 
-/** Asks every node once. @returns the leader, if a majority that includes it agrees */
+/** Queries every node once. @returns the leader, if a majority that includes the leader itself names it */
 export async function findLeader(ports: readonly number[]): Promise<KnownLeader | undefined> {
   const answers = await Promise.all(ports.map(queryNode));
   const leading = answers.filter((answer) => answer?.role === "leader");

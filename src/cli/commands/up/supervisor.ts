@@ -77,7 +77,7 @@ export class Cluster {
   }
 }
 
-/** A node that cannot start exits within this time. */
+/** A node that cannot start exits within this time, so a node that has run for longer has started. */
 const REFUSAL_MS = 5_000;
 
 const LAST_LINES_MS = 1_000;
@@ -136,7 +136,8 @@ class SupervisedNode {
       pump(child.stderr, (line) => this.onErrorLine(line)),
     ];
     this.over = child.exited.then(async () => {
-      // The last lines explain the exit. Bound the wait, because another process may hold the pipes open.
+      // Wait for the child's last lines, which explain the exit. Bound the wait, because another process may hold the
+      // pipes open.
       await Promise.race([Promise.all(pumps), Bun.sleep(LAST_LINES_MS)]);
       this.onExit(child, performance.now() - startedMs);
     });

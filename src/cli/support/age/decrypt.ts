@@ -3,13 +3,14 @@ import { BackupError } from "../../../core/wal/backup-error.ts";
 import { AGE_PREFIX_BYTES, ageFormOf } from "../../../core/wal/age-form.ts";
 import { streamOf } from "./encrypt.ts";
 
-/** Far more than the 64 characters of a line of armor. */
+/** Far more than the 64 characters in a line of age's ASCII armor. */
 const MAX_LINE_LENGTH = 1_024;
 
 /**
- * Decrypts an age file, binary or armored. Each chunk is authenticated before it is passed on, and the end last of all.
+ * Decrypts an age file, binary or ASCII-armored. Each chunk is authenticated before it is yielded, but a truncated file
+ * is detected only at its end.
  *
- * @param onClear called if the input is not encrypted, and is passed on as it is
+ * @param onClear called if the input is not encrypted; the input is then yielded unchanged
  * @throws {BackupError} `wrong_key` or `damaged_backup`, or else the input's own error
  */
 export async function* decrypt(
@@ -38,7 +39,8 @@ export async function* decrypt(
     yield* whole();
     return onClear();
   }
-  // The library tries identities in order, so it reaches this last one only if no key fits. It throws a clear error.
+  // The library tries identities in order, so it reaches this extra one only if no key fits. Its purpose is to throw a
+  // clear error.
   decrypter.addIdentity({ unwrapFileKey: (stanzas) => Promise.reject(wrongKey(stanzas[0]?.args[0] === "scrypt")) });
   try {
     yield* await decrypter.decrypt(streamOf(form === "armored" ? withoutArmor(whole()) : whole()));

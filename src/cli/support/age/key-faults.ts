@@ -76,7 +76,8 @@ export function differenceFromAge(bytes: Uint8Array, text: string): string | und
   if (bytes[0] === 0xff || bytes[0] === 0xfe) return "it is encoded in UTF-16 instead of UTF-8";
   if (bytes[0] === 0xef) return "it begins with a byte order mark";
   for (const [at, line] of text.split(/\r?\n|\r$/).entries()) {
-    // For age, a key after a lone carriage return is still part of the comment before it.
+    // age does not end a line at a lone carriage return, so it would read a key after one as part of the preceding
+    // comment.
     if (line.includes("\r")) return `line ${at + 1} ends with a carriage return alone`;
     if (line.startsWith("#")) continue;
     if (line !== line.trim()) return `line ${at + 1} begins or ends with spaces`;

@@ -13,9 +13,9 @@ export interface AnsweringNode {
 export const ANSWER_MS = 2_000;
 
 /**
- * Finds the first node of the list that serves, or else the first that answers at all.
+ * Finds the first node of the list that can serve requests, or else the first that answers at all.
  *
- * @param unwanted the id of a node to take only if no other serves
+ * @param unwanted the id of a node to choose only if no other node can serve requests
  * @throws {CliError} with the failure of every address
  */
 export async function firstNode(

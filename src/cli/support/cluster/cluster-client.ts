@@ -27,7 +27,10 @@ export const ATTEMPT_MS = 10_000;
 const RETRY_WINDOW_MS = 2_000;
 /** Exceeds the node's own timeout for two consecutive membership changes. */
 const CLUSTER_CHANGE_TIMEOUT_MS = 20_000;
-/** Retries of a write that was refused as late. After a stall, a node refuses writes for about a tenth of a second. */
+/**
+ * How to retry a write that a node refused because it may be outdated. A node that has stalled refuses writes for about
+ * a tenth of a second afterwards.
+ */
 const LATE = { attempts: 5, pauseMs: 250 };
 
 /**
@@ -138,8 +141,8 @@ function unusableText(error: unknown): string {
 }
 
 /**
- * Sends a cluster change to one node. Only a refusal as a late write is retried (rule Q5). After another failure, a
- * retry could find the change already made.
+ * Sends a cluster change to one node. Retries only if the node has just stalled and refuses the write as possibly
+ * outdated (rule Q5). After any other failure, a retry could find the change already made.
  *
  * @throws {CliError} with the node's error code, or `unreachable`
  */
@@ -161,7 +164,7 @@ export async function submitChange<Name extends OperationName>(
   }
 }
 
-/** Fetches a node's view of the cluster. A local one needs no leader. @throws {CliError} */
+/** Fetches a node's view of the cluster. A local read of that view needs no leader. @throws {CliError} */
 export async function queryStatus(
   node: NodeTarget,
   timeoutMs: number,
@@ -170,7 +173,7 @@ export async function queryStatus(
   const call = (detail?: "all" | "full"): Promise<unknown> =>
     callNode(node, "cluster.status", { consistency, detail }, { timeoutMs }).catch((error: unknown) => {
       if (detail === undefined || !(error instanceof MufakatError) || error.code !== "bad_request") throw error;
-      // Release 0.2.0 refuses `all`, and 0.1.0 refuses any `detail`.
+      // Release 0.2.0 refuses `detail: "all"`, and 0.1.0 refuses any `detail`.
       return call(detail === "all" ? "full" : undefined);
     });
   try {

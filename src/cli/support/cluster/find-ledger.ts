@@ -12,7 +12,10 @@ export interface LedgerNode {
   readonly ledger: LedgerStatus;
 }
 
-/** Lists the nodes that sign first, and then those with the most entries. Nodes that do not answer are left out. */
+/**
+ * Lists the nodes that run the ledger: those that can sign come first, then those with the most entries. Nodes that do
+ * not answer are left out.
+ */
 export async function queryLedgers({ answering, warn }: Survey): Promise<LedgerNode[]> {
   const results = await Promise.allSettled(
     answering.map(async ({ node }) => ({
@@ -36,7 +39,7 @@ function deniesLedger(error: unknown): boolean {
   return error instanceof MufakatError && (["no_ledger", "forbidden"].includes(error.code) || error.status === 404);
 }
 
-/** @param refusal the `no_ledger` of the nodes that were tried. It is thrown if no other node has the ledger. */
+/** @param refusal the `no_ledger` error from the nodes already tried. It is thrown if no other node has the ledger. */
 export async function findLedger(target: ClusterTarget, refusal: CliError): Promise<NodeTarget> {
   const survey = await surveyCluster(target).catch(() => Promise.reject(refusal));
   const [found] = await queryLedgers(survey);

@@ -10,7 +10,7 @@ export function isClosed({ notices }: LedgerStatus): boolean {
   return notices.some((notice) => notice.startsWith(CLOSED));
 }
 
-/** Includes the validators that are down, which can sign again when they return. */
+/** The validators that can still sign. Includes those that are down, because they can sign again when they return. */
 export function listSigners(ledger: LedgerStatus): string[] {
   return ledger.validators.filter(
     (id) =>

@@ -1,7 +1,7 @@
 import { type ReplicaCount, replicasAmong } from "../../../core/kernel/replica-count.ts";
 import type { ClusterStatus } from "./cluster-client.ts";
 
-/** The queues' replication factor. A node before 0.6.0 reports the initial one, and before 0.2.0 it is always 3. */
+/** The queues' replication factor. Releases before 0.6.0 report only its initial value. Before 0.2.0 it is always 3. */
 export function countOf(status: ClusterStatus): ReplicaCount {
   return status.current_queue_replicas ?? status.queue_replicas ?? 3;
 }
@@ -14,7 +14,7 @@ export function weakQueuesText(nodes: number, count: ReplicaCount): string {
   return `with ${nodes} nodes, locks survive ${locks} failures, but queues and jobs only ${queues}: run "mufakat cluster replicas all"\n`;
 }
 
-/** Like {@link weakQueuesText}, for the cluster as it is. Queues in Redis do not depend on the nodes. */
+/** Like {@link weakQueuesText}, for a running cluster. Empty for queues in Redis, which do not depend on the nodes. */
 export function weakQueuesOf(status: ClusterStatus): string {
   return hasQueuesInRedis(status) || status.groups.length < 2
     ? ""

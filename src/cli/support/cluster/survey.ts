@@ -11,13 +11,13 @@ export const SLOW_ANSWER_MS = 5_000;
 
 export interface MemberAnswer {
   readonly member: ClusterStatus["members"][number];
-  /** Where the member answered, or else its advertised address, if that is known. */
+  /** The address at which the member answered, or else its advertised address, if that is known. */
   readonly node: NodeTarget | undefined;
   /** The member's own status, or why it gave none. */
   readonly answer: ClusterStatus | CliError;
-  /** Its answer through the first node, if it gave none directly. */
+  /** The member's answer as relayed by the node that listed the members, if the member did not answer directly. */
   readonly relayed?: AnsweringNode | undefined;
-  /** Whether the first node answered the request itself instead of relaying it, as releases before 0.4.0 do. */
+  /** Whether the node that was asked to relay the request answered it itself, as releases before 0.4.0 do. */
   readonly lacksRelay?: boolean;
 }
 
@@ -25,7 +25,7 @@ export interface Survey extends Pick<ClusterTarget, "warn"> {
   /** The status of the node that listed the members. */
   readonly asked: ClusterStatus;
   readonly members: readonly MemberAnswer[];
-  /** Includes the members that answer only through the first node. */
+  /** The members that answered, directly or through a relay. */
   readonly answering: readonly AnsweringNode[];
 }
 
@@ -83,7 +83,7 @@ export async function surveyCluster(target: ClusterTarget, timeoutMs: number = A
   return { asked, members, answering, warn: target.warn };
 }
 
-/** Whether a member answered neither directly nor through the asked node, although that node can relay. */
+/** Whether a member answered neither directly nor through a node that is able to relay requests. */
 export function isSilent({ answer, relayed, lacksRelay }: MemberAnswer): boolean {
   return answer instanceof CliError && relayed === undefined && lacksRelay !== true;
 }
@@ -100,7 +100,7 @@ export function witnessesOf({ answering }: Survey, nodeId: string): string[] {
   return [...new Set(witnesses)].filter((id) => id !== nodeId);
 }
 
-/** Returns a failure of the cluster as a value, and rethrows a defect. */
+/** Returns a `CliError`, such as an unreachable node, as a value. Rethrows any other error, which is a bug. */
 export function expectedFailure(error: unknown): CliError {
   if (error instanceof CliError) return error;
   throw error;

@@ -14,7 +14,7 @@ import { droppedUrlParts, isLoopbackUrl } from "../../../node/settings/addresses
 
 export interface ClusterTarget extends Credentials {
   readonly urls: readonly string[];
-  /** Receives warnings about what a survey of these nodes could not find out. */
+  /** Receives warnings about anything that `surveyCluster` could not find out from these nodes. */
   readonly warn?: ((sentence: string) => void) | undefined;
 }
 

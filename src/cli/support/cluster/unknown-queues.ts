@@ -11,7 +11,10 @@ import { CliError } from "../cli-error.ts";
 import type { ClientContext } from "../definition/client-command.ts";
 import { validName } from "../definition/names.ts";
 
-/** The longest that a check may delay its command. A listing waits for every shard, even one without a leader. */
+/**
+ * The longest that a check of a name may delay its command. A listing of queues waits for every shard to answer, even a
+ * shard without a leader.
+ */
 const CHECK_MS = 2_000;
 /** How many names are searched for a suggestion. */
 const SEARCHED_NAMES = 1_000;
@@ -19,7 +22,8 @@ const SEARCHED_NAMES = 1_000;
 export type JobsCommand = "pause" | "resume" | "retry" | "rm" | "search" | "errors" | "purge" | "ls";
 
 /**
- * For a command that may be the first to use a queue. Call it before the command's own request, which may create it.
+ * Warns if the queue's name is probably mistyped. Use it in a command that may be the first to use the queue, and call
+ * it before the command's own request, which may create the queue.
  *
  * @param options with `mayBeNew`, it warns only if the name resembles that of another queue or of a job queue
  * @throws {CliError} if the name is invalid
@@ -54,7 +58,10 @@ export async function refuseJobQueue(context: ClientContext, queue: string, comm
 
 /** A queue to which nothing has been published. */
 interface UnusedQueue {
-  /** Whether the queue is listed all the same, perhaps because an earlier command with the same typo created it. */
+  /**
+   * Whether listings show the queue although it is unused, perhaps because an earlier command with the same typo
+   * created it.
+   */
   readonly isListed: boolean;
   /** A queue with a similar name. */
   readonly meant: string | undefined;
@@ -67,7 +74,7 @@ async function findUnused(
   queue: string,
   options: CallOptions,
 ): Promise<UnusedQueue | undefined> {
-  // In the common case the queue is in use. This finds that out from one shard, whereas a listing needs all of them.
+  // Usually the queue is in use. Its statistics show that and need one shard, whereas a listing needs all shards.
   if ((await context.call("queues.stats", { queue }, options)).published !== 0) return undefined;
   const key = withPrefix(queue);
   const [exact, all, jobs] = await Promise.all([

@@ -39,7 +39,7 @@ export function clientCommand<const Flags extends FlagDefinitions, const Args ex
           return await callCluster(client(), name, input, options);
         } catch (error) {
           if (!(error instanceof CliError) || error.code !== "no_ledger") throw error;
-          // The validators may be reachable only through the node that has refused.
+          // The validators may be reachable only through a relay by the node that answered `no_ledger`.
           validator = nodeCaller(await findLedger(target(), error));
           return callCluster(validator, name, input, options);
         }

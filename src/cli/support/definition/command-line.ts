@@ -9,9 +9,9 @@ export type Target = Command<CliContext> | RouteMap<CliContext>;
 export interface CommandLine {
   /** The last group or command that the leading words name. */
   readonly target: Target;
-  /** Those words, such as `["queue", "publish"]`. */
+  /** The leading words that name `target`, such as `["queue", "publish"]`. */
   readonly path: readonly string[];
-  /** The arguments for the parser, with the word `help` turned into `--help`, which is the only form that it knows. */
+  /** The arguments for the parser, with the word `help` turned into `--help`, the only form that the parser knows. */
   readonly inputs: readonly string[];
 }
 

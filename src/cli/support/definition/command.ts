@@ -40,9 +40,14 @@ export interface CommandContext<Flags = unknown> extends CliContext {
   readonly flags: Flags;
   /** Whether `--json` was given. */
   readonly json: boolean;
-  /** Prints the result with `--json`, and otherwise the text. A function is called only if its text is needed. */
+  /**
+   * Prints `result` as JSON with `--json`, and otherwise `text`. If `text` is a function, it is called only when
+   * needed.
+   */
   print(result: unknown, text: string | (() => string)): void;
-  /** Prints a sentence once. It prints nothing with `--json`, because scripts then parse standard error. */
+  /**
+   * Prints a warning, at most once per text. Prints nothing with `--json`, because scripts then parse standard error.
+   */
   readonly warn: (sentence: string) => void;
 }
 
@@ -120,7 +125,7 @@ function checkDashes(
   values: readonly unknown[],
 ): CliContext["input"] {
   /**
-   * Names each flag with this placeholder whose value is `-`. If the value came from a variable, it names the variable.
+   * Names each flag that has this placeholder and the value `-`, or the environment variable that supplied the value.
    */
   const dashFlags = (placeholder: string): string[] =>
     Object.entries(flags).flatMap(([name, flag]) => {

@@ -12,7 +12,9 @@ export interface Argument {
   /** Without a parser, the command gets the argument as a string. */
   readonly parse?: (input: string) => unknown;
   readonly optional?: boolean;
-  /** Makes a command's only argument repeatable. */
+  /**
+   * The minimum number of values. Setting it makes the argument repeatable; the command must have no other argument.
+   */
   readonly atLeast?: number;
 }
 

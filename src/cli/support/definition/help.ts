@@ -14,7 +14,7 @@ export interface CommandHelp {
 export const CLIENT_EXIT_CODES = "0 success, 1 refused, 69 cluster unavailable";
 export const USAGE_EXIT_CODE = "A usage error exits with 64.";
 
-/** Builds a command's `docs`. The description starts with the brief, because `--help` prints only one of the two. */
+/** Builds a command's `docs`. The description repeats `brief` at its start, because `--help` does not print both. */
 export function help({ brief, customUsage, details = [], json, exitCodes = CLIENT_EXIT_CODES }: CommandHelp) {
   const paragraphs = [
     `${brief}.`,

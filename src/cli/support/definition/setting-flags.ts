@@ -11,7 +11,10 @@ type FlagParameters<Definitions extends SettingDefinitions> = {
 /** `--config` is not a setting, because the file cannot name itself. */
 export const configFlag = textFlag("TOML configuration file (or MUFAKAT_CONFIG)", "FILE");
 
-/** Builds the flags for a table of settings. Values are validated later, together with the other sources. */
+/**
+ * Builds the flags for a table of settings. Their values are validated later, together with those from the environment
+ * and the configuration file.
+ */
 export function flagsOf<Definitions extends SettingDefinitions>(definitions: Definitions): FlagParameters<Definitions> {
   const flags = Object.entries(definitions).map(([name, definition]) => {
     const flag =

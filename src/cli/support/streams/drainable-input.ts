@@ -17,7 +17,7 @@ export class DrainableInput implements AsyncIterable<Uint8Array> {
     return { next: () => this.chunks.next() };
   }
 
-  /** Discards the rest. It gives up if the input is silent, fails or goes on for too long. */
+  /** Reads and discards the rest of the input. Gives up if the input stalls, fails or goes on for too long. */
   async drain(): Promise<void> {
     const deadlineMs = performance.now() + nodeLimits.maxDrainMs;
     while (performance.now() < deadlineMs) {

@@ -10,7 +10,7 @@ import type { CliContext } from "../../context.ts";
 /** Streams a file, or standard input for `-`. @param flag the flag that names the file, unless it is an argument */
 export function openInput(context: CliContext, file: string, flag?: string): AsyncIterable<Uint8Array> {
   if (file === STANDARD_STREAM) return context.input(flag);
-  // Opens the file only when it is read. Otherwise a failure could be emitted before anything listens.
+  // Open the file only when it is read. Otherwise the stream could emit an error before it has a listener.
   return { [Symbol.asyncIterator]: () => createReadStream(file)[Symbol.asyncIterator]() };
 }
 

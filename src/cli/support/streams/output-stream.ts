@@ -7,7 +7,7 @@ import type { CliContext } from "../../context.ts";
 export interface OutputStream extends Disposable {
   readonly isStandard: boolean;
   readonly isTerminal: boolean;
-  /** Resolves when the reader has taken the bytes, or to false if it has gone. */
+  /** Resolves to true when the reader has taken the bytes, or to false if the reader has closed the stream. */
   write(bytes: Uint8Array): Promise<boolean>;
 }
 

@@ -10,7 +10,7 @@ import { platform } from "../../../node/io/platform.ts";
 
 /** Control and format characters, except U+200C and U+200D, which join letters and emoji. */
 const CONTROLS = /[[\p{Cc}\p{Cf}\u2028\u2029]--[\u200c\u200d]]/gv;
-/** The same, except newlines and tabs. A colour sequence is a single match. */
+/** Like `CONTROLS`, but without newlines and tabs. A colour sequence is a single match. */
 // oxlint-disable-next-line no-control-regex -- control characters are what it looks for
 const CONTROLS_IN_TEXT = /\u001b\[[\d;]*m|[[\p{Cc}\p{Cf}\u2028\u2029]--[\n\t\u200c\u200d]]/gv;
 
@@ -119,7 +119,7 @@ const UNITS = [
   ["m", 60_000],
 ] as const;
 
-/** `850 ms`, `12.3 s`, `5 m 20 s`, `3 h 5 m`: the two largest units. */
+/** Formats a duration in at most its two largest units: `850 ms`, `12.3 s`, `5 m 20 s`, `3 h 5 m`. */
 export function shortDuration(ms: number): string {
   if (ms < 1_000) return `${Math.round(ms)} ms`;
   if (ms < 60_000) return `${(Math.floor(ms / 100) / 10).toFixed(1)} s`;

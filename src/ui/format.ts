@@ -70,7 +70,9 @@ export function visibleLines(text: string): string {
   return text.replaceAll("\r\n", "\n").replace(/[^\n\t]+/g, (part) => visible(part));
 }
 
-/** The client's name in an owner that the client library chose, `NAME~ID`. Any other owner stays whole. */
+/**
+ * Extracts NAME from a lock owner of the form `NAME~ID`, which the client library generates. Other owners stay whole.
+ */
 export function clientOf(owner: string): string {
   return owner.replace(/(?<=.)~[a-z0-9]{12,}-\d+$/, "");
 }

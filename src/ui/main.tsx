@@ -107,7 +107,10 @@ function pageOf({ Page, Queue, Item }: Section, place: Place): VNode {
   return name && Queue ? <Queue queue={name} place={place} /> : <Page place={place} />;
 }
 
-/** Identifies the page that a place shows. A change of its other parts, such as the search, is not a navigation. */
+/**
+ * Identifies the page that a URL fragment shows. A change in the rest of the fragment, such as the search text, does
+ * not count as a navigation.
+ */
 function subjectOf({ page, name, id }: Place): string {
   return linkTo({ page, name, id });
 }

@@ -5,7 +5,7 @@ import { limits } from "../../core/kernel/limits.ts";
 export class Attempts {
   key: string = newKey();
   private isUnderWay = false;
-  /** Set once an attempt may have taken effect. A later refusal does not undo that. */
+  /** Set once an attempt may have taken effect. It stays set even if a later attempt is refused. */
   private isUncertain = false;
 
   /** @param isKeyed whether the action sends {@link key} */

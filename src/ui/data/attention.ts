@@ -14,7 +14,7 @@ export const LONG_WAIT_MS = 30_000;
  */
 const UNATTENDED_MS = 30_000;
 const MUTUAL_WAIT_MS = 5_000;
-/** The fraction of a topic's limit at which the alert `MufakatTopicNearLimit` fires too. */
+/** A topic is reported at this fraction of its limit. The alert `MufakatTopicNearLimit` uses the same fraction. */
 const NEARLY_FULL = 0.8;
 
 /** The kinds of concern, the most urgent first: stopped work, then failed work, then delays. */
@@ -37,7 +37,7 @@ export interface Concern {
   readonly name: string;
   readonly detail: string;
   readonly place: Place;
-  /** Sorts the concerns of one kind, the largest first. */
+  /** Orders the concerns of one kind: the largest weight comes first. */
   readonly weight: number;
 }
 
@@ -130,7 +130,7 @@ function describeBacklog(waiting: number, noun: string, oldestMs: number): strin
  * know that.
  */
 export function lockConcerns(all: readonly Claims[]): Concern[] {
-  // The standbys of an election are meant to wait.
+  // Skip locks that are used for leader election: their waiters are standbys, and are meant to wait.
   const contended = all.filter(({ election, queue }) => !election && queue.length > 0);
   const waits = new Map<string, Set<string>>();
   for (const claims of contended) {
@@ -161,7 +161,7 @@ function stuckClients({ queue }: Claims): string[] {
 
 function reachableFrom(start: string, waits: ReadonlyMap<string, ReadonlySet<string>>): Set<string> {
   const reached = new Set(waits.get(start));
-  // A set's iterator also visits what is added meanwhile.
+  // Iterating over a set also visits the elements that the loop adds.
   for (const client of reached) for (const next of waits.get(client) ?? []) reached.add(next);
   return reached;
 }

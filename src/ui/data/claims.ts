@@ -10,7 +10,10 @@ export interface Claims {
   readonly queue: readonly { readonly owner: string; readonly waiting_for_ms: number }[];
 }
 
-/** Leaves out the standbys of elections, which are meant to wait for as long as their leader lives. */
+/**
+ * The longest current wait. Skips locks that are used for leader election, whose waiters are meant to wait for as long
+ * as the leader lives.
+ */
 export function longestWait(claims: readonly Claims[]): { readonly name: string; readonly ms: number } | undefined {
   return claims
     .flatMap(({ name, election, queue }) => (election ? [] : queue.map((each) => ({ name, ms: each.waiting_for_ms }))))

@@ -19,10 +19,10 @@ export interface JobKey {
 }
 
 export interface FlowNode extends JobKey {
-  /** `gone`: it has been removed. `hidden`: the token has no grant for its queue. */
+  /** The job, or `gone` if it has been removed, or `hidden` if the token may not see its queue. */
   readonly job: Pick<Job, "name" | "state" | "reason" | "parent"> | "gone" | "hidden";
   readonly children: readonly FlowNode[];
-  /** The children that are not listed. */
+  /** The number of children that are not listed. */
   readonly omitted: number;
 }
 

@@ -4,12 +4,12 @@ import { assert } from "../../core/kernel/assert.ts";
 import { messageOf } from "../../core/kernel/thrown.ts";
 import { TICK_MS, type View } from "./live.ts";
 
-/** A search may read a whole queue, or the names of all topics, so it waits for a pause in the typing. */
+/** How long typing must pause before a search starts. A search may read a whole queue, or the names of all topics. */
 export const TYPING_PAUSE_MS = 350;
 
 export const ViewContext = createContext<View | undefined>(undefined);
 
-/** Counts the user's actions. Slow reads depend on it, so that they repeat right after an action. */
+/** Counts the user's actions. Reads that refresh rarely watch this count, so that they repeat right after an action. */
 export const ActionCount = createContext(0);
 
 export function useView(): View {
@@ -79,7 +79,8 @@ export function useLastValue<Value>({ value }: Reading<Value>): Value | undefine
 }
 
 /**
- * A revision that changes every `intervalMs` and after each action. While the view is frozen, only actions change it.
+ * A value for a read's `revision` that changes every `intervalMs` and after each user action. While the user has frozen
+ * the view, only actions change it.
  */
 export function useInterval(intervalMs: number): string {
   return `${Math.floor((useView().history.at(-1)?.atMs ?? 0) / intervalMs)} ${useContext(ActionCount)}`;

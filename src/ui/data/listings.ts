@@ -13,7 +13,7 @@ export const MAX_LISTED = 10_000;
 
 export interface Listing<Row> {
   readonly rows: readonly Row[];
-  /** There are more than {@link MAX_LISTED}. */
+  /** Whether rows were left out because there are more than {@link MAX_LISTED}. */
   readonly isTruncated: boolean;
 }
 

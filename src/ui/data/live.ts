@@ -14,9 +14,9 @@ export interface Member {
   readonly id: string;
   readonly facts: Figures["cluster"]["members"][number];
   readonly address: string | undefined;
-  /** `unseen`: it does not answer this browser, but other nodes are connected to it. */
+  /** `unseen` means that the node does not answer this browser, but other nodes are connected to it. */
   readonly state: "up" | "connecting" | "unseen" | "gone";
-  /** Defined only while it is up. */
+  /** The connection to the node. Defined only while the node is up. */
   readonly feed: Feed | undefined;
 }
 
@@ -28,18 +28,19 @@ export interface View {
   readonly token: Output<"node.rights">["token"];
   readonly members: readonly Member[];
   readonly groups: readonly Group[];
-  /** The last moment has the live rates. */
+  /** The nodes' rates over time, oldest first. The last element has the current rates. */
   readonly history: readonly Moment[];
   readonly isPaused: boolean;
-  /** Whether the cluster's feature level has the search, the jobs' JSON API and topics. */
+  /** Whether the cluster's feature level supports searches, the JSON API for jobs, and topics. */
   readonly canSearch: boolean;
   /** A cluster that keeps its queues in Redis has neither jobs nor topics. */
   readonly hasQueuesInRedis: boolean;
 }
 
 /**
- * Keeps one {@link Feed} per member, starting with the node that served the page. It polls them at every tick, and at
- * once when one of them has news. A hidden or paused page does not poll.
+ * Keeps one {@link Feed} (a connection) per member, starting with the node that served the page. Polls the members at
+ * every tick, and at once when one announces a new leader or its connection breaks. A hidden or paused page does not
+ * poll.
  */
 export class Live {
   isPaused = false;
@@ -48,7 +49,7 @@ export class Live {
   private current: Feed;
   private clusterId: string | undefined;
   private ticks = 0;
-  /** Not updated while the view is frozen. */
+  /** The charts' data. Not updated while the user has frozen the view. */
   private history: readonly Moment[] = [];
   private readonly timer = setInterval(() => this.tick(), TICK_MS);
 
@@ -60,7 +61,7 @@ export class Live {
     this.home = this.current = this.open(url);
   }
 
-  /** Why there is no view. A node's own explanation comes first. */
+  /** The error to show when no view of the cluster is available. An error that a node sent is preferred. */
   get error(): MufakatError | undefined {
     return [...this.feeds.values()].find(({ error }) => error?.status !== undefined)?.error ?? this.home.error;
   }
@@ -176,7 +177,10 @@ export class Live {
   }
 }
 
-/** Prefers the higher term, then the leader's own report, then one that names a leader. */
+/**
+ * Chooses between two nodes' reports on a Raft group. Prefers the higher term, then the leader's own report, then a
+ * report that names a leader.
+ */
 function betterInformed(a: Group, b: Group): Group {
   const rank = ({ term, role, leader }: Group): number =>
     3 * term + Number(role === "leader") + Number(leader !== null);

@@ -3,12 +3,12 @@ export interface Place {
   readonly page: string;
   /** A queue, a topic, or the start of a lock's name. */
   readonly name?: string | undefined;
-  /** A job or a message. */
+  /** The id of a job or a message. */
   readonly id?: string | undefined;
   readonly state?: string | undefined;
   /** The text in the search box. */
   readonly q?: string | undefined;
-  /** An error group. */
+  /** The error text whose group of failures is selected. */
   readonly error?: string | undefined;
 }
 

@@ -29,7 +29,7 @@ export interface QueueHistory {
   readonly isBeyondLimit: boolean;
 }
 
-/** Joins the nodes' history of a range of queues with the samples that the page reads of the same range. */
+/** The history of a range of queues: the samples that this page has read, filled in from the nodes' records. */
 export function useQueueHistory(reading: Reading<QueueSample>, range: Input<"queues.history">): QueueHistory {
   const { members } = useView();
   const subject = [range.prefix, range.after];
@@ -69,7 +69,9 @@ async function readHistories(
   return { points: longestFirst.reduce(fillGaps, []), isBeyondLimit: histories.some((each) => each.beyond_limit) };
 }
 
-/** Adds the other points that lie before, after or in a gap of `own`. Both lists are in order of time. */
+/**
+ * Adds the points of `other` that lie before `own`, after it or in one of its gaps. Both lists are in order of time.
+ */
 function fillGaps(own: readonly QueuePoint[], other: readonly QueuePoint[]): QueuePoint[] {
   const isMissing = ({ atMs }: QueuePoint): boolean => {
     const beforeMs = own.findLast((point) => point.atMs <= atMs)?.atMs ?? -Infinity;

@@ -13,7 +13,10 @@ export function total(histograms: readonly Durations[]): number {
   return sum(histograms, ({ counts }) => sum(counts, Number));
 }
 
-/** Interpolates within a bucket, and stops at the last bound. The histograms must have the same bounds. */
+/**
+ * Estimates a quantile of the combined histograms, which must have the same bucket bounds. Interpolates within a
+ * bucket, and never exceeds the last bound.
+ */
 export function quantile(histograms: readonly Durations[], part: number): number | null {
   let rank = total(histograms) * part;
   if (rank === 0) return null;
@@ -35,7 +38,10 @@ export function withoutWaits(requests: readonly RouteCounts[]): RouteCounts[] {
   return requests.filter(({ route }) => !WAITS.test(route));
 }
 
-/** The fraction of reads that were served from memory, by a near cache or by the receiving node. Null without reads. */
+/**
+ * The fraction of reads that were served from memory, by the client's own copy or by the node that received the read.
+ * Null if there were no reads.
+ */
 export function hitRatio(nodes: readonly Pick<Rates, "hits" | "near_hits" | "misses">[]): number | null {
   const hits = sum(nodes, (node) => node.hits + node.near_hits);
   const reads = hits + sum(nodes, ({ misses }) => misses);

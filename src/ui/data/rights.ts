@@ -13,7 +13,7 @@ export function hasRole(token: View["token"], role: Role): boolean {
   return token === null || ROLES.indexOf(token.role) >= ROLES.indexOf(role);
 }
 
-/** @param name without it, any grant in the subsystem counts */
+/** @param name the resource; if omitted, any grant in the subsystem is enough */
 export function isGranted(token: View["token"], subsystem: Subsystem, name?: string): boolean {
   const covers = (grant: string): boolean => {
     if (name === undefined) return grant.startsWith(`${subsystem}:`);

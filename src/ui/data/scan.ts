@@ -17,13 +17,13 @@ export interface Scan<Value> extends Reading<Value> {
 }
 
 export interface ScanTriggers {
-  /** The inputs of the scanner. A change discards the value. */
+  /** The inputs of the scanner. When they change, the scan's value is discarded. */
   readonly subject: unknown;
-  /** A change marks the value as outdated. It is read again after the wait that `REST_FACTOR` sets. */
+  /** When this changes, the scan's value is outdated, and is read again after the wait that `REST_FACTOR` sets. */
   readonly revision?: string | number | undefined;
-  /** A change starts a new read immediately. The old value stays visible until that read completes. */
+  /** When this changes, a new read starts immediately. The old value stays visible until that read completes. */
   readonly demand?: unknown;
-  /** Keeps an outdated value, for example while the user selects rows of it. */
+  /** While true, an outdated value is not read again, for example while the user is selecting rows. */
   readonly isHeld?: boolean;
 }
 

@@ -8,7 +8,7 @@ type Reply = Output<"jobs.timeSeries">;
 type Bucket = Reply["points"][number];
 export type Range = NonNullable<Input<"jobs.timeSeries">["range"]>;
 
-/** A bucket that no node has recorded has only its time. */
+/** One interval of the chart. If no node has recorded a bucket for it, only `at_ms` is set. */
 export type Slot = Partial<Bucket> & Pick<Bucket, "at_ms">;
 
 export interface TimeSeries {
@@ -24,7 +24,7 @@ const HOUR_MS = 3_600_000;
 const MAX_CARRY_MS = 90_000;
 const COUNTS = ["added", "completed", "failed"] as const;
 
-/** @param range without it, the day, unless the nodes have recorded less than an hour */
+/** @param range if omitted, the last day, or the last hour if the nodes have recorded less than an hour */
 export async function readTimeSeries(
   callers: readonly Caller[],
   operation: "jobs.timeSeries" | "queues.timeSeries",
@@ -64,8 +64,8 @@ export function mergeReplies(replies: readonly Reply[], range: Range): TimeSerie
 }
 
 /**
- * Returns a node's bucket. After a gap, the node may have added the missed counts to it. Those that the `earlier` slots
- * already have from other nodes are subtracted.
+ * Returns a node's bucket at a time. After a gap, the node may have added the counts that it missed to this bucket, so
+ * the counts that the `earlier` slots already have from other nodes are subtracted.
  */
 function bucketAt({ points, step_ms: stepMs }: Reply, atMs: number, earlier: readonly Slot[]): Bucket | undefined {
   const index = points.findIndex((point) => point.at_ms === atMs);

@@ -11,7 +11,7 @@ export type TopicEvent = Output<"topics.read">["events"][number];
 
 export interface EventPage {
   readonly events: readonly TopicEvent[];
-  /** The `after` of the next page, unless this one reaches the topic's end. */
+  /** The `after` cursor of the next page, or undefined if this page reaches the topic's end. */
   readonly next: string | undefined;
   readonly hasGap: boolean;
 }

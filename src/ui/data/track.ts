@@ -59,7 +59,7 @@ export class Track {
     this.interrupt();
   }
 
-  /** @param live the current rates, which stand in for the span that has not ended yet */
+  /** @param live the current rates, used for a time after the last recorded period */
   ratesAt(atMs: number, live: Rates | undefined): Rates | undefined {
     const span = this.spans.find(({ fromMs, toMs }) => fromMs < atMs && atMs <= toMs);
     const sinceMs = atMs - (this.last?.atMs ?? Infinity);
@@ -108,8 +108,8 @@ export interface Tracked {
 }
 
 /**
- * Returns one moment per `historyStepMs`, starting when any node first has figures. The last moment is at `nowMs`, and
- * has the live rates.
+ * Returns the nodes' rates at intervals of `historyStepMs`, from the first time for which any node has figures. The
+ * last element is at `nowMs`, and has the current rates.
  */
 export function momentsOf(nodes: readonly Tracked[], nowMs: number): Moment[] {
   const moments: Moment[] = [];

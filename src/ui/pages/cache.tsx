@@ -112,7 +112,8 @@ function NearCache(): VNode {
     <Card title="Near cache" note="Reads that clients served from their own memory">
       <Stats
         items={[
-          // Several nodes track copies for the same client, so a sum would count that client more than once.
+          // One client can hold cached copies from several nodes, so a sum over the nodes would count it more than
+          // once.
           ["Clients", count(Math.max(...trackers.map(({ clients }) => clients))), "the most on one node"],
           [
             "Hits",

@@ -55,7 +55,10 @@ export function ClusterPage(): VNode {
   );
 }
 
-/** Uses the same sample as the cluster's total, so that the column adds up to it. */
+/**
+ * A node's request rate. It comes from the same sample as the cluster's total, so that the column adds up to that
+ * total.
+ */
 function Requests({ id, feed }: Member): VNode {
   const rates = useView().history.at(-1)?.nodes.get(id);
   return <>{rate(feed && rates && total(rates.requests))}</>;

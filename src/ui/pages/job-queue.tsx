@@ -76,7 +76,7 @@ function Pause({ queue, isPaused }: { queue: string; isPaused: boolean }): VNode
 }
 
 /**
- * The fallback below feature level 17, at which the latest failures are the only single jobs that a cluster can list.
+ * The fallback below feature level 17, where the only individual jobs that a cluster can list are the latest failures.
  */
 function LatestFailures({ queue }: { queue: string }): VNode {
   const { caller } = useView();

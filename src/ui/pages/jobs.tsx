@@ -41,7 +41,10 @@ export function JobsPage(): VNode {
   );
 }
 
-/** Reads all job queues and filters them here. The node can only match a prefix, which is `bull:` for most names. */
+/**
+ * Reads all job queues and filters them in the browser. The node can only match a prefix, and most names start with
+ * `bull:`.
+ */
 function JobQueueList(): VNode {
   const [text, setText] = useState("");
   const { after, buttons } = usePaging(text);

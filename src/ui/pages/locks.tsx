@@ -128,8 +128,8 @@ function Holder({
   const node = useView().members.find(({ id }) => id === owner);
   const release = async (caller: Caller): Promise<string> => {
     // The fencing token ensures that a late confirmation does not release the next holder. The holders of a shared lock
-    // all have the same token, so the request must name the holder too. An anonymous one is shown under its node's id,
-    // and only that node can identify it, so the request goes there.
+    // all have the same token, so the request must name the holder too. An anonymous holder is shown under its node's
+    // id, and only that node can identify it, so the request goes to that node.
     const isReader = lock.type === "shared";
     const holder = !isReader || node !== undefined ? {} : SESSION.test(owner) ? { session: owner } : { owner };
     const through = (isReader ? node?.feed?.caller : undefined) ?? caller;

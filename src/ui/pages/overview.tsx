@@ -95,8 +95,8 @@ export function OverviewPage(): VNode {
 }
 
 /**
- * A subsystem that the token may not see, or that the cluster's feature level or queue store lacks, has nothing to
- * list.
+ * Reads a subsystem's listing. There is nothing to list if the token may not see the subsystem, or if the cluster's
+ * feature level or queue store does not support it.
  */
 function useListing<Row>(subsystem: Subsystem, list: (caller: Caller) => Promise<Listing<Row>>): Scan<Listing<Row>> {
   const view = useView();

@@ -103,11 +103,11 @@ function useMessageCount(queue: string | undefined): number | undefined {
 interface ControlProps {
   readonly figures: Queue;
   readonly hasSources: boolean;
-  /** The messages in its dead-letter queue. */
+  /** The number of messages in this queue's dead-letter queue. */
   readonly moved: number | undefined;
 }
 
-/** @returns the most messages that a redrive can move, and what it does */
+/** @returns the most messages that a redrive can move, and a description of the redrive's effect */
 function describeRedrive({ figures, hasSources, moved }: ControlProps): [most: number, consequence: string] {
   const { dead, ready, dead_letter_queue: target } = figures;
   if (target !== undefined)

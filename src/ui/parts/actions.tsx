@@ -15,13 +15,16 @@ type ActionProps = Request & {
   /** The role that the action needs. The node enforces it too. */
   readonly needs: Role;
   readonly needsAllNames?: boolean;
-  /** A grant besides the one that lets the token see the page. */
+  /** A grant that the token needs for this action, in addition to the grant that lets it see the page. */
   readonly needsGrant?: readonly [subsystem: Subsystem, name: string];
 };
 
 const Requests = createContext({ confirm: (_request: Request): void => {}, tell: (_text: string): void => {} });
 
-/** A button that asks for confirmation. If the token may not act, it stays focusable, and says what is needed. */
+/**
+ * A button that asks for confirmation. If the token lacks the rights, the button stays focusable and says what is
+ * missing.
+ */
 export function Action(action: ActionProps): VNode {
   const { token } = useView();
   const { confirm, tell } = useContext(Requests);

@@ -6,7 +6,7 @@ import { count, plural } from "../format.ts";
 import { type ActionText, DialogFrame, type DialogProps } from "./dialog.tsx";
 
 export interface BulkAction extends ActionText, BulkWords {
-  /** As in "Retry 12 jobs". */
+  /** The action's verb, such as "Retry" in "Retry 12 jobs". */
   readonly verb: string;
   readonly plan: Planner;
 }

@@ -7,7 +7,9 @@ import { Badge, Name, Notice } from "./layout.tsx";
 
 const FIRST_OF_KIND = 5;
 
-/** Lists a few of each kind, so that many of one kind do not hide the others. */
+/**
+ * Lists the problems that need attention. Shows a few of each kind, so that many of one kind do not hide the others.
+ */
 export function ConcernList({ concerns }: { concerns: readonly Concern[] }): VNode {
   const [shown, setShown] = useState<Readonly<Record<string, number>>>({});
   const rows = Object.entries(CONCERNS).map(([kind, [label, tone]]) => {
@@ -43,7 +45,8 @@ export function ConcernBadges({ concerns }: { concerns: readonly Concern[] }): V
 }
 
 /**
- * The concerns on a queue's own page. Failed jobs and dead letters are left out, because its tabs already show them.
+ * The problems to show on a queue's own page. Failed jobs and dead letters are left out, because the page's tabs
+ * already show them.
  */
 export function QueueConcerns({ concerns }: { concerns: readonly Concern[] }): VNode {
   const notice = ({ kind, detail }: Concern): VNode => (

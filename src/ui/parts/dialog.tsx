@@ -24,7 +24,7 @@ export interface SingleAction extends ActionText {
   readonly confirmLabel?: string;
   /** Inputs that the dialog shows. */
   readonly fields?: VNode;
-  /** `run` sends the idempotency key, so repeating it is safe. */
+  /** Whether `run` sends the idempotency key, which makes a repeat safe. */
   readonly isKeyed?: boolean;
   /** @returns what happened, as a sentence */
   readonly run: (caller: Caller, submission: Submission) => Promise<string>;

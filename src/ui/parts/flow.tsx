@@ -10,7 +10,7 @@ import { Badge, Card, Name, Notice } from "./layout.tsx";
 
 const POLL_MS = 3_000;
 
-/** Shows nothing for a job without a parent and children. */
+/** The tree of a job's parents and children. Shows nothing for a job that has neither. */
 export function Flow({ current }: { current: JobKey }): VNode | null {
   const { token } = useView();
   const [shown, setShown] = useState<Readonly<Record<string, number>>>({});

@@ -11,14 +11,15 @@ const STATES = {
   failing: ["bad", "Failing"],
 } as const;
 
-/** Marks a queue that has a push. */
+/** Marks a queue that pushes its messages to an HTTP endpoint. */
 export function PushBadge({ state }: { state: keyof typeof STATES | undefined }): VNode | null {
   if (state === undefined) return null;
   return state === "working" ? <Badge>Push</Badge> : <Badge tone={STATES[state][0]}>{`Push ${state}`}</Badge>;
 }
 
 /**
- * The card about a queue's push. It renders nothing if the queue has no push, or if the cluster does not support them.
+ * The card about a queue's push delivery to an HTTP endpoint. Renders nothing if the queue has none, or if the cluster
+ * does not support push delivery.
  */
 export function Push({ queue }: { queue: string }): VNode | null {
   const { caller } = useView();

@@ -79,7 +79,7 @@ export function Workers({ queue, receivers }: { queue: string; receivers: number
   );
 }
 
-/** The queues whose dead letters move to this one. Only a queue of SQS can have any. */
+/** The queues whose dead letters move to this queue. Only an SQS queue can have such sources. */
 export function useSources(queue: string, isSqs: boolean): readonly string[] {
   const { caller } = useView();
   const read = async () => (isSqs ? caller.call("queues.settings", { queue, include: "sources" }, POLL) : undefined);
@@ -88,7 +88,7 @@ export function useSources(queue: string, isSqs: boolean): readonly string[] {
 
 export function Settings({ queue, sources }: { queue: string; sources: readonly string[] }): VNode {
   const { caller } = useView();
-  // Only the statistics have the bounds in force, which may be the cluster's default.
+  // Read the statistics too: only they show the size limits in force, which may be the cluster's defaults.
   const read = () =>
     Promise.all([caller.call("queues.settings", { queue }, POLL), caller.call("queues.stats", { queue }, POLL)]);
   const reading = useReading(read, [queue], useInterval(SLOW_POLL_MS));

@@ -20,7 +20,7 @@ export const SEMAPHORE_COLUMNS: readonly Column<Semaphore>[] = [
 
 function PermitHolder({ semaphore, hold }: { semaphore: string; hold: Semaphore["holders"][number] }): VNode {
   const release = async (caller: Caller): Promise<string> => {
-    // Each grant has its own token, so a late confirmation cannot release the next holder.
+    // Each grant has its own fencing token, so confirming the dialog late cannot release the next holder's permits.
     const done = await caller.call("semaphores.release", { semaphore, fencing_token: hold.fencing_token });
     return `Released the permits of ${visible(clientOf(done.released_by), 100)}.`;
   };

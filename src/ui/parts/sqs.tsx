@@ -1,4 +1,4 @@
-/** The marks of a queue that exists for SQS. */
+/** The badges of a queue that is used through SQS. */
 import type { VNode } from "preact";
 import { linkTo } from "../data/place.ts";
 import { Badge, Name } from "./layout.tsx";

@@ -17,11 +17,11 @@ export interface PlotProps<Point> {
   readonly points: readonly Point[];
   readonly series: readonly Series<Point>[];
   readonly format: Format;
-  /** Keeps the usual values readable beside an outlier. They must be positive. */
+  /** Uses a logarithmic scale, which keeps the usual values readable beside an outlier. All values must be positive. */
   readonly isLogarithmic?: boolean;
   /** The nodes whose figures are missing from a point. Such points are hatched. */
   readonly lacks?: (point: Point) => readonly string[];
-  /** The default suits the live figures. A change needs a new `key`. */
+  /** The default suits the figures that the page polls. To change the axis, give the component a new `key`. */
   readonly timeAxis?: TimeAxis;
   /** What the legend shows of a series while no point is under the pointer. The default is the latest value. */
   readonly summarize?: (read: Series<Point>[1]) => number | undefined;

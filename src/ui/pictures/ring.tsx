@@ -8,10 +8,10 @@ import { Empty, hueOf } from "../parts/layout.tsx";
 import { onCircle } from "./circle.ts";
 
 const HASHES = 2 ** 53;
-/** The ring has more arcs than a screen can show, so the picture samples it. */
+/** The number of points at which the picture samples the hash ring, which has more arcs than a screen can show. */
 const SPOKES = 180;
 
-/** The cache's ring, computed by the code that the nodes use, with the place and the home of one key. */
+/** The cache's hash ring, computed by the code that the nodes use. Marks one key's position and its home node. */
 export function Ring({ cacheKey }: { cacheKey: string }): VNode {
   const { members, figures } = useView();
   const { replicas, virtual_nodes: points } = figures.cache_ring;

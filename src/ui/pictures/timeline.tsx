@@ -49,7 +49,8 @@ function linesOf(events: readonly TimelineEvent[]): Line[] {
   const lines: Line[] = [];
   for (const event of events) {
     const { group = 0, kind, node, at_ms: atMs } = event;
-    // Hide a leaderless period that an election ends at once, because every planned transfer causes one.
+    // Hide a leaderless period that an election ends at once, because every planned leadership transfer causes such a
+    // period.
     const isRefill = (next: TimelineEvent): boolean =>
       next.id > event.id && next.kind === "elected" && next.group === group && next.at_ms - atMs < BRIEF_MS;
     if (kind === "leaderless" && events.some(isRefill)) continue;

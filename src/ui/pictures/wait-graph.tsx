@@ -80,7 +80,7 @@ function CutInMiddle({ text }: { text: string }): VNode {
   );
 }
 
-/** The SVG path of an arrow. One that skips columns runs between two rows, to avoid the boxes. */
+/** The SVG path of an arrow. An arrow that skips columns runs between two rows, to avoid the boxes. */
 function arrow(from: { x: number; y: number }, to: { x: number; y: number }): string {
   const [boxWidth, columnWidth] = widths();
   const gap = columnWidth - boxWidth;

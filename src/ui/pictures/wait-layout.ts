@@ -1,13 +1,13 @@
 export const MAX_DRAWN_OWNERS = 24;
 
 export interface WaitLayout {
-  /** Column 0 has the owners that wait for none of the others. */
+  /** Each owner's cell in the grid. Column 0 has the owners that wait for no other owner. */
   readonly places: ReadonlyMap<string, { readonly column: number; readonly row: number }>;
   readonly edges: readonly (readonly [waiter: string, blocker: string])[];
   readonly omittedEdges: number;
 }
 
-/** Places each waiter one column after its furthest blocker, and no higher than it. */
+/** Places each waiter one column after its rightmost blocker, and in no higher row than that blocker. */
 export function layOutWaits(graph: Readonly<Record<string, readonly string[]>>): WaitLayout {
   const all = Object.entries(graph).flatMap(([waiter, blockers]) =>
     blockers.map((blocker) => [waiter, blocker] as const),

@@ -82,7 +82,10 @@ export class BulkRun {
     if (this.phase === "failed") this.end(`${this.failure} `);
   }
 
-  /** Counts the matches again. If there are more than the user has confirmed, the user must confirm the new count. */
+  /**
+   * Counts the matches again, and returns whether there are more than the user confirmed. If so, the user must confirm
+   * again.
+   */
   private async hasGrown(caller: Caller): Promise<boolean> {
     this.onChange();
     const total = (await this.plan.recount?.(caller)) ?? 0;

@@ -29,7 +29,7 @@ export interface BulkPlan {
   readonly total: number;
   /** Runs the next step. Absent until the count is complete. After a failure, the next call repeats the same step. */
   readonly step?: (caller: Caller) => Promise<BulkStep>;
-  /** Present if more items than `total` may match by the time that the user confirms. */
+  /** Counts the matches again. Present if more items than `total` may match by the time that the user confirms. */
   readonly recount?: ((caller: Caller) => Promise<number>) | undefined;
 }
 
@@ -43,7 +43,10 @@ export async function* planMatches(
   filter: Filter,
 ): AsyncIterable<BulkPlan> {
   let total = 0;
-  /** The cursor at which the count began. The real run starts from it, and so skips the items that arrive later. */
+  /**
+   * The cursor at which the count began. The action itself starts from this cursor, and so skips items that arrive
+   * later.
+   */
   let start: string | undefined;
   for await (const counted of countMatches(caller, source, verb, filter, undefined)) {
     ({ total, start } = counted);
@@ -73,8 +76,8 @@ async function* countMatches(
     const { count, start, next } = await verb.matches.run(caller, filter, { after, dry_run: true });
     total += count;
     after = next;
-    // Without conditions, use the queue's counter, which is much faster than a scan. It is read after `start` was
-    // fixed, so it includes every item that the action can affect.
+    // If the filter has no conditions, use the queue's counter, which is much faster than a scan. The counter is read
+    // after `start` was fixed, so it includes every item that the action can affect.
     if (after !== undefined && !hasConditions(filter) && verb.matches.canGrow?.(filter.state) !== true)
       return yield { total: countIn(await source.readAgain(caller), filter.state), start };
     yield { total, start };

@@ -37,7 +37,7 @@ export function jobSource(stats: Output<"jobs.stats">): ItemSource {
     noun: "job",
     states,
     failedState: "failed",
-    // An active job's progress changes without affecting any counter, so the time forces a new revision.
+    // An active job's progress changes without affecting any counter, so include the time to force a refresh.
     revision: JSON.stringify([states.map((each) => each.count), totals, stats.active > 0 && Date.now()]),
     canSearch: true,
     verbs: jobVerbs(queue),

@@ -101,7 +101,7 @@ export function reasonOf({ dead_reason: cause, reason }: Message): string | unde
   return reason || (cause && "Failed without a reason");
 }
 
-/** Takes an SQS message out of its envelope. @returns JSON: its body, and what else the envelope has */
+/** Takes an SQS message out of its envelope. @returns the body and the envelope's other fields, each as JSON text */
 export function unwrap({ data: { text } }: Pick<Message, "data">): { data: string; attributes?: string } {
   if (!text.startsWith('{"$sqs":')) return { data: text };
   const { $sqs: _, body, ...attributes } = JSON.parse(text) as Record<string, unknown>;

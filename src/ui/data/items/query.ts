@@ -55,7 +55,7 @@ function timeOf(text: string, nowMs: number): number | undefined {
   return agoMs === undefined ? undefined : Math.max(0, Math.round(nowMs - agoMs));
 }
 
-/** Says how the search was understood, as phrases that follow "jobs". */
+/** Describes the parsed search in phrases that can follow the word "jobs". */
 export function describeConditions(conditions: Conditions): string[] {
   const {
     anywhere,

@@ -3,7 +3,9 @@ import type { Caller } from "../../../library/client/caller.ts";
 import type { ErrorGroup, Filter, Item, ItemSource, Step } from "./source.ts";
 
 export const PAGE_ROWS = 25;
-/** Failures whose texts all differ would otherwise fill the browser's memory. */
+/**
+ * The most distinct errors that are kept. Failures whose texts all differ would otherwise fill the browser's memory.
+ */
 export const MAX_ERROR_GROUPS = 1_000;
 
 export interface Matches extends Step {
@@ -16,7 +18,7 @@ export async function* findPage(
   filter: Filter,
   after: string | undefined,
 ): AsyncIterable<Matches> {
-  // A search can return an item twice.
+  // Keyed by id, because a search can return an item twice.
   const found = new Map<string, Item>();
   let scanned = 0;
   let next = after;

@@ -31,7 +31,7 @@ export type Seen = Pick<Item, "id" | "state">;
 
 export type ErrorGroup = Output<"jobs.errors">["groups"][number];
 
-/** One request's part of a search. */
+/** The result of one request of a search that takes several. */
 export interface Step {
   readonly scanned: number;
   readonly next?: string | undefined;
@@ -59,15 +59,15 @@ export interface Verb {
     readonly needs: Role;
     /** Overrides the verb's `consequence` when it applies to one item or to the selected ones. */
     readonly consequence?: string;
-    /** Refuses if the item is no longer in the state that the user saw. */
+    /** Runs the action on one item. Fails if the item is no longer in the state that the user saw. */
     run(caller: Caller, item: Seen): Promise<unknown>;
   };
   readonly matches: {
-    /** Whether the action can take a search of all states. */
+    /** Whether the action can apply to the matches of a search across all states. */
     readonly spansStates: boolean;
     /**
-     * Whether the action may affect more items in this state than were counted, because an item that enters the state
-     * later can still fall within the count's `start` cursor.
+     * Whether the action may affect more items in this state than were counted beforehand. That happens if an item that
+     * enters the state later can still fall within the range that the count's `start` cursor fixed.
      */
     canGrow?(state: string | undefined): boolean;
     /** Why the action may skip a match, as a phrase that follows "They". */
@@ -96,13 +96,16 @@ export interface ItemSource {
   /** False while the cluster's feature level allows only plain listings. */
   readonly canSearch: boolean;
   readonly verbs: readonly Verb[];
-  /** Reads the source afresh. The counts in `states` may be a second old, or much older while the view is frozen. */
+  /** Reads the queue's counts again. Those in `states` may be a second old, or much older while the view is frozen. */
   readAgain(caller: Caller): Promise<ItemSource>;
   find(caller: Caller, filter: Filter, after: string | undefined, limit: number): Promise<Step & { items: Item[] }>;
   errors(caller: Caller, filter: Filter, after: string | undefined): Promise<Step & { groups: readonly ErrorGroup[] }>;
 }
 
-/** A step of a search may wait for other searches. It is not retried, because the page reads again anyway. */
+/**
+ * The options for one request of a search. The timeout is long, because the node may run other searches first. There is
+ * no retry, because the page reads again anyway.
+ */
 export const SEARCH_STEP = { timeoutMs: 15_000, retryMs: 0 } as const;
 
 /**

@@ -14,7 +14,7 @@ const EXAMPLES = [
 interface Props {
   readonly noun: ItemSource["noun"];
   readonly text: string;
-  /** Also called for Enter on an unchanged text. */
+  /** Called when the search text changes, and also when the user presses Enter on an unchanged text. */
   readonly onSearch: (text: string) => void;
 }
 

@@ -122,6 +122,9 @@ describe.if(has("registry")).each(["next", "next-oldest"])("%s", (packages) => {
       const id = newProduct();
       const path = `/${route}/${id}`;
       await shared(path);
+      // Next.js stores a static page after its response. Without that page, the next request would wait for the held query.
+      const isStored = async () => (await other.server.fetch(path)).headers.get("x-nextjs-cache") === "HIT";
+      if (application === "classic" && route === "products") await eventually(isStored, { what: "a stored page" });
       const version = database.change(id);
       const held = database.holdNextQuery(id);
       let isLoading = false;

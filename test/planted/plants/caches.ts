@@ -186,7 +186,7 @@ export const cachePlants: Plants = {
   "write-without-recall": {
     cache: true,
     rules: ["C8"],
-    breaks: "a lent value changes without a recall",
+    breaks: "a tracked value changes without a recall",
     check: STALE_COPY,
     patches: [
       patch(TrackingTable.prototype, TrackingTable.prototype.recall, (original) => {
@@ -200,7 +200,7 @@ export const cachePlants: Plants = {
   "restart-joins-at-once": {
     cache: true,
     rules: ["C8"],
-    breaks: "a restarted node replaces its predecessor while clients still serve its loans",
+    breaks: "a restarted node replaces its predecessor while clients still serve its tracked copies",
     check: STALE_COPY,
     patches: [
       patch(RosterKeeper.prototype, RosterKeeper.prototype["departures"], (original) => {

@@ -30,7 +30,7 @@ export class NearClient {
     return this.copies.find(key, this.now.monotonicMs, this.now.wallMs)?.value?.text;
   }
 
-  /** @param meanwhile runs between the tracked copy and its reply. @returns whether the node lent the value */
+  /** @param meanwhile runs after the node has tracked the copy, and before its reply. @returns whether it tracks it */
   async fetchTracked(key: string, meanwhile?: () => Promise<unknown>): Promise<boolean> {
     if (!this.copies.fetchTracked(key, this.tracker, this.now)) return false;
     const hit = await this.cluster.answer(this.cluster.caches[this.at]!.read(key));

@@ -73,7 +73,7 @@ function membersOf(name: string, files: readonly SourceFile[]): string[] {
   );
   const [, heritage = "", body = ""] = files.map(({ text }) => declaration.exec(text)).find(Boolean) ?? [];
   const own = codeOnly(body).matchAll(/^ {2}(?:(?:readonly|static|async|get) )*\*?(\w+)\??(?:[(<:]| =)/gm);
-  const parents = heritage.replaceAll(/<[^]*?>+/g, "").match(/(?<=extends |, )\w+/g) ?? [];
+  const parents = heritage.replaceAll(/<[^]*?>+/g, "").match(/(?<=(?:extends|,)\s+)\w+/g) ?? [];
   return [
     ...Array.from(own, ([, member = ""]) => member),
     ...parents.flatMap((parent) => (parent === name ? [] : membersOf(parent, files))),

@@ -94,7 +94,7 @@ export async function startSimulatedNode(
 
   const initialMembers = firstConfiguration(configuration.members ?? new Map([[nodeId, peerAddress]]));
   const self = replicaOf(initialMembers, nodeId);
-  assert(self !== undefined, "a simulated node is a founder");
+  assert(self !== undefined, "a simulated node is an initial member");
   const { incarnation } = directory;
   const shape = { shards: NEW_CLUSTER_SHARDS, shardReplicas: initialReplicaCount(configuration) };
   const cluster = {

@@ -125,7 +125,7 @@ test("a server with a near cache stamps a new URL, so that its next hit needs no
   const namespace = cluster.cacheNamespace("next");
   const protocol = protocolOf(namespace);
   // The in-memory cluster has no near cache.
-  const withNearCache = Object.create(protocol, { parts: { value: { ...protocol.deps, nearHits: {} } } });
+  const withNearCache = Object.create(protocol, { deps: { value: { ...protocol.deps, nearHits: {} } } });
   const mark = await namespace.mark();
   expect(await new PathStamps(withNearCache as NamespaceProtocol, () => {}).isCurrent(mark, [ORDER])).toBe(true);
   await eventually(() => namespace.isCurrent(mark, { tags: [ORDER] }), { what: "a stamp" });

@@ -4,6 +4,7 @@ import { nodeLimits } from "../../../../../src/node/limits.ts";
 import { AddressRate, FairPool, TokenlessSockets } from "../../../../../src/node/server/plumbing/access/addresses.ts";
 import { generateToken } from "../../../../../src/node/server/plumbing/access/secret.ts";
 import { SocketBudget } from "../../../../../src/node/server/plumbing/dispatch/socket-budget.ts";
+import { GroupError } from "../../../../../src/node/server/plumbing/groups/control-group.ts";
 import type { AcceptSocket } from "../../../../../src/node/server/plumbing/http/request-controls.ts";
 import { eventually } from "../../../../support/eventually.ts";
 import { GuardedApp } from "../../../../support/http/guarded-app.ts";
@@ -161,6 +162,10 @@ test("a node without descriptors closes the socket of an acquire that a token's 
   );
   const token = await node.token("writer", { rate: 1 });
   await node.ask(token, "GET /locks");
+  // The real control group refuses an acquire like this unless it is a renewal.
+  spyOn(node.group, "submit").mockImplementation((_, options) =>
+    Promise.reject(new GroupError("limit", options?.overload)),
+  );
   const request = { method: "POST", headers: { authorization: `Bearer ${token}` } };
   const socketOf = () => ({ address: "127.0.0.7", port: 5_000 });
   const response = await node.app.request("/lock/orders?timeout=5", request, { socketOf });

@@ -21,7 +21,7 @@ export class AppliedPositions {
 
   constructor(private readonly groups: ReadonlyMap<GroupId, AnyGroup>) {}
 
-  /** This node's own report. */
+  /** The last entry that this node has applied in each group, as it reports them to its peers. */
   applied(): LogPosition[] {
     return [...this.groups.values()].map(({ group, raft: { log } }) => {
       const index = Math.min(log.appliedIndex, log.durableIndex);

@@ -59,7 +59,7 @@ export class CommitNotices {
     if (!isNotice || this.isWaiting(peer, message.message.group)) this.urgent.add(peer);
   }
 
-  /** Whether the peer's frame must leave now. */
+  /** Returns whether the peer's frame must be sent now, and clears that flag. */
   takeUrgency(peer: ReplicaId): boolean {
     if (this.urgent.delete(peer) || !this.mayHold) return true;
     this.isHolding = true;
@@ -67,8 +67,8 @@ export class CommitNotices {
   }
 
   /**
-   * Whether appends to this peer may be delayed too. Raft asks only about followers that the majority does not need. A
-   * recent flush keeps the engine ticking, so a tick will soon send the delayed entries.
+   * Whether appends to this peer may be delayed too. Raft calls this only for followers that it does not need for a
+   * majority. A recent flush keeps the engine ticking, so a tick will soon send the delayed entries.
    */
   readonly mayWait = (peer: ReplicaId, group: GroupId): boolean =>
     this.mayHold && this.nowMs - this.flushedAtMs < BUSY_MS && !this.isWaiting(peer, group);

@@ -1,7 +1,7 @@
 /**
- * `full`: the next segment could not be allocated, and the rest of the current one is reserved for keepalive, release,
- * cancel and time entries (rule R9). `exhausted`: that reserve is used up too, and only terms, votes and a new leader's
- * no-op are written (rule D9).
+ * `full`: the log's next segment could not be allocated, and the rest of the current one is reserved for keepalive,
+ * release, cancel and time entries (rule R9). `exhausted`: that reserve is used up too, and only terms, votes and a new
+ * leader's no-op are written (rule D9).
  */
 export type DiskState = (typeof diskStates)[number];
 

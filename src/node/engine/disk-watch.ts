@@ -9,7 +9,9 @@ export const ENTRY_BYTES = 64;
 /** Bounds of the exponential backoff for retrying a full disk. */
 const FIRST_RETRY_MS = 500;
 const LAST_RETRY_MS = 4_000;
-/** Reports are repeated because they can be lost. A peer's report is dropped after `STALE_MS`. */
+/**
+ * Disk reports are repeated at this interval, because they can be lost. A peer's report is dropped after `STALE_MS`.
+ */
 const REPORT_MS = 1_000;
 const STALE_MS = 5_000;
 
@@ -66,14 +68,14 @@ export class DiskWatch implements EntryRoom {
     return isRefusing(this.reserve.state) || this.refusingPeers.length > 0;
   }
 
-  /** Whether a disk has too little of its reserve left even for locks. */
+  /** Whether any node has so little of its reserved disk space left that even new locks are refused. */
   get isAnySpent(): boolean {
     return (
       this.reserve.state === "spent" || this.refusingPeers.some((peer) => this.peers.get(peer)?.reserve === "spent")
     );
   }
 
-  /** Whether the node, which may be this one, has no more than its reserve left. */
+  /** Whether the node, which may be this one, has no free disk space beyond its reserve. */
   lacksRoom(replica: ReplicaId): boolean {
     const report = replica === this.self ? this.report : this.peers.get(replica);
     return report !== undefined && (report.state !== "ok" || report.reserve !== undefined);

@@ -19,7 +19,7 @@ export interface EngineDependencies {
   readonly snapshots: SnapshotDependencies;
   /** The host records the duration of each log sync here. */
   readonly syncTimes: SyncTimes;
-  /** The facts that this node announces about itself, if any. */
+  /** The node id, incarnation and addresses that this node announces to its peers, if any. */
   readonly node?: () => NodeFacts;
   /** Defaults to this release's level. The simulator overrides it to mix two releases. */
   readonly featureLevel?: number;
@@ -36,7 +36,7 @@ export interface EngineEvents {
   handingOver(group: GroupId, term: number, to: ReplicaId): void;
   /** This node's disk has filled up or has room again. `refusal` is the out-of-space error. */
   diskChanged(state: DiskState, refusal: Error | undefined): void;
-  /** A turn was over its budget (rule D10). */
+  /** Called when a turn of the event loop took longer than its time budget (rule D10). */
   turnTooLong(turn: LongTurn): void;
   /** This node's damaged log again holds every entry that it had acknowledged (rule D7). */
   repaired(group: GroupId, lastIndex: number): void;

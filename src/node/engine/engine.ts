@@ -196,7 +196,10 @@ export class Engine implements PeerEvents, GroupDependencies {
     this.apply(working, kind);
   }
 
-  /** Chooses this turn's kind. Whatever is requested from here on is left to the next turn. */
+  /**
+   * Chooses how much this turn does, and clears the requests for a tick or a full turn. Later requests count for the
+   * next turn.
+   */
   private takeKind(nowMs: number): TurnKind {
     const isTick = this.isTickDue;
     const isFull = this.isFullTurnDue || (isTick && this.isBusy);
@@ -312,7 +315,9 @@ export class Engine implements PeerEvents, GroupDependencies {
     this.gossip.tick(nowMs);
   }
 
-  /** Returns the groups that may have effects: in a routine turn those that got a message, and otherwise all. */
+  /**
+   * Returns the groups that may have effects: all of them in a full turn, and otherwise only those that got a message.
+   */
   private takeVisited(kind: TurnKind): readonly AnyGroup[] {
     const visited = kind === turnKinds.routine ? this.addressed : this.hosts;
     this.addressed = [];
@@ -396,8 +401,8 @@ export class Engine implements PeerEvents, GroupDependencies {
     for (const group of this.groups.values()) {
       const members = group.followMembers();
       if (group.group === CONTROL_GROUP) control = members;
-      // Every group counts. Otherwise a shard's only voter would discard a damaged log, expecting a repair from the
-      // control group's other voters, and the shard would be lost.
+      // Check the shards too, and not only the control group. Otherwise a shard's only voter would discard a damaged
+      // log, expecting a repair from the control group's other voters, and the shard would be lost.
       if (members.onlyVoter === this.self) isAlone = true;
       else if (members.onlyVoter === undefined) isUnknown = true;
     }
@@ -443,7 +448,10 @@ export class Engine implements PeerEvents, GroupDependencies {
     return this.components.add(component);
   }
 
-  /** Discards this node's log and state of a group that it has left, or that has a newer generation. */
+  /**
+   * Discards this node's log and state of a group that it has left, or that was revived in a newer generation after
+   * losing its majority.
+   */
   renew(group: GroupId): void {
     const host = this.groups.get(group);
     assert(host !== undefined, "only a hosted group can be renewed");
@@ -451,7 +459,7 @@ export class Engine implements PeerEvents, GroupDependencies {
     this.hosts = this.allGroups();
     this.addressed = [];
     this.wake();
-    // The group's deferred messages refer to entries that it no longer has.
+    // Drop the group's messages that wait for a flush, because they refer to entries that were just discarded.
     this.flushes.dropDeferred(group);
   }
 
@@ -557,7 +565,7 @@ export class Engine implements PeerEvents, GroupDependencies {
     this.wake();
   }
 
-  /** Requests a full turn. */
+  /** Requests a turn that visits every group and component. */
   wake(): void {
     this.isFullTurnDue = true;
     this.deps.scheduler.requestTurn();

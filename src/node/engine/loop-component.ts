@@ -32,7 +32,7 @@ export interface LoopComponent<Type extends MessageType = MessageType> {
   receive(peer: ReplicaId, message: ComponentMessage & { readonly type: Type }): void;
   /** Called in every tick, before the groups propose their requests. */
   tick?(): void;
-  /** Whether this tick makes the component active even if nothing has arrived. */
+  /** Whether the component needs {@link turn} and {@link joinFlush} in this tick, even if no message has arrived. */
   isDue?(nowMs: number): boolean;
   /** Called on an active component before the groups' effects are collected. */
   turn?(): void;

@@ -4,7 +4,10 @@ import type { ReplicaId } from "../../core/raft/types.ts";
 const REPORT_MS = 500;
 const STALE_MS = 2_000;
 
-/** Tracks which nodes are short of memory. Every node refuses new work while one is, because each stores a copy. */
+/**
+ * Tracks which nodes are short of memory. Every node refuses new work while any node is short, because each node stores
+ * a copy of the data.
+ */
 export class MemoryReports {
   /** Whether this node is short of memory. The host sets it. */
   isShort = false;

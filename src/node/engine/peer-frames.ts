@@ -56,7 +56,7 @@ export class PeerFrames {
     this.frames.forEach(this.sendIfUrgent);
   }
 
-  /** This is a field, so that a turn allocates no closure for it. */
+  /** This is an arrow function in a field, so that a turn does not allocate a closure for it. */
   private readonly sendIfUrgent = (writer: ByteWriter, peer: ReplicaId): void => {
     if (writer.length === 0) return;
     if (this.notices.takeUrgency(peer)) this.sendFrame(peer, writer);

@@ -86,20 +86,20 @@ export type PeerMessage =
   | ConsistentSnapshotMessage
   | StopMessage
   /**
-   * The sender understands `stop` messages, although `--hold-level` makes it announce a lower feature level. It is safe
-   * to send this to any release: see `KNOWS_STOP`.
+   * The sender understands `stop` messages, although `--hold-level` makes it announce a lower feature level. This
+   * message is safe to send to any release: see `KNOWS_STOP`.
    */
   | { readonly type: "knowsStop" }
   /**
-   * A request or a reply about the data besides the Raft groups, such as the ledger, that a node could add to a backup.
-   * The receiver must support `capability.consistentBackups`.
+   * A request or a reply about what a node could add to a backup besides the Raft groups, such as the ledger. The
+   * receiver must support `capability.consistentBackups`.
    */
   | { readonly type: "holdings"; readonly payload: Uint8Array }
   /** PBFT traffic (`src/core/pbft/frames.ts`). The receiver must support `capability.ledger`. */
   | { readonly type: "ledger"; readonly payload: Uint8Array }
   /**
-   * Requests or carries batches of an earlier ledger, which a successor genesis has continued. The receiver must
-   * support `capability.ledgerSuccession`.
+   * Requests or carries batches of a closed ledger that the present ledger continues under a new genesis. The receiver
+   * must support `capability.ledgerSuccession`.
    */
   | { readonly type: "pastLedger"; readonly payload: Uint8Array }
   /** The sender is a ledger validator. The receiver must support `capability.signingReports`. */
@@ -135,10 +135,11 @@ export type PeerMessage =
  */
 type ReplayMessage =
   /**
-   * Asks the leader for a `point` entry, at which all replicas take a snapshot, unless the log has one after `after`.
+   * Asks the leader for a `point` entry, at which all replicas take a snapshot, unless the log already has one beyond
+   * the index `after`.
    */
   | { readonly type: "pointRequest"; readonly group: GroupId; readonly after: number }
-  /** Asks a node to hold its clients' writes to the group back. */
+  /** Asks a node to delay its clients' writes to the group, so that a lagging snapshot can catch up. */
   | { readonly type: "writePause"; readonly group: GroupId; readonly pauseMs: number }
   /** With `capability.laggingSnapshots`: tells the leader that the sender's snapshots lag. */
   | {
@@ -148,8 +149,9 @@ type ReplayMessage =
       readonly wantsSuspension: boolean;
     }
   /**
-   * With `capability.laggingSnapshots`: a follower is suspended, which means that it gets no entries until its snapshot
-   * is built, or it has not caught up since. The leader and that follower both send this repeatedly.
+   * With `capability.laggingSnapshots`: says that a follower is suspended, or is still catching up after a suspension.
+   * A suspended follower gets no entries until its snapshot is built. The leader and that follower both send this
+   * repeatedly.
    */
   | { readonly type: "suspension"; readonly group: GroupId };
 
@@ -188,7 +190,7 @@ export function isForComponent(message: PeerMessage): message is ComponentMessag
   return componentTypeSet.has(message.type);
 }
 
-/** Whether the message needs no full turn of the engine. An idle cluster sends no others. */
+/** Whether the engine can handle the message without visiting every group. An idle cluster sends only such messages. */
 export function isRoutine(message: PeerMessage): boolean {
   if (message.type !== "raft") return routineTypes.has(message.type);
   return message.message.type === "heartbeat" || message.message.type === "heartbeatReply";

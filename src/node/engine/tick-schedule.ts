@@ -49,7 +49,7 @@ export class TickSchedule {
     this.timeoutAtMs = nowMs + Math.max(timeoutInMs, TIMER_MS);
   }
 
-  /** Notes a turn that was not routine. */
+  /** Notes a full turn, which visits every group and component. */
   worked(): void {
     this.hasWorked = true;
   }

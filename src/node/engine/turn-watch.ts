@@ -31,7 +31,7 @@ export class TurnWatch {
   longestMs = 0;
   /** Whether a turn has begun and not yet ended. */
   isRunning = false;
-  /** Turns over the budget, by their longest phase. */
+  /** The number of turns that exceeded `TURN_BUDGET_MS`, counted under their longest phase. */
   readonly overBudget: Record<TurnPhase, number> = { inbox: 0, pump: 0, send: 0, flush: 0, apply: 0 };
   private readonly spentMs: Record<TurnPhase, number> = { inbox: 0, pump: 0, send: 0, flush: 0, apply: 0 };
   private startMs = 0;

@@ -14,7 +14,10 @@ export interface CachedValue {
  */
 export type LineState = "M" | "E" | "S" | "I";
 
-/** The source of a value: this node's line, the owning node, the key's home, or the backing store or origin. */
+/**
+ * The source of a value: this node's copy, the node that owns the value, the key's home (its directory node), or the
+ * backing store or origin.
+ */
 export type ServedBy = "local" | "owner" | "home" | "store" | "origin";
 
 export interface CacheHit {
@@ -22,7 +25,7 @@ export interface CacheHit {
   /** Opaque. A later version of a key sorts after an earlier one as a string (rule C6). */
   readonly version: string;
   readonly servedBy: ServedBy;
-  /** The state of this node's line after the read. */
+  /** The MESI state of this node's copy of the value after the read. */
   readonly lineState: LineState;
   /** The remaining TTL, or undefined if the value does not expire. */
   readonly expiresInMs: number | undefined;
@@ -93,18 +96,18 @@ export type CacheLatency = "remoteFill" | "ownershipTransfer" | "invalidationRou
 export interface CacheStatistics {
   readonly hits: number;
   readonly misses: number;
-  /** Lines invalidated here by other nodes' writes. */
+  /** The local copies that other nodes' writes have invalidated. */
   readonly invalidations: number;
   readonly evictions: number;
   readonly writeBacks: number;
-  /** Messages dropped because their epoch had ended. */
+  /** Messages dropped because they were sent under an earlier membership (epoch) of the cache. */
   readonly staleMessages: number;
   readonly entries: number;
   readonly bytes: number;
   readonly maxEntries: number;
   readonly maxBytes: number;
   readonly states: Readonly<Record<LineState, number>>;
-  /** Whether the node holds a lease, and so may serve its lines locally (rule C2). */
+  /** Whether the node holds a lease, and so may serve reads from its own copies (rule C2). */
   readonly hasLease: boolean;
   readonly epoch: number;
   readonly latenciesMs: Readonly<Record<CacheLatency, DurationHistogram>>;
@@ -142,11 +145,15 @@ export interface CacheBackend {
   /** @returns whether there was a value */
   remove(key: string, options?: RemoveOptions): Promise<boolean>;
 
-  /** Drops this node's line, first writing it back to its home if modified. @returns whether there was a line */
+  /**
+   * Drops this node's copy of the value. A modified copy is first written back to the key's home node.
+   *
+   * @returns whether this node had a copy
+   */
   invalidate(key: string): Promise<boolean>;
 
   statistics(): CacheStatistics;
 
-  /** Up to `limit` of this node's lines, most recently used first. */
+  /** Up to `limit` of the keys that this node has cached, most recently used first. */
   lines(limit: number): readonly { readonly key: string; readonly state: LineState }[];
 }

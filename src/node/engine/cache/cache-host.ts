@@ -52,7 +52,10 @@ export interface Backing {
   save(key: string, version: string, change: Change, done: (end: SaveResult) => void): void;
 }
 
-/** A durable flag that says whether this node has ever handed a tracked copy to a client's near cache (rule C8). */
+/**
+ * A durable flag that says whether this node has ever handed a tracked copy of a value to a client's in-process cache
+ * (rule C8).
+ */
 export interface TrackingMark {
   readonly isSet: boolean;
   /** Sets the mark durably. After a failure it stays unset. */
@@ -64,12 +67,15 @@ export interface CacheHostDependencies {
   readonly clock: Clock;
   readonly random: Pick<Random, "identity">;
   readonly group: ControlGroup & { readonly raft: { readonly leader: ReplicaId } };
-  /** The latest roster that this node has applied. */
+  /** The latest list of the cache's members that this node has applied. */
   readonly roster: () => Roster;
   readonly backing?: Backing | undefined;
   /** If absent, the node assumes that an earlier process may have handed out tracked copies. */
   readonly trackingMark?: TrackingMark | undefined;
-  /** Called when this node learns that it was excluded, with the number of values that it discards. */
+  /**
+   * Called when this node learns that it was excluded from the cache's membership, with the number of values that it
+   * discards.
+   */
   readonly onExcluded?: (values: number) => void;
   /** Defaults to {@link LEASE_MS}. Must be the same on all nodes. */
   readonly leaseMs?: number | undefined;
@@ -85,8 +91,8 @@ export interface CacheRing {
 export type CacheResult =
   | Outcome
   /**
-   * The request timed out, or it `isLate`: its client may have given up and written again. If `isDefinite`, it had no
-   * effect and never will.
+   * The request timed out, or was dropped because its client may have given up and written again (`isLate`). If
+   * `isDefinite` is set, the request had no effect and never will.
    */
   | { readonly type: "unreachable"; readonly isDefinite: boolean; readonly isLate?: true };
 
@@ -100,11 +106,11 @@ interface CacheRequest {
 
 /** The renewal interval, as a fraction of the lease. The lease survives three lost requests. */
 const RENEW = 0.23;
-/** A peer counts as unheard after this fraction of a lease without a message. */
+/** A peer that sends no message for this fraction of a lease is no longer reported to the leader as reachable. */
 const SILENT = 0.6;
 /**
- * For this long after a reading of the monotonic clock, hits check only the wall clock. A value's expiry can therefore
- * be noticed this much too late.
+ * For this long after a reading of the monotonic clock, cache hits check only the wall clock. A value's expiry can
+ * therefore be noticed this much too late.
  */
 const WATCHED_MS = 25;
 /** The number of unanswered lease requests for which a grant is still accepted. */
@@ -119,12 +125,16 @@ const CHANGE_WAIT_MS = 5_000;
 const WAITING_MS = 50;
 /** Limits the checks of `Sender.isLate` to this many per millisecond, on average. */
 const SENDERS_PER_MS = 200;
-/** Lines handled per step when entering an epoch or leaving the cache. A turn repeats steps for `STEPS_MS`. */
+/**
+ * The cached values that one step handles while this node enters a new epoch or leaves the cache. A turn repeats such
+ * steps for `STEPS_MS`.
+ */
 const STEP = 64;
 const STEPS_MS = 5;
 /**
- * How long a node may take to report its lines to their new homes after an epoch change, before it has itself excluded.
- * Writes can add lines faster than the scan reads them, so the scan might otherwise never end.
+ * How long a node may take to report its cached lines to their new home nodes after a change of membership. After that,
+ * it makes the leader exclude it. Writes can add lines faster than the scan reads them, so the scan might otherwise
+ * never end.
  */
 const MOVE_MS = 60_000;
 const BOUNDS_MS = [0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 50, 100, 500, 2_500];
@@ -150,7 +160,7 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
   private readonly lease: Lease;
   private readonly links = new MemberLinks();
   private readonly pastHomes: PastHomes;
-  /** The last epoch before the current one that all members have learned of. */
+  /** The latest earlier epoch that all members are known to have learned of. */
   private commonEpoch = 0;
   /** When this node began to report its lines to their new homes. Undefined once it has finished. */
   private movingSinceMs: number | undefined;
@@ -159,7 +169,7 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
   private readonly polls = new Map<number, (reply: PollReply) => void>();
   private isTracking = true;
   private lastId = 0;
-  /** Applied rosters that the next turn will follow. */
+  /** The member lists that the control group has applied, and that the next turn will put into effect. */
   private rosters: Roster[] = [];
   private roster = emptyRoster;
   /** This node's roster entry, or undefined if it is not a member. */
@@ -208,13 +218,13 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
     );
   }
 
-  /** Counts the members that have left the roster since this node started. */
+  /** Counts the members that have left the cache since this node started. */
   departures = 0;
 
-  /** Called when this node learns that it was excluded, and again when it is back. */
+  /** Called when this node learns that it was excluded from the cache, and again when it is readmitted. */
   onMembershipChange: ((event: "excluded" | "readmitted") => void) | undefined;
 
-  /** Whether lines may be served locally. */
+  /** Whether this node holds a live lease, and so may serve reads from its own copies. */
   get hasLease(): boolean {
     const { clock } = this.deps;
     return this.self !== undefined && this.lease.isAlive(clock.monotonicMs(), clock.wallMs());
@@ -229,12 +239,12 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
     return { epoch: this.roster.epoch, nodes: homesOf(this.roster), virtualNodes: CACHE_VIRTUAL_NODES };
   }
 
-  /** Undefined while this node is not a member. */
+  /** The node that tracks the copies of the key. Undefined while this node is not a member of the cache. */
   homeOf(key: string): ReplicaId | undefined {
     return this.node.homeOf(key);
   }
 
-  /** 0 while this node is not a member. */
+  /** The version of the cache's membership, or 0 while this node is not a member. */
   get epoch(): number {
     return this.node.epoch;
   }
@@ -263,7 +273,7 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
     return Math.max(0, untilMs - this.deps.clock.monotonicMs());
   }
 
-  /** The line, if it may be served without asking another node. */
+  /** This node's copy of the key's value, if it may be served without asking another node. */
   peek(key: string): SeenLine | undefined {
     this.checkLease();
     return this.node.peek(key);
@@ -304,7 +314,11 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
     this.proceed();
   }
 
-  /** Drops the key's line, first writing it back to its home if modified. @returns whether there was a line */
+  /**
+   * Drops this node's copy of the value. A modified copy is first written back to the key's home node.
+   *
+   * @returns whether this node had a copy
+   */
   invalidate(key: string): boolean {
     this.begin();
     const existed = this.node.giveUp(key);
@@ -341,21 +355,26 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
     this.proceed();
   }
 
-  /** Asks all near caches to give up their leases. `node.tracking.clients` counts those that have not. */
+  /**
+   * Asks all clients with a near cache to give up their leases. `node.tracking.clients` counts the clients that have
+   * not done so yet.
+   */
   stopTracking(): void {
     this.isTracking = false;
     this.node.tracking.setOpen(false);
     this.proceed();
   }
 
-  /** Starts to hand off all lines and leave the roster. {@link hasLeft} reports completion. */
+  /**
+   * Starts to hand this node's values to the other members and to leave the cache. {@link hasLeft} reports completion.
+   */
   leave(): void {
     if (this.intent === "staying") this.intent = this.self === undefined ? "gone" : "leaving";
     this.sendAtMs = 0;
     this.engine.wakeComponents();
   }
 
-  /** @param bytes at most the `maxBytes` of the bounds */
+  /** @param bytes the cache's new size limit, at most its configured `maxBytes` */
   limitTo(bytes: number): void {
     this.limitBytes = bytes;
     this.engine.wakeComponents();
@@ -374,7 +393,7 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
     this.links.connected(peer);
   }
 
-  /** The leader grants a lease after a read barrier of the control group. */
+  /** A lease request needs the control group, because the leader passes a read barrier before it grants the lease. */
   needsControlGroup(message: PeerMessage): boolean {
     return message.type === "leaseRequest";
   }
@@ -395,7 +414,7 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
     if (nowMs >= this.sendAtMs) this.renew(nowMs);
   }
 
-  /** Any tick may leave messages in the links, which {@link turn} sends. */
+  /** Always true, because any tick may queue messages for other members, which {@link turn} sends. */
   isDue(): boolean {
     return true;
   }
@@ -405,7 +424,7 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
     this.turn();
   }
 
-  /** Follows new rosters, continues the work that is done in steps, and sends the links' messages. */
+  /** Puts new member lists into effect, continues the work that spans several turns, and sends queued messages. */
   turn(): void {
     const nowMs = this.begin();
     const { rosters } = this;
@@ -418,15 +437,15 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
       this.repeat(() => this.node.depart(STEP));
       if (this.node.lines.entries === 0) this.intent = "gone";
     }
-    // Answering here lets the recalls of one turn share a reply.
+    // Answer the clients' long polls here, so that all keys recalled in one turn share a reply.
     if (this.node.tracking.hasDue) this.node.tracking.answerDue(this.lease.leftMs(nowMs, this.checkedAtWallMs));
     this.carryOut();
     this.links.flush(nowMs, (to, parcel) => this.engine.send(to, { type: "cache", parcel }));
   }
 
   /**
-   * Whether all members have learned of this epoch. Most say so in their greetings. A member with an old release does
-   * not, so it is known to have learned of the epoch only once it has reported its lines.
+   * Whether all members have learned of this epoch. A member normally announces that in its periodic greeting. An old
+   * release does not, so its report of its lines to their new homes is the only evidence.
    */
   private get isEpochCommon(): boolean {
     return this.node.isSettled || this.links.allKnow(this.node.epoch);
@@ -607,10 +626,10 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
     }
     this.links.follow(this.self, roster, nowMs);
     // A key's new home decides no rate limit until all members have announced the epoch. Announce it now, so that the
-    // greeting does not queue behind the lines that move.
+    // announcement does not queue behind the lines that move to new homes.
     this.greet();
-    // Send the next request at once. A new member needs its first lease, and a non-member may be able to join now, if
-    // this roster has removed the membership of its previous process.
+    // Send the next lease request at once. A new member needs its first lease, and a non-member may be able to join
+    // now, if this roster has removed the membership of its previous process.
     if (!isMember || self.since === roster.epoch) this.sendAtMs = 0;
   }
 

@@ -9,11 +9,11 @@ export interface LeaseRequest {
   /** The sender's member id as it knows it, or 0 to ask to join. */
   readonly member: number;
   /**
-   * The sender's latest epoch. A sender that has taken too long to report its lines to their new homes sends 0, which
-   * makes the leader exclude it.
+   * The sender's latest epoch. A sender that has taken too long to report its cached values to their new home nodes
+   * sends 0, which makes the leader exclude it.
    */
   readonly epoch: number;
-  /** `leaving` while the sender hands off its lines, `gone` once it has none left. */
+  /** `leaving` while the sender hands its cached values to other members, and `gone` once it has none left. */
   readonly intent: (typeof intents)[number];
   /** The nodes that the sender has heard from recently. */
   readonly hears: readonly ReplicaId[];
@@ -22,8 +22,9 @@ export interface LeaseRequest {
 export interface LeaseGrant {
   readonly id: number;
   /**
-   * The member id as the leader knows it. A late copy of an excluded node's first request can admit it again, under a
-   * new id. Its old lines are then invalid and must not be served under the new lease (rule C4).
+   * The member id as the leader knows it. A delayed duplicate of an excluded node's join request can admit that node
+   * again, under a new id. The values that it had cached are then invalid and must not be served under the new lease
+   * (rule C4).
    */
   readonly member: number;
 }

@@ -25,7 +25,10 @@ export interface EngineCacheOptions {
   readonly mayServe?: (line: SeenLine) => boolean;
 }
 
-/** A line in a transient state is reported in the stable state that it is leaving. */
+/**
+ * Maps the protocol's states to the MESI states that clients see. A transient state is shown as the stable state that
+ * it is leaving.
+ */
 const shown: Readonly<Record<InnerState, LineState>> = {
   M: "M",
   E: "E",
@@ -115,7 +118,7 @@ export class EngineCache implements CacheBackend {
       return Promise.reject(new CacheError("limit", undefined, "the value is larger than the cache"));
     }
     const end = this.change(key, value, options);
-    // A write by the owner is local, and a promise would cost more than the write.
+    // A write to a value that this node owns completes synchronously, and a promise would cost more than the write.
     if (end instanceof Promise || end.type !== "written") return written(end);
     return { version: end.version, lineState: "M" };
   }

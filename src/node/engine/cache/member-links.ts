@@ -5,9 +5,9 @@ import type { Member, Roster } from "../../../core/control/roster.ts";
 import type { ReplicaId } from "../../../core/raft/types.ts";
 
 /**
- * A *greeting* is an empty parcel that is sent periodically to every peer, member or not, so that peers can tell which
- * nodes they hear. It has nothing to acknowledge, so the field `received` carries the sender's epoch instead. Releases
- * up to 0.4.0 send 0 in that field, and ignore it.
+ * A *greeting* is a parcel (a batch of cache messages) without content that is sent periodically to every peer, member
+ * or not, so that peers can tell which nodes they hear. It has nothing to acknowledge, so the field `received` carries
+ * the sender's epoch instead. Releases up to 0.4.0 send 0 in that field, and ignore it.
  */
 export function greeting(epoch: number): Parcel {
   return { from: 0, to: 0, received: epoch, isMissing: false, first: 1, packets: [] };
@@ -19,10 +19,14 @@ export class MemberLinks {
   private readonly heardAtMs = new Map<ReplicaId, number>();
   /** The highest epoch in each peer's greetings. */
   private readonly knownEpochs = new Map<ReplicaId, number>();
-  /** Counts parcels from members that have left or are not known here yet. */
+  /** Counts the message batches from members that have left, or that this node does not know yet. */
   staleParcels = 0;
 
-  /** Keeps a link while both its ends are members. @param self undefined if this node is not a member */
+  /**
+   * Keeps a link to each other member of the roster, for as long as this node is a member too.
+   *
+   * @param self undefined if this node is not a member
+   */
   follow(self: Member | undefined, roster: Roster, nowMs: number): void {
     for (const node of [...this.links.keys()]) {
       const member = roster.members.find((each) => each.node === node);

@@ -60,7 +60,7 @@ export class OriginCache implements CacheBackend {
     if (typeof found === "string") return found;
     const hit = shown(found);
     if (hit === undefined) return "absent";
-    // An uncacheable reply leaves no line to refresh.
+    // If the origin's reply was uncacheable, the cache stored nothing that could be refreshed.
     const isStale = hit.expiresInMs === 0 && found.expiresInMs !== 0 && found.servedBy !== "origin";
     return isStale ? this.renewed(key, hit) : hit;
   }
@@ -163,7 +163,7 @@ export class OriginCache implements CacheBackend {
   }
 }
 
-/** @returns undefined if the line caches a miss */
+/** @returns undefined if the cached entry records that the origin has no value */
 function shown(hit: CacheHit): CacheHit | undefined {
   const { version, servedBy, lineState, expiresInMs } = hit;
   const reply = readReply({ value: hit.value as CachedValue, expiresInMs });

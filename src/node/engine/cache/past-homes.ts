@@ -13,7 +13,7 @@ const MAX_SETS = 64;
  * no work per key.
  */
 export class PastHomes {
-  /** Each set with the last epoch that had it, oldest first. */
+  /** Each set of home nodes, with the last epoch in which it was in force, oldest first. */
   private readonly sets = new Map<string, { readonly nodes: readonly ReplicaId[]; readonly lastEpoch: number }>();
   /** Nothing is known about the epochs before this one. */
   private firstEpoch = Number.POSITIVE_INFINITY;

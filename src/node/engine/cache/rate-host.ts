@@ -7,7 +7,10 @@ import type { Clock, Random } from "../ports.ts";
 import type { CacheHost, CacheEngineDependencies } from "./cache-host.ts";
 import type { RateMessage, RateRequest } from "./rate-messages.ts";
 
-/** After `unreachable`, nothing was counted. After `unknown`, the home may have counted the cost. */
+/**
+ * After `unreachable`, nothing was counted. After `unknown`, the node that keeps the key's counter may have counted the
+ * cost.
+ */
 export type RateResult = RateDecision | "unreachable" | "unknown";
 
 interface Forwarded {
@@ -25,7 +28,7 @@ const SWEPT_PER_TICK = 1_000;
 export class RateHost implements LoopComponent<RateMessage["type"]> {
   readonly messageTypes = ["rateRequest", "rateReply"] as const;
   readonly counts = new RateCounts(nodeLimits.maxRateLimitBytes);
-  /** Oldest first. */
+  /** The requests that were forwarded to another node and await its reply, oldest first. */
   private readonly forwarded = new ChurnMap<number, Forwarded>();
   private lastId: number;
 
@@ -39,7 +42,7 @@ export class RateHost implements LoopComponent<RateMessage["type"]> {
     this.lastId = Math.floor(random.identity() / 2);
   }
 
-  /** Answers at once if this node is the home. */
+  /** Answers synchronously if this node is the key's home, which keeps its counter. */
   request(request: RateRequest): RateResult | Promise<RateResult> {
     const { deps } = this;
     const home = this.cache.homeOf(request.key);
@@ -74,8 +77,9 @@ export class RateHost implements LoopComponent<RateMessage["type"]> {
   }
 
   /**
-   * Returns undefined if this node has no lease, or if the key's previous home has not learned of the move. In both
-   * cases two nodes could decide for one key at once: each would allow the whole limit, and miss the other's resets.
+   * Returns undefined if this node has no lease, or if the key's previous home has not learned that the key has moved
+   * here. In both cases two nodes could decide for one key at once: each would allow the whole limit, and miss the
+   * other's resets.
    */
   private decide(request: RateRequest): RateDecision | undefined {
     const { cache } = this;

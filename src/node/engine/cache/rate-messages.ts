@@ -2,7 +2,7 @@ import type { RateDecision, RateKey } from "../../../core/cache/rate-counts.ts";
 import { checked, type Field, flag, optional, positive, string, struct, varint } from "../../../core/machine/fields.ts";
 
 export interface RateRequest extends RateKey {
-  /** Undefined resets the count. */
+  /** The amount to add to the key's count. Undefined resets the count. */
   readonly cost: number | undefined;
 }
 

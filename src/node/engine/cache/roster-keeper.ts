@@ -31,7 +31,7 @@ interface LeaderState {
   /** Members that get no more leases, because their exclusion has been or will be proposed. */
   readonly excluded: Set<number>;
   readonly reports: Map<ReplicaId, Report>;
-  /** Since when each pair has been partitioned, or each member has lagged behind the epoch. */
+  /** Since when each pair of members has been unable to reach each other, or each member has been on an old epoch. */
   readonly brokenSinceMs: Map<string, number>;
   /** The index of the last roster entry proposed. */
   proposedIndex: number;
@@ -41,13 +41,13 @@ interface LeaderState {
 const MAX_TICK_MS = 50;
 /** The interval between roster checks. This and the next three constants are multiples of the lease. */
 const CHECK_EVERY = 0.09;
-/** How long a node's report stays fresh. */
+/** How long a node's last lease request counts as current, as a multiple of the lease. */
 const REPORT = 0.7;
-/** Two members that cannot reach each other block writes. One is excluded after this long. */
+/** Two members that cannot reach each other block writes. One of them is excluded after this multiple of the lease. */
 const BROKEN = 0.4;
 /**
- * The time that a member has to learn of a new epoch before it is excluded. It has far longer (`MOVE_MS`) to report its
- * lines to their new homes, because an exclusion would lose all its lines.
+ * The time that a member has to learn of a new epoch before it is excluded, as a multiple of the lease. The member has
+ * far longer (`MOVE_MS`) to report its lines to their new homes, because an exclusion would lose all its lines.
  */
 const BEHIND = 3;
 
@@ -82,7 +82,7 @@ export class RosterKeeper {
     const { raft, machine } = this.group;
     const state = this.leaderState();
     if (state === undefined || !raft.established || !supports(machine.featureLevel, capability.cacheRoster)) return;
-    // One entry at a time, so that each is derived from the result of the previous one.
+    // Propose one roster entry at a time, so that each is derived from the result of the previous one.
     if (raft.log.appliedIndex < state.proposedIndex) return;
     this.excludeBlockers(state);
     const changes = [...this.departures(state), ...this.arrivals(state)];
@@ -107,8 +107,8 @@ export class RosterKeeper {
     this.group.readBarrier(nowMs, (index) => {
       const isStillLeader = index !== undefined && this.leaderState() === state;
       if (!isStillLeader || !this.mayGrant(state, from, request)) return;
-      // Add a tick's length: `runningMs` is as of the last tick, so the next tick also adds time that passed before
-      // this grant, which would end the lease early.
+      // Add a tick's length. `runningMs` was last advanced at the previous tick, so the next tick will also add time
+      // that passed before this grant, and that would end the lease early.
       state.grantedMs.set(request.member, this.runningMs + MAX_TICK_MS);
       this.answer(from, { id: request.id, member: request.member });
     });
@@ -151,8 +151,8 @@ export class RosterKeeper {
       const { member, identity, intent } = report.request;
       if (member !== 0 || intent !== "staying" || !this.isFresh(report)) continue;
       if (roleIn(this.group.raft.configuration, node) === "none") continue;
-      // The node's previous process is still a member. Clients may serve its tracked copies until its lease is over
-      // (rule C8), so it must be excluded before the new process joins.
+      // The node's previous process is still a member. Clients may serve the copies that it gave them until its lease
+      // is over (rule C8), so that process must be excluded before the new process joins.
       if (members.some((known) => known.node === node)) continue;
       // Admit only a node that every member hears. Otherwise it would block writes, be excluded, and join again.
       const others = members.filter((other) => other.node !== node && !state.excluded.has(other.id));

@@ -84,12 +84,15 @@ export class Applier<Result> {
     this.deps.onStopped(stop);
   }
 
-  /** The last index that is both committed and locally durable (rule D3). */
+  /** The last index that may be applied, because it is both committed and locally durable (rule D3). */
   private get applicable(): number {
     return Math.min(this.deps.log.commitIndex, this.deps.log.durableIndex);
   }
 
-  /** Entries suspected of a crash are applied one per slice, so that the next crash identifies the entry. */
+  /**
+   * The last index of the next slice to apply. Entries suspected of a crash are applied one per slice, so that the next
+   * crash identifies the entry.
+   */
   private lastOfSlice(first: number): number {
     const { suspect } = this;
     const last = Math.min(this.applicable, first + APPLY_ENTRIES - 1);

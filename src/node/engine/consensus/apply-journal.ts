@@ -18,11 +18,11 @@ export const POISON_DEATHS = 3;
  * one such as a signal or running out of memory. A crash of the whole machine is not counted.
  */
 export interface ApplyJournal {
-  /** This release's suspect range, as found at startup or updated by {@link threw}. */
+  /** The range that is suspected of crashing this release, as found at startup or updated by {@link threw}. */
   suspect(group: GroupId): Suspect | undefined;
   /** Marks `from`…`to` as being applied, replacing any earlier mark. Costs one small unsynced write. */
   begin(group: GroupId, from: number, to: number): void;
-  /** Clears the mark, so that a later crash is not attributed to an entry. */
+  /** Clears the mark set by {@link begin}, so that a later crash is not attributed to an entry. */
   end(): void;
   /** Durably records that applying the entry threw, and clears the mark. @returns the updated suspect */
   threw(group: GroupId, index: number, error: string): Suspect;

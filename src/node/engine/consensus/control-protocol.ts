@@ -3,7 +3,7 @@ import type { ControlCommand, ControlResult } from "../../../core/control/types.
 import { isReserved } from "../../../core/machine/types.ts";
 import type { OperationOptions, OperationProtocol } from "./ingress.ts";
 
-/** The protocol between the ingress of `nodeId` and the control machine. */
+/** The commands and codecs with which node `nodeId` submits operations to the control group's state machine. */
 export function controlProtocol(nodeId: string): OperationProtocol<ControlCommand, ControlResult> {
   return {
     encode: controlCommands.encode,
@@ -16,7 +16,8 @@ export function controlProtocol(nodeId: string): OperationProtocol<ControlComman
 /**
  * The ingress options for a command. Commands that release or renew use the reserved capacity (rule R9).
  *
- * @param isRenewal judged from this node's local state; see `ControlMachine.isRenewal`
+ * @param isRenewal whether an acquire only renews a hold, according to this node's replica; see
+ * `ControlMachine.isRenewal`
  */
 export function operationOptions(
   command: ControlCommand,

@@ -43,7 +43,8 @@ export interface GroupOptions<Command, Result> {
  * Recovers a group from disk. The state machine, which must be empty, is restored from the newest snapshot, and later
  * entries are applied again.
  *
- * @param before a host to replace with an empty one. Only its hard state and its ingress carry over.
+ * @param before a host to replace with an empty one. Only its Raft hard state and its ingress, which has the pending
+ * operations, carry over.
  * @throws {SnapshotFormatError} if this release cannot read the snapshot
  */
 export function createGroup<Command, Result>(
@@ -92,7 +93,8 @@ export function createGroup<Command, Result>(
 
 /**
  * The hard state that a replica keeps when it discards its log. Like a replica that lost its log, it keeps its term and
- * vote, and a `floor`: the position at which the log ended, by which it votes from then on (rule D7).
+ * vote, and a `floor`: the position at which the log ended. From then on it compares candidates' logs with that
+ * position (rule D7).
  */
 function promisesOf({ term, vote, floor, log }: Raft): HardState {
   return { term, vote, floor: floor ?? { index: log.lastIndex, term: log.lastTerm } };

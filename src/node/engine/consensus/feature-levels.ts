@@ -33,8 +33,8 @@ export class FeatureLevels {
   constructor(readonly own: number) {}
 
   /**
-   * The level that this node announces to its peers. A hold never lowers it below the cluster's present level.
-   * Otherwise a node whose hold was set after the cluster had risen could never become a voter of a shard.
+   * The level that this node announces to its peers. `--hold-level` never lowers it below the cluster's present level.
+   * Otherwise a node on which that flag was set after the cluster had risen could never become a voter of a shard.
    */
   get announced(): number {
     const { own, policy } = this;
@@ -60,7 +60,7 @@ export class FeatureLevels {
     return (this.peers.get(peer) ?? 0) >= level;
   }
 
-  /** Whether this node or a connected peer announces less than `level`, because of its release or a hold. */
+  /** Whether this node or a connected peer announces less than `level`, because of its release or of `--hold-level`. */
   hasNodeBelow(level: number): boolean {
     return [this.announced, ...this.peers.values()].some((known) => known < level);
   }

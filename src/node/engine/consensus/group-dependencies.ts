@@ -44,7 +44,7 @@ export interface GroupDependencies {
   /** Discards the messages that the peer has not received yet, and connects again. */
   resetConnection(peer: ReplicaId): void;
   readonly shards: ShardPolicy;
-  /** The facts announced by this node or by a connected peer. */
+  /** The node id, incarnation and addresses that this node or a connected peer announces in its handshake. */
   announced(replica: ReplicaId): NodeFacts | undefined;
   /** Reports a new leader (0 if unknown) or term. `wasHandedOver`: a leadership transfer caused it. */
   leaderChanged(group: GroupId, term: number, leader: ReplicaId, wasHandedOver: boolean): void;

@@ -4,7 +4,10 @@ import type { Configuration, ReplicaId } from "../../../core/raft/types.ts";
 import type { DiskState } from "../disk-report.ts";
 import { type DiskWatch, ENTRY_BYTES } from "../disk-watch.ts";
 
-/** Whether this leader should append. `elsewhere`: its own disk is full, but a majority has room and will take over. */
+/**
+ * Whether this leader should append a proposal. `elsewhere` means that its own disk is full, but a majority has room
+ * and one of those nodes will take over.
+ */
 export type Admission = "yes" | "elsewhere" | "diskFull";
 
 /** A voter that sends no disk report for this long counts as down. A running one connects and reports sooner. */
@@ -44,7 +47,8 @@ export class GroupDisks {
   }
 
   /**
-   * @param reserved true for keepalive, release, cancel and time entries, which may use a full disk's reserve (rule R9)
+   * @param reserved true for keepalives, releases, cancels and the entries that advance lease time, which may use a
+   * full disk's reserve (rule R9)
    */
   admission(reserved: boolean): Admission {
     const { node } = this;
@@ -74,7 +78,7 @@ export class GroupDisks {
     return this.selfVotes && withRoom < majority(this.voters.length + 1);
   }
 
-  /** Whether a time entry would be accepted now. */
+  /** Whether the disks have room for a `time` entry, which advances the state machine's clock. */
   get takesTime(): boolean {
     return this.node.fits(ENTRY_BYTES) && this.admission(true) === "yes";
   }

@@ -269,7 +269,7 @@ export class GroupHost<Command, Result> {
     }
   }
 
-  /** @param beats whether a leader sends heartbeats now */
+  /** @param beats whether this replica, if it leads, sends its heartbeats in this tick */
   tick(nowMs: number, beats: boolean): void {
     this.raft.tick(nowMs, beats, this.isOutside);
     this.noticeLeader();
@@ -320,7 +320,10 @@ export class GroupHost<Command, Result> {
     return this.router.isOutside;
   }
 
-  /** Whether this node must ask the leader about the state, because it is outside or its replica is suspended. */
+  /**
+   * Whether this node must ask the leader about the state, because it is not a voter, or its replica gets no entries
+   * until its snapshots catch up.
+   */
   get isRelayed(): boolean {
     return this.router.isRelayed;
   }
@@ -330,7 +333,7 @@ export class GroupHost<Command, Result> {
     this.router.query(query, nowMs, done);
   }
 
-  /** Whether this node is outside the group and has a log that can be discarded now. */
+  /** Whether this node is not a voter of the group and has a log that can be discarded now. */
   get canForget(): boolean {
     const { log, snapshots } = this.raft;
     return this.isOutside && log.lastIndex > 0 && snapshots.receiving === undefined && this.canReset;
@@ -385,7 +388,10 @@ export class GroupHost<Command, Result> {
     this.deps.wake();
   }
 
-  /** Reserves a snapshot of exactly this entry. The mark fails if this replica has already applied a later one. */
+  /**
+   * Reserves a snapshot of the state at exactly this entry. That fails if this replica has already applied a later
+   * entry.
+   */
   markSnapshot(index: number, term: number): SnapshotMark {
     return this.snapshots.mark(index, term);
   }
@@ -421,7 +427,8 @@ export class GroupHost<Command, Result> {
   }
 
   /**
-   * Proposes or forwards pending requests. The time entry goes last, so this turn's keepalives still renew (rule T2).
+   * Proposes or forwards pending requests. The entry that advances lease time is proposed last, so that this turn's
+   * keepalives renew their leases before it can expire them (rule T2).
    */
   pump(nowMs: number): void {
     if (this.stopped !== undefined) return;
@@ -431,7 +438,7 @@ export class GroupHost<Command, Result> {
 
   /**
    * @param fraction this group's fraction of the turn's budget, 0…1 (rule D10)
-   * @returns false if another turn is needed, because work remains or a time entry is due
+   * @returns false if another turn is needed, because work remains or an entry that advances lease time is due
    */
   apply(fraction: number): boolean {
     const { log } = this.raft;
@@ -454,7 +461,7 @@ export class GroupHost<Command, Result> {
     this.snapshots.carryOut(effects);
   }
 
-  /** See `PieceStored`. */
+  /** Called when a chunk of an incoming snapshot is durable, or could not be written. See `PieceStored`. */
   snapshotStored(error: Error | undefined, snapshot: Snapshot, bytes: number): void {
     this.snapshots.stored(error, snapshot, bytes);
   }
@@ -540,7 +547,7 @@ export class GroupHost<Command, Result> {
 
   private transferFor(peer: ReplicaId, id: number, to: ReplicaId): void {
     this.handOver(to, this.deps.nowMs(), (end) => {
-      // The peer detects success when it sees the new leader.
+      // A success needs no reply, because the peer that asked for the transfer will see the new leader.
       if (end === "transferred") return;
       this.deps.send(peer, { type: "transferRefused", group: this.group, id, reason: end });
     });

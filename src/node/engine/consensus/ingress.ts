@@ -10,7 +10,7 @@ export interface Proposal {
   readonly attempt: number;
   readonly reserved: boolean;
   readonly payload: Uint8Array;
-  /** Set if the operation could overwrite a later write of its client. It is not forwarded to the leader. */
+  /** Set if the operation could overwrite a later write of its client. This field is not forwarded to the leader. */
   readonly sender?: Sender | undefined;
 }
 
@@ -23,7 +23,7 @@ export interface RefusedAttempt {
 export const proposalRefusals = ["notLeader", "overloaded", "diskFull"] as const;
 export type ProposalRefusal = (typeof proposalRefusals)[number];
 
-/** The commands and codecs that the ingress needs from a state machine. */
+/** The commands and codecs that {@link Ingress} needs from a state machine. */
 export interface OperationProtocol<Command, Result> {
   encode(envelope: {
     ingress: number;
@@ -35,9 +35,12 @@ export interface OperationProtocol<Command, Result> {
   /** Registers this process. The state machine executes none of its operations before that (rule Q1). */
   readonly register: Command;
   cancel(ingress: number, sequence: number): Command;
-  /** Whether the operation was rejected because the ingress is unknown or the sequence is below the window. */
+  /**
+   * Whether the state machine rejected the operation because this process is not registered, or because its sequence
+   * number is too old to be deduplicated.
+   */
   isStale(result: Result): boolean;
-  /** Encodes results for nodes outside the group. Omitted if every node has a replica. */
+  /** Encodes results for nodes that are not voters of the group. Omitted if every node has a replica. */
   readonly encodeResult?: (result: Result) => Uint8Array;
   /** @throws {DecodeError} */
   readonly decodeResult?: (bytes: Uint8Array) => Result;
@@ -60,7 +63,10 @@ export interface OperationOptions {
   readonly idempotencyKey?: string | undefined;
   /** May use the tenth of every limit that is reserved for renewals and releases (rule R9). */
   readonly reserved?: boolean;
-  /** The operation may acquire a hold or a place in a queue, which must be released if its client leaves (rule L7). */
+  /**
+   * The operation may acquire a lock or a place among its waiters, which must be released if its client leaves
+   * (rule L7).
+   */
   readonly cancellable?: boolean;
   /** How long the operation may wait in the state machine, in ms of lease time. */
   readonly waitMs?: number;
@@ -83,9 +89,12 @@ interface PendingOperation<Result> extends Proposal {
   /** When the operation was submitted or last resumed. */
   sinceMs: number;
   readonly waitMs: number;
-  /** The operation was queued and is being proposed again, because its final outcome may have been missed. */
+  /**
+   * The operation was waiting in the state machine, and is being proposed again because its final outcome may have been
+   * missed.
+   */
   resumed: boolean;
-  /** Attempts that may have reached a log: sent and not refused. */
+  /** The numbers of the attempts that may have reached a log, because they were sent and not refused. */
   readonly open: number[];
   /** When to propose again if there is still no outcome. */
   retryAtMs: number;
@@ -104,10 +113,16 @@ const REPROPOSE_MS = 1_000;
 const REPROPOSE_BYTES = 256 * 1024;
 /** The retry delay after a refusal. It also paces registrations, in case two processes compete for one node id. */
 const REFUSED_RETRY_MS = 100;
-/** The intervals between timeout checks. Queued operations are many and not urgent, so they are checked less often. */
+/**
+ * The intervals between timeout checks. Operations that wait in the state machine are many and not urgent, so they are
+ * checked less often.
+ */
 const SWEEP_MS = 50;
 const SWEEP_QUEUED_MS = 1_000;
-/** A waiter times out locally this long after its wait should have ended. Lease time pauses during elections. */
+/**
+ * An operation that waits in the state machine times out locally this long after its wait should have ended. Lease time
+ * pauses during elections.
+ */
 const WAIT_GRACE_MS = 10_000;
 
 /**
@@ -125,7 +140,7 @@ export class Ingress<Command, Result> {
   private outstanding = new ChurnMap<number, PendingOperation<Result>>();
   /** Operations that were applied and now wait in the state machine. */
   private readonly queued = new Map<number, PendingOperation<Result>>();
-  /** Operations for the next pump. Invariant: each is outstanding. */
+  /** The operations that the next {@link pump} proposes. Invariant: each is also in `outstanding`. */
   private unsent = new Set<PendingOperation<Result>>();
   /** Operations to cancel as soon as there is room. Many clients may disconnect at once. */
   private readonly cancels = new Set<number>();
@@ -133,7 +148,7 @@ export class Ingress<Command, Result> {
   private nextAttempt = 1;
   /** Invariant: no operation with a lower sequence is outstanding. */
   private lowest = 1;
-  /** The sequence of the registration in flight, or 0. */
+  /** The sequence number of the pending operation that registers this process with the state machine, or 0. */
   private registering = 0;
   private registered = false;
   private registerNotBeforeMs = Number.NEGATIVE_INFINITY;
@@ -142,7 +157,10 @@ export class Ingress<Command, Result> {
    * still in flight.
    */
   private arrivedAttempt = 0;
-  /** Tracks whether outcomes keep arriving: their count, the count at the last sweep, and when a sweep saw it grow. */
+  /**
+   * Shows whether outcomes keep arriving. The three fields are the number of outcomes, that number at the last
+   * {@link sweep}, and the time at which a sweep last saw it grow.
+   */
   private outcomes = 0;
   private sweptOutcomes = 0;
   private lastOutcomeMs = Number.NEGATIVE_INFINITY;
@@ -181,7 +199,8 @@ export class Ingress<Command, Result> {
   }
 
   /**
-   * @param onQueued called at most once, when the operation has been applied and waits
+   * @param onQueued called at most once, when the operation has been applied and has to wait in the state machine, such
+   * as for a lock
    * @param onProposed called for each attempt that may reach the leader
    * @returns the sequence to pass to {@link abandon}, or undefined if the operation exceeds a limit
    */
@@ -249,7 +268,7 @@ export class Ingress<Command, Result> {
   /**
    * Calls `propose` for each operation that is due to be sent.
    *
-   * @param isPaused writes are paused, so only reserved operations, such as renewals, are sent
+   * @param isPaused whether writes are paused. Only operations marked `reserved`, such as renewals, are sent then
    */
   pump(nowMs: number, propose: Propose, isPaused = false): void {
     this.register(nowMs);
@@ -287,7 +306,10 @@ export class Ingress<Command, Result> {
     this.repropose();
   }
 
-  /** Proposes overdue waiters again. A relayed outcome is sent only once, so it may have been lost. */
+  /**
+   * Proposes waiting operations again if their result is overdue. The leader relays an outcome only once, so it may
+   * have been lost.
+   */
   resendOverdue(nowMs: number): void {
     if (this.queued.size === 0 || nowMs - this.lastSweepMs < SWEEP_MS) return;
     const overdue = [...this.queued.values()].filter(({ createdAtMs, sinceMs, waitMs }) => {
@@ -321,11 +343,15 @@ export class Ingress<Command, Result> {
     }
   }
 
-  /** Handles an outcome, applied here or relayed. An undefined `result` means that the operation is now queued. */
+  /**
+   * Handles an outcome that this replica produced or the leader relayed. An undefined `result` means that the operation
+   * waits in the state machine, such as for a lock.
+   */
   outcome(sequence: number, result: Result | undefined): void {
     const operation = this.outstanding.get(sequence);
     if (operation !== undefined) {
-      // Only outstanding operations show that proposals are getting through; queued ones arrived long ago.
+      // Only outstanding operations show that proposals are getting through; those that wait in the state machine
+      // reached the log long ago.
       this.outcomes++;
       // The outcome does not say which attempt was applied, so assume the earliest.
       this.arrivedAttempt = Math.max(this.arrivedAttempt, operation.open[0] ?? 0);
@@ -385,7 +411,7 @@ export class Ingress<Command, Result> {
     this.registered = false;
   }
 
-  /** The lowest outstanding sequence, or the next one if none is outstanding. */
+  /** The lowest sequence number that has not been seen applied, or the next unused number if there is none. */
   private get floor(): number {
     while (this.lowest < this.nextSequence && !this.outstanding.has(this.lowest)) this.lowest++;
     return this.lowest;
@@ -447,7 +473,9 @@ export class Ingress<Command, Result> {
     this.cancel(operation, nowMs);
   }
 
-  /** Fails a waiter whose outcome was missed and is no longer cached, and releases anything that it may hold. */
+  /**
+   * Fails a waiting operation whose outcome was missed and is no longer cached, and releases anything that it may hold.
+   */
   private lost(operation: PendingOperation<Result>): void {
     this.forget(operation);
     operation.settle?.({ failure: "outcome_unknown" });

@@ -13,8 +13,8 @@ import type { GroupDependencies } from "./group-dependencies.ts";
 import type { StateMachine } from "./state-machine.ts";
 
 /**
- * The longest interval between time entries while the state depends on time, in ms. Lease time resumes from the log
- * after a restart, so it can fall back by this much (rule T1).
+ * The longest interval between `time` entries, which advance the state machine's clock, while the state depends on
+ * time, in ms. Lease time resumes from the log after a restart, so it can fall back by this much (rule T1).
  */
 const TIME_ENTRY_MS = 5_000;
 /** How long a new group delays its first commands while a replica has not announced its feature level. */
@@ -26,12 +26,12 @@ const EMPTY = new Uint8Array(0);
  * expire. A `point` entry makes every replica take a snapshot. A `feature` entry raises the feature level.
  */
 export class LeaderEntries {
-  /** The index of this leader's last time entry. */
+  /** The index of the last `time` entry, which advances the state machine's clock, that this leader has proposed. */
   private timeIndex = 0;
   private timeLeaseMs = 0;
-  /** The index of this leader's last point entry. */
+  /** The index of the last `point` entry, which triggers a snapshot, that this leader has proposed. */
   private pointIndex = 0;
-  /** The index of this leader's last feature entry. */
+  /** The index of the last `feature` entry, which raises the feature level, that this leader has proposed. */
   private levelIndex = 0;
   /** When this replica first knew a leader. */
   private ledSinceMs = Number.POSITIVE_INFINITY;
@@ -57,8 +57,8 @@ export class LeaderEntries {
   }
 
   /**
-   * Whether commands should wait for a new group's first feature entry. Otherwise its first tokens and message numbers
-   * would count from 1, like those of an earlier cluster (rule M2).
+   * Whether commands should wait for a new group's first feature entry. Otherwise its first fencing tokens and message
+   * numbers would count from 1, like those of an earlier cluster (rule M2).
    */
   awaitsFirstLevel(): boolean {
     const { machine, node } = this;
@@ -67,13 +67,17 @@ export class LeaderEntries {
     return this.isLevelPostponed || node.nowMs() < this.ledSinceMs + FIRST_LEVEL_MS;
   }
 
-  /** Only one time entry is in flight at a time, because the next deadline is known only after it is applied. */
+  /**
+   * Whether to propose an entry that advances lease time. Only one is in flight at a time, because the next deadline is
+   * known only after it is applied.
+   */
   get isTimeDue(): boolean {
     if (!this.raft.established) return false;
     const deadlineMs = this.machine.nextDeadlineMs() ?? (this.machine.countsTime === true ? Infinity : undefined);
     const { log, leaseTime } = this.raft;
     if (deadlineMs === undefined || log.appliedIndex < this.timeIndex) return false;
-    // Proposals are refused during a transfer or a pause and on a full disk, so true would make the loop spin.
+    // Proposals are refused during a transfer or a pause and on a full disk, so returning true then would make the loop
+    // spin.
     if (this.raft.transferee !== 0 || this.raft.isPaused || !this.disks.takesTime) return false;
     return leaseTime.nowMs >= deadlineMs || leaseTime.nowMs - this.timeLeaseMs >= TIME_ENTRY_MS;
   }
@@ -85,7 +89,10 @@ export class LeaderEntries {
     this.timeLeaseMs = leaseTime.nowMs;
   }
 
-  /** Makes every replica take a snapshot, unless this leader has proposed a point later than `after` (rule D11). */
+  /**
+   * Proposes a `point` entry, at which every replica takes a snapshot, unless this leader has already proposed one
+   * after the index `after` (rule D11).
+   */
   proposePoint(after: number): void {
     const { raft, machine } = this;
     if (!raft.established || this.pointIndex > after || !supports(machine.featureLevel, capability.boundedRestarts))
@@ -106,7 +113,8 @@ export class LeaderEntries {
     if (machine.featureLevel >= ceiling) return;
     if (raft.log.appliedIndex < this.levelIndex) return;
     // A state machine that is still replaying its log also shows the first level, so it would be mistaken for a new
-    // one. A second entry with the wall time would then shift its tokens and message numbers.
+    // one. Logging the wall time again would then shift its fencing tokens and message numbers, which start from that
+    // time.
     if (machine.featureLevel === FIRST_FEATURE_LEVEL && raft.log.term(raft.log.appliedIndex) !== raft.term) {
       this.isLevelPostponed = true;
       return;
@@ -115,8 +123,8 @@ export class LeaderEntries {
     if (level <= machine.featureLevel) return;
     if (raft.propose("feature", encodeFeatureLevel(level), true) !== "accepted") return;
     this.levelIndex = raft.log.lastIndex;
-    // A new control group also logs the wall time, from which its numbers start. The time goes into a separate entry,
-    // because earlier releases must be able to decode the feature entry.
+    // A new control group also logs the wall time, from which its fencing tokens and message numbers start. The time
+    // goes into a separate entry, because earlier releases must be able to decode the feature entry.
     if (
       machine.featureLevel !== FIRST_FEATURE_LEVEL ||
       !supports(level, capability.clockIds) ||

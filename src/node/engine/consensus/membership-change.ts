@@ -5,12 +5,12 @@ import type { Configuration, GroupId, NodeFacts, ReplicaId, Revival } from "../.
 import { replicaOf } from "./members.ts";
 import type { ReplicaCount } from "../../../core/kernel/replica-count.ts";
 
-/** A requested change. Replacing a node takes two: remove its replica, then add the node (rule M1). */
+/** A requested change. Replacing a node takes two changes: remove its replica, then add the node (rule M1). */
 export type MembershipChange =
   /** Adds a learner. With incarnation 0, the place is reserved for the first node that connects with that id. */
   | { readonly type: "add"; readonly node: NodeFacts }
   /**
-   * `isLost`: an operator has written off the replica's data. The flag requires a leader with
+   * `isLost`: an operator has declared the replica's data lost. The flag requires a leader with
    * `capability.shardRecovery`.
    */
   | { readonly type: "remove"; readonly replica: ReplicaId; readonly isLost?: boolean }
@@ -18,7 +18,10 @@ export type MembershipChange =
    * Revives a shard that permanently lost its majority, as the given `generation`. Requires `capability.shardRecovery`.
    */
   | { readonly type: "acceptLoss"; readonly group: GroupId; readonly generation: number }
-  /** Sets the shards' replica count. `isDefault`: only if none was ever set. Requires `capability.replicaCount`. */
+  /**
+   * Sets the shards' replica count. With `isDefault`, it does so only if no count was ever set. Requires
+   * `capability.replicaCount`.
+   */
   | { readonly type: "replicas"; readonly count: ReplicaCount; readonly isDefault: boolean };
 
 /** Codes on the wire: append only, never renumber. */
@@ -56,7 +59,10 @@ export interface MembershipQuery {
   readonly id: number;
   /** The leader's term. The request is valid only in that term, and is sent again in a later one. */
   readonly term: number;
-  /** If a leader of an earlier term was also asked, the lowest replica id that it could have assigned. Otherwise 0. */
+  /**
+   * If a leader of an earlier term was also asked for this change, the lowest replica id that it could have assigned to
+   * the new node. Otherwise 0.
+   */
   readonly triedFrom: ReplicaId;
   readonly change: MembershipChange;
 }
@@ -105,8 +111,8 @@ function add(node: NodeFacts, configuration: Configuration): MembershipStep {
     return { type: "propose", configuration: grown };
   }
   if (node.incarnation !== 0 && known.incarnation === node.incarnation) return ended("done", replica);
-  // Only a learner's place can be claimed. Another process may already have voted as a voter whose incarnation is
-  // unknown.
+  // A joining node may take over only a learner whose incarnation is unknown. If the replica is a voter, another
+  // process may already have voted under its id.
   const isOpen = known.incarnation === 0 && learners.includes(replica);
   if (!isOpen || (node.incarnation === 0 && !isSameAddress(known, node))) return ended("exists", replica);
   if (node.incarnation === 0) return ended("done", replica);
@@ -151,7 +157,10 @@ export function withLeaver(configuration: Configuration, replica: ReplicaId): Co
   return { ...configuration, facts: withLeaving(facts, [replica]) };
 }
 
-/** Updates the configuration with the facts that its nodes announce. Returns undefined if it is up to date. */
+/**
+ * Updates the configuration with the incarnations and addresses that its nodes announce. Returns undefined if it is up
+ * to date.
+ */
 export function withAnnounced(
   configuration: Configuration,
   announced: (replica: ReplicaId) => NodeFacts | undefined,

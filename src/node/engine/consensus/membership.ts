@@ -21,15 +21,15 @@ export interface MembershipDependencies {
   readonly self: ReplicaId;
   readonly group: GroupId;
   readonly features: FeatureLevels;
-  /** The level in force in this group. */
+  /** The feature level in force in this group. */
   featureLevel(): number;
   send(peer: ReplicaId, message: PeerMessage): void;
   isConnected(peer: ReplicaId): boolean;
-  /** The facts announced by this node or by a connected peer. */
+  /** The node id, incarnation and addresses that this node or a connected peer announces in its handshake. */
   announced(replica: ReplicaId): NodeFacts | undefined;
   /** Whether a replica is marked as leaving before its removal, so that the shards remove it first. */
   announcesLeaving(): boolean;
-  /** Whether no shard still needs the replica. @param isLost an operator has written off its data */
+  /** Whether no shard still needs the replica. @param isLost an operator has declared the replica's data lost */
   mayLeave(replica: ReplicaId, isLost: boolean): boolean;
   /** Decides how to revive a lost shard. Returns undefined if there is no such shard. */
   acceptLoss(group: GroupId): Acceptance | undefined;
@@ -49,7 +49,7 @@ interface PendingChange {
   readonly createdAtMs: number;
   /** The term of the last leader asked, or 0. */
   requestTerm: number;
-  /** The next replica id in the committed configuration when the change was requested. */
+  /** The next unused replica id, according to the committed configuration at the time of the request. */
   readonly nextReplica: ReplicaId;
   /** See {@link MembershipQuery.triedFrom}. */
   triedFrom: ReplicaId;
@@ -69,7 +69,7 @@ interface Work {
 
 /** The timeout of a change, including its wait for a leader and for other changes. */
 export const MEMBERSHIP_WAIT_MS = 8_000;
-/** The leader gives up earlier, so that the requester learns the reason. */
+/** The leader's own timeout for a change. It is below `MEMBERSHIP_WAIT_MS`, so that the requester learns the reason. */
 const WORK_MS = 6_000;
 /** The resend interval, in case the request or its reply was lost. */
 const RETRY_MS = 500;
@@ -79,7 +79,9 @@ const ABANDONED_MS = MEMBERSHIP_WAIT_MS + 2 * RETRY_MS;
 const REPLACEMENT_GAP_MS = 2_000;
 /** The fewest voters that tolerate the loss of one. */
 const SAFE_VOTERS = 3;
-/** Requests come only from operators and joining nodes, so they are few. */
+/**
+ * The most membership requests that may be pending. They come only from operators and joining nodes, so they are few.
+ */
 const MAX_REQUESTS = 64;
 /** How many results are kept to answer duplicates. Far fewer requests can end while a duplicate is in flight. */
 const MAX_ENDED = 256;
@@ -137,8 +139,8 @@ export class Membership {
     }
     const before = this.endOf(peer, query);
     if (before !== undefined) this.answer(peer, query, before, nowMs);
-    // If there is no room, stay silent and let the peer retry. If the request got a definite refusal, its duplicate
-    // could still find room and be carried out.
+    // If too many requests are pending, send no reply and let the peer retry. A refusal would not be definite, because
+    // a duplicate of the request could still be accepted later.
     else if (this.work.length < MAX_REQUESTS) {
       this.work.push({ peer, query, createdAtMs: nowMs, gaveWay: false, proposed: false });
       this.carryOut(nowMs);
@@ -252,7 +254,8 @@ export class Membership {
     if (next.type === "end" && next.end.type === "done") return next.end;
     if (isInDoubt(work.query, raft.configuration)) return { type: "timedOut", replica: 0 };
     if (next.type === "end") return next.end;
-    // Give up on a late request. Otherwise a removal that the operator abandoned could take effect much later.
+    // Give up on a request that has timed out. Otherwise a removal that the operator abandoned could take effect much
+    // later.
     if (isLate) return unfinished(work.query, work.proposed);
     // A voter that has just reconnected has not said yet whether it is under repair.
     const isInSync = (replica: ReplicaId): boolean => replica === self || (isSound(replica) && raft.isInSync(replica));
@@ -276,8 +279,8 @@ export class Membership {
 
   /**
    * Whether the removal must wait because another node is already leaving. If the last two nodes were both leaving,
-   * they would pass leadership back and forth indefinitely. The exception is a node that is down: it goes ahead of a
-   * running one, because the shards of the running node may be waiting for that removal.
+   * they would pass leadership back and forth indefinitely. The exception is a node that is down: it is removed before
+   * a running one, because the shards of the running node may be waiting for that removal.
    */
   private waitsForLeaver(replica: ReplicaId): boolean {
     const { leaving } = this.raft.configuration.facts ?? {};
@@ -333,7 +336,8 @@ export class Membership {
     }
     const acceptance = deps.acceptLoss(group);
     if (acceptance === undefined || configuration.facts === undefined) return { type: "notLost", replica: 0 };
-    // Wait: each node reports its copy once it notices that the shard has no leader.
+    // Wait for the missing reports: each node reports its copy of the shard once it notices that the shard has no
+    // leader.
     if (acceptance.type === "unreached" && !isLate) return undefined;
     if (acceptance.type !== "revival") return { replica: 0, ...acceptance };
     if (isLate) return unfinished(work.query, work.proposed);
@@ -379,7 +383,10 @@ export class Membership {
     return this.work.some(({ query: { change } }) => change.type === "remove" && change.replica === replica);
   }
 
-  /** Makes the changes that need no request: records announced facts and promotes learners that have caught up. */
+  /**
+   * Makes the changes that need no request: records the addresses and incarnations that nodes announce, and promotes
+   * learners that have caught up.
+   */
   private proceed(nowMs: number): void {
     const { raft, deps } = this;
     if (raft.role !== "leader" || !this.isIdle || !supports(deps.featureLevel(), capability.membership)) return;
@@ -433,8 +440,8 @@ export class Membership {
 
 /**
  * The result of a change that ran out of time. It is definite only if no leader has proposed it, because an earlier
- * leader's entry may still commit (rule Q2). Refusals made while idle are definite regardless: an entry of this term
- * has committed by then, and no entry of an earlier term can follow it.
+ * leader's entry may still commit (rule Q2). A refusal by an established leader with no change in progress (`isIdle`)
+ * is always definite: an entry of this term has committed by then, and no entry of an earlier term can follow it.
  */
 function unfinished({ triedFrom }: MembershipQuery, proposed: boolean): MembershipResult {
   return { type: proposed || triedFrom !== 0 ? "timedOut" : "busy", replica: 0 };

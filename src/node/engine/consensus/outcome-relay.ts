@@ -6,18 +6,22 @@ import type { RelayedOutcome } from "../shards/shard-messages.ts";
 /** A message of outcomes is sent once its results reach this size. */
 const MESSAGE_BYTES = 256 * 1024;
 /**
- * A subscription that is not renewed for this long ends with the peer's next proposal. A peer that needs the relay
- * renews it before each batch of proposals, and a peer that may soon be suspended renews it regularly.
+ * A peer's subscription to its outcomes ends with its next proposal if it has not been renewed for this long. A peer
+ * that needs the relay renews before each batch of proposals. A peer whose snapshots lag renews regularly, because the
+ * leader may soon stop sending it entries.
  */
 const FOLLOW_MS = 10_000;
 
 /**
- * Sends outcomes from the leader to nodes outside the group, which cannot learn them by applying entries. The relay
- * keeps nothing for resending. If an outcome is lost, the ingress proposes the operation again under the same id, and
- * the state machine returns the cached reply without executing it twice (rule Q1).
+ * Sends outcomes from the leader to nodes that are not voters of the group, which cannot learn them by applying
+ * entries. The relay keeps nothing for resending. If an outcome is lost, the ingress proposes the operation again under
+ * the same id, and the state machine returns the cached reply without executing it twice (rule Q1).
  */
 export class OutcomeRelay<Result> {
-  /** The peer of each subscribed ingress. Only a peer's latest ingress is kept. */
+  /**
+   * The subscribed peers, keyed by the id of the ingress through which each submits its operations. Only a peer's
+   * latest ingress is kept.
+   */
   private readonly followers = new Map<number, ReplicaId>();
   private readonly requestedAtMs = new Map<ReplicaId, number>();
   private readonly waiting = new Map<number, RelayedOutcome[]>();

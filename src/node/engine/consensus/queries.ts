@@ -15,7 +15,10 @@ const RETRY_MS = 1_000;
 /** The retry delay after a replica could not answer. */
 const REFUSED_PAUSE_MS = 100;
 
-/** Pending read-only queries from a node outside the group. Each is retried until it is answered or times out. */
+/**
+ * Pending read-only queries from a node that is not a voter of the group. Each is retried until it is answered or times
+ * out.
+ */
 export class Queries {
   private readonly open = new Map<number, Query>();
   private nextId: number;

@@ -13,7 +13,7 @@ interface ReadIndexRequest {
   readonly sentAtMs: number;
 }
 
-/** An unanswered request is dropped after this long, and its reads join the next one. */
+/** An unanswered read-index request is dropped after this long, and its reads join the next request. */
 const RETRY_MS = 500;
 /** The pause after a node replied that it does not lead. A change of leader ends the pause. */
 const REFUSED_PAUSE_MS = 50;

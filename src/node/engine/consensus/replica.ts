@@ -59,7 +59,7 @@ export class GroupReplica {
     return origin;
   }
 
-  /** Answers from the local state as it is now. @throws {DecodeError} */
+  /** Answers a query from this replica's present state, without a read barrier. @throws {DecodeError} */
   answer(query: Uint8Array): Uint8Array | undefined {
     return this.machine.answer?.(query, this.raft.leaseTime.nowMs);
   }

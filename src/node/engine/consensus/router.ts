@@ -40,7 +40,10 @@ export class Router<Command, Result> {
   private readonly queries: Queries;
   private readonly recalls: Recalls;
   private readonly relay: OutcomeRelay<Result>;
-  /** Each peer's ingress and its latest attempt, so that an attempt is proposed or refused only once. */
+  /**
+   * For each peer, the id of its ingress and the latest attempt number seen, so that a forwarded attempt is proposed or
+   * refused only once.
+   */
   private readonly attempts = new Map<ReplicaId, { readonly ingress: number; last: number }>();
   /**
    * Forwarded proposals that arrived while the group was paused for a backup. They are held and not refused, because a
@@ -49,9 +52,12 @@ export class Router<Command, Result> {
   private held: { readonly peer: ReplicaId; readonly proposals: readonly Proposal[] }[] = [];
   /** Whether this node is not a voter of the shard. */
   isOutside = false;
-  /** The leader, while this node's requests are relayed. */
+  /** The leader, while it relays the results of this node's requests because the local replica cannot supply them. */
   private relayer: ShardLeader | undefined;
-  /** Until this time, the local replica counts as suspended, and the leader relays this node's outcomes and reads. */
+  /**
+   * Until this time, the local replica counts as suspended (it gets no entries while its snapshots lag), and the leader
+   * relays this node's outcomes and reads.
+   */
   relayedUntilMs = Number.NEGATIVE_INFINITY;
   /** Until this time, writes are paused: only reserved proposals, such as renewals, leave the ingress. */
   private pausedUntilMs = Number.NEGATIVE_INFINITY;
@@ -107,7 +113,7 @@ export class Router<Command, Result> {
     return true;
   }
 
-  /** Asks the leader to relay this node's outcomes. */
+  /** Asks the leader to send this node the outcomes of the operations that this node submits. */
   follow(leader: ReplicaId): void {
     this.deps.send(leader, { type: "follow", group: this.replica.group, ingress: this.ingress.identity });
   }
@@ -254,7 +260,7 @@ export class Router<Command, Result> {
     else if (this.replica.raft.role === "leader") this.relay.applied(outcome);
   };
 
-  /** Sends this turn's outcomes to the nodes outside the group. */
+  /** Sends this turn's outcomes to the subscribed nodes, which cannot learn them from a replica of their own. */
   flushOutcomes(): void {
     this.relay.flush();
   }
@@ -264,7 +270,7 @@ export class Router<Command, Result> {
     this.barriers.applied(appliedIndex);
   }
 
-  /** Raft confirmed a read at `index`, or lost leadership first (index 0). */
+  /** Called when Raft has confirmed a read at `index`. The index is 0 if this replica lost leadership first. */
   readEnded(read: number, index: number): void {
     const origin = this.replica.endRead(read);
     if (origin !== undefined) this.deliverReadIndex(origin.peer, origin.id, index);
@@ -298,7 +304,10 @@ export class Router<Command, Result> {
     this.queries.sweep(nowMs);
   }
 
-  /** Messages sent over an earlier connection to the peer may have been lost. */
+  /**
+   * Resends the pending requests if the peer is the leader, because messages on the earlier connection may have been
+   * lost.
+   */
   connected(peer: ReplicaId, nowMs: number): void {
     if (peer === this.relayer?.leader) this.resendRelayed(nowMs);
     else if (peer === this.replica.raft.leader) this.resend(nowMs);
@@ -316,7 +325,7 @@ export class Router<Command, Result> {
     this.queries.resend(nowMs);
   }
 
-  /** A snapshot replaced entries, so their outcomes will never be emitted here. */
+  /** Called when a snapshot has replaced entries, whose outcomes this replica will therefore never produce. */
   snapshotInstalled(nowMs: number): void {
     this.ingress.outcomesSkipped(nowMs);
   }

@@ -3,7 +3,7 @@ import { nodeLimits } from "../../limits.ts";
 import type { PeerMessage } from "../peer-messages.ts";
 import type { GroupStop } from "./group-stop.ts";
 
-/** One replica's verdict on the hashes of one index (rule R8). */
+/** One replica's verdict after comparing the replicas' state hashes at one log index (rule R8). */
 export type Decision =
   | { readonly type: "undecided" }
   | { readonly type: "agreed" }
@@ -45,7 +45,7 @@ export function decide(own: number | undefined, others: readonly (number | undef
 export class StateAgreement {
   /** The number of indexes at which this replica agreed with a majority. */
   checks = 0;
-  /** The highest such index, or 0. */
+  /** The highest index at which this replica agreed with a majority, or 0. */
   agreedIndex = 0;
   private voters: readonly ReplicaId[] = [];
   /** The hashes of each voter and of this replica, by index. */
@@ -101,13 +101,16 @@ export interface ExchangeDependencies {
   readonly self: ReplicaId;
   /** The version of the hash formula. Hashes of other versions are ignored. */
   readonly formula: number;
-  /** Indices that are multiples of this are compared. */
+  /** State hashes are compared at the log indexes that are multiples of this. */
   readonly every: number;
   send(peer: ReplicaId, message: PeerMessage): void;
   onDecided(stop: GroupStop): void;
 }
 
-/** A replica stopped by a split resends its hashes at this interval, because the others need them to stop too. */
+/**
+ * A replica that has stopped because no hash has a majority resends its hashes at this interval. The other replicas
+ * need them to stop too.
+ */
 const REPEAT_MS = 1_000;
 
 /** Sends this replica's state hashes to the others, and compares theirs with them (rule R8). */

@@ -5,7 +5,7 @@ import type { Entry } from "../../../core/raft/types.ts";
 /** Re-exported for the simulator, which may not import `core/machine`. */
 export type { Outcome };
 
-/** The messages that a state holds, in memory or in pages. */
+/** The messages that a state machine holds, in memory or in pages on disk. */
 export interface Backlog {
   readonly messages: number;
   readonly bytes: number;
@@ -18,11 +18,11 @@ export interface Backlog {
 export interface StateMachine<Result> {
   /** Applies the next entry and emits outcomes in order of effect. Never throws for a decodable entry (rule R7). */
   apply(entry: Entry, emit: (outcome: Outcome<Result>) => void): void;
-  /** Earliest lease time at which a time entry would expire something, in ms; undefined when nothing is pending. */
+  /** The earliest lease time at which something expires, in ms, or undefined if nothing is pending. */
   nextDeadlineMs(): number | undefined;
   /**
    * Whether the state depends on elapsed time even without a deadline, as ages and rate windows do. The leader then
-   * appends time entries regularly (rule T1).
+   * appends entries that advance lease time regularly (rule T1).
    */
   readonly countsTime?: boolean;
   /** A digest of the whole state, for comparing replicas. */
@@ -34,11 +34,11 @@ export interface StateMachine<Result> {
   stateHash(): number;
   /** Increases whenever the definition of {@link stateHash} changes. Only hashes of one formula are comparable. */
   readonly stateHashFormula: number;
-  /** Part of the state. `feature` entries raise it (rule R7). */
+  /** The feature level in force, which is part of the replicated state. `feature` entries raise it (rule R7). */
   readonly featureLevel: number;
   /**
-   * A cheap estimate of the records that {@link snapshot} encodes. It is equal on replicas at the same entry. A state
-   * without it is never encoded on the loop.
+   * A cheap estimate of the records that {@link snapshot} encodes. It is equal on replicas at the same entry. If it is
+   * absent, the snapshots are always built on the worker thread, and never encoded on the event loop.
    */
   readonly records?: number | undefined;
   /** How many of the {@link records} can be encoded in later turns after {@link freeze}, while entries are applied. */
@@ -67,7 +67,7 @@ export interface StateMachine<Result> {
    */
   restore(kept?: KeptPages): StateRestoration;
   /**
-   * Answers a read-only query from a node outside the group. Omitted if every node has a replica.
+   * Answers a read-only query from a node that is not a voter of the group. Omitted if every node has a replica.
    *
    * @param nowMs lease time
    * @throws {DecodeError}

@@ -53,7 +53,7 @@ export class Transfers {
     this.statistics.transfers++;
   }
 
-  /** @returns an id for {@link refused}, or undefined when it ended at once */
+  /** @returns an id for {@link refused}, or undefined if `done` has already been called */
   add(to: ReplicaId, nowMs: number, done: Transfer["done"]): number | undefined {
     if (this.waiting.length >= MAX_TRANSFERS) {
       done("busy");

@@ -18,7 +18,10 @@ export type ConsistentSnapshotDone = (failedGroup: GroupId | undefined) => void;
 
 interface Part extends SnapshotGroup {
   answer: "none" | "paused" | "confirmed" | "refused";
-  /** Set once the group is paused, if this node provides its snapshot. */
+  /**
+   * Reserves this node's snapshot at the entry where the group paused. Unset if the leader provides the snapshot, or
+   * the group has not paused yet.
+   */
   mark: SnapshotMark | undefined;
 }
 
@@ -73,7 +76,7 @@ export class ConsistentSnapshot {
     }
   }
 
-  /** Releases the pauses and the snapshots. */
+  /** Resumes the paused groups, and releases the snapshots that were kept for this attempt. */
   end(): void {
     if (this.phase === "ended") return;
     this.phase = "ended";
@@ -110,7 +113,8 @@ export class ConsistentSnapshot {
   private isAwaited({ answer, isHere, mark }: Part): boolean {
     if (this.phase === "new") return false;
     if (this.phase === "pausing") return answer === "none";
-    // Also wait until this replica has applied the marked entry, which may have been uncommitted during the pause.
+    // Also wait until this replica has applied the entry at which the group paused, which may not have been committed
+    // then.
     return answer !== "confirmed" || (isHere && mark?.position === undefined);
   }
 

@@ -2,7 +2,7 @@ import type { GroupId, ReplicaId } from "../../../core/raft/types.ts";
 import type { AnyGroup } from "../consensus/group-host.ts";
 import type { ConsistentSnapshotStep } from "./messages.ts";
 
-/** What both sides of a consistent snapshot need from their node. */
+/** What the coordinator of a consistent snapshot, and the leaders that it pauses, need from their node. */
 export interface ConsistentSnapshotDependencies {
   readonly self: ReplicaId;
   group(group: GroupId): AnyGroup | undefined;

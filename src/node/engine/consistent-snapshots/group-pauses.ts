@@ -11,10 +11,10 @@ interface Pause {
   readonly owner: ReplicaId;
   readonly snapshotId: number;
   readonly host: AnyGroup;
-  /** The last entry of the log, whose term is this leader's. */
+  /** The index of the log's last entry when the pause began. That entry is of this leader's term. */
   readonly index: number;
   readonly term: number;
-  /** Set if this node provides the snapshot. */
+  /** Reserves a snapshot at `index`. Set only if this node provides the snapshot. */
   readonly mark: SnapshotMark | undefined;
   /**
    * `confirming`: writes have resumed, and a heartbeat round is checking that this node still leads. `led`: that round
@@ -62,7 +62,8 @@ export class GroupPauses {
     const pause = this.find(message);
     if (pause?.phase !== "paused") return;
     const { host } = pause;
-    // A membership change can be appended even during a pause, and then the marked entry is no longer the last.
+    // A membership change can be appended even during a pause, and then the entry chosen for the snapshot is no longer
+    // the last.
     if (host.raft.log.lastIndex !== pause.index) return this.refuse(pause);
     host.resumeWrites();
     pause.phase = "confirming";

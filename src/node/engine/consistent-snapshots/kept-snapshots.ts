@@ -40,7 +40,7 @@ export class KeptSnapshots {
     });
   }
 
-  /** Starts the build, unless it has begun, and keeps the snapshot for longer. */
+  /** Starts to build the snapshot, unless that has begun, and extends the time for which it is kept. */
   keep(snapshotId: number, group: GroupId, nowMs: number): void {
     const kept = this.find(snapshotId, group);
     if (kept === undefined) return;

@@ -12,7 +12,10 @@ export type ConsistentSnapshotMessage = {
 } & ConsistentSnapshotStep;
 
 export type ConsistentSnapshotStep =
-  /** Append nothing for at most `pauseMs`. `keeps`: the sender has no replica, so the leader provides the snapshot. */
+  /**
+   * Asks the leader to append nothing for at most `pauseMs`. `keeps` is set if the sender has no replica, so that the
+   * leader must provide the snapshot.
+   */
   | { readonly step: "pause"; readonly pauseMs: number; readonly keeps: boolean }
   /** The leader's log ends with this entry. */
   | { readonly step: "paused"; readonly index: number; readonly term: number }

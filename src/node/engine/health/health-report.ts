@@ -10,7 +10,7 @@ import { type Standing, standings } from "./health-rule.ts";
 export interface HealthReport {
   readonly type: "health";
   readonly standing: Standing;
-  /** The members that the sender hears. With it, a peer can tell a cut link from a node that is down. */
+  /** The members that the sender hears from. A peer uses this list to tell a cut link from a node that is down. */
   readonly hears: readonly ReplicaId[];
   readonly details?: HealthDetails | undefined;
 }

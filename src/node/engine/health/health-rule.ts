@@ -30,7 +30,8 @@ export type Problem = Exclude<Standing, "healthy" | "recovering">;
 export const COUNTS_AFTER_MS: Readonly<Record<Problem, number>> = {
   full_disk: 0,
   not_ready: 3_000,
-  // Detecting the cut takes 2 s of silence. The sum stays below the 5 s for which a request waits for a leader.
+  // Detecting the cut link takes another 2 s of silence. Together that stays below the 5 s for which a request waits
+  // for a leader.
   cut_link: 2_000,
   flapping: 3_000,
   slow_disk: 3_000,
@@ -38,14 +39,14 @@ export const COUNTS_AFTER_MS: Readonly<Record<Problem, number>> = {
 
 export interface HealthFacts extends LinkFaults {
   readonly disk: DiskReport;
-  /** See {@link typicalSyncUs}. */
+  /** The peers' fdatasync time, with which this node compares its own. See {@link typicalSyncUs}. */
   readonly othersSyncUs: number;
   readonly isReady: boolean;
 }
 
-/** A disk is slow if its median exceeds the others' by this factor. */
+/** A disk is slow if its median fdatasync time exceeds the peers' by this factor. */
 const SLOW_FACTOR = 5;
-/** The difference must also be this large: 0.5 ms against 0.1 ms is not worth an election. */
+/** A slow disk must also exceed the peers' time by this much: 0.5 ms against 0.1 ms is not worth an election. */
 const SLOW_LEAST_US = 5_000;
 
 /** The node's problems at this moment, the worst first. */

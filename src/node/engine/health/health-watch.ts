@@ -52,7 +52,10 @@ export interface HealthWatchDependencies {
 export class HealthWatch {
   /** The host sets this, because readiness also depends on the replay after a restart. */
   isReady: () => boolean = () => true;
-  /** The services that this node cannot serve now. The host sets this, and the peers compare it with their own. */
+  /**
+   * The services that this node cannot serve now. The server sets this list, and the peers compare it with their own
+   * lists.
+   */
   unserved: readonly string[] = [];
   report: HealthReport = { type: "health", standing: "not_ready", hears: [] };
   /** Which nodes hear each other, according to this node and the reports of the peers that it hears. */
@@ -106,7 +109,7 @@ export class HealthWatch {
     this.peers.delete(peer);
   }
 
-  /** Judges this node again. {@link report} stays the same object unless its content has changed. */
+  /** Reassesses this node's health. {@link report} stays the same object unless its content has changed. */
   update(nowMs: number): void {
     const { deps } = this;
     const { self, disk } = deps;
@@ -151,8 +154,8 @@ export class HealthWatch {
 
   private linkFaults(): LinkFaults {
     const { self, disk, features } = this.deps;
-    // A node without `capability.healthDetails` does not report its lapses, so the wrong end of a link could be blamed.
-    // Ignore all lapses while there is such a node.
+    // A node without `capability.healthDetails` does not report which peers fell silent, so the wrong end of a link
+    // could be blamed. Ignore all such silences while there is such a node.
     const lapsesAt = (node: ReplicaId): readonly ReplicaId[] => {
       if (features.hasNodeBelow(capability.healthDetails)) return [];
       return node === self ? this.lapses.recent : (this.peers.get(node)?.details?.lapses ?? []);

@@ -1,12 +1,12 @@
 import type { ReplicaId } from "../../../core/raft/types.ts";
 
-/** A lapse is remembered for this long after it began. */
+/** A lapse, a period in which a peer was silent, is remembered for this long after it began. */
 const LAPSE_MEMORY_MS = 60_000;
 
 interface Watched {
   readonly startedAtMs: number;
   isSilent: boolean;
-  /** When each recent lapse began. */
+  /** When each of the peer's recent periods of silence began. */
   lapsesMs: readonly number[];
 }
 

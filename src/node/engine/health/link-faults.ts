@@ -20,11 +20,12 @@ export interface LinkFaults {
 
 export const NO_LINK_FAULTS: LinkFaults = { cutOff: [], flapping: [], isSuspect: false };
 
-/** A link flaps if it has had this many recent lapses. */
+/** A link counts as flapping if its peer has fallen silent this many times recently. */
 const FLAPPING_LAPSES = 2;
 /**
- * If both ends have equally many bad links, this many lapses are needed to blame both. Packet loss at one node often
- * hits one of its links a few times before it shows on a second one, which would identify that node.
+ * If both ends have equally many bad links, both are blamed only after the link has fallen silent this many times.
+ * Packet loss at one node often hits one of its links a few times before it shows on a second one, which would identify
+ * that node.
  */
 const SHARED_BLAME_LAPSES = 5;
 
@@ -44,7 +45,8 @@ export function linkFaultsOf(
   const own = badLinks(self);
   if (own === 0) return NO_LINK_FAULTS;
   const isBlamed = (peer: ReplicaId): boolean => own >= badLinks(peer);
-  // Lapses that all nodes have, as on an overloaded machine that runs them all, are no reason to move a leader.
+  // If all nodes see their peers fall silent, as on an overloaded machine that runs them all, moving a leader does not
+  // help.
   const hasSteadierPeer = connectivity.nodes.some((node) => badLinks(node) < own);
   const suspected = members.filter(
     (peer) => hasSteadierPeer && lapses(self, peer) >= FLAPPING_LAPSES && isBlamed(peer),

@@ -24,7 +24,10 @@ export class Successors {
     private readonly deps: SuccessorDependencies,
   ) {}
 
-  /** For a leader that must go: the healthiest voter that is in sync, or else any connected one. 0 if there is none. */
+  /**
+   * The successor of a leader that must step down: the healthiest voter that is in sync, or else any connected voter. 0
+   * if there is none.
+   */
   best(): ReplicaId {
     return this.healthiest(standings) || this.raft.successor((replica) => this.deps.isConnected(replica));
   }

@@ -24,11 +24,14 @@ interface FreshBatch {
 interface ProvenBatch {
   readonly prover: BatchProver;
   readonly commit: CommitCertificate;
-  /** The batch's path in the history tree of the certificate used last. */
+  /** The batch's inclusion proof in the Merkle tree of all batches, under the certificate that was used last. */
   inHistory: InclusionProof | undefined;
 }
 
-/** Serves lookups and proofs for every executed batch. Recent batches are in memory, and settled ones in the store. */
+/**
+ * Serves lookups and proofs for every executed batch. Recent batches are in memory, and those that need no more votes
+ * are in the store.
+ */
 export class Archive {
   private readonly fresh = new Map<number, FreshBatch>();
   private readonly provers = new Map<number, ProvenBatch>();
@@ -55,7 +58,7 @@ export class Archive {
 
   executed(execution: BatchExecution): void {
     const { batch, historyPath } = execution;
-    // A restart executes some stored batches again.
+    // Skip a batch that is already stored. A restart executes some stored batches again.
     if (batch <= this.store.batches) return;
     const subtrees = completedSubtrees(this.sha256, batch - 1, batchLeaf(this.sha256, execution), historyPath);
     this.fresh.set(batch, { execution, subtrees, commit: undefined, executed: undefined });

@@ -11,7 +11,7 @@ const MARK_BYTES = 2;
 const ID_BYTES = 8;
 
 export class GenesisTag {
-  /** Undefined under a first genesis. */
+  /** Undefined if the ledger runs under its first genesis, whose frames have no tag. */
   private readonly tag: Uint8Array | undefined;
 
   constructor({ clusterId, sequenceBefore }: LedgerSettings["genesis"]) {
@@ -19,7 +19,7 @@ export class GenesisTag {
     this.tag = sequenceBefore === undefined ? undefined : fromHex(hex);
   }
 
-  /** @param usesTags whether this node and the peer both know tags */
+  /** @param usesTags whether the releases of both this node and the peer support genesis tags */
   add(frame: Uint8Array, usesTags: boolean): Uint8Array {
     const { tag } = this;
     if (tag === undefined || !usesTags) return frame;

@@ -68,7 +68,7 @@ export interface LedgerHostDependencies extends ValidatorPeerDependencies {
   readonly mayUseNewKey?: (set: ValidatorSet) => boolean;
   /** Whether a restore or recovery has ended the ledger. */
   readonly isClosed?: () => boolean;
-  /** Called when the next validator set has taken over. */
+  /** Called when a change of validators has taken effect. */
   readonly changed?: (set: ValidatorSet) => void;
   /** Called before signed messages leave. */
   readonly signing?: () => void;
@@ -86,7 +86,7 @@ interface Unwritten {
   readonly effects: Effects;
   readonly records: readonly LogRecord[];
   readonly sinceMs: number;
-  /** Whether the effects' settled batches are in the store. */
+  /** Whether the store has the batches in `effects.settled`, which need no more votes. */
   isSettled: boolean;
 }
 
@@ -102,10 +102,16 @@ export class LedgerHost implements LoopComponent<"ledger"> {
   /** This node's key signed messages that are missing from the log, so it never signs again (rule P5). */
   readonly hasForgotten: boolean;
   readonly peers: ValidatorPeers;
-  /** Whether the replica has records, or {@link LedgerHostDependencies.maySign} has decided. */
+  /**
+   * Whether it is decided if this replica may sign: it has log records, or {@link LedgerHostDependencies.maySign} has
+   * answered.
+   */
   private isAdmitted: boolean;
   settings: PresentSettings;
-  /** When the present validator set took over, on the monotonic clock, if that was in this process. */
+  /**
+   * When the present validator set took over, on the monotonic clock. -Infinity if that was before this process
+   * started.
+   */
   private changedAtMs = Number.NEGATIVE_INFINITY;
   private wasSilenced = false;
   /** The newest execution certificate, while it has not been written to the log yet. */
@@ -152,7 +158,7 @@ export class LedgerHost implements LoopComponent<"ledger"> {
       },
       records,
       // The last validator set in which this key may have signed. The store shows it even without the log, because a
-      // set signs nothing until the previous set's last batch is stored.
+      // validator set signs nothing until the previous set's last batch is stored.
       this.hasForgotten ? setsIn(settings, store).at(-1) : undefined,
     );
     const { ledger, term } = this.succession;
@@ -328,7 +334,11 @@ export class LedgerHost implements LoopComponent<"ledger"> {
     return true;
   }
 
-  /** Stores settled batches before their records can leave the log. @returns false while the store is full */
+  /**
+   * Stores the batches that need no more votes, before their records can be dropped from the log.
+   *
+   * @returns false while the store's disk is full
+   */
   private settle(unwritten: Unwritten, nowMs: number): boolean {
     const { settled } = unwritten.effects;
     if (unwritten.isSettled) return true;

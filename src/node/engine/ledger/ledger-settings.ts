@@ -5,7 +5,7 @@ import type { ReplicaId } from "../../../core/pbft/types.ts";
 
 export type LedgerSettings = SuccessionSettings;
 
-/** The settings, and what follows from the present validator set. */
+/** The ledger's settings, plus the values that are derived from the present validator set. */
 export interface PresentSettings extends LedgerSettings {
   readonly realm: Realm;
   /** Node ids, indexed by replica id. */

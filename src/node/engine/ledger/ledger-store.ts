@@ -9,7 +9,7 @@ export interface KeptBatch {
   readonly commit: CommitCertificate;
   readonly body: Batch;
   readonly results: readonly LedgerEntry[];
-  /** See `completedSubtrees`. */
+  /** The roots of the Merkle subtrees that this batch completes, for inclusion proofs. See `completedSubtrees`. */
   readonly subtrees: readonly Uint8Array[];
   /** Undefined if only a later batch's certificate covers this one. */
   readonly executed: ExecutedCertificate | undefined;
@@ -32,7 +32,7 @@ export interface LedgerStore {
   read(batch: number): KeptBatch | undefined;
   /** The number of the stored batch that contains the entry, if any. */
   batchOf(sequence: number): number | undefined;
-  /** See `completedSubtrees`. Cheaper than reading the batch. */
+  /** Returns the batch's {@link KeptBatch.subtrees}, which is cheaper than reading the whole batch. */
   subtrees(batch: number): readonly Uint8Array[] | undefined;
   /** The first execution certificate at or after `batch`. */
   certificateFrom(batch: number): ExecutedCertificate | undefined;

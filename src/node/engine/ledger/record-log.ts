@@ -13,8 +13,8 @@ const scratch = new ByteWriter(16 * 1024);
 export class RecordLog {
   private lastIndex: number;
   /**
-   * The records up to this index are obsolete, because a durable `renewal` restates all that is still needed of them.
-   * The next flush drops them.
+   * The records up to this index are obsolete, because a durable `renewal` record repeats everything in them that is
+   * still needed. The next flush drops them.
    */
   private voidUpTo = 0;
   private renewedAt = 0;

@@ -15,7 +15,10 @@ export function historyOf(store: LedgerStore): SettledHistory {
   };
 }
 
-/** Brings a new ledger to the batch `wanted`, or to the last stored one, from the newest saved state. */
+/**
+ * Replays the stored batches into a new ledger, starting from the newest saved state. Stops at the batch `wanted`, or
+ * at the last stored batch.
+ */
 export function replayStored(ledger: Ledger, store: LedgerStore, wanted: number): void {
   const last = Math.min(wanted, store.batches);
   const saved = store.stateUpTo(last);
@@ -23,7 +26,7 @@ export function replayStored(ledger: Ledger, store: LedgerStore, wanted: number)
   replay(ledger, last, historyOf(store));
 }
 
-/** The validator sets that the stored batches lead to. */
+/** The validator sets that the ledger has had, according to the stored batches. */
 export function setsIn(
   { genesis, sha256, program }: Pick<LedgerSettings, "genesis" | "sha256" | "program">,
   store: LedgerStore,

@@ -10,7 +10,7 @@ export interface SignatureChecks {
   check(claims: readonly Claim[], done: (hold: boolean) => void): void;
 }
 
-/** The most messages of one lane that are offloaded to other threads at a time. */
+/** The most messages from one sender that are offloaded to other threads at a time. */
 const OFFLOAD_MESSAGES = 16;
 
 interface Arrival {
@@ -21,7 +21,7 @@ interface Arrival {
 interface Lane {
   readonly from: ReplicaId;
   waiting: Arrival[];
-  /** Other threads are verifying earlier messages of this lane, so `waiting` must not overtake them. */
+  /** Other threads are verifying earlier messages of this sender, so `waiting` must not overtake them. */
   isOffloaded: boolean;
 }
 
@@ -52,9 +52,9 @@ export class SignatureVerifier {
     this.lanes = Array.from({ length: replicas }, (_, from) => ({ from, waiting: [], isOffloaded: false }));
   }
 
-  /** @returns false if the sender's lane is full; the message is then dropped, as the network might drop it */
+  /** @returns false if the sender's queue is full; the message is then dropped, as the network might drop it */
   receive(from: ReplicaId, message: Message, claims: readonly Claim[]): boolean {
-    // Nodes outside the validator set have the ids after it.
+    // Add lanes on demand, because nodes that are not validators have ids above those of the validators.
     while (this.lanes.length <= from) this.lanes.push({ from: this.lanes.length, waiting: [], isOffloaded: false });
     const lane = this.lanes[from] as Lane;
     if (lane.waiting.length >= nodeLimits.maxUncheckedMessages) return false;

@@ -8,7 +8,7 @@ import type { AnnouncedValidators } from "./announced-validators.ts";
 import { GenesisTag } from "./genesis-tag.ts";
 import type { LedgerSettings } from "./ledger-settings.ts";
 
-/** An announcement can be lost with its connection, so it is repeated. */
+/** The interval at which a validator repeats whether it signs, because that message can be lost with its connection. */
 const ANNOUNCE_MS = 1_000;
 
 export interface ValidatorPeerDependencies {
@@ -23,9 +23,9 @@ export interface ValidatorPeerDependencies {
  * refuse or forward requests early: a validator that lies about itself does no more harm than one that stays silent.
  */
 export class ValidatorPeers {
-  /** Whether this process has ever reached a quorum that signs. */
+  /** Whether this process has ever been connected to enough signing validators for a quorum. */
   hasSeenQuorum = false;
-  /** The last announcement to each connected peer. */
+  /** What this node last told each connected peer about whether it signs, and when. */
   private readonly told = new Map<ReplicaId, { readonly signs: boolean; readonly atMs: number }>();
   private readonly tag: GenesisTag;
 
@@ -87,7 +87,7 @@ export class ValidatorPeers {
     }).length;
   }
 
-  /** The connected nodes that run the ledger outside the present set. */
+  /** The connected nodes that run the ledger but are not in the present validator set. */
   get followers(): string[] {
     const { term, settings } = this.host;
     const names = new Set([...this.deps.nodes().values()].flatMap((facts) => facts?.nodeId ?? []));
@@ -168,7 +168,7 @@ export class ValidatorPeers {
     return this.host.term.set.nodes[validator] ?? "";
   }
 
-  /** The newest replica, because a node that is being replaced has two. */
+  /** The replica id of the named node. Picks the newest, because a node that is being replaced has two. */
   private peerOf(name: string): ReplicaId | undefined {
     let newest: ReplicaId | undefined;
     for (const [peer, node] of this.deps.nodes()) {

@@ -5,7 +5,10 @@ import { replicasAmong } from "../../../core/kernel/replica-count.ts";
 /** Where a shard should live, and why. */
 export interface ShardTarget {
   readonly leader: string;
-  /** The shard's nodes in ring order. A node before `leader` was passed over because it leads its quota of shards. */
+  /**
+   * The shard's nodes in ring order. A node before `leader` was passed over as leader because it already leads its
+   * quota of shards.
+   */
   readonly order: readonly string[];
   /** Every node that the ring walk considered, and why it was taken or skipped. */
   readonly offers: readonly Offer[];

@@ -2,7 +2,7 @@ import { encodeCommand, type QueueCommand, usesReserve } from "../../../core/que
 import { decodeResult, encodeResult, type QueueResult } from "../../../core/queue/results.ts";
 import type { OperationOptions, OperationProtocol } from "../consensus/ingress.ts";
 
-/** The protocol between the ingress of `nodeId` and the queue machine. */
+/** The commands and codecs with which node `nodeId` submits operations to a shard's queue state machine. */
 export function queueProtocol(nodeId: string): OperationProtocol<QueueCommand, QueueResult> {
   return {
     encode: encodeCommand,

@@ -19,7 +19,8 @@ interface Evidence {
 /**
  * Decides whether a shard is permanently lost, and which copy revives it. A voter is lost once an operator has removed
  * or replaced its node, because its replica id is never admitted again. A voter that is merely down is not lost. A
- * shard is lost when its remaining voters can never elect a leader, and nothing waits for it then.
+ * shard is lost when its remaining voters can never elect a leader, and the removal of a node that has no part in it
+ * then need not wait for it.
  */
 export class ShardLosses {
   constructor(
@@ -52,7 +53,8 @@ export class ShardLosses {
     const evidence = this.evidence(cluster, group, nowMs);
     if (!this.health.isLeaderless(group, nowMs) || this.mayBeLed(cluster, evidence)) return { type: "notLost" };
     const silent = [...cluster.voters, ...cluster.learners].find(
-      // Wait for every connected node: one that recently left the shard may hold more than one that stayed.
+      // Wait for a report from every connected node. A node that recently left the shard may have a longer log than one
+      // that stayed.
       (replica) => !evidence.remnants.has(replica) && (this.deps.isConnected(replica) || mayHave(replica, evidence)),
     );
     if (silent !== undefined) return { type: "unreached", replica: silent };
@@ -68,8 +70,8 @@ export class ShardLosses {
   private evidence(cluster: Configuration, group: number, nowMs: number): Evidence {
     const heard = [...this.health.remnantsOf(group, nowMs)];
     const remnants = new Map(heard.filter(([replica]) => isMember(cluster, replica)));
-    // Ignore the configuration of a replica with a `floor`. It lost or discarded its log, so it knows only the initial
-    // configuration.
+    // Ignore the configuration of a replica that has lost or discarded its log, as its `floor` shows. It knows only the
+    // initial configuration.
     const whole = [...remnants.values()].filter(({ floor }) => floor === undefined);
     const told = this.reports.toldOf(group)?.configuration;
     const configurations = [...(told === undefined ? [] : [told]), ...whole.map((each) => each.configuration)];

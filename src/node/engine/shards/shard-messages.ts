@@ -31,10 +31,13 @@ export interface Remnant {
   readonly configuration: Configuration;
 }
 
-/** The outcome of an operation submitted by a node outside the group. */
+/** The outcome of an operation submitted by a node that is not a voter of the group. */
 export interface RelayedOutcome {
   readonly sequence: number;
-  /** Encoded by the group's protocol. Undefined if the operation was applied and now waits. */
+  /**
+   * The result in the group's own encoding. Undefined if the operation was applied and waits in the state machine, like
+   * a receive on an empty queue.
+   */
   readonly result: Uint8Array | undefined;
 }
 
@@ -46,7 +49,7 @@ export type ShardMessage =
   /** For this message and the next, the receiver must support `capability.shardRecovery`. */
   | ({ readonly type: "inSync" } & SyncReport)
   | ({ readonly type: "remnant" } & Remnant)
-  /** A node outside the group subscribes to the outcomes of its ingress. */
+  /** A node that is not a voter of the group asks the leader for the outcomes of the operations that it submits. */
   | { readonly type: "follow"; readonly group: GroupId; readonly ingress: number }
   | {
       readonly type: "outcomes";
@@ -54,7 +57,7 @@ export type ShardMessage =
       readonly ingress: number;
       readonly outcomes: readonly RelayedOutcome[];
     }
-  /** A read-only query from a node outside the group. */
+  /** A read-only query from a node that is not a voter of the group. */
   | { readonly type: "query"; readonly group: GroupId; readonly id: number; readonly query: Uint8Array }
   /** `answer` is undefined if the replica cannot answer now. */
   | { readonly type: "answer"; readonly group: GroupId; readonly id: number; readonly answer: Uint8Array | undefined };

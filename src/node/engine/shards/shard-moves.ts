@@ -173,7 +173,7 @@ export class ShardMoves {
     return deps.isConnected(replica) && raft.follower(replica)?.repairing !== true;
   }
 
-  /** Whether the replica is sound and holds all committed entries. */
+  /** Whether the replica is reachable, is not under repair, and holds all committed entries. */
   private isWhole(raft: Raft, replica: ReplicaId): boolean {
     return replica === this.deps.self || (this.isSound(raft, replica) && raft.isInSync(replica));
   }
@@ -236,7 +236,10 @@ function isIdle(raft: Raft): boolean {
   return raft.established && raft.transferee === 0 && configurations.current.index <= commitIndex;
 }
 
-/** Whether the view is at least as new as the one that the configuration was based on. */
+/**
+ * Whether this node has applied the control group's log at least as far as the leader that made the configuration had
+ * (`asOf`).
+ */
 function isNewEnough({ index }: ClusterView, { asOf = 0 }: Configuration): boolean {
   return index >= asOf;
 }
@@ -245,7 +248,10 @@ function staysIn({ members: { configuration } }: ClusterView, replica: ReplicaId
   return roleIn(configuration, replica) !== "none" && configuration.facts?.leaving?.includes(replica) !== true;
 }
 
-/** Whether a node is leaving, and this shard has yet to acknowledge that with a newer `asOf`. */
+/**
+ * Whether a node is leaving the cluster, and the shard's configuration predates that: its `asOf`, an index in the
+ * control group's log, is too old.
+ */
 function isAwaited({ members }: ClusterView, { asOf = 0 }: Configuration): boolean {
   return members.configuration.facts?.leaving !== undefined && asOf < members.index;
 }

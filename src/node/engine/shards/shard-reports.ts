@@ -29,7 +29,7 @@ export interface ShardLeader {
 
 /**
  * The newest report on each shard. A committed configuration stays committed, so a report's sender and delay do not
- * matter: within a generation, the higher index wins.
+ * matter: the higher index wins, unless the shard was revived in a new generation.
  */
 export class ShardReports {
   private readonly members = new Map<GroupId, ShardMembers & { readonly generation: number }>();
@@ -63,7 +63,10 @@ export class ShardReports {
     return this.newer(group, raft, raft.log.configurations.current).configuration;
   }
 
-  /** Compares generations first, because a revived shard's log may be shorter than before. */
+  /**
+   * Returns the newer of the reported and the local configuration. Compares generations first, because a shard that was
+   * revived after a loss may have a shorter log than before.
+   */
   private newer(group: GroupId, { term }: Raft, own: ShardMembers): ShardMembers {
     const told = this.members.get(group);
     const generation = generationOf(term);

@@ -87,7 +87,7 @@ export class Shards implements ShardPolicy {
     this.health.tick(this.groups.values(), [...control.followMembers().replicas.keys()], nowMs);
     if (this.groups.size === 1) return;
     const view = viewFrom(control);
-    // A new cluster begins at level 1. Its shards keep their initial replicas until the level has risen.
+    // A new cluster begins at feature level 1. Its shards keep their initial replicas until the level has risen.
     if (!supports(view.level, capability.shardPlacement)) return;
     this.placement.update(view.members.configuration, this.groups.size - 1);
     this.revive(view);
@@ -153,14 +153,17 @@ export class Shards implements ShardPolicy {
     return [reports.membersOf(shard).configuration, reports.newestOf(shard)].map((each) => roleIn(each, deps.self));
   }
 
-  /** Whether either of {@link rolesIn} is voter. Runs in every turn, so it avoids the arrays. */
+  /**
+   * Whether this node is a voter in the shard's committed or newest configuration. Runs in every turn, so it avoids the
+   * arrays of {@link rolesIn}.
+   */
   private isVoterIn(shard: Pick<AnyGroup, "group" | "raft">): boolean {
     const { reports, deps } = this;
     if (roleIn(reports.membersOf(shard).configuration, deps.self) === "voter") return true;
     return roleIn(reports.newestOf(shard), deps.self) === "voter";
   }
 
-  /** The reported leader and configuration of a shard that this node is outside of. Otherwise undefined. */
+  /** The reported leader and configuration of a shard in which this node is not a voter. Otherwise undefined. */
   seenFromOutside(
     shard: Pick<AnyGroup, "group" | "raft">,
   ): (ShardLeader & Pick<ShardMembers, "configuration">) | undefined {
@@ -180,7 +183,8 @@ export class Shards implements ShardPolicy {
   }
 
   /**
-   * A replica may leave the cluster once it has left every shard. @param isLost an operator has written off its data
+   * A replica may leave the cluster once it has left every shard. @param isLost an operator has declared the replica's
+   * data lost
    */
   mayLeave(group: GroupId, replica: ReplicaId, isLost = false): boolean {
     const { control } = this;
@@ -219,7 +223,7 @@ export class Shards implements ShardPolicy {
     return this.losses.accept(configuration, shard, desired, deps.nowMs());
   }
 
-  /** The surviving copies of a lost shard, or undefined if the shard is not known to be lost. */
+  /** The surviving copies of a shard that has permanently lost its majority. Undefined if no such loss is known. */
   remnantsOf(group: GroupId): ReadonlyMap<ReplicaId, Remnant> | undefined {
     const { control, deps, health } = this;
     const shard = this.groups.get(group);
@@ -232,7 +236,9 @@ export class Shards implements ShardPolicy {
     return new Map([...health.remnantsOf(group, nowMs)].filter(([, { lastIndex }]) => lastIndex > 0));
   }
 
-  /** Revives each shard for which the control group has chosen this node's copy. */
+  /**
+   * Restarts each shard that has lost its majority from this node's copy, if the control group has chosen that copy.
+   */
   private revive({ index, members: { configuration } }: ClusterView): void {
     const { self } = this.deps;
     for (const { group, generation, replica } of configuration.facts?.revived ?? []) {

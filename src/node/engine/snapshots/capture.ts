@@ -53,11 +53,14 @@ export class Capture {
   readonly pieces: (Uint8Array | PagePlace)[] = [];
   /** The CRC-32C of the content so far. In the end it is the snapshot's digest. */
   checksum = 0;
-  /** The highest id among its pages. */
+  /** The highest id among the pages that the snapshot refers to. */
   lastPage = 0;
   isComplete = false;
   private isReleased = false;
-  /** The number of pieces in the checksum so far. Later turns add the live pieces, which keeps the first turn short. */
+  /**
+   * The number of pieces in the checksum so far. The pieces that {@link encodeLive} produced are checksummed in later
+   * turns, which keeps the first turn short.
+   */
   private summed = 0;
 
   constructor(
@@ -65,7 +68,7 @@ export class Capture {
     private readonly state: FrozenState,
   ) {}
 
-  /** Encodes the part that the next entry may change. @returns false if that part is too large */
+  /** Encodes the part of the state that the next entry may change. @returns false if that part is too large */
   encodeLive(): boolean {
     let bytes = 0;
     for (const piece of this.state.live) {

@@ -82,7 +82,10 @@ export interface GroupSnapshotsDependencies extends SnapshotDependencies {
   /** Whether this node is no longer a member of the group. */
   readonly isOutside: () => boolean;
   readonly news: (news: SnapshotEvent) => void;
-  /** Asks the leader for a point. The leader ignores the request if it already has a point after this index. */
+  /**
+   * Asks the leader for a `point` entry, at which every replica takes a snapshot. The leader ignores the request if it
+   * already has one after this index.
+   */
   readonly requestPoint: (after: number) => void;
   readonly lagging: Pick<LaggingReplicas, "report" | "demandPause">;
   /** Called when an installed snapshot has replaced the state. */
@@ -114,8 +117,8 @@ const SPACE_PAUSE_MS = 1_000;
 export class GroupSnapshots implements BudgetedGroup {
   readonly budget: number;
   /**
-   * The index of the newest point that this replica has applied, or 0. Restoring a snapshot does not set it, because
-   * that snapshot need not be of a point.
+   * The index of the newest snapshot point that this replica has applied, or 0. Restoring a snapshot does not set it,
+   * because that snapshot may have been taken at another entry.
    */
   pointIndex = 0;
   readonly reclaiming: Reclaiming;
@@ -130,11 +133,11 @@ export class GroupSnapshots implements BudgetedGroup {
   private startIndex: number;
   private requestsFromMs = Number.NEGATIVE_INFINITY;
   private serves = true;
-  /** The number of log segments that the group kept on disk at its last point. */
+  /** The number of log segments that the group kept on disk at its last snapshot point. */
   private pointedSegments = 0;
   /**
-   * The value of {@link buildBytes} when the last build failed on a full disk. Cleared once a build succeeds or its
-   * point is replaced.
+   * The value of {@link buildBytes} when the last build failed on a full disk. Cleared once a build succeeds or a newer
+   * snapshot point replaces the failed one.
    */
   private oversizedBytes: number | undefined;
   /** The value of `appliedBytes` when `reclaiming.maxLogBytes` was last unlimited. */
@@ -168,7 +171,7 @@ export class GroupSnapshots implements BudgetedGroup {
     return this.scheduler.making;
   }
 
-  /** Starts a snapshot if one is due and the group `serves`, and deletes an abandoned incoming one. */
+  /** Starts a snapshot if one is due and `serves` is true, and deletes an incoming snapshot that was abandoned. */
   tick(nowMs: number, serves: boolean): void {
     this.serves = serves;
     const { appliedIndex, lastIndex } = this.deps.raft.log;
@@ -178,13 +181,14 @@ export class GroupSnapshots implements BudgetedGroup {
     this.growth.count(this.deps.machine.backlog, nowMs);
     if (this.reclaiming.maxLogBytes === Infinity) this.unlimitedBytes = this.deps.appliedBytes();
     // Leave out the replay at startup, and work done before the group had `capability.boundedRestarts`. Otherwise that
-    // work would count as lag, and pause the writers, as soon as the feature level rises.
+    // work would count as snapshot lag, and pause the writers, as soon as the feature level rises.
     this.live.count(this.appliedSoFar.work, nowMs, appliedIndex > this.startIndex && this.isBudgeted);
     if (this.oversizedBytes !== undefined) this.replaceOversizedPoint(this.oversizedBytes, nowMs);
     if (serves) this.scheduler.tick(nowMs);
     else this.scheduler.stop();
     this.installer.tidy();
-    // Ask only when no build runs. Otherwise the capture would be replaced before it is written.
+    // Request a snapshot only while no build runs. Otherwise the state captured for it would be replaced before it is
+    // written.
     if (!this.scheduler.isFree(nowMs)) return;
     const hasEnoughBytes = this.points.hasEnoughBytes(this.deps.appliedBytes()) && !this.postponesPoint;
     if (this.needsPointForSpace(nowMs) || this.outgrowsDisk || hasEnoughBytes || this.needsPointForLog())
@@ -195,7 +199,8 @@ export class GroupSnapshots implements BudgetedGroup {
     const { machine, store, group } = this.deps;
     const { bodyBytes = 0, pageFile } = machine;
     const newest = store.newest(group);
-    // A snapshot from a leader or a backup is a file, with which the next checkpoint cannot share pages.
+    // A snapshot from a leader or a backup is a separate file, so the next snapshot in the database cannot share pages
+    // with it.
     const sharesPages = newest !== undefined && store.database(group, newest) !== undefined;
     const usedBytes = pageFile?.usedBytes ?? 0;
     const writtenBytes = (pageFile?.writtenBytes ?? 0) - (this.scheduler.covered.pageBytes ?? 0);
@@ -208,12 +213,12 @@ export class GroupSnapshots implements BudgetedGroup {
     };
   }
 
-  /** Drops the pending points and releases their captures, because the state is being discarded. */
+  /** Drops the pending snapshots and releases the states captured for them, because the state is being discarded. */
   close(): void {
     this.scheduler.forget();
   }
 
-  /** Whether {@link proceed} has a capture to encode. */
+  /** Whether {@link proceed} has a captured state to encode for a snapshot. */
   get isEncoding(): boolean {
     return this.scheduler.isEncoding;
   }
@@ -236,8 +241,8 @@ export class GroupSnapshots implements BudgetedGroup {
   }
 
   /**
-   * The work that does not count as lag, because it only enlarged the backlog. On a nearly full disk all work counts,
-   * because there is no room to keep a new backlog in the log as well as in the state.
+   * The replay work that does not count as snapshot lag, because it only enlarged the backlog of messages. On a nearly
+   * full disk all work counts, because there is no room to keep a new backlog in the log as well as in the state.
    */
   private get excusedWork(): number {
     return this.hasRoom ? this.growth.total - this.scheduler.covered.growthWork : 0;
@@ -283,24 +288,30 @@ export class GroupSnapshots implements BudgetedGroup {
     if (mayReport) lagging.report({ pauseMs: pacer.pauseMs(reportedRate), wantsSuspension });
   }
 
-  /** Whether draining a nearly full disk writes log faster than snapshots free it, as jobs with large results can. */
+  /**
+   * Whether the log grows faster than snapshots free it while consumers drain the queues on a nearly full disk. Jobs
+   * with large results can cause that.
+   */
   private get outgrowsDisk(): boolean {
     const { scheduler, deps } = this;
-    // Count only the log written since the limit began. If the log that filled the disk counted too, every drain would
-    // begin with a pause.
+    // Count only the log written since `reclaiming.maxLogBytes` was set. If the log that filled the disk counted too,
+    // every drain would begin with a pause.
     const loggedBytes = deps.appliedBytes() - Math.max(scheduler.covered.bytes, this.unlimitedBytes);
     if (this.hasRoom || loggedBytes <= this.reclaiming.maxLogBytes) return false;
     return deps.group !== CONTROL_GROUP && this.canGetPoint && !scheduler.isStuck(deps.nowMs());
   }
 
-  /** Whether the replay budget applies. It needs `point` entries and write pauses, which earlier releases lack. */
+  /**
+   * Whether the limit on the log that a restart must replay applies. It needs `point` entries and write pauses, which
+   * earlier releases lack.
+   */
   private get isBudgeted(): boolean {
     return this.serves && supports(this.deps.machine.featureLevel, capability.boundedRestarts);
   }
 
   /**
    * Whether this replica can request a snapshot now. It cannot without a leader, or until shortly after its replay at
-   * startup. Its work must not count as lag then, or it would slow the other groups' writers.
+   * startup. Its entries must not count as snapshot lag then, or they would slow the other groups' writers.
    */
   private get canGetPoint(): boolean {
     const { raft, isOutside, nowMs } = this.deps;
@@ -347,8 +358,8 @@ export class GroupSnapshots implements BudgetedGroup {
   }
 
   /**
-   * How many log segments the group may keep on disk before it needs a snapshot. On a nearly full disk, only a large
-   * state keeps some for slow followers, because its snapshot might not fit on their disks.
+   * How many log segments the group may keep on disk before it needs a snapshot. On a nearly full disk, only a group
+   * with a large state keeps segments for slow followers, because its snapshot might not fit on their disks.
    */
   private get maxHeldSegments(): number {
     const { pace, raft } = this.deps;
@@ -369,8 +380,8 @@ export class GroupSnapshots implements BudgetedGroup {
   private needsPointForSpace(nowMs: number): boolean {
     const { reclaiming, deps } = this;
     if (reclaiming.wantedBytes === 0) return false;
-    // `machine.changes` also counts every entry, even a point. Subtract the entries, so that a snapshot's own point
-    // does not look like a change of the state.
+    // `machine.changes` also counts every entry, even the `point` entry that triggers a snapshot. Subtract the entries,
+    // so that taking a snapshot does not look like a change of the state.
     const changes = (deps.machine.changes ?? 0) - deps.raft.log.appliedIndex;
     return reclaiming.isDue(changes, this.holdsLog, nowMs);
   }
@@ -382,9 +393,9 @@ export class GroupSnapshots implements BudgetedGroup {
   }
 
   /**
-   * After a build failed on a full disk, drops its point and requests a newer one. A retry of the old point would never
-   * benefit from a drain or a purge that has made the state smaller since (rule D12). The backoff ends early only if
-   * the state has halved, because each failing build briefly takes the disk's last free bytes.
+   * After a build failed on a full disk, gives up that snapshot and requests one at a newer entry. A retry at the old
+   * entry would never benefit from a drain or a purge that has made the state smaller since (rule D12). The backoff
+   * ends early only if the state has halved, because each failing build briefly takes the disk's last free bytes.
    */
   private replaceOversizedPoint(oversizedBytes: number, nowMs: number): void {
     const { scheduler } = this;
@@ -407,7 +418,7 @@ export class GroupSnapshots implements BudgetedGroup {
     return this.scheduler.hasMarks;
   }
 
-  /** See {@link SnapshotMark}. */
+  /** Reserves a snapshot of the state at exactly this entry, for a backup. See {@link SnapshotMark}. */
   mark(index: number, term: number): SnapshotMark {
     return this.scheduler.mark(index, term);
   }
@@ -421,8 +432,8 @@ export class GroupSnapshots implements BudgetedGroup {
 
   private reached(index: number): void {
     this.pointIndex = index;
-    // Skip points during the replay at startup, which a build would slow down. The work stays counted, so this replica
-    // requests a new point afterwards.
+    // Skip snapshot points during the replay at startup, which a build would slow down. The work stays counted, so this
+    // replica requests a new point afterwards.
     if (index <= this.startIndex && this.isBudgeted) return this.points.restart(index, this.points.previous);
     this.points.restart(index, this.appliedSoFar);
     this.pointedSegments = this.heldSegments;
@@ -474,8 +485,8 @@ export class GroupSnapshots implements BudgetedGroup {
     news({ type: "failed", index, failure });
     this.oversizedBytes = failure.reason === "noRoom" ? this.buildBytes : undefined;
     if (failure.reason === "disk") failed(new Error(failure.message));
-    // Checkpoints share pages, so one bad page can damage both. Stop for a repair then: no further snapshot can be
-    // built, and the log would grow until the disk is full.
+    // The two snapshots that are kept share pages, so one bad page can damage both. Stop for a repair then: no further
+    // snapshot can be built, and the log would grow until the disk is full.
     if (!isUnrecoverable || raft.configuration.voters.length === 1) return;
     const damage = `Group ${group} has no usable snapshot (${failure.message})`;
     failed(new LogDamageError(damage, "start the node again, and it repairs itself from the other nodes"));
@@ -485,7 +496,8 @@ export class GroupSnapshots implements BudgetedGroup {
     const { statistics, news, jumped } = this.deps;
     statistics.snapshotsInstalled++;
     this.countFromHere();
-    // Checkpoints share pages by id, and the state hash does not prove that the leader's ids mean the same pages.
+    // Stop writing to the present snapshot database. Its snapshots share pages by id, and the state hash does not prove
+    // that the leader's ids mean the same pages.
     this.deps.store.closeTarget(this.deps.group);
     this.prune();
     jumped();

@@ -7,12 +7,15 @@ import type { Router } from "../consensus/router.ts";
 
 /** The report that a replica sends to its leader repeatedly while its snapshots lag. */
 export interface LagReport {
-  /** The pause of the writers that would let its snapshots catch up, or 0. */
+  /** How long client writes must pause for the sender's snapshots to catch up, or 0. */
   readonly pauseMs: number;
   readonly wantsSuspension: boolean;
 }
 
-/** A report, and the leader's notice of a suspension, count for this long. Both are repeated several times a second. */
+/**
+ * How long a replica's lag report, or the leader's notice of a suspension, stays valid. Both are repeated several times
+ * a second.
+ */
 const VALID_MS = 2_000;
 
 /**
@@ -22,7 +25,7 @@ const VALID_MS = 2_000;
  */
 export class LaggingReplicas {
   private readonly reports = new Map<ReplicaId, LagReport & { readonly atMs: number }>();
-  /** The followers that are suspended, or have not caught up since. */
+  /** The followers that get no entries until their snapshot is built, or that are still catching up after that. */
   private readonly behind = new Set<ReplicaId>();
   private requestedAtMs = Number.NEGATIVE_INFINITY;
 
@@ -65,7 +68,10 @@ export class LaggingReplicas {
     return true;
   }
 
-  /** The leader and the follower both repeat a suspension, so that a new leader learns of it. */
+  /**
+   * Handles a `suspension` message, which says that a follower gets no entries until its snapshot is built. The leader
+   * and that follower both repeat it, so that a new leader learns of the suspension.
+   */
   heardOfSuspension(peer: ReplicaId): void {
     const { raft, router, deps } = this;
     if (raft.role === "leader") this.behind.add(peer);
@@ -125,8 +131,8 @@ export class LaggingReplicas {
   }
 
   /**
-   * The shortest pause, in ms, that satisfies a majority of the voters. Infinity if no majority keeps up with the log
-   * without wanting a suspension.
+   * The shortest pause of writes, in ms, that lets the snapshots of a majority of the voters catch up. Infinity if
+   * there is no majority of voters that keep up with the log and have not asked to be suspended.
    */
   private pauseOfBestMajority(): number {
     const { raft, deps } = this;

@@ -2,9 +2,9 @@
 export interface CheckpointSize {
   /** The records and bodies in memory, which every snapshot writes again. */
   readonly stateBytes: number;
-  /** The pages that no checkpoint has yet. */
+  /** The size of the pages that no stored snapshot has yet. */
   readonly newPageBytes: number;
-  /** The newest checkpoint and the working copy of its pages, which a drain would free. */
+  /** The size of the newest snapshot plus the working copy of its pages. Draining the queues would free this space. */
   readonly backlogBytes: number;
 }
 
@@ -27,7 +27,7 @@ const LONG_REST_MS = 60_000;
  * (rule D12).
  */
 export class Reclaiming {
-  /** How much space the node wants back, or 0. */
+  /** How many bytes of disk space the node needs to free, or 0. */
   wantedBytes = 0;
   /**
    * The most log, in bytes, that a shard may have without a snapshot before its writes are paused. Only log written

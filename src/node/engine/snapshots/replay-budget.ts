@@ -5,7 +5,7 @@ import { nodeLimits } from "../../limits.ts";
  * figure is reduced by a quarter of a unit per record of the state, because a larger state makes a snapshot cost more.
  */
 export interface BudgetedGroup {
-  /** The work since the newest point. */
+  /** The replay work of the entries since the newest snapshot point. */
   readonly workSincePoint: number;
   /**
    * The work from current client writes that no snapshot covers. It is 0 while slowing the writers would not help, as
@@ -33,18 +33,20 @@ export interface Lag {
 }
 
 /**
- * At a lag of `SLOW_FROM` budgets, writers are limited to one budget of work per second. Each further budget of lag
- * divides that rate by `SLOWDOWN`.
+ * A *budget* is `maxReplayWork` units of replay work. Once `SLOW_FROM` budgets are not covered by a snapshot, writers
+ * are limited to one budget of work per second. Each further budget of lag divides that rate by `SLOWDOWN`.
  */
 const SLOW_FROM = 2;
 const SLOWDOWN = 4;
-/** The lag, in budgets, that is tolerated on a replica which the majority does not need. */
+/**
+ * The snapshot lag, in multiples of `maxReplayWork`, that is tolerated on a replica which the majority does not need.
+ */
 const SPARE_LAG = 8;
 
 /**
  * Bounds the log that a restart of this node would replay, over all its groups (rule D11). Once the work since the
- * groups' last points adds up to one budget, the group with the most work requests a snapshot. If snapshots do not keep
- * up, each group takes the steps that {@link decideOnLag} returns.
+ * groups' last snapshot points adds up to one budget, the group with the most work requests a snapshot. If snapshots do
+ * not keep up, each group takes the steps that {@link decideOnLag} returns.
  */
 export function keepReplayBudget(groups: readonly BudgetedGroup[], nowMs: number): void {
   let sincePoints = 0;
@@ -76,12 +78,16 @@ export interface LagFacts {
    * understand a lag report, or the disk has no room for a longer log.
    */
   readonly mayLagAlone: boolean;
-  /** True only for a follower of a shard, because the leader can serve that node's requests during a suspension. */
+  /**
+   * True only for a follower of a shard, because the leader can serve that node's requests while it withholds entries
+   * from the follower.
+   */
   readonly canBeSuspended: boolean;
 }
 
 /**
- * What a group does about its lag. The rates limit its writers, in budgets of work per second. Infinity is no limit.
+ * What a group does when its snapshots lag. The rates limit its writers, in multiples of `maxReplayWork` per second.
+ * Infinity is no limit.
  */
 export interface LagSteps {
   /** The writers are slowed to this rate in any case. */
@@ -108,8 +114,8 @@ function rateBeyond(allowed: number, lag: number): number {
 /** A shorter pause is not worth a message. */
 const MIN_PAUSE_MS = 20;
 /**
- * A group that did less than this fraction of a budget between two calls of `look` is not the cause of the lag, so its
- * writers are not paused.
+ * A group that did less than this fraction of `maxReplayWork` between two calls of `look` is not the cause of the lag,
+ * so its writers are not paused.
  */
 const LIGHT_FRACTION = 1 / 1_000;
 
@@ -123,7 +129,7 @@ export class WritePacer {
 
   constructor(private readonly budget: number) {}
 
-  /** @param work the group's work since the start */
+  /** Samples the group's progress for {@link pauseMs}. @param work the group's replay work since startup */
   look(work: number, nowMs: number): void {
     this.done = (work - this.lastWork) / this.budget;
     this.elapsedMs = nowMs - this.lastMs;

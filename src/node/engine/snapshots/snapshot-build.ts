@@ -19,12 +19,15 @@ import { takePart } from "./restore-newest.ts";
 import type { CapturedState, SnapshotFailure, SnapshotMade, SnapshotOrder } from "./snapshot-maker.ts";
 
 export interface BuildDependencies extends SnapshotPlaces {
-  /** A second instance of the loop's state machine. Without a base, it must be at the entry before the excerpt. */
+  /**
+   * A second instance of the event loop's state machine. If the build has no base snapshot, this instance must have
+   * applied everything before the first entry to replay.
+   */
   readonly machine: StateMachine<unknown>;
   readonly files: SnapshotFiles;
-  /** Reads the order's log excerpt. */
+  /** Reads the log entries that the build replays (`SnapshotOrder.excerpt`). */
   readonly entries: EntryReader;
-  /** Reads a captured page from the loop's file. Absent if all pages are in memory. */
+  /** Reads a page of a captured state from the running state machine's page file. Absent if all pages are in memory. */
   readonly readExtent?: (extent: PageExtent) => Uint8Array;
   /**
    * Called after each entry, so that the thread can collect garbage within a step. A step's size does not bound its
@@ -66,7 +69,7 @@ export class SnapshotBuild {
   private readonly steps: Iterator<undefined>;
   private writer: Pick<Writer<never>, "abandon"> | undefined;
   private ended = false;
-  /** The pages of the previous snapshot. They are opened when a capture first refers to one. */
+  /** The pages of the previous snapshot. They are opened when a captured state first refers to one. */
   private basePages: KeptPages | undefined;
 
   constructor(
@@ -160,7 +163,10 @@ export class SnapshotBuild {
     return this.basePages.get(id);
   }
 
-  /** The page is not verified here, because `fill` compares the checksum of the whole content with the capture's. */
+  /**
+   * Reads a page that the event loop has captured. It is not verified here, because `fill` compares the checksum of the
+   * whole snapshot with the one that the loop computed.
+   */
   private loadFromLoop({ id, source }: PagePlace): Uint8Array {
     assert(source !== undefined, `page ${id} has no source`);
     if (source instanceof Uint8Array) return source;
@@ -183,8 +189,8 @@ export class SnapshotBuild {
   }
 
   /**
-   * Shrinks the database if the node wants space back, and reports the result. It shrinks even after a build that
-   * failed on a full disk, because that build has taken the last free bytes.
+   * Shrinks the database if the node needs to free disk space, and reports the result. It shrinks even after a build
+   * that failed on a full disk, because that build has taken the last free bytes.
    */
   private end(failure: SnapshotFailure | undefined, snapshot: Snapshot | undefined): void {
     const { target, wantedBytes = 0 } = this.order;

@@ -60,7 +60,7 @@ export class SnapshotInstaller {
     }
   }
 
-  /** @param bytes see `PieceStored` */
+  /** Called when a chunk is durable, or could not be written. @param bytes see `PieceStored` */
   stored(error: Error | undefined, snapshot: Snapshot, bytes: number): void {
     const { raft, refused, failed, wake } = this.deps;
     if (error === undefined) raft.snapshots.stored(snapshot, bytes);
@@ -90,7 +90,9 @@ export class SnapshotInstaller {
     if (raft.snapshots.receiving === undefined) store.abandonIncoming(group);
   }
 
-  /** Continues the installation for its `fraction` of the budget. @returns false if another turn is needed */
+  /**
+   * Continues the installation for up to `fraction` of `RESTORE_BUDGET_MS`. @returns false if another turn is needed
+   */
   proceed(fraction: number): boolean {
     const { installation } = this;
     if (installation === undefined) return true;

@@ -27,8 +27,8 @@ export interface SnapshotOrder {
   /** The loop's state hash at `point`. The build fails if its own differs (rule R8). */
   readonly stateHash: number;
   /**
-   * The bytes of disk space that the node wants back (rule D12). After the build, the `target` database returns up to
-   * this much of its unused space to the file system.
+   * The bytes of disk space that the node needs to free (rule D12). After the build, the `target` database returns up
+   * to this much of its unused space to the file system.
    */
   readonly wantedBytes?: number;
   /** The node's snapshots lag (rule D11), so the build must not give way to other work. */
@@ -57,6 +57,6 @@ export type SnapshotMade = (failure: SnapshotFailure | undefined, snapshot: Snap
 export interface SnapshotMaker {
   /** Calls `done` once, asynchronously. */
   make(order: SnapshotOrder, done: SnapshotMade): void;
-  /** Frees the memory that it keeps for the next build, unless one is running. */
+  /** Frees the memory that is kept for the next build, unless a build is running. */
   shrink?(): void;
 }

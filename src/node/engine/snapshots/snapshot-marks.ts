@@ -6,7 +6,7 @@ import type { Applied } from "./snapshot-points.ts";
 export interface Position {
   readonly index: number;
   readonly stateHash: number;
-  /** What was applied from startup to this index. */
+  /** The bytes and the replay work of the entries applied from startup up to this index. */
   readonly applied: Applied;
 }
 

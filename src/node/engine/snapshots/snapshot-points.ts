@@ -46,7 +46,7 @@ export function workOf(changes: number, bytes: number): number {
  * counts bytes differently from its peers until the next multiple.
  */
 export class SnapshotPoints {
-  /** What had been applied at the previous point. */
+  /** The counters of applied bytes and work at the previous snapshot point. */
   previous: Applied = { bytes: 0, work: 0, liveWork: 0, growthWork: 0 };
 
   /** @param previousIndex the previous point, or the snapshot from which the replica has started */
@@ -65,15 +65,15 @@ export class SnapshotPoints {
     return !supports(this.machine.featureLevel, capability.boundedRestarts) && this.hasEnoughBytes(appliedBytes);
   }
 
-  /** Counts from a point, or from a snapshot that has replaced the state. */
+  /** Restarts the count towards the next snapshot, at a snapshot point or at a snapshot that has replaced the state. */
   restart(index: number, applied: Applied): void {
     this.previousIndex = index;
     this.previous = applied;
   }
 
   /**
-   * Whether enough log has been applied since the previous point. A large state at most doubles the threshold, because
-   * the threshold bounds the size of the log.
+   * Whether enough log has been applied since the previous snapshot point to take another snapshot. A large state at
+   * most doubles the threshold, because the threshold bounds the size of the log.
    */
   hasEnoughBytes(appliedBytes: number): boolean {
     const { snapshotEveryBytes } = this.pace;
@@ -82,7 +82,7 @@ export class SnapshotPoints {
   }
 
   /**
-   * The factor by which points are further apart: 1, 2 or 4. A large state costs more to load and write than its
+   * The factor by which snapshots are further apart: 1, 2 or 4. A large state costs more to load and write than its
    * entries cost to replay, so it gets fewer snapshots.
    */
   private stretch(): number {

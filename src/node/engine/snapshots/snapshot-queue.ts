@@ -2,8 +2,8 @@ import type { SnapshotMade, SnapshotMaker, SnapshotOrder } from "./snapshot-make
 
 /**
  * Runs the snapshot builds of a node's groups one at a time, in FIFO order. A group has at most one build queued, so it
- * waits for at most one from each other group. Afterwards it pauses for as long as its build took, including the wait,
- * up to 5 s. Together the groups therefore use less than a full core.
+ * waits for at most one from each other group. Afterwards the group pauses for as long as its build took, including the
+ * wait, up to 5 s. Together the groups therefore use less than a full core.
  */
 export class SnapshotQueue implements SnapshotMaker {
   private readonly waiting: { readonly order: SnapshotOrder; readonly done: SnapshotMade }[] = [];

@@ -12,12 +12,18 @@ import { type Position, OVERTAKEN, SnapshotMark } from "./snapshot-marks.ts";
 import type { Applied, SnapshotPace } from "./snapshot-points.ts";
 import type { StateCaptures } from "./state-captures.ts";
 
-/** A point that has no snapshot yet. */
+/** A log entry at which a snapshot is due, but has not been built yet. */
 interface Pending extends Position {
   capture: Capture | undefined;
-  /** When this replica starts to build the snapshot by replay, unless a majority has confirmed the capture by then. */
+  /**
+   * When this replica starts to build the snapshot by replaying the log, unless a majority has confirmed the checksum
+   * of the captured state by then.
+   */
   replayAtMs: number;
-  /** The delay before the build by replay. It restarts with each turn that encodes a part of the capture. */
+  /**
+   * The delay before the snapshot is built by replaying the log. It restarts with each turn that encodes a part of the
+   * captured state.
+   */
   readonly waitMs: number;
   /** The upper bound on `replayAtMs`, however long the capture takes to encode. */
   readonly latestMs: number;
@@ -36,7 +42,7 @@ export interface SnapshotSchedulerDependencies {
   readonly present: () => Position;
   /** Whether the group's entries keep too many segments of the node's log on disk. */
   readonly holdsLog: () => boolean;
-  /** How much disk space the node wants back. */
+  /** How many bytes of disk space the node needs to free. */
   readonly wantedBytes: () => number;
   readonly nowMs: () => number;
   readonly taken: (snapshot: Snapshot, durationMs: number, isCaptured: boolean) => void;
@@ -57,42 +63,44 @@ const MAX_REST_MS = 5_000;
 /** A build that takes longer counts as hanging, and writers no longer wait for it. */
 const HANGING_MS = 60_000;
 /**
- * A build by replay waits at most this many times `maxSnapshotSlotMs` for a capture to be encoded. Encoding is slow
- * while the replica catches up, but still far quicker than a replay.
+ * The scheduler waits at most this many times `maxSnapshotSlotMs` for the event loop to encode a captured state, and
+ * then builds the snapshot by replaying the log. Encoding is slow while the replica catches up, but still far quicker
+ * than a replay.
  */
 const ENCODING_SLOTS = 10;
 
 /**
- * Decides when and how to build the snapshot of a point. A confirmed capture is written at once. Otherwise the worker
- * replays the log, and the replicas do that one after the other, so that a majority keeps its full speed. A replica
- * that falls behind skips to the newest point.
+ * Decides when and how to build a snapshot that is due. If the event loop has captured the state and a majority has
+ * confirmed its checksum, that capture is written at once. Otherwise the worker replays the log, and the replicas do
+ * that one after the other, so that a majority keeps its full speed. A replica that falls behind skips to the newest
+ * point.
  */
 export class SnapshotScheduler {
   /**
    * Set while the node's snapshots lag. A build then skips the pause after the previous one, and runs at full speed.
    */
   isUrgent = false;
-  /** What had been applied at the newest snapshot. */
+  /** The counters of applied bytes and work at the newest snapshot. */
   covered: Applied = { bytes: 0, work: 0, liveWork: 0, growthWork: 0 };
-  /** The newest point, until a majority has confirmed its capture or a build has begun. */
+  /** The newest snapshot point, until a majority has confirmed the state captured there or a build has begun. */
   private pending: Pending | undefined;
-  /** The newest point with a confirmed capture. */
+  /** The newest snapshot point whose captured state has a checksum that a majority has confirmed. */
   private confirmed: Pending | undefined;
   private previousPointMs: number;
   /** When the running build began. */
   private makingSinceMs: number | undefined;
   /**
-   * The last checkpoint that was built from a capture. It already has the pages with ids up to `lastPage`, so a later
-   * capture need not supply them.
+   * The last snapshot in the database that was built from a captured state. It already has the pages with ids up to
+   * `lastPage`, so a later capture need not supply them.
    */
   private written: { readonly snapshot: Snapshot; readonly lastPage: number } | undefined;
   private notBeforeMs = Number.NEGATIVE_INFINITY;
   private retryMs = FIRST_RETRY_MS;
   /** The newest snapshot, if it was unreadable. The next build starts from the previous one. */
   private damaged: Snapshot | undefined;
-  /** The builds that found damage since the last success. */
+  /** How many builds have found damaged data since the last successful one. */
   private unreadable = 0;
-  /** The entries of which backups want a snapshot, in ascending order. */
+  /** The entries at which backups have reserved a snapshot, in ascending order. */
   private marks: SnapshotMark[] = [];
 
   constructor(private readonly deps: SnapshotSchedulerDependencies) {
@@ -103,7 +111,7 @@ export class SnapshotScheduler {
     return this.makingSinceMs !== undefined;
   }
 
-  /** Whether every point so far has its snapshot, and the pause after the last build is over. */
+  /** Whether every snapshot that was due has been built, and the pause after the last build is over. */
   isFree(nowMs: number): boolean {
     return !this.hasPoint && this.isRested(nowMs);
   }
@@ -137,7 +145,7 @@ export class SnapshotScheduler {
     return this.retryMs > FIRST_RETRY_MS;
   }
 
-  /** Called when the entry just applied is a point. */
+  /** Called when the entry just applied is a snapshot point, at which every replica takes a snapshot. */
   reached(): void {
     const { raft, self, present, captures, pace } = this.deps;
     const point = present();
@@ -147,16 +155,17 @@ export class SnapshotScheduler {
     if (voters.length === 0) return;
     this.noticeConfirmation();
     this.pending?.capture?.release();
-    // A sole voter has no peer to confirm its capture.
+    // Capture the state only if there are other voters, because a majority must confirm its checksum.
     const capture = raft.configuration.voters.length > 1 ? captures.take(point.index) : undefined;
     const nowMs = this.deps.nowMs();
     const { maxSnapshotSlotMs = nodeLimits.maxSnapshotSlotMs } = pace;
     const slotMs = Math.min((nowMs - this.previousPointMs) / voters.length, maxSnapshotSlotMs);
-    // Replicas replay one after the other, a slot apart and in the order of their ids. Before that, the peers get one
-    // slot to confirm a capture, plus `maxSnapshotSlotMs` if its encoding takes several turns.
+    // Replicas build by replay one after the other, `slotMs` apart and in the order of their ids. Before that, the
+    // peers get `slotMs` to confirm a captured state, plus `maxSnapshotSlotMs` if its encoding takes several turns.
     const confirmMs = capture === undefined ? 0 : slotMs + (capture.isComplete ? 0 : maxSnapshotSlotMs);
     const waitMs = voters.filter((voter) => voter < self).length * slotMs + confirmMs;
-    // Keep an earlier time. Otherwise each new point would postpone the replay, and the log would never be compacted.
+    // Keep the start time of a snapshot that is already pending. Otherwise each new snapshot point would postpone the
+    // replay, and the log would never be compacted.
     const replayAtMs = Math.min(nowMs + waitMs, this.pending?.replayAtMs ?? Infinity);
     const earlierMs = this.isEncoding ? this.pending?.latestMs : this.pending?.replayAtMs;
     const latestMs = earlierMs ?? nowMs + ENCODING_SLOTS * maxSnapshotSlotMs;
@@ -188,7 +197,7 @@ export class SnapshotScheduler {
     this.pending = undefined;
   }
 
-  /** Drops the points up to `index`, and releases the pages that their captures pin. */
+  /** Drops the pending snapshots up to `index`, and releases the pages that their captured states pin. */
   forget(index: number = Infinity): void {
     for (const slot of ["pending", "confirmed"] as const) {
       const point = this[slot];
@@ -218,7 +227,7 @@ export class SnapshotScheduler {
     return mark;
   }
 
-  /** Records the state for the marks of the entry that was applied last. */
+  /** Records the state hash and counters for each backup that has reserved a snapshot at the entry just applied. */
   noteMarks(appliedIndex: number): void {
     const { raft, present } = this.deps;
     for (const mark of this.marks) {
@@ -228,7 +237,7 @@ export class SnapshotScheduler {
     }
   }
 
-  /** Fails the marks, because the group has stopped applying. */
+  /** Fails the snapshots that backups have reserved, because the group has stopped applying. */
   stop(): void {
     this.forget();
     for (const mark of this.marks.splice(0)) mark.end({ reason: "died", message: "the group has stopped" });
@@ -248,7 +257,8 @@ export class SnapshotScheduler {
   }
 
   /**
-   * Completes the backups' marks that the newest snapshot already satisfies, and starts the build for the next mark.
+   * Serves the *marks*, the entries at which backups have reserved a snapshot. Completes those that the newest snapshot
+   * already satisfies, and starts the build for the next one.
    *
    * @returns whether other snapshots must wait, because a later snapshot would make that mark impossible to build
    */
@@ -303,7 +313,7 @@ export class SnapshotScheduler {
         this.written = isShared ? { snapshot, lastPage: capture.lastPage } : undefined;
         return this.made(snapshot, order, applied, this.deps.nowMs() - startMs);
       }
-      // Retry the point, unless an installed snapshot has passed it.
+      // Retry this snapshot, unless a snapshot from the leader already covers its entry.
       if (covered !== undefined && covered.index > (raft.log.snapshot?.index ?? 0) && this.confirmed === undefined) {
         this.pending ??= { ...covered, capture: undefined };
       }

@@ -6,9 +6,15 @@ import type { StateMachine } from "../consensus/state-machine.ts";
 import { Capture, encodeSmallState, freezeState } from "./capture.ts";
 import type { SnapshotPace } from "./snapshot-points.ts";
 
-/** Marks a `stateHash` message as the checksum of a capture. Releases without captures ignore this formula. */
+/**
+ * The `formula` that marks a `stateHash` message as the checksum of a state captured for a snapshot. Releases that
+ * capture no states ignore such a message.
+ */
 const CAPTURE_FORMULA = 1_000;
-/** Release 0.4.0 captures no larger state, and none with pages, so its nodes would never confirm such a capture. */
+/**
+ * The largest state that release 0.4.0 captures for a snapshot. Its nodes would never confirm a larger capture, or one
+ * with pages.
+ */
 const SMALL_STATE_BYTES = 1024 * 1024;
 /** A reference to a page counts as this fraction of a record, because it is quicker to encode. */
 const PAGE_FRACTION = 1 / 8;
@@ -19,16 +25,17 @@ export interface CaptureDependencies extends Pick<ExchangeDependencies, "group" 
 }
 
 /**
- * Encodes a state on the loop, which saves the worker from applying every entry a second time. The bytes may be
- * written only if a majority has captured the same ones (rule R8). The state hash cannot show that, because it covers
- * the changes and not the memory. If a bit flipped in an idle hold, the hashes would still agree, and the snapshot
- * would carry the damage across a restart and to the next new follower.
+ * Encodes a state on the loop, which saves the worker from applying every entry a second time. The bytes may be written
+ * only if a majority has captured the same ones (rule R8). The state hash cannot show that, because it covers the
+ * changes and not the memory. If a bit flipped in the record of an idle lock, the hashes would still agree, and the
+ * snapshot would carry the damage across a restart and to the next new follower.
  */
 export class StateCaptures {
   readonly exchange: StateExchange;
 
   constructor(private readonly deps: CaptureDependencies) {
-    // A difference does not stop the group: the replica builds that snapshot by replay instead.
+    // A checksum that differs from the majority's does not stop the group. The replica builds that snapshot by
+    // replaying the log instead.
     this.exchange = new StateExchange({ ...deps, formula: CAPTURE_FORMULA, every: 1, onDecided: () => {} });
   }
 

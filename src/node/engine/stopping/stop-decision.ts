@@ -4,10 +4,13 @@ import { nodeLimits } from "../../limits.ts";
 import type { StopPhase } from "./stop-messages.ts";
 
 export interface StopPeer {
-  /** The last phase that this node knows of. Undefined if the peer was not connected at any time during the wait. */
+  /**
+   * The peer's last known stop phase. Undefined if the peer has never been connected while this node has waited to
+   * stop.
+   */
   readonly phase: StopPhase | undefined;
   readonly isConnected: boolean;
-  /** The time since its last message. */
+  /** The time since the peer's last message. */
   readonly silentMs: number;
 }
 
@@ -21,7 +24,7 @@ export interface StopQuorum {
   readonly ready: readonly ReplicaId[];
   /** Whether a group of one or two voters is due to get more, as it is while a node is replaced. */
   readonly willGrow: boolean;
-  /** How long it has been without a leader or quorum. */
+  /** How long the group has had no leader, or the ledger no quorum. */
   readonly stalledMs: number;
 }
 
@@ -75,7 +78,10 @@ function stayingIn({ ready }: StopQuorum, { self, peers }: StopView): ReplicaId[
   });
 }
 
-/** A peer that fell silent during the wait may only be stalling, so it counts as running until it is gone. */
+/**
+ * Whether a connected peer is stopping too, and no peer is known to keep running. A peer that fell silent while this
+ * node waited may only be stalled, so it counts as running until {@link isGone} holds.
+ */
 function areAllStopping(peers: readonly StopPeer[]): boolean {
   if (peers.some((peer) => peer.phase === "running" && !isGone(peer))) return false;
   return peers.some(({ isConnected, phase }) => isConnected && (phase === "waiting" || phase === "leaving"));
@@ -93,8 +99,8 @@ function isGone(peer: StopPeer | undefined): boolean {
 }
 
 /**
- * The nodes that this node is waiting for. If the group has too few other voters for a quorum, any member of the
- * cluster could become the missing one.
+ * The nodes that must be ready before this node can stop. If the group has too few other voters for a quorum, any
+ * member of the cluster could become the missing voter.
  */
 function awaitedBy(quorum: StopQuorum, view: StopView): ReplicaId[] {
   const staying = stayingIn(quorum, view);

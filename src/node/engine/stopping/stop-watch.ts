@@ -8,7 +8,7 @@ import type { LoopComponent } from "../loop-component.ts";
 import type { StopPeer, StopQuorum, StopView } from "./stop-decision.ts";
 import type { StopMessage, StopPhase } from "./stop-messages.ts";
 
-/** A peer counts only if its last answer, and its commit indexes, are at most this old. */
+/** This node relies on a peer only if the peer's last answer, and its commit indexes, are at most this old. */
 const FRESH_MS = 2_000;
 /** The smallest cluster that keeps a majority when one node stops. */
 const TOLERANT_SIZE = 3;
@@ -31,7 +31,7 @@ export class StopWatch implements LoopComponent<"stop" | "knowsStop"> {
   phase: StopPhase = "running";
   private readonly phases = new Map<ReplicaId, StopPhase>();
   private readonly answers = new Map<ReplicaId, Progress>();
-  /** This node's progress at each announcement of the last `FRESH_MS`, oldest first. */
+  /** This node's commit indexes at each time that it announced its stop phase in the last `FRESH_MS`, oldest first. */
   private history: readonly Progress[] = [];
   private readonly workedAtMs = new Map<GroupId | "ledger", number>();
   /** When each peer last showed that it can parse a {@link StopMessage}. */
@@ -41,11 +41,11 @@ export class StopWatch implements LoopComponent<"stop" | "knowsStop"> {
   constructor(
     private readonly engine: Engine,
     private readonly ledger: LedgerHost | undefined,
-    /** Called when a peer has told its phase. */
+    /** Called when a peer has reported its stop phase. */
     private readonly heard: () => void,
   ) {}
 
-  /** The peer may be a new process. */
+  /** Forgets what the peer has reported, because the new connection may come from a new process. */
   connected(peer: ReplicaId): void {
     this.phases.delete(peer);
     this.answers.delete(peer);
@@ -75,7 +75,7 @@ export class StopWatch implements LoopComponent<"stop" | "knowsStop"> {
     for (const peer of this.engine.peers()) if (this.engine.isConnected(peer)) this.introduce(peer);
   }
 
-  /** Enters the phase, and asks the peers for theirs. A waiting node repeats this. */
+  /** Enters the stop phase, and asks the peers for their phases. A node that waits to stop calls this repeatedly. */
   announce(phase: StopPhase): void {
     const { engine } = this;
     this.phase = phase;
@@ -131,7 +131,10 @@ export class StopWatch implements LoopComponent<"stop" | "knowsStop"> {
     return { phase: phases.get(peer), isConnected, silentMs };
   }
 
-  /** Covers both the committed and the newest configuration, because a change that is under way may be rolled back. */
+  /**
+   * The group's quorums under both its committed and its newest configuration, because a change that is under way may
+   * be rolled back.
+   */
   private groupQuorums(host: AnyGroup): StopQuorum[] {
     const { self, shards } = this.engine;
     const stalledMs = this.stalledMs(host.group, host.raft.leader !== 0);

@@ -1,6 +1,9 @@
 import type { Clock } from "../engine/ports.ts";
 
-/** The time and the timers of a node's subsystems. The in-memory cluster has its own, which a test can advance. */
+/**
+ * The time and the timers of a node's subsystems. The in-memory cluster for tests has its own clock, which a test can
+ * advance.
+ */
 export interface NodeClock extends Clock {
   /** @returns a function that cancels the timer */
   after(delayMs: number, run: () => void): () => void;

@@ -11,7 +11,7 @@ const YOUNG_BYTES = 16 * MIB;
  */
 const MIN_OLD_BYTES = 48 * MIB;
 const OLD_FRACTION = 1 / 4;
-/** The two sizes above are capped at these fractions of the memory budget. */
+/** `YOUNG_BYTES` and `MIN_OLD_BYTES` are capped at these fractions of the memory budget. */
 const YOUNG_BUDGET_FRACTION = 1 / 64;
 const OLD_BUDGET_FRACTION = 1 / 24;
 
@@ -25,8 +25,8 @@ export interface Collector {
 }
 
 /**
- * Bounds a thread's garbage. On its own, Bun 1.4.5 lets a heap grow to four times its live size. A backlog reaches
- * that, because every entry stays in the log's cache for long enough to count as old.
+ * Bounds a thread's garbage. On its own, Bun 1.4.5 lets a heap grow to four times its live size. A growing backlog of
+ * messages reaches that factor, because every entry stays in the log's cache for long enough to count as old.
  *
  * To see whether a later Bun still needs this class, remove `limit.check()` from test/support/programs/old-garbage.ts.
  * The class can go if test/unit/node/io/garbage-limit.test.ts then passes.
@@ -73,8 +73,8 @@ export const blockingCollector: Collector = {
 const CLAIM_FACTOR = 3;
 const MAX_BUFFER_BYTES = 2 ** 31;
 /**
- * How often a {@link Claim} is tried for one collection. The sizes of failed claims add up, and several may be needed
- * because each is capped at the memory limit.
+ * How many times the heap is inflated with a {@link Claim} to trigger one collection. The sizes of failed claims add
+ * up, and several may be needed because each is capped at the memory limit.
  */
 const MAX_CLAIM_ATTEMPTS = 5;
 
@@ -89,7 +89,7 @@ interface Claim {
    * different value means that the collection has ended.
    */
   readonly heapBytes: number;
-  /** The claims so far that were made for this collection. */
+  /** How many claims have been made so far to trigger this collection. */
   readonly attempts: number;
 }
 
@@ -125,9 +125,9 @@ export class BackgroundCollector implements Collector {
   }
 
   /**
-   * Whether a background collection is running. Call this regularly, because it also retries a failed claim. A claim
-   * fails if a full collection runs while its buffers are still referenced. The runtime then counts them as live data,
-   * and would let the garbage grow to a multiple of their size.
+   * Whether a background collection is running. Call this regularly, because it also retries a {@link Claim} that
+   * failed to trigger one. A claim fails if a full collection runs while its buffers are still referenced. The runtime
+   * then counts them as live data, and would let the garbage grow to a multiple of their size.
    */
   isCollecting(): boolean {
     const { claim } = this;

@@ -1,11 +1,12 @@
 /**
- * Windows' counterpart of a process group. It is apart from platform.ts, which `mufakat/testing` also loads under Node.
+ * Windows' counterpart of a process group. This code needs `bun:ffi`, so it is not in platform.ts, which
+ * `mufakat/testing` also loads under Node.
  */
 import { dlopen, FFIType } from "bun:ffi";
 import { signalIfPossible } from "./platform.ts";
 
 export interface Descendants {
-  /** Terminates them all. Resolves with the ids of those that still run after a few seconds. */
+  /** Terminates all descendant processes. Resolves with the ids of those that still run after a few seconds. */
   kill(): Promise<number[]>;
 }
 

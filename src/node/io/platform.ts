@@ -33,13 +33,13 @@ export const platform = {
   canSharePorts: isLinux,
   /**
    * This SQLite VFS keeps the WAL index in process memory. The default VFS keeps it in a file, so a database on a full
-   * disk cannot even be read. Windows lacks it, and on macOS Bun uses the system's own build of SQLite.
+   * disk cannot even be read. Windows lacks this VFS, and on macOS Bun uses the system's own build of SQLite.
    */
   exclusiveVfs: isLinux ? "unix-excl" : undefined,
   locklessVfs: isWindows ? "win32-none" : "unix-none",
   /** The shell into which a user pastes the commands that we suggest. */
   shell: isWindows ? "powershell" : "sh",
-  /** What a node cannot promise here. */
+  /** The guarantees that a node cannot give on this operating system. */
   caveat: caveat(),
 } as const;
 

@@ -80,7 +80,7 @@ function ownSockets(): Map<string, number> {
       const [, inode] = /^socket:\[(\d+)\]$/.exec(readlinkSync(`/proc/self/fd/${name}`)) ?? [];
       if (inode !== undefined) sockets.set(inode, Number(name));
     } catch {
-      // It was closed after the listing.
+      // The descriptor was closed after the directory was listed.
     }
   }
   return sockets;

@@ -2,7 +2,7 @@ import { DurationHistogram } from "../engine/duration-histogram.ts";
 import type { TurnScheduler } from "../engine/ports.ts";
 
 const WAIT_BOUNDS_MS = [0.1, 0.25, 0.5, 1, 2.5, 5, 10, 20, 50, 100, 250, 1000];
-/** A job runs up to this fraction of its interval early if that saves a wake-up. */
+/** A periodic job runs up to this fraction of its interval early if that saves a wake-up. */
 const JOB_SLACK = 0.1;
 
 interface Job {

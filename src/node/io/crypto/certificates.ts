@@ -42,7 +42,7 @@ export function expiryMs(certificate: X509Certificate): number {
 
 export interface ValidityFault {
   readonly reason: "expired" | "not_yet_valid";
-  /** Cause and remedy, to follow "the certificate". */
+  /** The cause and the remedy, worded to follow the words "the certificate" in a message. */
   readonly text: string;
 }
 

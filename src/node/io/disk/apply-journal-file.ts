@@ -23,8 +23,8 @@ export interface ApplyJournalOptions {
 }
 
 /**
- * The mark is 32 little-endian bytes at the start of a one-page file. A JSON header at offset 64 holds the values that
- * are constant while a process runs.
+ * The record of the entries being applied is 32 little-endian bytes at the start of a one-page file. A JSON header at
+ * offset 64 holds the values that are constant while a process runs.
  *
  *     0  u32  0x4b52414d "MARK"
  *     4  u32  1: applying, 0: idle
@@ -36,7 +36,7 @@ const MARK_BYTES = 32;
 const HEADER_AT = 64;
 const FILE_BYTES = 4096;
 const MAGIC = 0x4b52414d;
-/** Delay before retrying to create the mark on a full disk. */
+/** The delay before another attempt to create `MARK_FILE` on a full disk. */
 const RETRY_MS = 10_000;
 
 interface ApplyMark {
@@ -49,7 +49,7 @@ interface ApplyMark {
 export class ApplyJournalFile implements ApplyJournal {
   private readonly suspects: Map<GroupId, Suspect>;
   private readonly path: string;
-  /** Undefined if the disk had no space for the mark. */
+  /** The descriptor of `MARK_FILE`. Undefined if the disk had no space for that file. */
   private descriptor: number | undefined;
   private readonly bytes = new Uint8Array(FILE_BYTES);
   private readonly mark = new DataView(this.bytes.buffer);
@@ -143,7 +143,10 @@ export class ApplyJournalFile implements ApplyJournal {
     }
   }
 
-  /** Deletes a mark that cannot be updated. Otherwise the next crash would be blamed on an entry applied long ago. */
+  /**
+   * Deletes `MARK_FILE` when it cannot be updated. Otherwise the next crash would be blamed on an entry applied long
+   * ago.
+   */
   private dropMark(error: unknown): void {
     this.release();
     this.guarded(() => rmSync(this.path, { force: true }));

@@ -26,7 +26,7 @@ export interface DataDirectoryOptions extends WantedIdentity {
   readonly identity: () => number;
   /** Supplies the identity of a new directory. */
   readonly fresh: () => FreshIdentity;
-  /** Treats an unused directory as an empty one. See {@link isUnused}. */
+  /** Treats a directory whose node has never exchanged a frame with a peer as an empty one. See {@link isUnused}. */
   readonly replacesUnused?: boolean;
 }
 
@@ -54,7 +54,7 @@ export interface DataDirectory {
   readonly hasMet: boolean;
   /** Whether this node may hold the only copy of the entries it acknowledges. */
   readonly isAlone: boolean;
-  /** See {@link isUnused}. */
+  /** Whether the directory is known to hold no vote and no entry. See {@link isUnused}. */
   readonly isUnused: boolean;
   /** Records this node's replica id and the cluster membership. Durable on return. */
   settle(replica: ReplicaId, membership: Configuration): void;
@@ -70,7 +70,7 @@ export interface DataDirectory {
   knownAddress(replica: ReplicaId): HostPort | undefined;
   /** Durable on return. @param address undefined once the log has the address */
   rememberAddress(replica: ReplicaId, address: HostPort | undefined): void;
-  /** Makes {@link close} empty the directory if it is still unused. */
+  /** Makes {@link close} empty the directory if it still holds no vote and no entry ({@link isUnused}). */
   abandon(how: Abandonment): void;
   /** Releases the directory lock. */
   close(): void;
@@ -91,7 +91,9 @@ export const RECOVERING = "recovering";
 const STATE = [IDENTITY_FILE, PEERS_FILE, LOG, SNAPSHOTS, VOTES];
 /** These files exist before a directory has an identity. */
 const FIRST_FILES = ["VERSION", "pid", "lock-journal", "lock"];
-/** Holds the incarnation of an unused directory. See {@link isUnused}. */
+/**
+ * The file that marks a directory as holding no vote and no entry. It contains the incarnation. See {@link isUnused}.
+ */
 export const UNUSED_MARK = "unused";
 const OURS = new Set([...FIRST_FILES, UNUSED_MARK, MARK_FILE, SUSPECTS_FILE, ...STATE]);
 /**
@@ -199,8 +201,8 @@ function openIdentity(path: string, options: DataDirectoryOptions): DirectoryIde
   // A crash or an earlier release can leave the file `unused` in a directory that is in use.
   if (!isUnused(path)) removeDurably(path, [UNUSED_MARK]);
   else if (!hasIdentity(path)) {
-    // A cleanly abandoned directory has no `EARLY_FILES`. If any remain, they could hold a vote that an earlier release
-    // has cast, so the node must not reuse the incarnation.
+    // An unused directory that was emptied completely has no `EARLY_FILES`. If any remain, they could hold a vote that
+    // an earlier release has cast, so the node must not reuse the incarnation.
     const keepsIncarnation = options.replacesUnused !== true && !readdirSync(path).some(isEarlyFile);
     clearUnused(path, { keepsIncarnation });
   } else if (options.replacesUnused === true) {
@@ -257,7 +259,7 @@ function removeDurably(path: string, names: readonly string[]): void {
   if (present.length > 0) syncDirectory(path);
 }
 
-/** The name that a file has once its write is complete. */
+/** Removes the temporary suffix, giving the name that the file has once its write is complete. */
 function finished(name: string): string {
   return name.endsWith(UNFINISHED) ? name.slice(0, -UNFINISHED.length) : name;
 }

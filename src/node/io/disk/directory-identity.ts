@@ -22,15 +22,19 @@ export interface DirectoryIdentity {
   /** This node's replica id; undefined until the cluster assigns one. */
   readonly replica: ReplicaId | undefined;
   /**
-   * The membership to use until the log or a snapshot supplies one: the initial configuration or, with no voters, the
-   * nodes reported to a joining node. Undefined if the file omits it.
+   * The membership to use until the log or a snapshot supplies one. For an initial member, it is the cluster's initial
+   * configuration. For a node that joined later, it has no voters, and only lists the nodes that the cluster reported
+   * to it. Undefined if the file omits it.
    */
   readonly membership: Configuration | undefined;
   /**
    * The number of groups besides the control group, numbered from 1. Fixed at cluster creation; 0 if the file omits it.
    */
   readonly shards: number;
-  /** The replica count that the cluster was created with, which its id contains. Defaults to {@link SHARD_REPLICAS}. */
+  /**
+   * The replicas per shard that the cluster was created with. The cluster id depends on this number. Defaults to
+   * {@link SHARD_REPLICAS}.
+   */
   readonly shardReplicas?: number | undefined;
 }
 
@@ -181,7 +185,7 @@ function encodeMembership({ voters, learners, facts }: Configuration): object {
   return { voters, learners, next_replica: facts?.nextReplica ?? 1, nodes };
 }
 
-/** @returns undefined when there is none */
+/** @returns undefined if the file has no membership */
 function decodeMembership(value: unknown): Configuration | undefined | "damaged" {
   if (value === undefined) return undefined;
   if (!isObject(value)) return "damaged";

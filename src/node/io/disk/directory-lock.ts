@@ -66,7 +66,7 @@ function writePid(path: string): void {
   }
 }
 
-/** A hint only: the pid file may briefly name the previous holder. */
+/** Names the process that holds the lock, for a message. The pid file may briefly name the previous holder. */
 function holder(path: string): string {
   const text = readFileIfThere(join(path, "pid")) ?? "";
   return /^\d+\n$/.test(text) ? ` (pid ${text.trim()})` : "";

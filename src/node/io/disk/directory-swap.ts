@@ -17,7 +17,10 @@ const VERSION = "VERSION";
 const KEPT = "before-recovery";
 /** The suffix of a file that is being copied to another file system. */
 const PARTIAL = ".copying";
-/** `moveNodeFiles` skips these: the lock and pid files stay in place, and the other two are moved separately. */
+/**
+ * `moveNodeFiles` skips these: the lock and pid files stay in place, and `VERSION` and `UNFINISHED_MARK` are moved
+ * separately.
+ */
 const STAYING = new Set(["lock", "lock-journal", "pid", VERSION, UNFINISHED_MARK]);
 
 /** Where the new files are built. */
@@ -31,16 +34,16 @@ function leavingOf(path: string): string {
 }
 
 /**
- * Holds the old files once all have left. While this folder exists, the node's files in the data directory are all new
- * ones.
+ * The folder that holds the old files once all of them have been moved out. While this folder exists, the node's files
+ * in the data directory are all new ones.
  */
 function leftOf(path: string): string {
   return join(path, RECOVERING, "left");
 }
 
 /**
- * Exchanges the directory's files for those of the sealed {@link stagingOf}. Each step is durable, and is a point at
- * which the process may die.
+ * Exchanges the directory's files for the complete new set in {@link stagingOf}. Each step is durable, and is a point
+ * at which the process may die.
  *
  * @returns the folder with the old files
  */
@@ -120,7 +123,10 @@ function* moveNodeFiles(from: string, to: string): Steps<void> {
   }
 }
 
-/** A mounted file, such as a configuration, is not the node's, and cannot be renamed. */
+/**
+ * Moves a file unless it is a mount point. A mounted file, such as a configuration, does not belong to the node and
+ * cannot be renamed.
+ */
 function* moveUnlessMounted(from: string, to: string): Steps<void> {
   try {
     yield* move(from, to);

@@ -68,7 +68,11 @@ export function replaceableFile(path: string): string {
   return replaceableFile(resolve(realpathSync(dirname(path)), readlinkSync(path)));
 }
 
-/** Frees the name of a temporary file, because a leftover would keep its mode. @throws {StartError} */
+/**
+ * Deletes any leftover temporary file at `path`, which would otherwise keep its old permissions. Returns `path`.
+ *
+ * @throws {StartError}
+ */
 export function unfinishedFile(path: string): string {
   if (lstatSync(path, { throwIfNoEntry: false })?.isFile() === false) throw notRegular(path);
   rmSync(path, { force: true });

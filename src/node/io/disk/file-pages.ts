@@ -26,14 +26,14 @@ export class FilePages implements PageStore {
    * The file grows only when this list is empty.
    */
   private readonly free: number[] = [];
-  /** The page of each block in the file. */
+  /** For each block of the file, the id of the page that it belongs to. */
   private readonly owners: number[] = [];
   private usedBlocks = 0;
 
   /** @param path the file is created here on the first write, replacing any existing file */
   constructor(private readonly path: string) {}
 
-  /** Includes the unused blocks, which the next pages take. */
+  /** The size of the file, including the unused blocks that later pages will fill. */
   get fileBytes(): number {
     return this.owners.length * BLOCK_BYTES;
   }
@@ -42,7 +42,7 @@ export class FilePages implements PageStore {
     return this.usedBlocks * BLOCK_BYTES;
   }
 
-  /** Moves the last blocks into unused ones, and cuts off the end. */
+  /** Moves the file's last blocks into unused ones, and truncates the file. */
   shrink(): boolean {
     const { owners, fd } = this;
     // A few unused blocks are normal. Reclaiming them all the time would keep the other shards' files from being
@@ -59,7 +59,7 @@ export class FilePages implements PageStore {
     try {
       ftruncateSync(fd, this.fileBytes);
     } catch {
-      // A full file system that copies on write can refuse this. The next call cuts off these blocks too.
+      // A full copy-on-write file system can refuse the truncation. The next call truncates these blocks too.
     }
     return owners.length < before;
   }

@@ -39,13 +39,13 @@ const MAX_UNSYNCED_ZEROS = 2 * 1024 * 1024;
 const SPARE_BYTES = 32 * 1024 * 1024;
 /** The interval between checks of free space. */
 const SPACE_CHECK_MS = 250;
-/** A sync off the loop counts as hung after this long. */
+/** A sync in the thread pool counts as hung after this long. */
 const HUNG_SYNC_MS = 500;
 
 export interface FileVolumeOptions {
   /** Whether overwrites need new space. Detected from the file system by default. */
   readonly copiesOnWrite?: boolean;
-  /** Without it, every sync runs on the event loop. */
+  /** Chooses between the event loop and the thread pool for each sync. If absent, every sync runs on the event loop. */
   readonly placement?: SyncPlacement;
   /** Called with the duration of each fdatasync. */
   readonly onSynced?: (durationMs: number) => void;

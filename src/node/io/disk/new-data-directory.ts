@@ -23,7 +23,10 @@ import { type DirectoryLock, lockDirectory } from "./directory-lock.ts";
 import { readFileIfThere, syncDirectory, UNFINISHED, writeFileDurably } from "./durable-file.ts";
 import { platform } from "../platform.ts";
 
-/** Files that remain if creation was interrupted before the marker was written, or if a first start was refused. */
+/**
+ * Files that remain if creation was interrupted before the file `unfinished` was written, or if a first start was
+ * refused.
+ */
 const BEFORE_MARK = new Set(["lock", "lock-journal", "pid", UNFINISHED_MARK + UNFINISHED, UNUSED_MARK]);
 
 /**
@@ -144,7 +147,7 @@ function ownerOf(path: string): string {
   return `holds the data of node "${identity.nodeId}" of cluster "${identity.clusterName}"`;
 }
 
-/** Whether the file is left over from an interrupted attempt. The marker and the lock are kept. */
+/** Whether the file is left over from an interrupted attempt. The file `unfinished` and the lock files do not count. */
 function isOurs(name: string): boolean {
   const finished = name.endsWith(UNFINISHED) ? name.slice(0, -UNFINISHED.length) : name;
   return (

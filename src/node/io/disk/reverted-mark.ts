@@ -23,13 +23,14 @@ export function revertedFailure({ identity }: Directory): StartError {
 }
 
 /**
- * Durable on return. The mark names the incarnation, so it does not apply to a cluster that is recovered in this place.
+ * Records durably that this directory was rolled back. The record names the incarnation, so it does not apply to a
+ * cluster that is later recovered into the same directory.
  */
 export function markReverted({ path, identity }: Directory): void {
   writeFileDurably(join(path, REVERTED_MARK), `${identity.incarnation}\n`);
 }
 
-/** @throws {StartError} if the directory is marked */
+/** @throws {StartError} if {@link markReverted} has recorded that the directory was rolled back */
 export function refuseReverted(directory: Directory): void {
   const marked = Number(readFileIfThere(join(directory.path, REVERTED_MARK)));
   if (marked === directory.identity.incarnation) throw revertedFailure(directory);

@@ -99,7 +99,7 @@ export class SnapshotDirectory implements SnapshotFiles {
     // Windows does not replace a file that is open.
     this.descriptors.forget(to);
     rename(join(this.directory, from), join(this.directory, to), (error) => {
-      // Both descriptors refer to the files that had these names before the rename.
+      // Forget both cached descriptors, because they refer to the files that had these names before the rename.
       this.descriptors.forget(from);
       this.descriptors.forget(to);
       this.unnamed.delete(from);

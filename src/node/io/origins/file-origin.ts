@@ -50,7 +50,7 @@ function valuesIn(path: string): Map<string, Uint8Array> {
     if (value.length > limits.maxBodyBytes) {
       throw new TextError(`has ${JSON.stringify(key.slice(0, 64))} with more than ${limits.maxBodyBytes} bytes`);
     }
-    // A view would retain the whole file.
+    // Copy the bytes, because a view would keep the whole file in memory.
     values.set(key, value.slice());
   }
   return values;

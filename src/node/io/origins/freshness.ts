@@ -45,7 +45,9 @@ function isForbidden(directives: Directives): boolean {
   });
 }
 
-/** The first source that is present wins, even if it is invalid (§4.2.1). */
+/**
+ * The freshness lifetime. The first directive or header that gives one wins, even if it is invalid (RFC 9111 §4.2.1).
+ */
 function lifetimeOf(directives: Directives, headers: ReplyHeaders, nowMs: number): number | undefined {
   for (const name of ["s-maxage", "max-age"]) {
     if (directives.has(name)) return (deltaSeconds(directives.get(name)) ?? 0) * 1000;
@@ -86,7 +88,7 @@ function httpDate(text: string): number | undefined {
   return isDate ? ms : undefined;
 }
 
-/** Two digits mean the year that is at most 50 years ahead. */
+/** Puts a two-digit year into this century, or into the previous one if it would be more than 50 years ahead. */
 function fullYear(digits: string): number {
   if (digits.length === 4) return Number(digits);
   const thisYear = new Date().getUTCFullYear();

@@ -12,7 +12,7 @@ import { type Freshness, freshnessOf, type ReplyHeaders } from "./freshness.ts";
 export interface UrlOriginOptions {
   /** The percent-encoded key replaces `{key}`, or is appended as a path segment if there is no placeholder. */
   readonly url: string;
-  /** Covers the whole reply, including its body. */
+  /** The timeout for the whole reply, including its body. */
   readonly timeoutMs: number;
   /** Default `stale-if-error` period for replies that specify none. */
   readonly staleMs?: number | undefined;
@@ -166,7 +166,7 @@ function unavailable(reason: string): CacheError {
   return new CacheError("store_unavailable", undefined, sentence(reason));
 }
 
-/** Omits the origin's address, which clients must not see. */
+/** Builds the error message for a client. It omits the origin's address, which clients must not see. */
 function sentence(reason: string): string {
   return `The cache origin ${reason}.`;
 }

@@ -9,7 +9,7 @@ export interface SocketEvents {
   /** Delivers plain or decrypted bytes. */
   onData(chunk: Uint8Array): void;
   onDrain(): void;
-  /** The receiver must terminate the socket. */
+  /** Reports that the connection is refused. The callee must terminate the socket. */
   reject(fault: PeerFault): void;
   end(reason: string): void;
 }
@@ -23,7 +23,7 @@ export class AcceptedSocket {
   readonly source: string;
   /** Undefined on a plain connection. */
   peer: CertifiedPeer | undefined;
-  /** Bytes received before the stream became plain or secure. */
+  /** The bytes received before the connection was recognized as plain, or finished its TLS handshake. */
   openingBytes = 0;
   private state: "undecided" | "plain" | "handshaking" | "secure" | "closed" = "undecided";
   /** At most two bytes that may start a TLS record. */

@@ -12,7 +12,10 @@ export const systemResolve: ResolveName = async (host) => {
   return found.map(({ address }) => address);
 };
 
-/** A peer's candidate addresses, best first: advertised, configured, logged, relayed by other peers. */
+/**
+ * A peer's candidate addresses, best first: the one that it advertises, the configured one, the one in the log, and the
+ * one that other peers have reported.
+ */
 export function candidateAddresses({ advertised, address, logged, told }: PeerMember): HostPort[] {
   const candidates: HostPort[] = [];
   for (const candidate of [advertised, address, logged, told]) {
@@ -40,8 +43,8 @@ export function hasHostName({ host }: HostPort): boolean {
  * Adds the addresses where a peer was last seen, if its name does not resolve to them. A DNS cache can keep a restarted
  * pod's old address, or its absence, for 30 s.
  *
- * A guess may lead to a gateway or a stranger, so the resolved endpoints are dialed first, with a short timeout. After
- * the guesses they are dialed again, with the full timeout.
+ * Such a guessed address may lead to a gateway or an unrelated machine, so the resolved endpoints are dialed first,
+ * with a short timeout. After the guesses they are dialed again, with the full timeout.
  */
 export function withGuesses(member: PeerMember, resolved: readonly PeerEndpoint[]): PeerEndpoint[] {
   const candidate = candidateAddresses(member).find(hasHostName);
@@ -59,7 +62,7 @@ export function withGuesses(member: PeerMember, resolved: readonly PeerEndpoint[
 
 /** Resolves one peer's candidate addresses to endpoints. Names are looked up again in every round. */
 export class PeerResolver {
-  /** Lookups in flight. A slow lookup also serves the next round. */
+  /** The DNS lookups in flight. A slow lookup also serves the next round of dials. */
   private readonly asked = new Map<string, Promise<readonly string[]>>();
   /** The last result for each name, because DNS may be down while the peers are up. */
   private readonly known = new Map<string, readonly string[]>();

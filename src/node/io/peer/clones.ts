@@ -6,12 +6,15 @@
  * still runs. The newcomer therefore waits until that connection has either fallen silent or shown new traffic.
  */
 
-/** In keepalive intervals. A connection counts as responsive for up to three of them after its last traffic. */
+/**
+ * For how many keepalive intervals the earlier process must stay responsive before a second one counts as a clone. A
+ * connection counts as responsive for up to three intervals after its last traffic.
+ */
 const PROOF_INTERVALS = 5;
 
 export type ProcessVerdict = "same" | "successor" | "undecided" | "clone";
 
-/** The processes that have introduced themselves as one peer. */
+/** Tracks the processes that claim to be the same peer. */
 export class PeerProcesses {
   private admitted: number | undefined;
   private rival: { readonly id: number; intervals: number } | undefined;

@@ -14,7 +14,10 @@ const FAILURES_BEFORE_WARNING = 5;
  * take too long to reach `FAILURES_BEFORE_WARNING`.
  */
 const DOWN_INTERVALS_BEFORE_WARNING = 3;
-/** Keepalive intervals that a reachable peer gets to connect to this node. */
+/**
+ * A warning is logged if this node can reach a peer, but the peer has not connected back for this many keepalive
+ * intervals.
+ */
 const ONE_WAY_INTERVALS_BEFORE_WARNING = 5;
 
 export interface ConnectionEvents {
@@ -36,7 +39,7 @@ export class PeerConnection {
   readonly processes = new PeerProcesses();
   private link: OutgoingLink | undefined;
   private readonly resolver: PeerResolver;
-  /** Identifies the round, so late resolver results can be ignored. */
+  /** Identifies the present round of dials, so that late DNS results of an earlier round can be ignored. */
   private round = 0;
   /** Endpoints not yet tried in this round. */
   private left: PeerEndpoint[] = [];
@@ -202,8 +205,8 @@ export class PeerConnection {
   }
 
   private onRefused(refusal: Refusal): void {
-    // Ignore a refusal of a tentative dial. It may have reached a node of another cluster, and some refusals stop this
-    // node.
+    // Ignore a refusal if the dialed address was only a guess or may be stale. The dial may have reached a node of
+    // another cluster, and some refusals stop this node.
     if (this.dialed?.tentative !== undefined && !this.connected) return;
     // A name may resolve to several nodes, and another node may have taken over an old address.
     if (refusal.code === "wrong_target" && this.left.length > 0) return;

@@ -2,7 +2,7 @@ import { assert } from "../../../core/kernel/assert.ts";
 import { crc32c } from "../../../core/kernel/crc32c.ts";
 import { readU32, writeU32 } from "../../../core/kernel/integers.ts";
 
-/** The first byte covered by the CRC. Append only, never renumber. */
+/** The type of a frame, which is the first byte that the CRC covers. Append only, never renumber. */
 export const frameTypes = { hello: 1, welcome: 2, refusal: 3, payload: 4, ping: 5, pong: 6, crc32Payload: 7 } as const;
 
 export type FrameType = (typeof frameTypes)[keyof typeof frameTypes];
@@ -12,7 +12,7 @@ const PREFIX_BYTES = 8;
 export const FRAME_OVERHEAD_BYTES = PREFIX_BYTES + 1;
 
 const INITIAL_STORE_BYTES = 64 * 1024;
-/** A larger buffer is released after the frame that needed it. */
+/** A reassembly buffer above this size is released after the frame that needed it. */
 const KEPT_STORE_BYTES = 1024 * 1024;
 
 /** Writes one frame at the start of `target`, which must have room, and returns its size. */
@@ -49,7 +49,7 @@ export type FrameReceiver = (type: number, body: Uint8Array) => boolean;
  */
 export class FrameDecoder {
   private store = new Uint8Array(0);
-  /** Bytes of the split frame that are in `store`. Invariant: held < needed. */
+  /** How many bytes of a frame that spans chunks are in `store`. Invariant: held < needed. */
   private held = 0;
   /** Bytes that `store` must hold before the next step: the prefix, then the whole frame. */
   private needed = PREFIX_BYTES;

@@ -174,7 +174,7 @@ function refuseRemoved(): Refusal {
   return refuse("removed_node", `this node was removed from the cluster: ${remedy}`);
 }
 
-/** @param written the incarnation recorded in the log; undefined if unknown or not authoritative */
+/** @param written the peer's incarnation as the log records it; undefined if unknown or not authoritative */
 function checkIncarnation(
   greeting: Greeting,
   nodeId: string,
@@ -183,11 +183,11 @@ function checkIncarnation(
 ): Refusal | undefined {
   const live = expectation.liveIncarnation(greeting.replica);
   if (live !== undefined && live !== greeting.incarnation) return refuseDuplicate(nodeId);
-  // Check the log's record too, not only the first contact. Otherwise nodes that never met a wiped node would let it
-  // vote, and could elect a leader that lacks committed entries.
+  // Check the incarnation in the log too, not only the one stored at the first contact. Otherwise nodes that never met
+  // a wiped node would let it vote, and could elect a leader that lacks committed entries.
   const known = [written, expectation.knownIncarnation(greeting.replica)];
   if (known.every((incarnation) => incarnation === undefined || incarnation === greeting.incarnation)) return undefined;
-  // Rule M1: it may have forgotten votes and acknowledged entries.
+  // Rule M1: a wiped node may have forgotten its votes and the entries that it acknowledged.
   const remedy = `run \`mufakat cluster replace ${nodeId}\` and start it with an empty --data and --join URL`;
   return refuse("wiped_node", `this node was wiped: ${remedy}`);
 }

@@ -35,7 +35,7 @@ export interface LinkEvents {
 /** A single-use outgoing connection: it dials, handshakes, carries frames and ends. */
 export class OutgoingLink {
   established = false;
-  /** Set when the welcome arrives. */
+  /** The peer's incarnation. Set when its `welcome` frame, the reply to this node's `hello`, arrives. */
   incarnation: string | undefined;
   /** The type for payloads, with the fastest checksum that the peer knows. */
   payloadType: FrameType = frameTypes.payload;
@@ -146,7 +146,10 @@ export class OutgoingLink {
     if (!isTls) this.greet(socket);
   }
 
-  /** The welcome must name the dialed node too, so certificate, welcome and member all agree. */
+  /**
+   * Handles the result of the certificate check. The peer's `welcome` frame must later name the dialed node too, so
+   * that the certificate, the handshake and the membership all agree.
+   */
   private onVerdict(socket: PeerSocket, verdict: CertifiedPeer | PeerFault): void {
     if (!(verdict instanceof CertifiedPeer)) return this.distrust(verdict);
     const fault = verdict.faultAs(this.member.nodeId);
@@ -219,7 +222,7 @@ export class OutgoingLink {
     this.timer = setTimeout(() => this.end(reason), ms);
   }
 
-  /** Without `flush`, the bytes in the kernel are discarded. */
+  /** Ends the link. Unless `flush` is set, unsent bytes in the kernel's buffer are discarded. */
   end(reason: string, flush = false): void {
     if (this.ended) return;
     this.ended = true;

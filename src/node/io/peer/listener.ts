@@ -22,7 +22,7 @@ export interface ListenerEvents {
 export class PeerListener {
   private server: TCPSocketListener<IncomingConnection> | undefined;
   private readonly accepted = new Map<ReplicaId, IncomingConnection>();
-  /** Invariant: size ≤ maxPendingHandshakes. */
+  /** The connections that are still in their handshake. Invariant: size ≤ maxPendingHandshakes. */
   private readonly pending = new Set<IncomingConnection>();
   private events: ListenerEvents | undefined;
 
@@ -103,7 +103,8 @@ export class PeerListener {
     this.pending.add(incoming);
     incoming.open();
     if (this.pending.size <= this.context.bounds.maxPendingHandshakes) return;
-    // If the newest connection were closed, a stranger's idle connections would keep every peer out.
+    // Evict an existing handshake and not the new connection. Otherwise an outsider's idle connections could keep every
+    // peer out.
     const text = "too many connections are in their handshake: let only nodes reach the peer port";
     this.context.sources.surplus([...this.pending])?.reject({ reason: "overloaded", text });
   }

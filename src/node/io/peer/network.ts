@@ -32,8 +32,8 @@ import { codeOrMessage } from "./socket.ts";
 import { PeerSources } from "./sources.ts";
 
 /**
- * After this many keepalive intervals with a connected peer, this process considers itself the original. It then keeps
- * running if a peer refuses it as a clone (rule M5).
+ * After this many keepalive intervals with a connected peer, this process considers itself the original, and not a
+ * clone started from a copy of the data directory. It then keeps running if a peer refuses it as a clone (rule M5).
  */
 const ORIGINAL_INTERVALS = 15;
 
@@ -43,7 +43,7 @@ export interface TcpPeerNetworkOptions {
   /** Addresses by node id. They override the cluster configuration. */
   readonly addresses?: ReadonlyMap<string, HostPort>;
   readonly listen: HostPort;
-  /** Without it, all connections are plain. */
+  /** The TLS settings. If absent, no connection is encrypted. */
   readonly tls?: PeerTls | undefined;
   readonly deps: PeerNetworkDependencies;
   readonly random: Random;
@@ -108,16 +108,16 @@ export class TcpPeerNetwork implements PeerNetwork {
 
   follow({ replicas, onlyVoter, settledBelow }: Members): void {
     const { replica: self, nodeId } = this.options.self();
-    // Persist this in the turn that appends the entry. The entry commits, and affects acknowledgements, in a later
-    // turn.
+    // Persist whether this node is the only voter in the turn that appends the configuration entry. That entry commits,
+    // and affects acknowledgements, only in a later turn.
     if (onlyVoter !== undefined) this.isAlone = onlyVoter === self;
     this.persistAlone();
     // Use the latest value, not the maximum. A joining node knows today's members, and then replays old configurations.
     // With the maximum, every node that joined since would appear removed and be told to stop.
     this.settledBelow = settledBelow;
     for (const [replica, node] of replicas) {
-      // A replaced node's log may name its former replica. If it dialed that, it would refuse itself as removed, and
-      // stop.
+      // A replaced node's log may name its former replica. If the node dialed that replica, it would refuse itself as
+      // removed, and stop.
       if (replica === self || node === undefined || node.nodeId === nodeId) continue;
       if (!this.isContradicted(replica, node)) this.add(replica, node);
     }
@@ -213,7 +213,8 @@ export class TcpPeerNetwork implements PeerNetwork {
       known.incarnation = incarnation;
       const isOther = known.admitted !== undefined && incarnation !== undefined && incarnation !== known.admitted;
       if (known.nodeId === nodeId && !isOther) return;
-      // Either the entry that added it was truncated, or the peer was admitted before the log named the id's owner.
+      // The log gives this replica id to another node or incarnation. Either the entry that added the known peer was
+      // truncated, or that peer was admitted before the log named the id's owner.
       this.remove(replica);
     }
     const member: PeerMember = { nodeId, replica, address, logged: peerAddress, incarnation };
@@ -246,7 +247,7 @@ export class TcpPeerNetwork implements PeerNetwork {
     this.persistAddresses();
   }
 
-  /** Retried on the next tick if the disk is full. */
+  /** Stores whether this node is the only voter. The next tick retries if the disk is full. */
   private persistAlone(): void {
     const { isAlone } = this;
     if (isAlone !== undefined) this.tryPersist(() => this.options.deps.rememberAlone(isAlone));
@@ -289,8 +290,8 @@ export class TcpPeerNetwork implements PeerNetwork {
     const verdict = this.connections.get(member.replica)?.processes.judge(greeting.processId, isLive);
     if (verdict === "undecided") return undefined;
     if (verdict === "clone") return this.refuseClone(member, source);
-    // Check for lost data only after the check for clones. A clone's record may describe a clone of this node, and so
-    // proves nothing about this node's log.
+    // Check for lost data only after the check for clones. The log positions that a cloned peer remembers may be those
+    // of a clone of this node, and so proves nothing about this node's log.
     const { targetRecord } = greeting;
     if (targetRecord?.incarnation === this.options.self().incarnation)
       this.options.deps.checkProgress?.(targetRecord.positions);
@@ -359,8 +360,9 @@ export class TcpPeerNetwork implements PeerNetwork {
   }
 
   /**
-   * Whether a greeting overrides this node's log on which node owns a replica id. A node learns its replica id only
-   * after the assignment commits, whereas log records from `settledBelow` upwards are not known to be committed.
+   * Whether to believe a peer's handshake, and not this node's log, about which node owns a replica id. A node learns
+   * its replica id only after the assignment commits, whereas log records from `settledBelow` upwards are not known to
+   * be committed.
    *
    * Two cases need this. If {A, B, C} becomes {C, D, E} while C is down, only nodes unknown to C have the log. And if
    * an entry that adds X as replica 4 reaches only B, another leader may add Y (or a wiped X) as replica 4. Should that

@@ -15,10 +15,16 @@ interface RefusedClone {
   readonly atMs: number;
 }
 
-/** A refused clone stops, but its supervisor may start it again. Kubernetes waits up to five minutes for that. */
+/**
+ * How long the status shows a refused clone. The clone stops, but its supervisor may start it again, and Kubernetes
+ * waits up to five minutes to do so.
+ */
 const CLONE_NOTICE_MS = 600_000;
 
-/** Keeps the reverted and cloned peers for the status, because such a process exits and cannot answer for itself. */
+/**
+ * Keeps the peers that were cloned or whose disk was rolled back, for the status report, because such a process exits
+ * and cannot answer for itself.
+ */
 export class PeerNotices {
   private readonly reverts = new Map<ReplicaId, PeerNotice>();
   private readonly clones = new Map<ReplicaId, RefusedClone>();
@@ -48,7 +54,10 @@ export class PeerNotices {
     if (this.clones.get(replica)?.source === source) this.clones.delete(replica);
   }
 
-  /** A reverted node refuses every handshake, so a peer that connects has its correct data again. */
+  /**
+   * Drops the notice of a rolled-back disk. Such a node refuses every handshake, so a peer that connects has its
+   * correct data again.
+   */
   connected(replica: ReplicaId): void {
     this.reverts.delete(replica);
   }

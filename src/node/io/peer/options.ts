@@ -116,7 +116,10 @@ export interface PeerMember {
   advertised?: HostPort | undefined;
   /** The advertised address as relayed by other peers. */
   told?: HostPort | undefined;
-  /** Where this node's previous run reached a peer that has a host name. Cleared once the peer is reached. */
+  /**
+   * The IP address at which this node's previous process reached a peer that has a host name. Cleared once the peer is
+   * reached.
+   */
   remembered?: HostPort | undefined;
   /** The IP address that the peer's latest admitted connection came from. */
   source?: string | undefined;
@@ -132,13 +135,18 @@ export interface PeerMember {
 export interface PeerNetworkDependencies {
   /** The incarnation under which the replica is known; undefined before the first contact. */
   knownIncarnation(replica: ReplicaId): string | undefined;
-  /** Durable before a frame passes (rule M1). Throws on failure, which closes the connection. */
+  /**
+   * Stores the replica's incarnation durably, before any frame is exchanged with it (rule M1). Throws on failure, which
+   * closes the connection.
+   */
   rememberIncarnation(replica: ReplicaId, incarnation: string): void;
   /** The address last passed to {@link rememberAddress}, if any. */
   knownAddress?(replica: ReplicaId): HostPort | undefined;
-  /** Persists an address for the next start, best effort; undefined if the log has it. Called often. */
+  /**
+   * Persists a peer's address for the next start, best effort. `address` is undefined if the log has it. Called often.
+   */
   rememberAddress?(replica: ReplicaId, address: HostPort | undefined): void;
-  /** Whether {@link rememberAddress} may get the IP address behind a name. */
+  /** Whether {@link rememberAddress} may also be given the IP address that a peer's host name resolved to. */
   remembersGuesses?(): boolean;
   /** Records whether this node holds the only copy of new entries. Durable on return; throws on failure. */
   rememberAlone(alone: boolean): void;
@@ -172,7 +180,10 @@ export interface PeerTimings {
   readonly doubtedDialTimeoutMs: number;
   readonly resolveTimeoutMs: number;
   readonly handshakeTimeoutMs: number;
-  /** The first wait before a redial; it doubles up to `backoffMaxMs`. Each is drawn from [half, whole). */
+  /**
+   * The first delay before a redial. It doubles up to `backoffMaxMs`. Each actual delay is random, between half of that
+   * value and all of it.
+   */
   readonly backoffMinMs: number;
   readonly backoffMaxMs: number;
   readonly keepaliveIntervalMs: number;

@@ -6,7 +6,10 @@ import type { PeerStatistics, RefusalReason } from "./options.ts";
 /** Why this node refused a connection. */
 export interface PeerFault {
   readonly reason: RefusalReason;
-  /** Cause and remedy for this node's operator. "It" is the other end. */
+  /**
+   * The cause and the remedy, for this node's operator. The word "it" in this text means the other end of the
+   * connection.
+   */
   readonly text: string;
 }
 
@@ -20,7 +23,8 @@ interface Pause {
 }
 
 /**
- * Counts every refusal, and logs those of one reason and source with a back-off, since a refused peer keeps dialing.
+ * Counts every refused connection. Repeats with the same reason and source are logged less and less often, since a
+ * refused peer keeps dialing.
  */
 export class RefusalLog {
   private readonly pauses = new Map<string, Pause>();
@@ -47,7 +51,7 @@ export class RefusalLog {
     this.logger.warn({ peer, code: reason, times: 1 + (pause?.unlogged ?? 0), because: text }, "refused a peer");
   }
 
-  /** Notes a refusal that the peer receives too. */
+  /** Like {@link note}, for a refusal that is also sent to the peer. */
   noteSent(peer: string, { code, sentence }: Refusal): void {
     this.note(peer, { reason: code, text: `it was told "${sentence}"` });
   }

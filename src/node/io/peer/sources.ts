@@ -11,9 +11,9 @@ interface Handshake {
  * An address is familiar if this node has dialed it or admitted a peer from it. That gives priority, never trust.
  */
 export class PeerSources {
-  /** Ordered by last use. */
+  /** The addresses that this node has dialed or admitted a peer from, ordered by last use. */
   private readonly familiar = new Set<string>();
-  /** The TLS handshakes of other addresses in this keepalive interval. */
+  /** The number of TLS handshakes in this keepalive interval from each address that is not in `familiar`. */
   private readonly started = new Map<string, number>();
   private startedTotal = 0;
 

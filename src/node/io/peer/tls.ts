@@ -65,7 +65,7 @@ export class CertifiedPeer {
     return true;
   }
 
-  /** Checks the node id that was dialed, or that the peer's hello claims. */
+  /** Returns a fault if the certificate is not for `nodeId`, the id that was dialed or that the peer's hello claims. */
   faultAs(nodeId: string): PeerFault | undefined {
     if (nodeId === this.nodeId) return undefined;
     const text = `its certificate belongs to another node, ${this.nodeId}: check --peers here, and --id and --tls there`;

@@ -7,7 +7,7 @@ import type { ProbeConnections, Locator, RedisShard, ServerProblem } from "./pro
 import type { Recognizer } from "./recognizer.ts";
 import { barredBy } from "./server-checks.ts";
 
-/** One server's reply to `CLUSTER SLOTS`: its layout, a problem, or both. */
+/** One server's reply to `CLUSTER SLOTS`: the shards that it lists, a problem, or both. */
 interface Answer {
   readonly layout?: Inspected;
   readonly serverProblem?: ServerProblem | undefined;
@@ -38,7 +38,7 @@ export class ClusterLocator implements Locator {
   async locate(): Promise<readonly ServerProblem[]> {
     const { seeds, recognizer, hasLayout } = this;
     const others = recognizer.knownServers.filter((server) => !this.isSeed(server));
-    // The seeds stay in the rotation, because all discovered addresses may change at once.
+    // The servers in the URL stay in the rotation, because all discovered addresses may change at once.
     const servers = [...seeds, ...others];
     const due = servers[this.turn++ % servers.length];
     const queryServer = async (server: HostPort): Promise<Answer> => {
@@ -64,8 +64,8 @@ export class ClusterLocator implements Locator {
 
     const refused = layouts.filter((layout) => !accepted.includes(layout) && this.isSeed(layout.source));
     const serverProblems = answers.slice(0, seeds.length).flatMap(({ layout, serverProblem }) =>
-      // Report a server that gave no layout only while the node has none. Afterwards, the checks of the primaries and
-      // replicas report a server that is down.
+      // Report a server that did not list the Cluster's shards only while this node has no such list. Afterwards, the
+      // checks of the primaries and replicas report a server that is down.
       serverProblem && (layout === undefined ? !hasLayout : accepted.includes(layout)) ? serverProblem : [],
     );
     serverProblems.push(...refused.map((layout) => this.conflictOf(layout, accepted.length > 0)));

@@ -21,7 +21,7 @@ export interface RedisOptions {
   /** What the node stores in this Redis. It selects the required permissions and appears in messages. */
   readonly keeps: RedisUse;
   readonly clusterName: string;
-  /** What the node knows about its deployment. By default it knows nothing at first. */
+  /** What the node remembers about the Redis installation that it has used. By default it starts with no knowledge. */
   readonly memory?: DeploymentMemory | undefined;
   /** The class of error to throw in place of {@link RedisError}. */
   readonly failWith?: new (code: RedisFailure, message: string) => Error;
@@ -92,7 +92,7 @@ export type Send<T> = (next: () => Redis) => Promise<T>;
 export class RedisConnection {
   readonly redis: Redis;
   readonly shown: string;
-  /** The result of the latest check of the server. Undefined while Redis is unreachable. */
+  /** The result of the latest check of the server's configuration. Undefined while Redis is unreachable. */
   health: ServerHealth | undefined;
   /** The first attempt to connect has ended. */
   isTried = false;
@@ -105,7 +105,7 @@ export class RedisConnection {
   private isExamining = false;
   /** The permission check has passed on this connection. */
   private isAllowed = false;
-  /** The last examination on this connection found a primary of this node's deployment. */
+  /** Whether the last check on this connection found a primary of the Redis installation that this node uses. */
   private isAdmitted = false;
   /** `SELECT` failed, so this connection is on the wrong database. */
   private isOnWrongDatabase = false;
@@ -188,7 +188,10 @@ export class RedisConnection {
     return `${reason}; Redis announces this address, so behind NAT check its ${setting}`;
   }
 
-  /** Why Redis stays unusable until its settings or the node's change, with the remedy. */
+  /**
+   * Why Redis will stay unusable until an operator changes the settings of Redis or of this node. The text includes the
+   * remedy.
+   */
   get misconfiguration(): string | undefined {
     if (this.health?.refusal !== undefined && !this.health.isTransient) return this.health.refusal;
     return barredBy(this.why, this.shown);
@@ -204,8 +207,9 @@ export class RedisConnection {
   }
 
   /**
-   * The error message for `kept` commands while the primary has too few replicas, or undefined. They are refused
-   * without being sent, because each WAIT would block the connection until it times out, and delay receives and acks.
+   * The error message for writes that need replica confirmation, while the primary has too few replicas. Otherwise
+   * undefined. Such writes are refused without being sent, because each WAIT would block the connection until it times
+   * out, and delay receives and acks.
    */
   get shortage(): string | undefined {
     const { wait = 0 } = this.options.address;
@@ -214,7 +218,7 @@ export class RedisConnection {
     return `${this.shown} has ${replicas} of the ${wait} replicas that --redis-wait demands: bring them back, or lower it.`;
   }
 
-  /** Also checks the client's status, which changes before the `close` event. */
+  /** Whether requests can be sent. This also checks the status of ioredis, which changes before its `close` event. */
   get isUsable(): boolean {
     return this.awaySinceMs === Number.POSITIVE_INFINITY && this.redis.status === "ready";
   }
@@ -227,7 +231,7 @@ export class RedisConnection {
 
   /**
    * @param isAsking the server is importing the key's slot, and serves it only right after ASKING
-   * @throws an error for {@link explained}
+   * @throws a raw error, which the caller passes to {@link explained}
    */
   async send<T>(send: Send<T>, effect: Effect, isAsking: boolean): Promise<T> {
     const { redis, socket } = this;

@@ -3,9 +3,12 @@ import { formatHostPort, type HostPort, isSameAddress } from "../../../api/text/
 import type { RedisTopology } from "./address.ts";
 import type { RedisShard, ServerPlace } from "./probe-connections.ts";
 
-/** What a node knows about its deployment. */
+/** What a node remembers about its deployment, which is the Redis installation that it has used. */
 export interface KnownDeployment {
-  /** The id in the deployment's mark. Undefined until the node has read or written one. */
+  /**
+   * The id in the deployment's *mark*, the key by which nodes recognize it. Undefined until the node has read or
+   * written that key.
+   */
   readonly markId?: string | undefined;
   /** The servers of each shard, with the primary first. Empty for a single server. */
   readonly shards: readonly (readonly ServerPlace[])[];
@@ -18,14 +21,14 @@ export const NO_DEPLOYMENT: KnownDeployment = { shards: [] };
 /** Holds what the node knows about its deployment. The queues and the cache's store share one instance. */
 export interface DeploymentMemory {
   known: KnownDeployment;
-  /** If true, the node only reads the mark and never writes it. */
+  /** If true, the node never writes the key that identifies the deployment, and only reads it. */
   readonly isReadOnly: boolean;
 }
 
 /**
  * How a deployment compares with the one that this node has used.
  *
- * - `own`: it has this node's mark, or the Cluster nodes that this node knows.
+ * - `own`: it has the *mark* (the identifying key) that this node remembers, or the Cluster nodes that this node knows.
  * - `blank`: it has no mark and no earlier data, like a Redis that has restarted without persistence.
  * - `foreign`: it has another mark, or it has data but no mark.
  * - `new`: nothing can be compared, because this node has no mark id yet or may not read the mark.
@@ -33,7 +36,10 @@ export interface DeploymentMemory {
  */
 export type Recognition = "own" | "blank" | "foreign" | "new" | "unreadable";
 
-/** A layout, together with the result of reading the mark from its primary. */
+/**
+ * The shards that one server has reported, with the result of reading the deployment's identifying key from their
+ * primary.
+ */
 export interface Inspected {
   /** The sentinel or Cluster node that reported the layout. */
   readonly source: HostPort;
@@ -42,7 +48,7 @@ export interface Inspected {
   readonly markId?: string | undefined;
   /** The server that the layout names as the primary says that it is a replica. */
   readonly isReplica?: boolean;
-  /** Why the mark is unreadable. */
+  /** Why the key that identifies the deployment could not be read. */
   readonly failure?: string;
 }
 
@@ -55,8 +61,9 @@ export function isKnownServer(known: KnownDeployment, server: HostPort): boolean
 }
 
 /**
- * Whether a Cluster has nodes of most known shards. This needs no mark, whose shard may be down. One node in common is
- * not enough, because a server keeps its id when it is removed and added to another Cluster.
+ * Whether a Cluster has nodes of most known shards. This works without the key that identifies the deployment, whose
+ * shard may be down. One node in common is not enough, because a server keeps its id when it is removed and added to
+ * another Cluster.
  */
 export function hasKnownNodes(known: KnownDeployment, shards: readonly RedisShard[]): boolean {
   const ids = new Set(shards.flatMap(serversOf).flatMap(({ nodeId }) => nodeId ?? []));
@@ -67,8 +74,9 @@ export function hasKnownNodes(known: KnownDeployment, shards: readonly RedisShar
 }
 
 /**
- * Returns the layouts that the node may follow. It prefers those of its own deployment, then those of an empty
- * successor, and then, if it has no mark to compare, those of a single new deployment.
+ * Returns the layouts (reported lists of shards) that the node may use. It prefers those of its own deployment, then
+ * those of an empty deployment that has replaced it, and then, if it remembers no deployment id, those of a single new
+ * deployment.
  *
  * @param layouts the layouts from all servers that have answered
  */
@@ -89,8 +97,8 @@ export function acceptedAmong<Layout extends Inspected>(
     else if (candidates.length > 0) return [];
   }
   if (topology.type === "cluster") return accepted;
-  // Under Sentinel, a layout whose primary is down may be followed although its mark is unread. That is safe, because
-  // the connection checks the mark before it sends a request.
+  // Under Sentinel, the node may use a layout whose primary is down, although it could not read the key that identifies
+  // the deployment. That is safe, because the connection checks that key before it sends a request.
   const isPlausible = (layout: Layout): boolean =>
     layout.shards.some(({ primary }) => isKnownServer(known, primary)) ||
     accepted.some((other) => isRelated(layout, other));
@@ -100,7 +108,7 @@ export function acceptedAmong<Layout extends Inspected>(
 
 /**
  * Whether an empty deployment may replace the known one. It may if each known shard has a server at the address of one
- * of its primaries, or if most servers in the URL report it.
+ * of the empty deployment's primaries, or if most servers in the URL report it.
  */
 function isSuccessor(
   layout: Inspected,
@@ -117,7 +125,7 @@ function isSuccessor(
   return leading.length > seeds.length / 2;
 }
 
-/** Whether two layouts are views of one deployment, as before and after a failover. */
+/** Whether two reported lists of shards describe the same Redis deployment, for example before and after a failover. */
 function isRelated(one: Inspected, other: Inspected): boolean {
   if (one.markId !== undefined && one.markId === other.markId) return true;
   const namesOf = ({ shards }: Inspected): Set<string> =>

@@ -83,7 +83,8 @@ export function detourOf(error: unknown, from: HostPort): Detour | undefined {
   if (/^(TRYAGAIN|CLUSTERDOWN|READONLY|LOADING) /.test(message) || message.startsWith(UNSENT)) return { type: "later" };
   const [, code, host, port] = /^(MOVED|ASK) \d+ (.*):(\d+)$/.exec(message) ?? [];
   if (code === undefined) return undefined;
-  // The redirection has no usable host. Wait for the next layout, which lists that server by its IP address.
+  // The redirection has no usable host. Wait for the next poll of the Cluster's slots, which lists that server by its
+  // IP address.
   if (host === UNKNOWN_ENDPOINT) return { type: "later" };
   return { type: code === "ASK" ? "ask" : "moved", to: { host: host || from.host, port: Number(port) } };
 }

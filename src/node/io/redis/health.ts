@@ -24,13 +24,13 @@ export interface RedisReport {
   }[];
   /** Whether every key has a usable primary. */
   readonly isUp: boolean;
-  /** How many primaries have been removed from the layout since the start, for example by a failover. */
+  /** How many primaries this node has stopped using since the start, for example by a failover. */
   readonly replaced: number;
   /** The unreachable primaries, or why none is known. */
   readonly outages: readonly string[];
   /** What makes requests fail, now or after a failover. */
   readonly problems: readonly string[];
-  /** How many of the problems are foreign servers, or sentinels that disagree. */
+  /** How many of the problems are servers of another Redis deployment, or sentinels that disagree. */
   readonly conflicts: number;
   readonly warnings: readonly string[];
 }
@@ -43,7 +43,7 @@ const MAX_SKEW_MS = 200;
 
 /** Examines the replicas, because any of them may be promoted, and reports on the whole of a store's Redis. */
 export class RedisHealth {
-  /** For each replica, the result of its examination or why there is none. */
+  /** For each replica, the result of checking its configuration, or why the check failed. */
   private replicas: readonly (readonly [shown: string, found: ServerHealth | string])[] = [];
   private logged: readonly string[] = [];
   private timer: ReturnType<typeof setInterval> | undefined;
@@ -51,7 +51,8 @@ export class RedisHealth {
   constructor(private readonly router: RedisRouter) {}
 
   /**
-   * Examines the replicas periodically, and logs each new finding. With a single server, its connection logs instead.
+   * Examines the replicas periodically, and logs each new finding. Without Sentinel or Cluster, the server's connection
+   * does the logging instead.
    */
   watch(): void {
     const { address, log } = this.router.options;
@@ -67,7 +68,7 @@ export class RedisHealth {
     void look();
   }
 
-  /** What the node knows about its deployment. */
+  /** What the node remembers about the Redis installation that it uses. */
   get known(): KnownDeployment {
     return this.router.recognizer.known;
   }

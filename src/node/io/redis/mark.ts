@@ -8,7 +8,7 @@ import { factsOfInfo, ifAllowed } from "./server-checks.ts";
 
 /** The result of reading the mark from a server. */
 export interface FoundMark {
-  /** Undefined if no node has marked this deployment. */
+  /** The deployment's id. Undefined if no node has written one to this Redis. */
   readonly id: string | undefined;
   /** The mark has the id that this node remembers, either as its `id` or as that of a replaced deployment. */
   readonly isListed: boolean;
@@ -52,7 +52,8 @@ export async function readMark(redis: Redis, key: string, own: string | undefine
 }
 
 /**
- * Marks the deployment. Without an `own` id, the node takes over the stored one, or stores a new one.
+ * Writes the key that identifies the deployment. Without an `own` id, the node adopts the stored id, or stores a new
+ * one.
  *
  * @returns the node's id, or undefined if Redis refuses the write, for example because it is full
  */

@@ -13,13 +13,14 @@ export interface Answer extends Inspected {
 export interface SentinelView {
   /** The number of sentinels in the URL. */
   readonly sentinels: number;
-  /** The answers that lead to this node's deployment. */
+  /** The answers whose primary belongs to the Redis deployment that this node uses. */
   readonly accepted: readonly Answer[];
-  /** Undefined until this process has followed an answer. */
+  /** The answer whose primary this process uses. Undefined until it has chosen one. */
   readonly followed: Answer | undefined;
   readonly known: KnownDeployment;
   /**
-   * The role and the mark of the primary in use. Undefined until `decidePrimary` requests them by returning `inspect`.
+   * The role of the primary in use, and the deployment that it belongs to. Undefined until `decidePrimary` requests
+   * them by returning `inspect`.
    */
   readonly inspected: Inspected | undefined;
   /** Since when most sentinels have named another primary while the one in use has not answered. */
@@ -72,7 +73,10 @@ export function decidePrimary(
   return followed === undefined ? { type: "follow", answer: present } : { type: "stay", lostSinceMs };
 }
 
-/** Whether the node follows this answer at once, before the other sentinels have answered. */
+/**
+ * Whether the answer shows a failover, so that the node switches to its primary before the other sentinels have
+ * answered.
+ */
 export function isFailover(answer: Answer, followed: Answer | undefined, known: KnownDeployment): boolean {
   const { epoch, recognition, isReplica } = answer;
   if (followed === undefined || epoch <= followed.epoch || isReplica === true) return false;

@@ -17,7 +17,7 @@ export interface RedisShard {
   readonly slots?: readonly (readonly [first: number, last: number])[];
 }
 
-/** Why a server gave no layout, or what is wrong with the one that it gave. */
+/** Why a server did not list the primaries and replicas, or what is wrong with its list. */
 export interface ServerProblem {
   readonly text: string;
   /**
@@ -27,7 +27,7 @@ export interface ServerProblem {
   readonly kind: "passing" | "refusal" | "conflict";
 }
 
-/** Finds the primaries of a Sentinel set or a Cluster, and reports each layout to a callback. */
+/** Finds the primaries of a Sentinel set or a Cluster, and passes each list of shards to a callback. */
 export interface Locator {
   /** Polls the servers once, and returns the problems that it has found. Calls may overlap. */
   locate(): Promise<readonly ServerProblem[]>;

@@ -20,12 +20,12 @@ import { type FoundMark, markKey, readMark, writeMark } from "./mark.ts";
 import { factsOfPairs, ifAllowed } from "./server-checks.ts";
 
 /**
- * Tells this node's Redis deployment from others (rule U7). The locators ask it about each layout that a server
- * reports, and each connection asks it about its own server, because another Redis can take over an address at any
- * time.
+ * Tells this node's Redis deployment from others (rule U7). It is asked about each list of shards that a sentinel or
+ * Cluster node reports, and each connection asks it about its own server, because another Redis can take over an
+ * address at any time.
  */
 export class Recognizer {
-  /** Says which permission the user lacks to read the mark, if so. */
+  /** If the Redis user may not read the key that identifies the deployment, says which permission is missing. */
   warning: string | undefined;
   private readonly memory: DeploymentMemory;
   private readonly key: string;
@@ -64,20 +64,23 @@ export class Recognizer {
     }
   }
 
-  /** Picks the layouts of this node's deployment from those of all servers that answer. */
+  /** Of the layouts (lists of shards) that the servers have reported, picks those of this node's deployment. */
   accepted<Layout extends Inspected>(layouts: readonly Layout[]): Layout[] {
     const { topology } = this.options.address;
     return topology === undefined ? [] : acceptedAmong(layouts, this.memory.known, topology);
   }
 
-  /** Records the servers of an accepted layout. */
+  /** Remembers the servers of these shards as belonging to this node's deployment. */
   remember({ shards, recognition }: Inspected, epoch?: number): void {
     // An unchecked address from a sentinel is not recorded, because later checks would trust it as a known server.
     if (recognition === "unreadable" && this.options.address.topology?.type !== "cluster") return;
     this.memory.known = { ...this.memory.known, shards: shards.map(serversOf), epoch };
   }
 
-  /** Explains to the operator why a layout was rejected. It is meant for the case that no layout was accepted. */
+  /**
+   * Explains to the operator why the node does not use the shards that a server has reported. Meant for the case that
+   * it has accepted no server's report.
+   */
   refusalOf({ source, shards, recognition, failure }: Inspected): string {
     const server = formatHostPort(this.holderOfMark(shards) ?? source);
     if (recognition === "unreadable") return `this node cannot check that ${server} is its own Redis: ${failure}`;
@@ -86,7 +89,8 @@ export class Recognizer {
   }
 
   /**
-   * Checks the server behind a connection, and marks the deployment if it lacks the mark.
+   * Checks the server behind a connection, and writes the *mark*, the key that identifies the deployment, if it is
+   * missing.
    *
    * @param wasAdmitted the same connection has passed before, so a missing mark was deleted, as by FLUSHALL
    * @returns why the server must not be used, or undefined
@@ -112,7 +116,7 @@ export class Recognizer {
     if (recognition !== "own") return `${shown} is not part of the Redis Cluster that this node has used.`;
     const holder = this.holderOfMark(shards);
     if (holder === undefined || formatHostPort(holder) !== formatHostPort(server)) return undefined;
-    // The slot may be moving. The next examination tries again.
+    // Ignore a failed read, because the key's slot may be moving. The next periodic check tries again.
     const found = await this.read(redis).catch(() => undefined);
     if (found !== undefined) await this.mark(redis, found, shown);
     return undefined;
@@ -122,8 +126,8 @@ export class Recognizer {
     const { address } = this.options;
     const { markId } = this.memory.known;
     const found = await readMark(redis, this.key, markId);
-    // Another connection may have learned the mark id during the read. The result was compared with the old id, so read
-    // again.
+    // Another connection may have learned the deployment's id during the read. The result was compared with the old id,
+    // so read again.
     if (markId !== this.memory.known.markId) return this.read(redis);
     const remedy = `ACL SETUSER ${address.options.username ?? "default"} '~${this.key}'`;
     this.warning = found ? undefined : `${address.shown} hides the key by which nodes recognize it: ${remedy}`;

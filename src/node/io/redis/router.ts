@@ -69,13 +69,13 @@ const LATE = "The change waited too long for Redis, and could have undone a late
  * reconnecting.
  */
 export class RedisRouter {
-  /** The latest layout. */
+  /** The primaries and their replicas, as last reported. */
   shards: readonly RedisShard[] = [];
   /** The connections to the primaries of {@link shards}, in the same order. */
   primaries: readonly RedisConnection[] = [];
-  /** The problems that the locator found in its latest poll. */
+  /** The problems that the latest poll of the sentinels or Cluster nodes has found. */
   serverProblems: readonly ServerProblem[] = [];
-  /** How many primaries have been removed from the layout since the start, for example by a failover. */
+  /** How many primaries this node has stopped using since the start, for example by a failover. */
   replaced = 0;
   readonly isCluster: boolean;
   readonly probes: ProbeConnections;
@@ -86,8 +86,8 @@ export class RedisRouter {
   /** The connection to each slot's primary. Without a Cluster, every key has slot 0. */
   private readonly owners: (RedisConnection | undefined)[];
   /**
-   * Connections to the targets of MOVED and ASK redirections since the last layout. They stay open through the next
-   * layout, which may not list those servers yet.
+   * Connections to the targets of MOVED and ASK redirections since the last list of shards arrived. They stay open
+   * through the next list, which may not list those servers yet.
    */
   private readonly named = new Set<RedisConnection>();
   private readonly createdAtMs = performance.now();
@@ -119,12 +119,15 @@ export class RedisRouter {
     return found ?? "redis_memory";
   }
 
-  /** How many replicas have confirmed each successful `kept` command. Undefined if none has to. */
+  /**
+   * How many replicas have confirmed each successful write with the effect `kept` (`--redis-wait`). Undefined if no
+   * confirmation is required.
+   */
   get replicas(): number | undefined {
     return this.options.address.wait || undefined;
   }
 
-  /** Why there is no layout. */
+  /** Why no primary is known. */
   get reason(): string {
     return this.serverProblems.map(({ text }) => text).join("; ") || "it does not answer";
   }
@@ -227,8 +230,8 @@ export class RedisRouter {
         const sinceMs = Math.min(startedAtMs, connection === undefined ? this.createdAtMs : connection.awaySinceMs);
         const isOver = performance.now() - sinceMs >= outageGraceMs || connection?.isRefused === true || this.isClosed;
         if (isOver) throw this.reported(connection?.outage() ?? this.unowned(key));
-        // A redirection has pointed this slot at a server of another deployment. Only a new layout corrects that, so
-        // poll for one at the next tick.
+        // A redirection has pointed this slot at a server of another deployment. Only a new list of shards corrects
+        // that, so poll for one at the next tick.
         if (connection?.health?.isForeign === true) this.locateAtMs = 0;
         await this.changed();
         continue;

@@ -93,8 +93,9 @@ export class Sentinels implements Locator {
   }
 
   /**
-   * Whether the URL's only sentinel names an unknown, empty primary while a known server still has this node's mark. No
-   * second sentinel could contradict a wrong answer, so the known servers are checked instead.
+   * Whether the URL's only sentinel names an unknown, empty primary while a known server still has the key that
+   * identifies this node's deployment. No second sentinel could contradict a wrong answer, so the known servers are
+   * checked instead.
    */
   private async isLoneStray([answer]: readonly Answer[]): Promise<boolean> {
     const { recognizer } = this;
@@ -140,7 +141,7 @@ export class Sentinels implements Locator {
     const { masterName, credentials } = this.topology;
     const { username: _user, password: _password, ...options } = optionsFor(this.address, sentinel);
     // The epoch is read before the address, so that a new epoch is never paired with an old address. The address needs
-    // its own command, because the one in MASTER lags during a failover.
+    // its own command, because the one in the reply to `SENTINEL MASTER` lags during a failover.
     const queries = ["MASTER", "GET-MASTER-ADDR-BY-NAME", "REPLICAS"];
     const [master, [host, port], listed] = (await this.probes.query(
       { ...options, ...credentials, db: 0 },
@@ -162,7 +163,7 @@ export class Sentinels implements Locator {
    */
   private listen(redis: Redis): void {
     redis.on("message", () => void this.locate());
-    // Without the permission, the periodic query finds the new primary.
+    // If the ACL forbids the subscription, the periodic query still finds the new primary.
     redis.subscribe("+switch-master", "+promoted-slave").catch(() => {});
   }
 

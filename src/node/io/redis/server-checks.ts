@@ -38,10 +38,11 @@ export type RedisFacts = Readonly<Record<string, string>>;
 
 const OLDEST = [6, 2] as const;
 /**
- * Before version 7, permissions.lua runs commands on a key that it does not declare, which does not work in a Cluster.
+ * The oldest Redis version that is supported as a Cluster. On earlier versions, permissions.lua runs commands on a key
+ * that it does not declare, which does not work in a Cluster.
  */
 const OLDEST_IN_CLUSTER = [7, 0] as const;
-/** A replica reports to its primary once a second. */
+/** A replica with more lag than this does not count as current. It reports to its primary once a second. */
 const MAX_LAG_SECONDS = 2;
 const SETTINGS = [
   ...["maxmemory-policy", "appendonly", "appendfsync", "no-appendfsync-on-rewrite"],
@@ -184,7 +185,7 @@ export function factsOfPairs(fields: readonly unknown[]): RedisFacts {
   return found;
 }
 
-/** HELLO is allowed regardless of the ACL. */
+/** Reads the server's facts from its reply to `HELLO`, a command that every ACL allows. */
 function factsOfGreeting(fields: readonly unknown[]): RedisFacts {
   const { server, mode, role } = factsOfPairs(fields);
   return {

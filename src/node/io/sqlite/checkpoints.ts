@@ -9,11 +9,14 @@ import { syncDirectory } from "../disk/durable-file.ts";
 import { fileSize, openDatabaseFile, openUnchanged, writeError } from "./files.ts";
 import { countConnection, finishRemovals, isRemoved, removeEvenIfOpen } from "./removals.ts";
 
-/** A large SQLite page size, so that a state page takes few reads. */
+/** SQLite's page size. It is large, so that a page of a shard's state takes few reads. */
 const PAGE_BYTES = 16 * 1024;
-/** Per connection; a node has two per shard with a backlog. Rows are large and read once, so caching gains little. */
+/**
+ * The size of SQLite's cache for each connection. A node has two connections for each shard with a backlog. Rows are
+ * large and read once, so caching gains little.
+ */
 const CACHE_KIB = 512;
-/** A reader blocks a commit only for the time it takes to read one row. */
+/** SQLite's busy timeout. A reader blocks a commit only for the time that it takes to read one row. */
 const BUSY_MS = 10_000;
 /** Smaller databases are not worth rewriting. */
 const MIN_WASTE_BYTES = 64 * 1024 * 1024;
@@ -43,7 +46,7 @@ export class SqliteCheckpoints implements CheckpointDatabases {
 
   list(): string[] {
     finishRemovals(this.directory);
-    // An empty file has no checkpoint, and could not be opened on a full disk.
+    // An empty file holds no snapshot, and could not be opened on a full disk.
     return checkpointsIn(this.directory).filter((name) => fileSize(join(this.directory, name)) > 0);
   }
 
@@ -86,7 +89,7 @@ export class SqliteCheckpoints implements CheckpointDatabases {
       if (isSuspect) writeFileSync(path, "", { mode: 0o600 });
       else rmSync(path, { force: true });
     } catch {
-      // Without the file, the next process finds the damage again.
+      // If the marker file cannot be written, the next process just finds the damage again.
     }
   }
 
@@ -133,7 +136,7 @@ export class SqliteCheckpointReads implements CheckpointDatabases {
     return new SqliteReads(path, () => openUnchanged(path));
   }
 
-  /** Does nothing, because a read-only user acknowledges no entries. */
+  /** Does nothing, because a command that only reads the databases acknowledges no entries. */
   makeDurable(): void {}
 
   remove(): void {}

@@ -137,7 +137,7 @@ export class SqliteLedger implements LedgerStore {
     this.spoken = true;
   }
 
-  /** Whether every validator has said that it lacks this ledger, which a later one continues. */
+  /** Whether every validator has said that it has no copy of this closed ledger, which a later ledger continues. */
   get isLost(): boolean {
     return fact(this.database, "lost") !== undefined;
   }

@@ -1,6 +1,7 @@
 /**
- * Deletes checkpoint databases, which a state may still be reading. Only Linux allows that. Elsewhere an empty file
- * marks the database as removed, and it is deleted when its last connection closes, or by the next process.
+ * Deletes the databases of shard snapshots, which a state machine may still be reading. Only Linux allows deleting an
+ * open database. Elsewhere an empty file marks the database as removed, and it is deleted when its last connection
+ * closes, or by the next process.
  *
  * Each thread counts only its own connections. That is enough, because the snapshot worker's databases are in use, and
  * the main thread removes only unused ones.

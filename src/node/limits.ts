@@ -9,10 +9,13 @@ export const nodeLimits = {
   /** A file of CA certificates, in bytes. The bundle of an operating system has a few hundred KiB. */
   maxCaFileBytes: 4 * 1024 * 1024,
 
-  /** Edges of the cycle shown in a deadlock refusal. Must be even. */
+  /** The most edges of the wait-for cycle that a deadlock error shows. Must be even. */
   maxShownWaits: 100,
 
-  /** For each queue that pushes to an endpoint, the messages whose last unanswered request a node remembers. */
+  /**
+   * The most messages, for each queue that pushes to an endpoint, for which a node remembers the last request that went
+   * unanswered.
+   */
   maxPushTroubled: 10_000,
   /** The push requests that one node has open to all endpoints together, and the bytes of their bodies. */
   maxPushRequests: 4_096,
@@ -34,12 +37,12 @@ export const nodeLimits = {
 
   /** How long the cache may remember that its origin has no value, in ms. */
   maxAbsentTtlMs: 60_000,
-  /** Keys for which a node remembers an origin failure. For other keys, the next read waits for the origin. */
+  /** How many keys a node remembers an origin failure for. A read of any other key waits for the origin. */
   maxFailingKeys: 10_000,
   /** The content type of a cached value, in bytes. */
   maxContentTypeBytes: 256,
   /**
-   * The recently read entries of cache namespaces that a node remembers. A read counts as a hit at first, and is
+   * How many recent reads of entries in cache namespaces a node remembers. A read counts as a hit at first, and is
    * recounted as a miss if the client then finds the entry outdated.
    */
   maxRecentEntryReads: 16_384,
@@ -69,13 +72,16 @@ export const nodeLimits = {
    * ledger to catch up, in ms.
    */
   backupLedgerMs: 2_000,
-  /** How long the removal of a running node waits for another to fetch its ledger entries, in ms. */
+  /** How long the removal of a running node waits for another node to copy the leaving node's ledger entries, in ms. */
   ledgerHandOverMs: 5_000,
   /** The room that the dry run of a recovery sets aside for the new log: its first segment and two spare ones. */
   recoveryLogBytes: 48 * 1024 * 1024,
   /** How long the download of an earlier ledger still counts as running after its last piece has arrived, in ms. */
   pastLedgerSilenceMs: 5_000,
-  /** How long the first submits wait for the node to fetch the earlier ledgers, in ms. */
+  /**
+   * How long the first ledger submits wait for the node to download the closed ledgers that the present one continues,
+   * in ms.
+   */
   pastLedgerWaitMs: 3_000,
   /**
    * A majority of Redis sentinels may name an older primary because they missed a failover. The node follows them only
@@ -91,11 +97,11 @@ export const nodeLimits = {
   maxBackupAuditLogs: 64,
   /** A JSON file with a proof, or with a batch and its proof. Several times the largest batch. */
   maxProofBytes: 64 * 1024 * 1024,
-  /** Messages from one ledger replica that await signature verification. Further messages are dropped. */
+  /** The most messages from one ledger replica that may await signature verification. Further messages are dropped. */
   maxUncheckedMessages: 1_024,
   /** Signatures verified on the main thread per turn, at 0.1 ms each (rule D10). */
   maxChecksPerTurn: 40,
-  /** Requests that wait at one node to be ordered, or for their result. */
+  /** The most ledger requests that may wait at one node to be ordered, or for their result. */
   maxLedgerRequests: 8_192,
 
   /** The memory for rate-limit counters on one node, in bytes. A counter with a short key takes about 250. */
@@ -127,7 +133,10 @@ export const nodeLimits = {
   maxReplyFrameLength: 256 * 1024,
   /** Unanswered requests per connection. A tenth is reserved for renewals and releases (rule R9). */
   maxConnectionRequests: 20_000,
-  /** Bytes of requests held back while a client does not read its replies, and how long it may stall, in ms. */
+  /**
+   * The bytes of requests that a node leaves unprocessed while their client does not read its replies, and how long
+   * that client may stall, in ms.
+   */
   maxHeldBackBytes: 16 * 1024 * 1024,
   maxStallMs: 10_000,
   /**
@@ -169,7 +178,7 @@ export const nodeLimits = {
    * job listeners.
    */
   maxObservers: 10_000,
-  /** Requests of one node that search jobs or messages. They take turns. */
+  /** The most concurrent searches of jobs or messages on one node. They take turns to run. */
   maxSearches: 256,
   /** How long one search request runs, in ms. Its reply then has a cursor from which to continue. */
   maxSearchMs: 1_000,
@@ -179,8 +188,8 @@ export const nodeLimits = {
   maxProposalBytes: 2304 * 1024,
   /**
    * How long a leader may be silent before a node takes back a write that it has forwarded there, in ms. The shorter
-   * time applies if the write is already late, which means that its client may have moved on. The longer one applies to
-   * a write that could still become late.
+   * time applies if the client may already have given up and written again. The longer one applies if the client is
+   * still waiting.
    */
   recallSilenceMs: 250,
   maxRecallSilenceMs: 750,
@@ -207,7 +216,10 @@ export const nodeLimits = {
   maxWritePauseMs: 1_500,
   /** The segments of the log that a group may keep on disk before the node asks for its snapshot. */
   maxHeldSegments: 32,
-  /** The largest state, not counting jobs, whose snapshot is encoded directly on the event loop (rule D10). */
+  /**
+   * The most records, not counting jobs, that a state may have for its snapshot to be encoded on the event loop
+   * (rule D10).
+   */
   maxCaptureRecords: 3_000,
   maxCaptureBytes: 8 * 1024 * 1024,
   /** Replicas build the same snapshot one after another. This is the longest time between two starts, in ms. */
@@ -223,9 +235,12 @@ export const nodeLimits = {
   maxPendingHandshakes: 64,
   /** Bytes that an incoming peer connection may send before its certificate is verified. */
   maxTlsHandshakeBytes: 32 * 1024,
-  /** Addresses that the peer port remembers as belonging to peers. The limits below call any other a stranger. */
+  /** Addresses that the peer port remembers as belonging to peers. Any other address counts as a *stranger*. */
   maxFamiliarAddresses: 64,
-  /** TLS handshakes per second on the peer port, from one stranger and from all strangers. */
+  /**
+   * TLS handshakes per second on the peer port, from one address that is not known as a peer's, and from all such
+   * addresses.
+   */
   maxTlsHandshakesPerStranger: 8,
   maxStrangerTlsHandshakes: 64,
   /**
@@ -243,7 +258,10 @@ export const nodeLimits = {
   maxRelayedChangeMs: 21_000,
   /** Replicas that a node connects to: members of its configurations, and nodes that may have joined since. */
   maxKnownReplicas: 28,
-  /** Requests with an unknown token that wait for a read barrier. */
+  /**
+   * Requests with an unknown access token that wait for this node to catch up with the leader, in case the token is
+   * new.
+   */
   maxTokenLookups: 1000,
   /**
    * The bytes of request bodies that may be arriving for one SQS access key id. A signature covers the body, so these
@@ -253,12 +271,15 @@ export const nodeLimits = {
   /** How far the time of an SQS signature may be from the node's, in ms. */
   maxSignatureAgeMs: 900_000,
   /**
-   * Per address and second: requests with an unknown token, and requests without a token for the dashboard or the API
-   * pages.
+   * The requests per second that one address may send with an unknown token, and that it may send without a token to
+   * the dashboard or the API pages.
    */
   maxAddressLookups: 50,
   maxAddressPageRequests: 50,
-  /** The addresses that the two per-address rates count separately in a second. Further addresses share one counter. */
+  /**
+   * How many addresses `maxAddressLookups` and `maxAddressPageRequests` count separately in a second. Further addresses
+   * share one counter.
+   */
   maxRatedAddresses: 1_024,
   /** HTTP sockets that stay open after a request without a valid token, per address and in all. */
   maxAddressSockets: 64,
@@ -268,11 +289,11 @@ export const nodeLimits = {
    * address that has the most.
    */
   maxGreetingConnections: 512,
-  /** How long a node trusts its tokens without contact with a leader. */
+  /** How long a node trusts its copy of the access tokens without contact with a leader. */
   maxTokenStalenessMs: 10_000,
   /** How long a revocation waits for the confirmations of connected nodes. */
   revocationWaitMs: 3_000,
-  /** The keys in a file of `--recipients` or `--identity`, and its size. */
+  /** The most encryption keys in a file given to `--recipients` or `--identity`, and the size of that file. */
   maxAgeKeys: 16,
   maxAgeKeyFileBytes: 256 * 1024,
   /** How long `cluster remove --wait` keeps trying, and `cluster replicas --wait` waits. */
@@ -291,7 +312,10 @@ export const nodeLimits = {
   maxAuditFiles: 32,
   /** Audit events that wait in memory while the log cannot be written. */
   maxPendingAuditEvents: 1_024,
-  /** The audit log sums up each minute's denials by token, address, operation and reason. This limits those sums. */
+  /**
+   * The audit log sums up each minute's denials by token, address, operation and reason. This is the most separate sums
+   * in a minute.
+   */
   maxAuditDenialSums: 16,
   /** Findings that `audit verify` lists. */
   maxAuditFindings: 100,

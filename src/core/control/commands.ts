@@ -10,7 +10,10 @@ import { backupRecorded, recordBackupCommand } from "./last-backup.ts";
 import type { ControlContext } from "./state.ts";
 import type { ControlResult, OwnControlCommand } from "./types.ts";
 
-/** The commands of all parts. The roster has none, because it changes through log entries of its own kind. */
+/**
+ * The commands of the control machine. The roster (the cache's members) has none, because it changes through log
+ * entries of its own kind.
+ */
 export const controlCommands: CommandTable<ControlContext, OwnControlCommand, ControlResult> = commandTable(
   [...lockCommands, accessCommand, recordBackupCommand, claimKeyCommand],
   { registerIngress: 0, cancel: 6, node: id },

@@ -81,7 +81,7 @@ export class ControlMachine extends ReplicatedMachine<ControlTypes, ControlState
     return hash.finish().toString(16).padStart(14, "0");
   }
 
-  /** Whether, in this replica's state, the command renews an existing hold and may use the reserve (rule R9). */
+  /** Whether, in this replica's state, the command renews an existing hold and may use reserved capacity (rule R9). */
   isRenewal(command: ControlCommand, idempotencyKey: string | undefined): boolean {
     return (
       isRenewal(this.state, command) || (idempotencyKey !== undefined && isRetryOfHold(this.state, idempotencyKey))
@@ -110,13 +110,14 @@ export class ControlMachine extends ReplicatedMachine<ControlTypes, ControlState
   }
 
   /**
-   * Counts the backup that is being restored as the last one. Like {@link raiseGeneration}, it needs a new snapshot.
+   * Records the backup that is being restored as the latest backup. As with {@link raiseGeneration}, the caller must
+   * then take a new snapshot.
    */
   noteRestoredBackup(takenAtMs: number): void {
     if (supports(this.featureLevel, capability.fullBackups)) this.state.lastBackupAtMs = Math.floor(takenAtMs);
   }
 
-  /** The token generation, which a restore or recovery raises. */
+  /** The generation (high bits) of fencing tokens, which a restore or recovery raises. */
   get generation(): number {
     return this.state.generation;
   }

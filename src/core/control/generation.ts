@@ -8,7 +8,7 @@ import type { ControlState } from "./state.ts";
 
 /** An upper bound on the cache epochs of one cluster. */
 const EPOCHS_OF_GENERATION = 2 ** 24;
-/** The rate at which a cluster may use epochs without reaching those of a cluster that starts later. */
+/** The rate at which a cluster may use cache epochs without reaching the epochs of a cluster that starts later. */
 const EPOCHS_PER_SECOND = 128;
 /**
  * Earlier releases accept session names of at most 15 digits, so session numbers start at the first fencing token
@@ -18,7 +18,7 @@ const TOKENS_PER_SESSION = 16;
 
 /** Knowledge about the old cluster from outside the restored state. */
 export interface EarlierTokens {
-  /** A token that was issued, or the number at which issuing started. */
+  /** A fencing token that the old cluster issued, or the number at which its tokens started. */
   readonly highest?: number | undefined;
   /** A time at which the old cluster ran. The restore is later, whatever this machine's clock says. */
   readonly takenAtMs?: number | undefined;
@@ -71,7 +71,7 @@ export function startFromClock(state: ControlState, wallMs: number): void {
   if (numberAt(wallMs) > state.lastToken) startAt(state, numberAt(wallMs));
 }
 
-/** Moves tokens, revisions and session numbers above `first`. */
+/** Moves fencing tokens, revisions and session numbers above `first`. */
 function startAt(state: ControlState, first: number): void {
   const { sessions } = state;
   state.generation = Math.floor(first / GENERATION_STEP);
@@ -82,7 +82,10 @@ function startAt(state: ControlState, first: number): void {
   state.transitions.note(changes.generation, state.generation, state.tokenCounter);
 }
 
-/** Fences may have seen tokens that this state did not issue. Numbers too large to be real tokens are ignored. */
+/**
+ * The highest token that any fence has seen, which this state may not have issued. Numbers too large to be real tokens
+ * are ignored.
+ */
 function highestFence({ fences }: ControlState): number {
   const most = LAST_CLOCK_GENERATION * GENERATION_STEP;
   let highest = 0;

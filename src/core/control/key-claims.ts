@@ -1,4 +1,7 @@
-/** Records which data directory ran first with each ledger key, so that no later one signs with it (rule P5). */
+/**
+ * Records which data directory ran first with each ledger key, so that no other directory signs with that key (rule
+ * P5).
+ */
 import { readDigest, writeDigest } from "../kernel/digest.ts";
 import { capability } from "../kernel/feature-level.ts";
 import { hashText } from "../kernel/hash-table.ts";

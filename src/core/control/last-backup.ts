@@ -18,7 +18,7 @@ export const recordBackupCommand = commandsOf<ControlContext>()({
   fields: { takenAtMs: wallMs, nowMs: wallMs },
   result: backupRecorded,
   execute(state, { takenAtMs, nowMs }) {
-    // A stored time in the future came from a wrong clock. It is discarded, or it would hide missed backups until then.
+    // A stored time in the future came from a wrong clock. Discard it, or it would hide missed backups until that time.
     const earlierMs = state.lastBackupAtMs > nowMs ? 0 : state.lastBackupAtMs;
     state.lastBackupAtMs = Math.max(earlierMs, takenAtMs);
     state.transitions.note(changes.backup, state.lastBackupAtMs);

@@ -14,7 +14,10 @@ export class AccessPart {
     return this.currentState().access;
   }
 
-  /** Voids all tokens and adds one. Like `ControlMachine.raiseGeneration`, it prepares the state for a new cluster. */
+  /**
+   * Revokes all bearer tokens and adds `token`. Like `ControlMachine.raiseGeneration`, it prepares the state for a new
+   * cluster.
+   */
   replaceTokens(token: AccessToken): void {
     const { revision, adopted } = this.table;
     assert(revision > 0, "only a state with tokens has the level to store them");

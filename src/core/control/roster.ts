@@ -1,11 +1,11 @@
 import { ByteReader, type ByteWriter, demand } from "../kernel/bytes.ts";
 
-/** One uninterrupted membership of a process in a roster. */
+/** One uninterrupted membership of a process in the *roster*, which lists the nodes that hold the cache. */
 export interface Member {
   /** Unique to this membership and never reused, even by the same process. */
   readonly id: number;
   readonly node: number;
-  /** A random number by which the process recognizes its membership. It picks a new one for each join. */
+  /** A random number by which the process recognizes its membership. The process picks a new number for each join. */
   readonly identity: number;
   /** The epoch in which the member joined (rule C4). */
   readonly since: number;
@@ -15,7 +15,7 @@ export interface Member {
   readonly isLeaving: boolean;
 }
 
-/** The members during one epoch. */
+/** The cache's members during one epoch. */
 export interface Roster {
   /** Incremented on each change; 0 until the first member joins. */
   readonly epoch: number;
@@ -70,7 +70,10 @@ function sorted(members: readonly Member[]): Member[] {
 
 /** The roster changes in one log entry. */
 export interface RosterEntry {
-  /** The epoch to start at if there is none yet. A recreated cluster starts higher, so its versions are higher too. */
+  /**
+   * The epoch to start at if the roster has none yet. A recreated cluster starts higher, so that its cache versions are
+   * higher too.
+   */
   readonly firstEpoch: number;
   readonly changes: readonly RosterChange[];
 }
@@ -101,7 +104,11 @@ export function decodeRosterEntry(payload: Uint8Array): RosterEntry {
   return { firstEpoch, changes };
 }
 
-/** All changes of an entry, in one epoch. @returns the same object when nothing changes */
+/**
+ * Applies all changes of an entry as one epoch.
+ *
+ * @returns the same object if nothing changes
+ */
 export function rosterAfter(roster: Roster, { firstEpoch, changes }: RosterEntry): Roster {
   if (roster.epoch > 0) return changedRoster(roster, changes);
   const before = { epoch: firstEpoch - 1, members: [] };

@@ -42,7 +42,8 @@ export const controlSnapshot: SnapshotCodec<ControlTypes, ControlState> = {
     if (supports(state.featureLevel, capability.keyClaims)) keyClaims.write(out.bytes, state.keyClaims);
     if (supports(state.featureLevel, capability.clockIds)) flag.write(out.bytes, state.access.revision > 0);
     if (state.access.revision > 0) yield* writeAccessTable(out, state.access);
-    // The roster fits into the last block. It is optional, so that releases without a cache can read the snapshot.
+    // The roster of cache members fits into the last block. It is optional, so that releases without a cache can read
+    // the snapshot.
     if (state.roster.epoch > 0) writeRoster(out.bytes, state.roster);
   },
 

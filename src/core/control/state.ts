@@ -18,7 +18,10 @@ export interface ControlContext {
   result: LockError;
 }
 
-/** The whole state of the control machine. Its parts share the ingresses, the feature level and the state hash. */
+/**
+ * The whole state of the control machine. Its parts share the deduplication tables, the feature level and the state
+ * hash.
+ */
 export class ControlState extends LockState {
   /** The bearer tokens of clients. */
   access: AccessTable = { revision: 0, tokens: [], adopted: [], confirmed: [] };

@@ -38,7 +38,7 @@ export function encodeHead({ magic, format }: SnapshotFormat): Uint8Array {
 
 /**
  * Restores a state from a snapshot while the current state stays in use. Bytes are decoded as they arrive, so finishing
- * takes no long turn (rule D10).
+ * does not block the event loop (rule D10).
  */
 export class BlockRestoration {
   private readonly input = new BlockReader();

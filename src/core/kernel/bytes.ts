@@ -126,9 +126,7 @@ export class ByteWriter {
     this.length = writeUtf8(this.bytes, this.length, value);
   }
 
-  /**
-   * Writes text whose length takes one byte, in one pass. @returns false if it is not ASCII, and has written nothing
-   */
+  /** Writes text of under 128 characters in one pass. @returns false, without writing, if the text is not ASCII */
   private shortAscii(value: string): boolean {
     this.reserve(1 + value.length);
     const { bytes, length } = this;
@@ -179,7 +177,8 @@ export class ByteReader {
   }
 
   varint(): number {
-    // Two halves of 28 bits keep small values integers. A double would slow every map that uses one as a key.
+    // Decode in two halves of 28 bits, so that small values stay integers in the JIT. A double would slow every map
+    // that uses the value as a key.
     let low = 0;
     for (let shift = 0; shift < 28; shift += 7) {
       const byte = this.u8();
@@ -215,7 +214,7 @@ export class ByteReader {
     return this.bytes.subarray(position, this.offset);
   }
 
-  /** A view, without a copy. */
+  /** Reads length-prefixed bytes. Returns a view, not a copy. */
   blob(): Uint8Array {
     const size = this.varint();
     return size === 0 ? EMPTY : this.raw(size);

@@ -19,12 +19,12 @@ export class Connectivity<Node> {
     return nodes.includes(one) && nodes.includes(other) && this.mayHear(one, other) && this.mayHear(other, one);
   }
 
-  /** The other ends of the node's cut links. */
+  /** The nodes that are up but have no working two-way link with this node. */
   cutOffFrom(node: Node): Node[] {
     return this.nodes.includes(node) ? this.nodes.filter((other) => !this.areLinked(node, other)) : [];
   }
 
-  /** Each cut link among the nodes, once. */
+  /** Each pair of these nodes that are both up but have no working two-way link. A pair is listed once. */
   cutLinks(among: readonly Node[]): (readonly [Node, Node])[] {
     return among.flatMap((one, at) => {
       const cutOff = this.cutOffFrom(one);
@@ -46,8 +46,8 @@ export class Connectivity<Node> {
   }
 
   /**
-   * How many of the voters may fail, whichever they are, so that a quorum of the others still reach each other.
-   * A negative count is the number of voters that such a quorum lacks now.
+   * How many arbitrary voters may fail while a quorum of the others still reach each other. If there is no such quorum
+   * now, the result is minus the number of voters that are missing from one.
    */
   spareVoters(voters: readonly Node[], quorum: number): number {
     const surplus = this.largestClique(voters) - quorum;

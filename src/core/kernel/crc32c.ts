@@ -6,14 +6,14 @@ import { assert } from "./assert.ts";
  */
 const POLYNOMIAL = 0x82f63b78;
 
-/** Table k advances a byte over k more bytes (Kounavis & Berry, "slicing by 8", 2005). */
+/** Table k gives the CRC of a byte followed by k zero bytes (Kounavis & Berry, "slicing by 8", 2005). */
 const TABLES = makeTables();
 /** For shorter input, such as a frame of heartbeats, creating a `DataView` costs more than it saves. */
 const MIN_SLICED_BYTES = 128;
-/** {@link folded} always leaves 840 bytes for {@link sliced}, so it is faster only for long input. */
+/** {@link folded} always leaves 840 bytes for {@link sliced}, so folding is faster only for long input. */
 const MIN_FOLDED_BYTES = 8 * 1024;
 const MAX_FOLDED_BYTES = 32 * 1024;
-/** The remainder of a fold has 209 words. One more makes it a multiple of 8 bytes. */
+/** {@link folded} leaves a remainder of 209 words. One more word makes its size a multiple of 8 bytes. */
 const REMAINDER_WORDS = 210;
 /** The working copy of {@link folded}. Its first `REMAINDER_WORDS` stay zero. */
 const WORDS = new Int32Array(REMAINDER_WORDS + MAX_FOLDED_BYTES / 4);
@@ -102,7 +102,10 @@ function folded(bytes: Uint8Array, start: number, end: number, register: number)
   return sliced(REMAINDER_BYTES, 0, REMAINDER_BYTES.length, 0);
 }
 
-/** Adds to each word what the division of the earlier ones carries into it. Each distance is 209 minus an exponent. */
+/**
+ * XORs into each word the carries from dividing the earlier words. Each distance is 209 minus an exponent of the
+ * polynomial in {@link folded}.
+ */
 function addCarries(start: number, end: number): void {
   for (let at = start; at < end; at++) {
     WORDS[at] =

@@ -16,9 +16,9 @@ export const FEATURE_LEVEL = 17;
  */
 export const capability = {
   // Release 0.1.0
-  /** A group's configuration can change, and records facts about its nodes. */
+  /** A Raft group's configuration can change, and it records facts about the group's nodes. */
   membership: 2,
-  /** Shards move to their places on the ring, and their configurations carry `asOf`. */
+  /** Shards move to the nodes that the hash ring assigns them, and their configurations carry `asOf`. */
   shardPlacement: 3,
   /** The log may contain `roster` entries, which list the cache's members. */
   cacheRoster: 4,
@@ -27,7 +27,7 @@ export const capability = {
 
   // Release 0.2.0
   /**
-   * A retried lock request gets its current result, and a lock can be released by its token or its session's name.
+   * A retried lock request gets an up-to-date result, and a lock can be released by its token or its session's name.
    * Below this level, locks behave exactly as in release 0.1.0 (commit `cc42d79`).
    */
   lockCorrections: 6,
@@ -38,11 +38,11 @@ export const capability = {
   queueCorrections: 6,
   /** One message can be read, dropped or redriven. */
   singleMessages: 6,
-  /** Shards report their replicas that are in sync, and an operator can write off a lost replica. */
+  /** Shards report which of their replicas are in sync, and an operator can declare a replica permanently lost. */
   shardRecovery: 6,
   /** Nodes pass on the addresses of their peers. */
   addressGossip: 6,
-  /** The cache keeps an origin's misses and stale values. */
+  /** The cache can store an origin server's "not found" replies, and can keep stale values. */
   originReplies: 6,
   /** The control group keeps access tokens. */
   accessTokens: 7,
@@ -55,22 +55,26 @@ export const capability = {
 
   // Release 0.3.0
   /**
-   * Message numbers and a new cluster's other numbers start from the clock, and the control group records a restore.
+   * Message numbers, and a new cluster's other counters such as fencing tokens, start from the wall clock, and the
+   * control group records a restore.
    */
   clockIds: 8,
-  /** Validators log their newest certificate, and announce whether they sign. */
+  /** Ledger validators log their newest certificate, and announce whether they sign. */
   signingReports: 8,
   /** Shards know their workers by name, and session ids and fill tokens can carry a name. */
   namedWorkers: 9,
-  /** A delivery has its history, and a worker can make a message a dead letter at once. */
+  /** A delivery carries its message's count of failures, and a worker can dead-letter a message at once. */
   failureControl: 9,
-  /** A schedule can have an interval, and can skip a tick. */
+  /** A schedule can have an interval, and can skip a firing while its previous message is unfinished. */
   intervalSchedules: 9,
   /** The ledger's validators can change. */
   validatorChanges: 10,
-  /** A closed ledger can go on under a successor genesis. */
+  /** A closed ledger can continue under a new genesis file that names it as the predecessor. */
   ledgerSuccession: 10,
-  /** Backups include the ledger and the audit logs, have a role of their own, and are recorded. */
+  /**
+   * Backups include the ledger and the audit logs. They have an access role of their own, and the cluster records when
+   * the last backup was taken.
+   */
   fullBackups: 10,
   /** Shards page out the body of any message. */
   pagedBodies: 10,
@@ -84,23 +88,29 @@ export const capability = {
    */
   sqs: 12,
   /**
-   * Nodes may hand out tracked copies. That is safe because every leader makes a restarted node wait until its previous
-   * process has been excluded from the cache (rule C8).
+   * Nodes may give clients copies of cached values for their near caches, and track those copies. That is safe because
+   * every leader makes a restarted node wait until its previous process has been excluded from the cache (rule C8).
    */
   nearCache: 13,
 
   // Release 0.4.0
-  /** A backup is a consistent snapshot of all groups (rule M3), and peers report what they could add to it. */
+  /**
+   * A backup is a consistent snapshot of all groups (rule M3), and peers report which data they could contribute to a
+   * backup.
+   */
   consistentBackups: 14,
-  /** Validators claim their keys in the control group. */
+  /** The control group records which data directory first used each ledger validator's key. */
   keyClaims: 14,
-  /** Ledger frames name their genesis. */
+  /** Ledger messages between nodes name the genesis that they belong to. */
   genesisTags: 14,
   /** Validators can establish that no node has an earlier ledger. */
   lostLedgers: 14,
   /** Shards move messages between queues exactly once, and keep move tasks. */
   messageMoves: 14,
-  /** Bodies above 1 MiB, sends that keep a group's order, policies, and the second SQS envelope. */
+  /**
+   * Message bodies above 1 MiB, SQS sends that keep a group's order, SQS policies, and the second stored format of SQS
+   * messages.
+   */
   fullSqs: 14,
   /**
    * Every timeout counts towards `max_deliveries`. Also, if one receive has taken several messages of a group, the
@@ -111,7 +121,7 @@ export const capability = {
   push: 14,
   /** Job commands from code 32 on, such as large flows, with long work done in steps by maintenance tasks. */
   jobMaintenance: 14,
-  /** The cache's members count rate limits. */
+  /** The cache's member nodes keep the counters of rate limits. */
   rateLimits: 14,
   /** Nodes tell each other when they are about to stop. */
   stopCoordination: 14,
@@ -123,31 +133,34 @@ export const capability = {
   // Release 0.5.0
   /** `point` entries and write pauses bound the time of a restart (rule D11). */
   boundedRestarts: 15,
-  /** Queues can have bounds (rule U9). */
+  /** Queues can have limits on their messages and bytes (rule U9). */
   queueBounds: 15,
-  /** A push can be `failing`, and a queue's view shows its state. */
+  /** A webhook can be in the state `failing`, and a queue's statistics show the webhook's state. */
   pushHealth: 15,
-  /** Shards know SQS receivers, whose failed messages go behind the waiting ones (rule U10). */
+  /**
+   * Shards tell SQS receivers from others. A message whose SQS delivery fails goes behind the waiting messages (rule
+   * U10).
+   */
   sqsReleaseOrder: 15,
-  /** A node keeps disk space for draining (rule D12). */
+  /** A node reserves disk space, so that consumers can still drain queues when the disk is nearly full (rule D12). */
   diskReserve: 15,
   /** Job commands from code 64 on, such as claims of a batch, and fair turns between groups of jobs. */
   fairClaims: 15,
 
   // Release 0.6.0
-  /** One replica's lagging snapshots pause no writer (rule D11). */
+  /** Writes are not paused just because one replica's snapshots lag (rule D11). */
   laggingSnapshots: 16,
   /** A long list of messages keeps only its two ends in memory. */
   tailPaging: 16,
-  /** Job queues can have a bound, and shards report their largest queues. */
+  /** Job queues can have a size limit, and shards report their largest queues. */
   jobBounds: 16,
   /** The control group records how many replicas each shard has. */
   replicaCount: 16,
   /** Nodes report whether they are healthy enough to lead (rule R10). */
   healthReports: 16,
   /**
-   * Nodes report when their disk reserve is used up. Until one does, a quota of new locks is allowed during a shortage
-   * (rule D12).
+   * Nodes report when their disk reserve is used up. Until a node reports that, a quota of new locks is allowed while
+   * disk space is short (rule D12).
    */
   lockQuota: 16,
 
@@ -162,7 +175,7 @@ export const capability = {
   history: 17,
   /** A shard counts each pushed message's unanswered requests, its *misses* (rule U8). */
   pushMisses: 17,
-  /** A page of dead letters can end at a cursor. */
+  /** A listing of dead letters can stop at a given cursor. */
   deadLetterCursors: 17,
   /**
    * A health report lists the recent outages of the node's links (the *lapses* of rule R10), and the services that the

@@ -1,4 +1,4 @@
-/** The figures of a queue, as the API gives them to the commands and the dashboard. */
+/** A queue's statistics, as the API returns them to the CLI and the dashboard. */
 type Figures = Readonly<Record<"ready" | "delayed" | "in_flight" | "dead" | "bytes", number>> &
   Readonly<Partial<Record<"max_messages" | "max_bytes", number | undefined>>>;
 

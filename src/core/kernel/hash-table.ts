@@ -3,7 +3,7 @@ export interface Hashed<Element, Key extends string | number = string> {
   readonly key: Key;
   /** `hashText(key)`, or `hashNumber(key)`. */
   readonly hash: number;
-  /** Written only by the table. */
+  /** The next element in the same bucket. Written only by the table. */
   chained: Element | undefined;
 }
 
@@ -18,7 +18,7 @@ const MIN_BUCKETS = 8;
  */
 export class HashTable<Element extends Hashed<Element, Key>, Key extends string | number = string> {
   private readonly buckets: (Element | undefined)[] = [];
-  /** Buckets at the start of this round of splitting: a power of two. */
+  /** The number of buckets when the current round of linear hashing's splits began: a power of two. */
   private level = MIN_BUCKETS;
   size = 0;
 
@@ -114,7 +114,7 @@ export class HashTable<Element extends Hashed<Element, Key>, Key extends string 
 }
 
 /**
- * The bucket for a hash. Buckets already split in this round use one more bit of it.
+ * The bucket for a hash. Buckets already split in this round use one more bit of the hash.
  *
  * @param level buckets at the start of the round: a power of two
  */

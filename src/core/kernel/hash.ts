@@ -12,7 +12,7 @@ export class TextHash {
     return this;
   }
 
-  /** Length first, so that "ab","c" differs from "a","bc". */
+  /** Adds a string. Its length is hashed first, so that "ab","c" differs from "a","bc". */
   text(value: string): this {
     this.word(value.length);
     for (let i = 0; i < value.length; i++) this.word(value.charCodeAt(i));
@@ -36,7 +36,9 @@ export class TextHash {
   }
 }
 
-/** Hashes other values too. It is a class of its own so that the bundle of the client can leave it out. */
+/**
+ * Extends `TextHash` to integers and plain values. It is a separate class so that the client's bundle can leave it out.
+ */
 export class Hash extends TextHash {
   /** @param value an integer in 0…2⁵³−1 */
   integer(value: number): this {

@@ -72,8 +72,8 @@ export class Heap<Element extends HeapElement> {
   }
 
   /**
-   * Moves a gap down to a leaf, and returns that position. An element that fills it mostly belongs near the bottom, so
-   * rising from there takes about half the comparisons of sinking from the top.
+   * Moves a gap down to a leaf, and returns that position. The element that fills the gap usually belongs near the
+   * bottom, so rising from there takes about half the comparisons of sinking from the top.
    */
   private sinkGap(from: number): number {
     const { elements } = this;

@@ -16,7 +16,10 @@ export const limits = {
   /** The body of an SQS request, in bytes. JSON escapes can triple the size of a message. */
   maxSqsRequestBytes: 4 * 1024 * 1024,
   maxSqsBatchEntries: 10,
-  /** A stored message from feature level 14 on, in bytes. The escapes of an SQS envelope can double a body. */
+  /**
+   * A stored message body with `capability.fullSqs`, in bytes. The JSON escapes of SQS's stored format can double a
+   * body.
+   */
   maxStoredBodyBytes: 2112 * 1024,
   /** The messages in one move between queues, and the moves that one shard may have open (rule U6). */
   maxMoveMessages: 100,
@@ -66,11 +69,14 @@ export const limits = {
   /** Remembered idempotency keys, and how long each is kept, in ms of lease time. */
   maxIdempotencyKeys: 100_000,
   idempotencyKeyKeepMs: 600_000,
-  /** How long a grant with an idempotency key is kept for a retry after its client disconnects, in ms of lease time. */
+  /**
+   * How long a lock that was granted under an idempotency key is kept for a retry after its client disconnects, in ms
+   * of lease time.
+   */
   unheardGrantKeepMs: 5_000,
   /**
-   * The retries of one granted lock request that are tracked, because their clients may still be connected. With more
-   * retries the grant counts as delivered, so that a cancel no longer revokes it.
+   * How many retries of one granted lock request are tracked, because their clients may still be connected. Beyond this
+   * number the grant counts as delivered, so a cancel no longer revokes it.
    */
   maxToldRetries: 16,
   /** Sequence numbers between the lowest outstanding operation of a node and its newest. */
@@ -81,7 +87,7 @@ export const limits = {
    * Token generations, one per restore or recovery. A token is generation · 2⁴⁰ + counter and must be a safe integer.
    */
   maxGenerations: 8_192,
-  /** Earlier processes per node whose operations are recorded as finished. */
+  /** The previous runs of each node whose operations are still remembered for deduplication. */
   maxRetiredIngresses: 8,
   /** Holds, waiters, sessions and keys that one time entry expires. The next entry handles the rest. */
   maxExpiriesPerEntry: 3_000,
@@ -123,12 +129,18 @@ export const limits = {
   maxDedupeIds: 1_000_000,
   /** Messages in flight per queue. */
   maxInFlight: 100_000,
-  /** The deliveries of other messages after which a released SQS message goes ahead of new ones (rule U10). */
+  /**
+   * A message that an SQS receiver has released goes ahead of new messages once this many others have been delivered
+   * (rule U10).
+   */
   maxReleasedWait: 1_000,
   maxSchedulesPerQueue: 100,
-  /** Queues with a push, per shard. */
+  /** Queues with a webhook, per shard. */
   maxPushes: 5_000,
-  /** A push's URL and one of its secrets, in bytes. Its fixed headers, and their names and values together. */
+  /**
+   * A webhook's limits: the bytes of its URL and of each secret, the number of its fixed headers, and the total bytes
+   * of those headers' names and values.
+   */
   maxPushUrlBytes: 2048,
   maxPushSecretBytes: 128,
   maxPushHeaders: 16,
@@ -137,14 +149,17 @@ export const limits = {
   /** How long an endpoint may take to answer, in ms. */
   minPushTimeoutMs: 100,
   maxPushTimeoutMs: 3_600_000,
-  /** A pushed delivery also lasts this long for connecting, and this long for reporting its result, in ms (rule U8). */
+  /**
+   * A webhook delivery stays in flight for the request's timeout plus these times for connecting and for reporting the
+   * result, in ms (rule U8).
+   */
   maxPushStartMs: 5_000,
   pushSettleMs: 2_000,
   /** The longest pause between two probes of an endpoint that is down, and after a `Retry-After`, in ms. */
   maxPushBackOffMs: 15_000,
   maxPushPauseMs: 600_000,
   /**
-   * The largest `free_misses` of a push: the unanswered requests for one message that do not count as failures. This
+   * The largest `free_misses` of a webhook: the unanswered requests for one message that do not count as failures. This
    * allows about a week of retries.
    */
   maxFreeMisses: 1_000,
@@ -161,11 +176,17 @@ export const limits = {
   /** A page ends with the message that reaches either limit. */
   pageMessages: 256,
   pageBytes: 128 * 1024,
-  /** A shorter body is paged out only with its message, because the reference to it would save little. */
+  /**
+   * A body shorter than this is paged out only together with its message, because replacing it with a reference would
+   * save little.
+   */
   minPagedBodyBytes: 128,
-  /** The stored form of a job's data, or of the rest of the job. The limits of commands keep both below it. */
+  /**
+   * The encoded size of a job's data, and separately of its other fields, in bytes. The limits on commands keep both
+   * smaller.
+   */
   maxJobValueBytes: 8 * 1024 * 1024,
-  /** The events of all job queues of a shard, in bytes. Beyond it, each queue keeps only `maxJobEventBytes`. */
+  /** The events of all job queues of a shard, in bytes. Beyond this size, each queue keeps only `maxJobEventBytes`. */
   maxShardEventBytes: 4 * 1024 * 1024 * 1024,
   /** The events that a job queue keeps on a shard that is short of room, in bytes. */
   maxJobEventBytes: 32 * 1024 * 1024,
@@ -185,18 +206,26 @@ export const limits = {
   maxLargeFlowBytes: 128 * 1024 * 1024,
   /** How long a shard waits for the next part of a flow, or the next step of a removal. */
   maxJobStepGapMs: 120_000,
-  /** Jobs that one command claims, moves or removes, approximately, and items in one answer (rule D10). */
+  /**
+   * The approximate number of jobs that one command may claim, move or remove. Also the most items in one answer (rule
+   * D10).
+   */
   maxJobsPerStep: 1_000,
   /** Jobs that one claim over HTTP takes. */
   maxClaimedJobs: 100,
-  /** A job's delay, backoff or retention and a scheduler's interval over HTTP, in ms: ten years. */
+  /**
+   * The longest delay, backoff, retention or scheduler interval that the HTTP API of jobs accepts, in ms: ten years.
+   */
   maxJobDelayMs: 315_360_000_000,
   /** A text that a search looks for, in bytes of UTF-8. */
   maxSearchTextBytes: 1024,
   /** A step of a search ends with the item or the page that reaches either limit (rule D10). */
   maxSearchStepItems: 1_000,
   maxSearchStepBytes: 2 * 1024 * 1024,
-  /** The message searches for which a shard caches the upcoming message numbers. Further searches are slower. */
+  /**
+   * How many message searches a shard caches the upcoming message numbers for. Any further concurrent searches are
+   * slower.
+   */
   maxSearchWindows: 16,
   /** The number of queues in a shard's report of its largest queues. */
   maxLargestQueues: 5,
@@ -235,7 +264,8 @@ export const limits = {
   /** Per shard: the subscriptions of its topics, and likewise those of its queues. */
   maxShardSubscriptions: 20_000,
   /**
-   * The earlier filters that a subscription keeps because its queue has not yet received all events from their time.
+   * How many earlier filters a subscription may keep. It keeps a filter until its queue has received the events
+   * published under that filter.
    */
   maxFilterChanges: 16,
   /** A read, or a delivery to a queue, stops adding events once they reach this size. */
@@ -256,8 +286,8 @@ export const limits = {
   maxLentLines: 100_000,
   maxLoans: 1_000_000,
   /**
-   * The recalled keys in one reply to a near cache, and those that a node remembers for a client that has given up its
-   * lease.
+   * The invalidated keys in one reply to a near cache. Also the most that a node remembers for a client that has given
+   * up its lease.
    */
   maxRecalls: 2_000,
   /**
@@ -265,12 +295,15 @@ export const limits = {
    */
   maxRefreshBytes: 16 * 1024,
   maxReplyRefreshBytes: 256 * 1024,
-  /** How long a client gets no tracked copies after it has delayed a write by acknowledging a recall late, in ms. */
+  /**
+   * How long a client may not add values to its near cache after it has delayed a write by acknowledging an
+   * invalidation late, in ms.
+   */
   slowClientMs: 60_000,
 
   /** Ledger validators in one set. */
   maxValidators: 10,
-  /** Validator sets under one genesis. A receipt carries a proof of every change before it. */
+  /** Validator sets under one genesis. A receipt carries a proof of every earlier change of the set. */
   maxValidatorSets: 256,
   /** Ledger keys whose first use the cluster remembers. The oldest are forgotten. */
   maxClaimedKeys: 64,
@@ -286,9 +319,9 @@ export const limits = {
   /** Requests and bytes in a bundle, which a node signs as a unit. A bundle closes when it reaches either limit. */
   maxBundleRequests: 256,
   maxBundleBytes: 128 * 1024,
-  /** Bundles of one node that wait to be ordered. */
+  /** Signed bundles of ledger requests from one node that wait to be ordered. */
   maxPendingBundles: 16,
-  /** A batch stops adding bundles once it reaches this size. */
+  /** A ledger batch stops adding bundles of requests once it reaches this size. */
   maxBatchBytes: 512 * 1024,
   /** Batches that a primary has proposed but not executed. Requests that arrive at the limit fill later batches. */
   maxBatchesInFlight: 8,
@@ -313,7 +346,10 @@ export const limits = {
   /** Clients whose request ids a shard remembers, and for how long after a client's last request, in ms. */
   maxRequestClients: 100_000,
   requestClientKeepMs: 600_000,
-  /** Sequence numbers between a client's floor and its newest request, and remembered results per shard. */
+  /**
+   * The sequence numbers between a client's oldest unanswered request and its newest. Then the results that a shard
+   * remembers for retries.
+   */
   maxRequestWindow: 16_384,
   maxRequestResults: 1_000_000,
   /** How long a client may retry one call, in ms. Must stay well below `requestClientKeepMs`. */
@@ -339,7 +375,7 @@ export const limits = {
   maxRequestFrameBytes: 2 * 1024 * 1024,
   /** A connection is closed after this long without a frame or a pong, in ms. */
   connectionIdleMs: 32_000,
-  /** How long a lock's waiter keeps its place after its connection breaks, in ms. */
+  /** How long a lock's waiter keeps its place in the wait queue after its connection breaks, in ms. */
   waiterGraceMs: 2_000,
 
   /** Uncommitted bytes per group. A tenth is reserved for keepalive, release, cancel and time entries (rule R9). */
@@ -385,10 +421,13 @@ export const limits = {
   /** Members of a hash ring, and the weight of one member. */
   maxRingMembers: 64,
   maxRingWeight: 64,
-  /** Bearer tokens, including expired ones, and those ever adopted from access files. */
+  /** The bearer tokens stored, including expired ones. Then the tokens ever imported from access files. */
   maxAccessTokens: 1000,
   maxAdoptedTokens: 1000,
-  /** The grants of one token, and one grant and its label in bytes. A token must fit one element of a snapshot. */
+  /**
+   * The number of grants of one token, the bytes of one grant, and the bytes of a token's label. A token must fit into
+   * one element of a snapshot block.
+   */
   maxTokenGrants: 32,
   maxGrantBytes: 160,
   maxTokenLabelBytes: 64,

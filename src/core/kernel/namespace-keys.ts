@@ -5,12 +5,16 @@
 export type KeyKind = "plain" | "entry" | "internal";
 
 /**
- * Matches a namespace's clock, generation and tags, and the entries that `mufakat/next` keeps beside those of Next.js.
+ * Matches the internal keys of a cache namespace (its clock, generation and tags), and the entries that `mufakat/next`
+ * keeps beside those of Next.js.
  */
 const INTERNAL = /:~(?:generation$|tag(?:-sha256)?:|clock$|key:(?:part:\d+:\d+$|parts:\[|uses-lazy$))/y;
 const ENTRY = /:~key(?:-sha256)?:/y;
 
-/** docs/reference/own-client.md describes the keys of a namespace. Its name never contains `~`. */
+/**
+ * Classifies a cache key. docs/reference/own-client.md describes the keys of a namespace. A namespace's name never
+ * contains `~`.
+ */
 export function kindOfKey(key: string): KeyKind {
   const nameLength = key.indexOf("~") - 1;
   if (nameLength < 1) return "plain";

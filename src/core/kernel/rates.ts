@@ -1,6 +1,9 @@
 /** Turns a node's counters into rates. Nodes do this for their history, and the dashboard for its live figures. */
 
-/** `counts` may have one more element, for durations above the last bound. A missing count is 0. */
+/**
+ * A histogram of durations. `counts` may have one more element than `bounds_ms`, for durations above the last bound. A
+ * missing count is 0.
+ */
 export interface Durations {
   readonly bounds_ms: readonly number[];
   readonly counts: readonly number[];
@@ -22,7 +25,7 @@ export interface Counters {
   readonly fsync: Durations;
   readonly turns: Durations;
   readonly cache: { readonly hits: number; readonly misses: number; readonly invalidations: number };
-  /** Nodes of 0.2.0 leave it out. */
+  /** Nodes of release 0.2.0 omit this field. */
   readonly near_cache?: { readonly hits: number; readonly invalidations: number } | undefined;
   readonly ledger: { readonly sequence: number } | null;
 }
@@ -43,7 +46,7 @@ export interface Rates {
   readonly ledger_entries: number;
 }
 
-/** Undefined if the samples are the same one, or belong to different processes. */
+/** The rates between two samples. Undefined if both are the same sample, or if they belong to different processes. */
 export function ratesBetween(before: Counters, now: Counters): Rates | undefined {
   const spanMs = now.uptime_ms - before.uptime_ms;
   if (spanMs <= 0 || now.started_at_ms !== before.started_at_ms) return undefined;
@@ -82,7 +85,9 @@ export function queueRatesBetween(before: QueueTotals | undefined, now: QueueTot
   return { published: rate("published"), acked: rate("acked"), failed: rate("nacked") + rate("timed_out") };
 }
 
-/** Three decimals keep a history's JSON short. A counter that was reset gives 0. */
+/**
+ * Rounds to three decimals, which keeps the JSON of the dashboard's history short. A counter that was reset gives 0.
+ */
 function perSecond(increase: number, spanMs: number): number {
   return Math.round((Math.max(0, increase) * 1_000_000) / spanMs) / 1000;
 }

@@ -3,7 +3,7 @@ import { DecodeError } from "./bytes.ts";
 /** The replication factor of the shards, given enough nodes. With `all`, every voter of the cluster has every shard. */
 export type ReplicaCount = number | "all";
 
-/** What an operator can choose, as it is typed. */
+/** The replica counts that an operator can choose, spelled as on the command line. */
 export const replicaChoices = ["3", "5", "all"] as const;
 
 export function replicaCountOf(choice: string): ReplicaCount {
@@ -15,7 +15,7 @@ export function replicasAmong(nodes: number, count: ReplicaCount): number {
   return count === "all" ? nodes : Math.min(nodes, count);
 }
 
-/** The result is positive. */
+/** Encodes the count as a positive integer. */
 export function encodeReplicaCount(count: ReplicaCount): number {
   return count === "all" ? ALL : count + 1;
 }

@@ -4,10 +4,14 @@ import type { Steps } from "./steps.ts";
 
 /**
  * Snapshot content is a sequence of blocks. Each has a 4-byte length and whole *elements*, such as a session, a hold or
- * one name in a list. Writer and reader can pause between elements, so a long list never causes a long turn (rule D10).
+ * one name in a list. Writer and reader can pause between elements, so a long list never blocks the event loop (rule
+ * D10).
  */
 export const BLOCK_LENGTH_BYTES = 4;
-/** A block ends with the element that reaches this size. Elements are under a tenth of it, because lists are split. */
+/**
+ * A block ends with the element that reaches this size. No element exceeds a tenth of this size, because each item of a
+ * list is its own element.
+ */
 const FULL_BYTES = limits.maxSnapshotChunkBytes / 4;
 
 /** The incremental output of a snapshot writer. */
@@ -47,7 +51,10 @@ const EMPTY = new Uint8Array(0);
 export class BlockReader {
   /** The current block, replaced after each `yield`. */
   bytes = new ByteReader(EMPTY);
-  /** The id of an already stored page that replaces the next blocks, if any. */
+  /**
+   * Set to a page's id if the snapshot refers to an already stored page at this point, instead of containing its
+   * blocks.
+   */
   page: number | undefined;
   /** The content's format version, which may be older than the current one. */
   format = 0;

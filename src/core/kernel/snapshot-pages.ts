@@ -10,7 +10,7 @@ import type { Steps } from "./steps.ts";
  * self-contained blocks, so a store that already has it can refer to it instead of writing it again.
  */
 export interface SnapshotPage {
-  /** Positive. */
+  /** A positive integer. */
   readonly id: number;
   readonly load: () => Uint8Array;
 }
@@ -42,7 +42,7 @@ export interface PagePlace extends PageSum {
 export interface FrozenState {
   /** The snapshot's first pieces. They must be read before the next entry is applied. */
   readonly live: Iterable<SnapshotPiece>;
-  /** Its other pieces, which can be read at any time before {@link release}. */
+  /** The snapshot's remaining pieces, which can be read at any time before {@link release}. */
   readonly frozen: Iterator<SnapshotPiece>;
   placeOf(page: number): PagePlace;
   /** Lets the state delete the pages that it no longer needs. Call it once. */
@@ -103,7 +103,12 @@ export function pageContent(blocks: Uint8Array): Uint8Array {
   return content;
 }
 
-/** @returns undefined for a page passed by reference. It needs no validation: checksums cover it and its metadata. */
+/**
+ * Reads a page's content from a snapshot.
+ *
+ * @returns undefined for a page passed by reference. Such a page needs no validation, because checksums cover it and
+ *   its metadata
+ */
 export function* readPageContent(
   input: BlockReader,
   page: { id: number; size: number },
@@ -143,6 +148,10 @@ export interface PageFile {
   readonly usedBytes?: number | undefined;
   /** The size of all pages so far, including the deleted ones. */
   readonly writtenBytes?: number | undefined;
-  /** Gives a few megabytes of unused space back to the file system, which may move pages. @returns whether it did */
+  /**
+   * Returns a few megabytes of unused space to the file system, which may move pages.
+   *
+   * @returns whether any space was returned
+   */
   shrink?(): boolean;
 }

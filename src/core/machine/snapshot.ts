@@ -12,7 +12,7 @@ import type { IngressOf, MachineState, MachineTypes, ResultOf } from "./state.ts
  * 2. applied index, lease time, undecodable count and feature level
  * 3. the subsystem's counters
  * 4. the state hash
- * 5. ingresses with their windows
+ * 5. the proposing nodes (ingresses) with their stored results
  * 6. the subsystem's tables
  *
  * A snapshot holds the whole state except the limits. Tables must be written in an order that depends only on their
@@ -29,7 +29,10 @@ export interface SnapshotCodec<T extends MachineTypes, State> {
   readResult(input: BlockReader): Steps<ResultOf<T>>;
   /** @param ingresses in snapshot order, so that tables can refer to them by index */
   writeTables(out: BlockWriter, state: State, ingresses: readonly IngressOf<T>[]): Pieces<Uint8Array | T["page"]>;
-  /** Captures the tables that follow those of `writeTables`, if they can be written while later entries are applied. */
+  /**
+   * Captures the tables that can be written while later entries are applied. In the snapshot they follow the tables of
+   * `writeTables`.
+   */
   freezeTables?(state: State): Frozen<Uint8Array | T["page"]> | undefined;
   readTables(input: BlockReader, state: State, ingresses: readonly IngressOf<T>[]): Steps;
 }
@@ -37,7 +40,10 @@ export interface SnapshotCodec<T extends MachineTypes, State> {
 /** More than any real counter reaches, and low enough that incrementing it stays exact. */
 const MAX_COUNTER = 2 ** 52;
 
-/** A snapshot in two parts. No entry may be applied until `live` has ended, and `frozen` is read after that. */
+/**
+ * A snapshot in two parts. The caller must consume `live` before applying another entry. It consumes `frozen`
+ * afterwards, and may apply entries meanwhile.
+ */
 export function snapshotParts<T extends MachineTypes, State extends MachineState<T>>(
   codec: SnapshotCodec<T, State>,
   state: State,
@@ -94,7 +100,7 @@ export function* readSnapshot<T extends MachineTypes, State extends MachineState
   const lanes = [bytes.u32(), bytes.u32()] as const;
   const ingresses = yield* readIngresses(codec, input, state);
   yield* codec.readTables(input, state, ingresses);
-  // This must come last, because rebuilding the tables notes changes too.
+  // Restore the state hash last, because rebuilding the tables changes it too.
   state.transitions.resume(lanes);
 }
 
@@ -104,7 +110,10 @@ export function readCounter(bytes: ByteReader): number {
   return count;
 }
 
-/** Writes nodes by name: the active ingress first, then the retired ones, oldest first. */
+/**
+ * Writes the ingresses (the runs of each node), sorted by node name. Each node's active ingress comes first, then its
+ * retired ones, oldest first.
+ */
 function* writeIngresses<T extends MachineTypes>(
   codec: SnapshotCodec<T, never>,
   out: BlockWriter,

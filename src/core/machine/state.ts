@@ -7,7 +7,7 @@ import type { AdmittedOperation, CommonResult, OperationId, Outcome } from "./ty
 
 /** The types that a subsystem plugs into the machine. They are bundled so that one type parameter carries them all. */
 export interface MachineTypes {
-  /** Its own commands, without the common ones. */
+  /** The subsystem's own commands, without `registerIngress` and `cancel`. */
   command: { readonly type: string };
   result: { readonly type: string };
   /** The record that a waiting operation belongs to. */
@@ -20,9 +20,9 @@ export interface MachineTypes {
   key: KeyRecord;
   /** An idempotency key while its first operation executes. */
   claim: object;
-  /** The codes of its state changes. */
+  /** The codes by which the subsystem's state changes enter the state hash. */
   change: number;
-  /** The pieces of its snapshot other than bytes. */
+  /** The type of the pages in the subsystem's snapshots, or `never` if a snapshot is only bytes. */
   page: SnapshotPage;
 }
 
@@ -62,7 +62,7 @@ export abstract class MachineState<T extends MachineTypes> {
   abstract readonly keys: KeyTable<T["key"]>;
   abstract readonly deadlines: Deadlines<T["timed"]>;
   abstract readonly limits: MachineLimits;
-  /** Selects how entries behave (rule R7). Never decreases. */
+  /** The feature level, which selects the version of the behaviour that entries have (rule R7). Never decreases. */
   abstract featureLevel: number;
 
   /** Receives the outcomes of the current entry. */
@@ -73,7 +73,7 @@ export abstract class MachineState<T extends MachineTypes> {
     return this.serialCounter;
   }
 
-  /** Answers an operation, and stores the result in its window and under its key. */
+  /** Answers an operation. The result is stored for deduplication, by sequence number and under any idempotency key. */
   finish({ ingress, sequence, key }: AdmittedOperation<T["claim"]>, result: ResultOf<T>): void {
     this.noteOutcome(ingress, sequence, result);
     this.ingresses.find(ingress)?.window.record(sequence, result);
@@ -81,7 +81,10 @@ export abstract class MachineState<T extends MachineTypes> {
     this.emit({ ingress, sequence, result });
   }
 
-  /** Reports that an operation waits. A later entry must answer it with {@link finishWaiting} (rule L7). */
+  /**
+   * Marks an operation as waiting, such as for a lock or a message. A later entry must answer it with {@link
+   * finishWaiting} (rule L7).
+   */
   suspend({ ingress, sequence }: OperationId, wait: T["wait"]): void {
     this.ingresses.find(ingress)?.waiting.set(sequence, wait);
     this.emit({ ingress, sequence });
@@ -93,8 +96,8 @@ export abstract class MachineState<T extends MachineTypes> {
   }
 
   /**
-   * Answers a proposal that is not admitted. Nothing is stored: either the operation is already known, or every copy
-   * of the proposal gets the same refusal.
+   * Answers a proposal that is not executed. Nothing is stored: either the operation is already known, or every copy of
+   * the proposal gets the same refusal.
    *
    * @param result undefined if the operation is still waiting
    */

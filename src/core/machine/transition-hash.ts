@@ -1,8 +1,9 @@
 /**
  * A running hash of every state change, in order (rule R8). Replicas that made the same changes have the same hash.
  *
- * It has two 32-bit lanes. Each call of `note` is a bijection on each lane, so once two replicas differ, identical
- * later changes never make their hashes equal again. It does not allocate, and it is not cryptographic.
+ * Its state is two 32-bit words, the *lanes*. Each call of `note` is a bijection on each lane, so once two replicas
+ * differ, identical later changes never make their hashes equal again. It does not allocate, and it is not
+ * cryptographic.
  */
 export class TransitionHash<Change extends number> {
   /** How often `note` was called on this object. It is not part of the replicated state. */
@@ -23,7 +24,7 @@ export class TransitionHash<Change extends number> {
     high = Math.imul(high ^ (high >>> 15) ^ b, 0xc2b2ae3d);
     low = Math.imul(low ^ (low >>> 13) ^ (c + change), 0x27d4eb2f);
     high = Math.imul(high ^ (high >>> 13) ^ c, 0x165667b1);
-    // Few values exceed 32 bits: ingress ids, and lease times after three weeks.
+    // Mix in the high halves only if needed. Few values exceed 32 bits: ingress ids, and lease times after three weeks.
     if ((a | 0) !== a || (b | 0) !== b || (c | 0) !== c) {
       low = Math.imul(low ^ highHalf(a) ^ Math.imul(highHalf(b), 0x9e3779b1), 0x85ebca77);
       high = Math.imul(high ^ highHalf(b) ^ Math.imul(highHalf(c), 0xc2b2ae3d), 0x9e3779b1);

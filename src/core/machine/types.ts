@@ -27,7 +27,7 @@ export interface Envelope<Command> extends OperationId {
 
 /** An operation that has passed deduplication and must be answered exactly once. */
 export interface AdmittedOperation<Claim> extends OperationId {
-  /** Set if its result is to be stored under an idempotency key. */
+  /** Set if the operation's result is to be stored under an idempotency key. */
   readonly key: Claim | undefined;
 }
 
@@ -72,11 +72,14 @@ export function isReserved<Command extends { readonly type: string }>(
   return isCommon(command) || traits[command.type as Command["type"]].reserved;
 }
 
-/** The errors that every machine can return. Each is definite (rule Q2). */
+/** The errors that every machine can return. Each means that the operation had no effect (rule Q2). */
 export type Refusal =
-  /** A `cancel` command or the retirement of its ingress ended the operation. */
+  /** A `cancel` command ended the operation, or the node that proposed it has restarted. */
   | { readonly type: "error"; readonly code: "cancelled" }
-  /** The operation is below the window, or its ingress is not registered. It was not executed (rule Q1). */
+  /**
+   * The operation's sequence is too old to be deduplicated, or the process that proposed it is not registered. The
+   * operation was not executed (rule Q1).
+   */
   | { readonly type: "error"; readonly code: "stale_operation" }
   | { readonly type: "error"; readonly code: "idempotency_key_reused" }
   | { readonly type: "error"; readonly code: "limit"; readonly limit: string };
@@ -87,7 +90,7 @@ export type CommonResult = { readonly type: "registered" } | { readonly type: "c
 export const CANCELLED: Refusal = { type: "error", code: "cancelled" };
 export const STALE_OPERATION: Refusal = { type: "error", code: "stale_operation" };
 
-/** @param limit its name in `kernel/limits.ts` */
+/** @param limit the limit's name in `kernel/limits.ts` */
 export function limitReached(limit: string): Refusal {
   return { type: "error", code: "limit", limit };
 }

@@ -8,7 +8,7 @@ export interface Variant<Value extends object = object> {
   readonly type: string;
   /** The first byte of the encoding. A released code never changes. */
   readonly code: number;
-  /** The feature level that introduces it. */
+  /** The feature level that introduces the variant. */
   readonly since: number;
   /** The fields after the code. */
   readonly body: Field<Value>;
@@ -24,15 +24,18 @@ type Flat<Value> = { [Key in keyof Value]: Value[Key] } & {};
 
 export interface VariantOptions<Type extends string, Named extends Fields, Tag extends string = "type"> {
   readonly type: Type;
-  /** The property that holds `type`, if it has another name. */
+  /** The name of the property that holds `type`, if that name is not "type". */
   readonly tag?: Tag;
   readonly code: number;
-  /** Omitted if every level has it. */
+  /** The feature level that introduces the variant. Omitted if every level has it. */
   readonly since?: number;
   readonly fields: Named;
-  /** A rule across fields, and its wording. */
+  /** A validation across fields, and the error message if it fails. */
   readonly check?: readonly [holds: (value: Values<Named>) => boolean, rule: string];
-  /** For a type with several codes: the first variant in the union that accepts a value writes it. */
+  /**
+   * For a type with several codes: whether this variant can encode the value. The first such variant in the union is
+   * used.
+   */
   readonly when?: (value: Values<Named>) => boolean;
 }
 

@@ -29,7 +29,10 @@ export const { write: writeAccessToken, read: readAccessToken } = token;
 
 const tag = "kind";
 
-/** Earlier releases cannot decode the role `backup`, so the codes that they know must refuse it (rule R7). */
+/**
+ * Earlier releases cannot decode the role `backup`, so the variants that they know must refuse a token with that role
+ * (rule R7).
+ */
 const rankedToken = checked(token, ({ role }) => role !== "backup", "a backup token has a code of its own");
 
 export const accessChange: Field<AccessChange> = union(

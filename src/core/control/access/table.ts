@@ -11,7 +11,7 @@ export interface AccessToken {
   readonly role: AccessRole;
   /** Grants such as `locks:billing.*`. A token without grants is unrestricted. */
   readonly allow: readonly string[];
-  /** Requests per second and node, or 0 for no limit. */
+  /** Requests per second on each node, or 0 for no limit. */
   readonly rate: number;
   /** Wall times. The state machine only stores them. 0 means that the token never expires. */
   readonly createdAtMs: number;
@@ -24,13 +24,13 @@ export interface AccessTable {
   readonly revision: number;
   /** Oldest first. */
   readonly tokens: readonly AccessToken[];
-  /** The ids of all tokens ever taken from an access file. Without them, a restart would bring a revoked one back. */
+  /** The ids of all tokens ever taken from an access file. Without them, a restart would bring a revoked token back. */
   readonly adopted: readonly string[];
-  /** The newest revision that each node has reported to enforce. */
+  /** For each node, the newest revision of this table that the node has reported it enforces. */
   readonly confirmed: readonly (readonly [node: string, revision: number])[];
   /**
-   * The wall time at which a restore or recovery last voided all tokens. Without it, the new cluster would adopt an
-   * access file whose token the old one adopted and revoked after the backup.
+   * The wall time at which a restore or recovery last voided all tokens. Without this time, the new cluster would
+   * import a token from an access file although the old cluster had imported and revoked it after the backup.
    */
   readonly voidedAtMs?: number;
 }

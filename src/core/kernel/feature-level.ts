@@ -175,7 +175,7 @@ export const capability = {
   history: 17,
   /** A shard counts each pushed message's unanswered requests, its *misses* (rule U8). */
   pushMisses: 17,
-  /** A listing of dead letters can stop at a given cursor. */
+  /** A page of a dead-letter listing can end with a cursor, from which the next page resumes. */
   deadLetterCursors: 17,
   /**
    * A health report lists the recent outages of the node's links (the *lapses* of rule R10), and the services that the

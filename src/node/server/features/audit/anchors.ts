@@ -14,9 +14,12 @@ import { Head } from "./line.ts";
 
 const Anchor = z.object({ audit: Head });
 
-/** Submits one anchor at a time. An anchor covers all earlier lines, so an outage leaves no backlog. */
+/**
+ * Submits *anchors*, ledger entries with the number and hash of an audit line, one at a time. An anchor covers all
+ * earlier lines, so an outage leaves no backlog.
+ */
 export class Anchors {
-  /** The last line that this process has anchored. */
+  /** The number of the last audit line whose hash this process has recorded in the ledger. */
   seq = 0;
   private isBusy = false;
   private isFailing = false;
@@ -26,7 +29,10 @@ export class Anchors {
     private readonly log: Logger,
   ) {}
 
-  /** Anchors `head` in the ledger, unless it is already anchored or another anchor is in flight. Never rejects. */
+  /**
+   * Records the audit log's last line, `head`, in the ledger, unless it is already there or an earlier submit is in
+   * flight. Never rejects.
+   */
   async follow(head: Head): Promise<void> {
     if (this.isBusy || head.seq === this.seq) return;
     this.isBusy = true;
@@ -64,7 +70,7 @@ export class Anchors {
 export interface Anchored {
   /** Every key that the node has had, in hexadecimal. */
   readonly keys: readonly string[];
-  /** The anchors under its newest key, and those under earlier ones. */
+  /** The audit lines recorded in the ledger under the node's newest key. `retired` has those under its earlier keys. */
   readonly anchors: readonly Head[];
   readonly retired: readonly Head[];
 }
@@ -79,8 +85,8 @@ export async function readAnchors(
   let source: LogSource | undefined;
   const proven = await new TextVerifier(genesis, true).verify(chunks, ({ batch, bundles }, from) => {
     source = from;
-    // Accept only anchors signed with the node's key as of this batch. Otherwise someone with a retired key could
-    // submit false anchors, and make the log look tampered with.
+    // Accept only entries signed with the node's key as of this batch. Otherwise someone with a retired key could
+    // submit false line hashes, and make the audit log look tampered with.
     const set = setOfBatch(from.sets, batch);
     const key = set && keyOf(set, node)?.toHex();
     // The verifier has checked each client's signature.

@@ -59,8 +59,8 @@ export class AuditLog implements AccessObserver {
   }
 
   /**
-   * Records an administrative act. Resolves once it is durable or its write has failed. The acts of one event-loop turn
-   * share an fdatasync.
+   * Records an administrative act. Resolves once the event is durable or its write has failed. The acts of one
+   * event-loop turn share an fdatasync.
    */
   acted(act: AdministrativeAct): Promise<void> {
     this.add(actEvent(act, this.now()));

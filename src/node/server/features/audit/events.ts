@@ -1,4 +1,4 @@
-/** Turns acts and denials into audit events. */
+/** Turns administrative acts and denied requests into audit events. */
 import { nodeLimits } from "../../../limits.ts";
 import type { AdministrativeAct, Denial } from "../../plumbing/access/observer.ts";
 import { type AuditEvent, type DenialSum, Detail } from "./line.ts";
@@ -37,8 +37,8 @@ export class DenialSums {
     this.total++;
     const key = `${tokenId} ${address} ${operation} ${reason}`;
     const sum = this.sums.get(key);
-    // Half of the entries are reserved for valid tokens, so that a flood of requests without one cannot hide the misuse
-    // of a token.
+    // Half of the entries are reserved for valid tokens, so that a flood of requests without a token cannot hide the
+    // misuse of a token.
     const places = tokenId === undefined ? nodeLimits.maxAuditDenialSums / 2 : nodeLimits.maxAuditDenialSums;
     if (sum !== undefined) sum.count++;
     else if (this.sums.size < places) this.sums.set(key, { token_id: tokenId, address, operation, reason, count: 1 });

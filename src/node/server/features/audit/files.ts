@@ -15,7 +15,7 @@ export const UNWRITTEN_MARK = "unwritten";
 
 export interface AuditFile {
   readonly lines: readonly string[];
-  /** The size without the torn line. */
+  /** The file's size in bytes, without a last line that a crash has left incomplete. */
   readonly bytes: number;
   readonly tornBytes: number;
   /** Whether the last of `lines` lacks its line break. */

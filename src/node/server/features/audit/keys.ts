@@ -17,7 +17,7 @@ export interface AuditSigner {
 
 export interface Trust {
   readonly genesis?: LedgerGenesis | undefined;
-  /** The node's keys from changes of validators, in hexadecimal. */
+  /** The keys that later changes of the ledger's validator set have given the node, in hexadecimal. */
   readonly laterKeys?: readonly string[] | undefined;
   readonly authorities?: readonly X509Certificate[] | undefined;
 }
@@ -28,7 +28,10 @@ export function ledgerSigner(keys: Ed25519KeyPair): AuditSigner {
   return { key: { type: "ledger", value: keys.publicKey.toHex() }, sign: ed25519Signer(keys) };
 }
 
-/** Prefers the ledger key, so that the genesis file verifies both the log and its anchors. */
+/**
+ * Chooses the key that signs the audit log. Prefers the ledger key, so that the genesis file verifies both the log and
+ * the line hashes that the node records in the ledger.
+ */
 export function signerOf(
   { nodeId, ledger, security }: Pick<BaseConfiguration, "nodeId" | "security"> & LedgerConfiguration,
   log: Logger,
@@ -50,7 +53,10 @@ export function signerOf(
   }
 }
 
-/** Checks lines against the key that the log itself names. Only {@link distrust} tells whether it is the node's. */
+/**
+ * Checks lines against the key that the log itself names. Only {@link distrust} tells whether that key belongs to the
+ * node.
+ */
 export function signatureCheck({ type, value }: AuditKey): SignatureCheck {
   const checker = new Ed25519Checker();
   const certificate = type === "certificate" ? parseCertificate(value) : undefined;

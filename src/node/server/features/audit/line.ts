@@ -16,7 +16,8 @@ export type DenialSum = z.output<typeof DenialSum>;
 
 const time = z.string();
 const Event = z.discriminatedUnion("type", [
-  // Begins each file and each run of the node. Its key signs it and the lines that follow.
+  // A `start` line begins each file and each run of the node. The key that it names signs this line and those that
+  // follow.
   z.object({
     time,
     type: z.literal("start"),

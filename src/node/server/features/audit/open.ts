@@ -12,7 +12,7 @@ import { ledgerSigner, signerOf } from "./keys.ts";
 import type { Subsystem } from "../../plumbing/subsystem/subsystem.ts";
 import type { Figure } from "../../plumbing/telemetry/exposition.ts";
 
-/** The interval between retries of a failed write, and between anchors. */
+/** The interval between retries of a failed write, and between ledger entries that record the log's last line. */
 const TICK_MS = 2_000;
 
 /** Starts the audit log. Only a node that checks tokens keeps one. */
@@ -26,7 +26,8 @@ export function openAudit(
   const options = { folder: join(dataDirectory, AUDIT_FOLDER), nodeId, signer: signerOf(configuration, log) };
   const audit = new AuditLog(options, log, () => systemClock.wallMs());
   const anchors = ledger && new Anchors(ledger, log);
-  // A silenced validator does not anchor, because an anchor is signed with its ledger key (rule P5).
+  // A validator that has stopped signing must not record audit lines in the ledger, because those entries are signed
+  // with its ledger key (rule P5).
   const isAnchoring = (): boolean => ledger?.host.replica.isSilent === false;
   access.observer = audit;
   const timer = setInterval(() => {

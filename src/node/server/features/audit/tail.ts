@@ -5,7 +5,7 @@ import { fileName, fileNumbers, readAuditFile } from "./files.ts";
 /** Reads the end of an audit log, and follows it across rotations. Its methods throw `TextError` or a system error. */
 export class AuditTail {
   private file = 0;
-  /** How many lines of that file have been read, and its size at the time. */
+  /** How many lines of the current file have been read. `bytes` is the file's size at that read. */
   private taken = 0;
   private bytes: number | undefined;
 

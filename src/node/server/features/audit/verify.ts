@@ -7,7 +7,7 @@ import { distrust, type SignatureCheck, signatureCheck, type Trust } from "./key
 import { type AuditLine, decodeLine, EMPTY_HEAD, hashLine, type Head } from "./line.ts";
 
 export interface Finding {
-  /** Only `torn` leaves the log valid. */
+  /** Every kind makes the log invalid, except `torn`: a last line that a crash has left incomplete. */
   readonly kind: "edited" | "missing" | "reordered" | "untrusted" | "rewritten" | "truncated" | "unwritten" | "torn";
   readonly message: string;
 }
@@ -25,7 +25,8 @@ export interface AuditReport {
 /**
  * Verifies a node's audit log. The node may be running.
  *
- * @param anchors must be read before the log, or a new anchor would look like a truncation
+ * @param anchors the line hashes that the ledger records. Read them before the log, or a line that was recorded in
+ * between would make the log look truncated
  * @throws a system error if the folder cannot be listed
  */
 export function verifyAudit(folder: string, node: string, trust: Trust, anchors: readonly Head[] = []): AuditReport {
@@ -39,7 +40,7 @@ export function verifyAudit(folder: string, node: string, trust: Trust, anchors:
 class Verification {
   private readonly report: AuditReport;
   private readonly anchors: Map<number, Head[]>;
-  /** Undefined where the line before is unknown: after a rotation or an edited line. */
+  /** The number and hash of the previous line. Undefined if they are unknown: after a rotation or an edited line. */
   private previous: Head | undefined;
   private isSigned: SignatureCheck | undefined;
   private oldestFile = 1;

@@ -25,8 +25,8 @@ export interface WriterOptions {
 }
 
 /**
- * Appends lines to the newest file of the audit log, and rotates the files. It removes a torn line, but leaves a
- * damaged file as evidence and continues in a new one. It records both in the log.
+ * Appends lines to the newest file of the audit log, and rotates the files. It removes a line that a crash has left
+ * incomplete, but leaves a damaged file as evidence and continues in a new one. Both cases are recorded in the log.
  */
 export class AuditWriter {
   /** The last durable line. */
@@ -46,7 +46,10 @@ export class AuditWriter {
     this.signer = options.signer;
   }
 
-  /** The next append begins with a start line that names the key. @returns false if the key is not new */
+  /**
+   * Switches to another signing key. The next append begins with a `start` line that names it.
+   * @returns false if the key is not new
+   */
   useSigner(signer: AuditSigner): boolean {
     if (signer.key.value === this.signer.key.value) return false;
     [this.signer, this.needsStart] = [signer, true];
@@ -80,7 +83,10 @@ export class AuditWriter {
     return found === undefined ? this.bytes === 0 : found.isFile() && found.size === this.bytes;
   }
 
-  /** Opens the file for each write. Otherwise later lines would go to an unlinked file once an editor replaces it. */
+  /**
+   * Opens the file for each write. Otherwise later lines would go to an unlinked file once a text editor has replaced
+   * the file.
+   */
   private write(events: readonly AuditEvent[]): void {
     let { head } = this;
     let text = "";
@@ -143,7 +149,7 @@ export class AuditWriter {
     try {
       for (const number of fileNumbers(folder)) if (number < oldest) rmSync(join(folder, fileName(number)));
     } catch {
-      // The events are durable, so the append must succeed. The next rotation tries again.
+      // The events are durable, so the append must not fail. The next rotation retries the cleanup.
     }
   }
 }

@@ -6,13 +6,19 @@ import { BackupError } from "../../../../core/wal/backup-error.ts";
 import { capability } from "../../../../core/kernel/feature-level.ts";
 import { type BackupHead, PARTIAL } from "../../../../core/wal/backup-format.ts";
 
-/** The headers of a download. The first is `true` or `false`, and the second lists node ids. */
+/**
+ * The response headers of a download. The first says whether all Raft groups show the same moment (`true` or `false`).
+ * The second lists the nodes whose audit logs are missing.
+ */
 export const MOMENT_HEADER = "Mufakat-Backup-One-Moment";
 export const UNAUDITED_HEADER = "Mufakat-Backup-Missing-Audit";
 
 export const NO_MOMENT = `is not one moment of the cluster, which needs feature level ${capability.consistentBackups}, so it may lack a message that moved between queues while it was taken, and ledger entries that its node had missed`;
 
-/** @returns undefined for a whole backup */
+/**
+ * Says what a partial backup leaves out.
+ * @returns undefined for a whole backup
+ */
 export function whyPartial({ version, groups }: BackupHead): string | undefined {
   if (!version.endsWith(PARTIAL)) return undefined;
   return groups <= 1

@@ -1,4 +1,4 @@
-/** Produces the parts of a backup that follow the groups: the ledgers and the audit log. */
+/** Produces the sections of a backup that follow the Raft groups' snapshots: the ledgers and the audit log. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { ApiError } from "../../../../api/errors.ts";

@@ -35,7 +35,10 @@ export interface BackupsDependencies extends HeldGroupsDependencies {
 export interface BackupRequest {
   /** Aborts when the client disconnects. */
   readonly signal: AbortSignal;
-  /** A single local group or part, for another node's backup. It is served while a whole backup is in progress. */
+  /**
+   * Requests only one local Raft group, ledger or audit log, which another node needs for its backup. Such a request is
+   * served even while this node makes a whole backup.
+   */
   readonly only?: GroupId | PartName | undefined;
   /** With `only`: the id of the consistent snapshot that the other node's backup is based on. */
   readonly snapshotId?: number | undefined;
@@ -49,14 +52,17 @@ export interface OpenBackup {
   /** The backup's bytes, which are produced only as fast as the client reads them. */
   readonly stream: ReadableStream<Uint8Array>;
   readonly isOneMoment: boolean;
-  /** The nodes whose audit logs it lacks. */
+  /** The nodes whose audit logs the backup lacks. */
   readonly unaudited: readonly string[];
 }
 
-/** What a backup will consist of. Without `parts` it is written in format 1, which holds only groups. */
+/**
+ * What a backup will consist of. Without `parts` (the ledger and the audit logs) it is written in format 1, which holds
+ * only the Raft groups.
+ */
 interface Contents extends Partial<HeldParts> {
   readonly groups: readonly HeldGroup[];
-  /** Whether it leaves out a part of the cluster's state. */
+  /** Whether the backup leaves out some of the cluster's state. */
   readonly isPartial: boolean;
 }
 
@@ -117,8 +123,8 @@ export class Backups {
     const snapshots = await groups.fix();
     if (parts?.areKnown() !== true) return { groups: await snapshots(), isPartial: false };
     if (request.needsFirstFormat === true) return { groups: await snapshots(), isPartial: await parts.exist() };
-    // Building the snapshots can take long. Fix the ledger's end before waiting for them, so that it is close in time
-    // to the state of the groups.
+    // Building the snapshots can take long. Choose the ledger's last batch before waiting for them, so that the ledger
+    // is close in time to the state of the groups.
     const held = await holdParts(parts, group, reach);
     return { groups: await snapshots(), ...held, isPartial: false };
   }
@@ -178,7 +184,7 @@ export class Backups {
   }
 }
 
-/** Joins small parts, because each piece of the stream costs a turn of the event loop. */
+/** Joins small records into larger chunks, because each chunk of the stream costs a turn of the event loop. */
 function* joined(parts: Iterable<BackupPart>, writer: BackupWriter): Generator<Uint8Array, void> {
   const piece = new ByteWriter();
   for (const part of parts) {

@@ -55,7 +55,9 @@ export interface InheritedGroup {
  * control group.
  */
 export interface InheritedState extends InheritedGroup {
-  /** {@link raiseTokens} must already have raised its token generation. */
+  /**
+   * The control group's state. {@link raiseTokens} must already have raised its fencing tokens above the old cluster's.
+   */
   readonly machine: ControlMachine;
   /** The shards in group order, starting with group 1. */
   readonly shards: readonly InheritedGroup[];
@@ -63,9 +65,9 @@ export interface InheritedState extends InheritedGroup {
   readonly configuration: Configuration;
   readonly clusterName: string;
   readonly nodeId: string;
-  /** See `DirectoryIdentity`. */
+  /** The shards' replica count that the cluster is created with: see `DirectoryIdentity`. */
   readonly shardReplicas?: number | undefined;
-  /** See `ConfigurationFacts`. */
+  /** A later change of the replica count, which overrides `shardReplicas`: see `ConfigurationFacts`. */
   readonly replicaCount?: ReplicaCount | undefined;
   /** The old cluster's ledger, if any. Its databases must already be in the new directory. */
   readonly ledger?: KeptLedger | undefined;
@@ -80,7 +82,7 @@ export interface Bootstrapped {
   readonly queueReplicas: ReplicaCount;
   /** All fencing tokens of the new cluster are above this value, and none of the old cluster's are. */
   readonly tokenFloor: number;
-  /** Why the token floor could not be recorded for the next restore from the same source. */
+  /** Why `tokenFloor` could not be saved in the file where the next restore from the same source looks for it. */
   readonly unnoted?: string | undefined;
   readonly counts: ControlMachine["locks"]["counts"];
   /** The only valid bearer token, if those of the old cluster were voided. */
@@ -91,7 +93,7 @@ export interface Bootstrapped {
   readonly mayHaveHadLedger: boolean;
 }
 
-/** The largest token that still leaves room for a new generation above it. */
+/** The largest fencing token of the old cluster above which the new cluster can still start its own range of tokens. */
 export const MAX_EARLIER_TOKEN = (limits.maxGenerations - 1) * GENERATION_STEP - 1;
 
 /** The state machines of the control group and the shards. */
@@ -241,7 +243,7 @@ async function writeStates(
   progress: Progress,
 ): Promise<void> {
   const files = new SnapshotDirectory(path);
-  // Only the control group's configuration includes node facts.
+  // Only the control group's configuration includes `facts`, such as the nodes' names and addresses.
   const { voters, learners } = configuration;
   const total = [inherited, ...inherited.shards].reduce((sum, { stateBytes }) => sum + stateBytes, 0);
   let written = 0;
@@ -307,10 +309,10 @@ function beginning(group: GroupId, point: LogPoint): LogRecord[] {
 }
 
 /**
- * Reads the token floor that the last restore or recovery recorded next to its source. The next cluster from the same
- * source starts above that floor, even if the clock has been set back.
+ * Reads the fencing token floor that the last restore or recovery recorded next to its source. The next cluster from
+ * the same source starts above that floor, even if the clock has been set back.
  *
- * @returns 0 if there is no readable note, in which case only the clock decides
+ * @returns 0 if there is no readable file, in which case only the clock decides the new floor
  */
 export function notedToken(path: string): number {
   try {
@@ -322,7 +324,10 @@ export function notedToken(path: string): number {
   }
 }
 
-/** @returns the cause if the note could not be written, for example on read-only media */
+/**
+ * Saves the fencing token floor for {@link notedToken}.
+ * @returns the cause if the file could not be written, for example on read-only media
+ */
 export function noteToken(path: string, token: number): string | undefined {
   try {
     writeFileDurably(path, `${token}\n`);

@@ -24,7 +24,7 @@ export function forEachPiece(file: string, take: (bytes: Uint8Array, done: numbe
     }
   } catch (error) {
     const code = errorCode(error);
-    // System error codes are upper case; ours are lower case.
+    // Rethrow all but system errors. Their codes are upper case, and mufakat's own are lower case.
     if (code === undefined || code !== code.toUpperCase()) throw error;
     const why = code === "ENOENT" ? "there is no such file" : code;
     throw new StartError(`The backup ${file} cannot be read (${why}): name another file.`);

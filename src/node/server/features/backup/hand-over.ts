@@ -20,7 +20,7 @@ const POLL_MS = 100;
  * @throws {ApiError} if the other nodes do not catch up in time
  */
 export async function awaitHandOver(sources: PartSources, group: ControlGroup, leaving: string): Promise<void> {
-  // Below this level the peers do not report which entries they have, so they would seem to have none.
+  // Below this feature level the peers do not report which ledger entries they have, so they would seem to have none.
   if (!supports(group.state.featureLevel, capability.consistentBackups)) return;
   const { members, nodeId } = group.status();
   const peers = members.filter((member) => member.nodeId !== nodeId);
@@ -30,8 +30,8 @@ export async function awaitHandOver(sources: PartSources, group: ControlGroup, l
       : peers.some((peer) => peer.nodeId === leaving && peer.connected && sources.validators.has(peer.replica));
   if (!isValidator || peers.length === 0) return;
   const untilMs = performance.now() + nodeLimits.ledgerHandOverMs;
-  // The others only have to catch up with the leaving node's first report. On a busy ledger they might never catch up
-  // with its latest one.
+  // The other nodes only need the entries that the leaving node had when it first answered. On a busy ledger they might
+  // never catch up with its latest answer.
   let held: HeldLedger | undefined;
   for (;;) {
     const answers = await sources.query(peers.map(({ replica }) => replica));

@@ -19,7 +19,7 @@ export type HeldGroup =
 
 export interface HeldGroupsDependencies {
   readonly group: ControlGroup;
-  /** All groups, by number. */
+  /** One source for each Raft group, indexed by group number. */
   readonly sources: readonly BackupSource[];
   readonly store: Pick<SnapshotStore, "pin" | "read">;
   readonly consistentSnapshots: Pick<ConsistentSnapshots, "start" | "snapshot">;
@@ -27,12 +27,15 @@ export interface HeldGroupsDependencies {
   readonly attemptsMs?: number;
 }
 
-/** Where a group's snapshot will come from. `peer` is set unless the group is here. */
+/** Where a group's snapshot will come from. `peer` is set unless this node supplies the snapshot itself. */
 interface Place extends SnapshotGroup {
   readonly peer: Peer | undefined;
 }
 
-/** The minimum delay between two attempts. An attempt pauses writes, and they proceed during this delay. */
+/**
+ * The minimum delay between two attempts at a consistent snapshot. Each attempt pauses writes, and the delay lets them
+ * proceed.
+ */
 const RETRY_MS = 250;
 /**
  * After this many failed attempts, the cluster is assumed to be slow, and further attempts may pause writes for
@@ -40,7 +43,7 @@ const RETRY_MS = 250;
  */
 const SHORT_PAUSES = 4;
 
-/** The groups of one backup. Its `signal` must abort when the backup ends, which releases them. */
+/** Pins the Raft groups' snapshots for one backup. The `signal` must abort when the backup ends, which unpins them. */
 export class HeldGroups {
   /** The id of the consistent snapshot that all groups are taken from, if there is one. */
   private snapshotId: number | undefined;
@@ -57,7 +60,8 @@ export class HeldGroups {
   }
 
   /**
-   * Fixes the state of every group, at one moment if the cluster's feature level allows it (rule M3).
+   * Chooses the state that the backup will hold of every Raft group, at one moment if the cluster's feature level
+   * allows it (rule M3).
    *
    * @returns a function that waits for the local snapshots
    */
@@ -174,7 +178,10 @@ export class HeldGroups {
   }
 }
 
-/** Whether this node replicates the group, and has applied all that was acknowledged before. @throws {GroupError} */
+/**
+ * Whether this node replicates the group, and has applied every write that was acknowledged before the call. @throws
+ * {GroupError}
+ */
 async function isCurrentHere(source: BackupSource): Promise<boolean> {
   if (!source.isHere()) return false;
   try {

@@ -12,13 +12,13 @@ import type { Peer, Reach } from "./peer-downloads.ts";
 
 export type PartName = "ledger" | "audit";
 
-/** Parts that this node reads itself, or the node to fetch them from. */
+/** A ledger or audit log for the backup: the records that this node reads itself, or the node to fetch them from. */
 export type HeldPart = Iterable<BackupPart> | { readonly name: PartName; readonly peer: Peer };
 
 export interface HeldParts {
   /**
-   * The ledger comes first. Its entries anchor lines of the audit logs, and reading the logs later ensures that they
-   * contain all those lines.
+   * The ledger comes first. Its entries record the hashes of lines of the audit logs, and reading the logs later
+   * ensures that they contain all those lines.
    */
   readonly parts: readonly HeldPart[];
   /** The nodes whose audit logs are left out, with the reasons. A node that is down must not prevent a backup. */

@@ -6,7 +6,7 @@ import type { ReplicaId } from "../../../../core/raft/types.ts";
 import { nodeLimits } from "../../../limits.ts";
 
 const HeldLedger = z.object({
-  /** The genesis ids of the ledger's predecessors, oldest first, and then its own. */
+  /** The ledger's genesis id, preceded by those of the earlier ledgers that it continues, oldest first. */
   chain: z.array(z.string()).min(1),
   /** The last entry of each ledger in `chain`. */
   ends: z.array(z.int()),
@@ -16,7 +16,7 @@ const HeldLedger = z.object({
   lost: z.array(z.string()),
   /** Whether a restore or recovery has closed the ledger, so that it cannot grow. */
   isClosed: z.boolean(),
-  /** The last batch that the node can prove, and the last one that it has voted to commit. */
+  /** The last batch that the node can prove. `prepared` is the last batch that it has voted to commit. */
   certified: z.int(),
   prepared: z.int(),
   /** The size and the quorum of the present set of validators, and whether this node signs in it. */
@@ -31,7 +31,7 @@ const Holdings = z.object({
   /** The peers that may have ledger entries which the node lacks. */
   ledgerPeers: z.array(z.int()),
 });
-/** A message without holdings is a query. */
+/** A message without `holdings` is a query. A message with them is the answer to the query with the same `id`. */
 const Message = z.object({ id: z.string(), holdings: Holdings.optional() });
 
 export type HeldLedger = z.infer<typeof HeldLedger>;

@@ -15,13 +15,16 @@ export interface LedgerExtent {
   /** The last batch that the node executed. */
   readonly batches: number;
   /**
-   * The last batch whose entries it can prove. Without `capability.signingReports` a node stores only its checkpoints'
-   * proofs.
+   * The last batch whose entries the node can prove. Without `capability.signingReports` a node stores only the proofs
+   * of its checkpoints.
    */
   readonly certified: number;
 }
 
-/** The batches up to the last checkpoint are in the directory's database, and later ones in the records. */
+/**
+ * A ledger that is carried into a new cluster. Its batches up to the last stable checkpoint are in the directory's
+ * database, and later ones in `records`.
+ */
 export interface KeptLedger extends LedgerExtent {
   readonly clusterId: string;
   readonly records: readonly LedgerRecord[];

@@ -3,7 +3,7 @@ import { ApiError } from "../../../../api/errors.ts";
 import { type EntryRange, hasEntries } from "../ledger/entry-range.ts";
 import type { HeldLedger, Holdings } from "./holdings.ts";
 
-/** What is known of one member. */
+/** What is known about one member's copy of the ledger. */
 export interface LedgerReport {
   readonly nodeId: string;
   /** `away`: the node may have entries that others lack, and does not answer now. */
@@ -13,7 +13,7 @@ export interface LedgerReport {
 export interface WholeLedger {
   /** The genesis id of the newest ledger. */
   readonly id: string;
-  /** The ids of its predecessors that some node has. */
+  /** The genesis ids of the earlier ledgers that the newest one continues, as far as some node still has them. */
   readonly predecessors: readonly string[];
   /** The last batch that may have been confirmed to a client. */
   readonly batch: number;
@@ -55,7 +55,10 @@ export function wholeLedger(reports: readonly LedgerReport[]): WholeLedger | und
   return { id, predecessors, batch: Math.max(...current.map(({ prepared }) => prepared)) };
 }
 
-/** Whether the node runs the ledger and has its predecessors. It may still lack the last batches. */
+/**
+ * Whether the node runs the newest ledger and has the earlier ledgers that it continues. The node may still lack the
+ * last batches.
+ */
 export function follows(ledger: HeldLedger, whole: WholeLedger): boolean {
   return genesisIdOf(ledger) === whole.id && whole.predecessors.every((id) => has(ledger, id));
 }
@@ -64,7 +67,7 @@ export function isWhole(ledger: LedgerReport["ledger"], whole: WholeLedger): boo
   return typeof ledger !== "string" && follows(ledger, whole) && ledger.certified >= whole.batch;
 }
 
-/** Whether a peer has, or may come to have, entries that this node lacks. */
+/** Whether a peer has, or may later get, ledger entries that this node lacks. */
 export function mayExceed(peer: Holdings["ledger"], own: Holdings["ledger"]): boolean {
   if (typeof peer === "string") return peer === "locked";
   if (!peer.isClosed || typeof own === "string") return true;
@@ -73,8 +76,8 @@ export function mayExceed(peer: Holdings["ledger"], own: Holdings["ledger"]): bo
 }
 
 /**
- * The entries that `node` has and the others lack. Nodes that are `away` or `locked` do not count as having any,
- * because they may have stopped being validators long ago.
+ * The ledger entries that `node` has and the others lack. Nodes that do not answer (`away`) or run without their keys
+ * (`locked`) do not count as having any, because they may have stopped being validators long ago.
  */
 export function entriesOnlyOn(node: HeldLedger, others: readonly LedgerReport["ledger"][]): EntryRange[] {
   const running = others.filter((other) => typeof other !== "string");

@@ -3,7 +3,11 @@
 import { entriesOf, hasEntries, rangesText } from "../ledger/entry-range.ts";
 import { type LedgerGenesis, predecessorsOf } from "../ledger/genesis.ts";
 
-/** @param ledgers those in the backup, oldest first @returns undefined if the last one's predecessors are all there */
+/**
+ * Says which entries of earlier ledgers a backup lacks.
+ * @param ledgers those in the backup, oldest first
+ * @returns undefined if the backup has every ledger that the newest one continues
+ */
 export function whyLedgerHasGaps(ledgers: readonly LedgerGenesis[]): string | undefined {
   const newest = ledgers.at(-1);
   const gaps = (newest === undefined ? [] : predecessorsOf(newest))

@@ -1,4 +1,4 @@
-/** Connects a backup to what this node has besides the groups: its ledger and its audit log. */
+/** Connects a backup to what this node has besides the Raft groups: its ledger and its audit log. */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { LEDGER_GROUP } from "../../../engine/ledger/ledger-host.ts";
@@ -23,16 +23,19 @@ import { LedgerPeers } from "./ledger-peers.ts";
 const SURVEY_EVERY_MS = 10_000;
 
 export interface PartSources {
-  /** Whether every node has the feature level to send parts and to restore them. */
+  /** Whether every node has the feature level to send and restore ledgers and audit logs as parts of a backup. */
   areKnown(): boolean;
-  /** Whether the cluster may have ledger entries or audit logs, which a backup without parts would lack. */
+  /** Whether the cluster may have ledger entries or audit logs, which a backup of only the Raft groups would lack. */
   exist(): Promise<boolean>;
   /** Undefined if this node runs no ledger. @throws {ApiError} */
   readonly ledger: (() => Promise<Iterable<BackupPart>>) | undefined;
   /** Undefined if this node keeps no audit log. */
   readonly audit: (() => Iterable<BackupPart>) | undefined;
   own(): Holdings;
-  /** @returns the holdings of the peers that answer */
+  /**
+   * Asks peers which ledger entries and audit logs they have.
+   * @returns the answers that arrive in time
+   */
   query(peers: readonly ReplicaId[]): Promise<ReadonlyMap<ReplicaId, Holdings>>;
   /** The peers that have announced that they run a ledger, each with whether it signs. */
   readonly validators: ReadonlyMap<ReplicaId, boolean>;

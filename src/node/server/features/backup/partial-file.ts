@@ -35,7 +35,7 @@ export class PartialFile implements Disposable {
     fsyncSync(this.open());
   }
 
-  /** @throws {StartError} if another command has replaced the file */
+  /** @throws {StartError} if another backup command has replaced the partial file */
   requireOwn(): void {
     if (!this.isAt(this.path)) throw this.replaced();
   }

@@ -1,4 +1,4 @@
-/** Fetches the groups and parts of a backup that only another node has. */
+/** Fetches from other nodes the Raft groups, ledgers and audit logs that a backup needs and this node lacks. */
 import type { BackupWriter } from "../../../../core/wal/backup-format.ts";
 import { BackupReader } from "../../../../core/wal/backup-reader.ts";
 import { callMember, type Member, MemberError } from "../../plumbing/groups/member-requests.ts";
@@ -32,8 +32,8 @@ export function probe(dial: DialMember, member: Member, token: string | undefine
 }
 
 /**
- * Fetches a backup of one group or part from another node, verifies it while streaming, and re-encodes it as part of
- * this node's backup. It reads no faster than its consumer.
+ * Fetches a backup of one Raft group, ledger or audit log from another node, verifies it while streaming, and
+ * re-encodes it as part of this node's backup. It reads no faster than its consumer.
  *
  * @throws {MemberError} if the download fails or is incomplete
  */

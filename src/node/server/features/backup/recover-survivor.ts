@@ -50,13 +50,15 @@ export interface Survey {
   readonly ledger: LedgerExtent | undefined;
   /** Whether other nodes may have had a ledger, even if `ledger` is undefined. */
   readonly mayHaveHadLedger: boolean;
-  /** Set if the disk has less room than the new files will take. */
+  /** Set if the disk has less room than the recovered cluster's files will take. */
   readonly shortage: { readonly neededBytes: number; readonly freeBytes: number } | undefined;
   /** What a recovery changes for clients. */
   readonly warnings: readonly string[];
 }
 
-/** A summary of one shard. The best survivor for the control group need not be the best for a shard. */
+/**
+ * A summary of one shard. The surviving node with the newest control group log may not have this shard's newest log.
+ */
 export interface ShardSurvey {
   readonly group: GroupId;
   readonly last: LogPoint;
@@ -70,11 +72,11 @@ export interface ShardSurvey {
 export interface RecoverOptions {
   /** Defaults to the system clock. */
   readonly wallMs?: number;
-  /** See `RestoreOptions`. */
+  /** The largest fencing token that resources are known to have seen. All new tokens will be larger. */
   readonly tokensAbove?: number | undefined;
-  /** See `RestoreOptions`. */
+  /** Keeps the bearer tokens instead of voiding them. */
   readonly keepAccessTokens?: boolean | undefined;
-  /** See `RestoreOptions`. */
+  /** Creates each group's state machine. Defaults to the standard machine for the group's number. */
   readonly machineFor?: MachineFor | undefined;
 }
 
@@ -85,7 +87,7 @@ export interface Recovered extends Bootstrapped, Pick<Survey, "warnings"> {
   readonly shards: readonly ShardSurvey[];
 }
 
-/** The file in the survivor's directory that records the token floor: see {@link notedToken}. */
+/** The file in the survivor's directory that records the fencing token floor: see {@link notedToken}. */
 const NOTE = "tokens";
 /** Releases before 0.4.0 built the new directory beside the old one, under this suffix. */
 const ASIDE = ".recovered";
@@ -229,7 +231,8 @@ function shardSurvey(
   { last, missing, configuration }: SurvivingGroup,
   replica: ReplicaId,
 ): ShardSurvey {
-  // A node that has left a shard keeps only its floor (`missing`) and no entries. That is not data loss.
+  // A node that has left a shard keeps no entries of it, only the log position that it had acknowledged (`missing`).
+  // That is not data loss.
   const hasLeft = last.index === 0 && missing !== undefined;
   if (hasLeft) return { group, last, missing: undefined, isMember: false };
   return { group, last, missing, isMember: roleIn(configuration, replica) !== "none" };

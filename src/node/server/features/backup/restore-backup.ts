@@ -55,7 +55,7 @@ export interface RestoreOptions extends BackupInput {
   readonly nodeId: string;
   /** Defaults to the name in the backup. */
   readonly clusterName: string | undefined;
-  /** Defaults to the number that the backup's shards had. */
+  /** The shards' replica count. Defaults to the count in the backup. */
   readonly queueReplicas?: ReplicaCount | undefined;
   /** The nodes' configured replica count. It is ignored if an operator changed the count in the backed-up cluster. */
   readonly configuredReplicas?: ReplicaCount | undefined;
@@ -73,11 +73,11 @@ export interface Restored extends Bootstrapped, Pick<ReadBackup, "backlog" | "au
   readonly auditPath: string;
 }
 
-/** The suffix of the file that records the token floor: see {@link notedToken}. */
+/** The suffix of the file that records the fencing token floor: see {@link notedToken}. */
 const NOTE = ".tokens";
 /**
- * A backup records the replica count only if an operator changed it. Otherwise the count is inferred from the voters: a
- * shard of three replicas has four voters during a move, but never this many.
+ * A backup records the replica count only if an operator changed it. Otherwise a shard with this many voters shows that
+ * the count was above the default: a shard of three replicas has four voters during a move, but never this many.
  */
 const MORE_REPLICAS = 5;
 
@@ -94,7 +94,7 @@ export interface ReadBackup {
   /** What the shards hold, including dead letters and finished jobs. */
   readonly backlog: { readonly messages: number; readonly jobs: number };
   readonly ledger: RestoredLedger | undefined;
-  /** The nodes whose audit logs it holds. */
+  /** The nodes whose audit logs the backup holds. */
   readonly audited: readonly string[];
   /** Warnings about what the backup may lack. */
   readonly warnings: readonly string[];
@@ -144,7 +144,7 @@ export async function restoreBackup(options: RestoreOptions, progress: Progress)
       ledger,
     };
     const bootstrapped = await bootstrapCluster(opened(), inherited, progress);
-    // Record the floor before a node can start and issue tokens.
+    // Record the fencing token floor before a node can start and issue tokens.
     const unnoted = note === undefined ? "it came through a pipe" : noteToken(note, bootstrapped.tokenFloor);
     opened().finish();
     return {
@@ -174,7 +174,7 @@ export async function checkBackup(source: BackupInput, progress: Progress): Prom
   return backup;
 }
 
-/** @param directory see {@link RestoredParts} */
+/** @param directory returns the directory that {@link RestoredParts} writes to; undefined only verifies the backup */
 async function readBackup(source: BackupInput, progress: Progress, directory?: () => string): Promise<ReadBackup> {
   const { file, input, genesis, exported } = source;
   // These machines keep message bodies out of memory, so that the backlog need not fit into it.

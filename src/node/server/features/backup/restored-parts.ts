@@ -43,7 +43,7 @@ export class RestoredParts {
   private readonly ends = new Map<string, LedgerEnd>();
   private copy: LedgerCopy | undefined;
   private store: SqliteLedger | undefined;
-  /** The newest batches of the last ledger, as many as can follow a checkpoint. */
+  /** The newest batches of the last ledger, up to the number that can follow a stable checkpoint. */
   private tail: LoggedBatch[] = [];
   private checkpoint: ExecutedCertificate | undefined;
 
@@ -82,7 +82,7 @@ export class RestoredParts {
     copy.finish();
   }
 
-  /** Starts the next ledger, which must continue those before it. @throws {NotProvenError} */
+  /** Starts the next ledger, which must be the successor of the ledger read before it. @throws {NotProvenError} */
   private begin(genesis: LedgerGenesis): LedgerCopy {
     const { copy, ends } = this;
     copy?.finish();
@@ -136,8 +136,8 @@ export class RestoredParts {
 
   /**
    * Builds the log records of a replica that has executed all batches, so that the restored node can pass the batches
-   * on to joining nodes. An export has no stable checkpoint. The last batch's certificate then stands in for one,
-   * although only this replica accepts it as such.
+   * on to joining nodes. An export has no stable checkpoint. The last batch's certificate then takes the checkpoint's
+   * place, although only this replica accepts that substitute.
    */
   private records(sets: readonly ValidatorSet[]): LedgerRecord[] {
     const last = this.tail.at(-1)?.executed;

@@ -29,14 +29,17 @@ export function nameBackup(path: string, head: BackupHead, isEncrypted: boolean 
   return moveDurably(source, join(dirname(source), backupName(head, isEncrypted)));
 }
 
-/** Creates the outbox of a directory if it has none. @returns its path */
+/**
+ * Creates the subfolder `outbox`, where a backup waits to be copied off site, unless it exists.
+ * @returns its path
+ */
 export function openOutbox(directory: string): string {
   const outbox = join(directory, OUTBOX);
   if (!existsSync(outbox)) mkdirSync(outbox, { mode: 0o700 });
   return outbox;
 }
 
-/** Deletes what earlier runs have left beside a file in the outbox. */
+/** Deletes the backups that earlier runs have left in the folder `outbox`, except the file `kept`. */
 export function clearOutbox(kept: string): void {
   for (const name of readdirSync(dirname(kept))) {
     if (name !== basename(kept) && TIME_AND_END.test(name)) rmSync(join(dirname(kept), name), { force: true });
@@ -44,7 +47,7 @@ export function clearOutbox(kept: string): void {
 }
 
 /**
- * Moves a backup from the outbox into the directory, unless an earlier attempt has.
+ * Moves a backup from the outbox into the directory, unless an earlier attempt has already moved it.
  *
  * @returns its new path
  * @throws {StartError}
@@ -60,8 +63,8 @@ export function takeFromOutbox(directory: string, head: BackupHead): string {
 
 function moveDurably(source: string, file: string): string {
   renameSync(source, file);
-  // Otherwise a power failure could undo the rename but keep the deletion of older backups, and the next run would
-  // overwrite this one.
+  // Without this sync, a power failure could undo the rename but keep the deletion of older backups, and the next run
+  // would overwrite this one.
   syncDirectory(dirname(file));
   return file;
 }

@@ -26,7 +26,10 @@ export interface BackupNode extends NodeTarget {
   readonly silenceMs?: number;
 }
 
-/** Turns the bytes of a backup into those of its file, for example by encrypting them. It passes errors on. */
+/**
+ * Turns the bytes of a backup into those of its file, for example by encrypting them. It must rethrow the errors of its
+ * input.
+ */
 export type Encoder = (chunks: AsyncIterable<Uint8Array>) => AsyncIterable<Uint8Array>;
 
 type Write = (bytes: Uint8Array) => void | Promise<void>;
@@ -172,7 +175,7 @@ async function passThrough(
   return { ...saved, bytes };
 }
 
-/** A node before release 0.4.0 sends neither header. */
+/** Reads the warnings from a download's response headers. A node before release 0.4.0 sends no such headers. */
 function warningsOf(headers: IncomingHttpHeaders): string[] {
   const unaudited = headers[UNAUDITED_HEADER.toLowerCase()];
   return [
@@ -241,8 +244,8 @@ function startReading(): Reading {
 }
 
 /**
- * Returns nothing for a genesis that cannot be parsed. One from a later release must not keep the backup from being
- * saved.
+ * Returns nothing for a genesis that cannot be parsed. A genesis from a later release must not keep the backup from
+ * being saved.
  */
 function readableGenesis(bytes: Uint8Array): LedgerGenesis[] {
   return unlessMalformed(() => [readEmbeddedGenesis(bytes)]) ?? [];
@@ -268,7 +271,7 @@ async function* download(
   if (!hasBegun) throw new NoBackupError(`${url} sent an empty reply: it is not a mufakat node`);
 }
 
-/** Explains a system error, and passes any other on. */
+/** Turns a system error into one that explains the problem with `file`. Returns any other error unchanged. */
 export function refuseFile(file: string, error: unknown): unknown {
   const code = errorCode(error);
   if (code === undefined || code !== code.toUpperCase()) return error;

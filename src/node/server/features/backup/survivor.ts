@@ -91,7 +91,8 @@ export function readSurvivor(
     const pathOf = (name: string): string => join(directory, name);
     const { found, databases } = runAtOnce(scanStore(snapshots, pathOf, checkpoints));
     const log = openUnchanged(segments, votes, path);
-    // Otherwise, if the log and the votes are lost, an old snapshot or an empty state would pass for the latest data.
+    // Refuse an empty log. If the log and the votes were lost, an old snapshot or an empty state would pass for the
+    // latest data.
     if (!log.recovered.has(CONTROL_GROUP)) throw new LogDamageError(`There is nothing in ${join(path, LOG)}`);
     const files: Files = { directory, snapshots, found, checkpoints, databases, log, progress };
     const machine = new ControlMachine();
@@ -193,7 +194,8 @@ function identityOf(path: string): DirectoryIdentity {
 }
 
 /**
- * Opens the log synchronously, keeping writes in memory. The second copy of terms and votes reveals a lost log tail.
+ * Opens the log synchronously, keeping writes in memory. The terms and votes are also stored outside the log, and that
+ * copy reveals if the log has lost its tail.
  */
 function openUnchanged(segments: DirectoryReads, votes: DirectoryReads, path: string): SegmentedLog {
   let opened: SegmentedLog | Error | undefined;

@@ -48,13 +48,14 @@ async function loadFrom(store: CacheStore, key: string, fence: string, knowsRepl
 }
 
 async function saveTo(store: CacheStore, key: string, version: string, { value, ttlMs }: Change): Promise<SaveResult> {
-  // A placeholder stays in memory. It is written only while the store has no value, so losing it leaves the key absent.
+  // A placeholder (the marker of a key that a client is loading) is not saved to the store. It is written only while
+  // the store has no value, so losing it leaves the key absent.
   if (isPlaceholder(value)) return "saved";
   try {
     const end = await store.save?.(key, value, version, ttlMs);
     if (end === undefined) return "unsaved";
-    // `superseded` means that the store has seen a later version, so this node is no longer the owner. `unsure` makes
-    // it drop its copy.
+    // `superseded` means that the store has seen a later version, so this node is no longer the owner. Answering
+    // `unsure` makes the node drop its cached copy.
     return end === "saved" ? "saved" : "unsure";
   } catch (error) {
     const isDefinite = error instanceof CacheError && error.code === "store_unavailable";

@@ -19,9 +19,11 @@ const LOCAL_HIT_BOUNDS_MS = [0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1, 5
 
 export interface CacheApiDependencies {
   readonly clock?: NodeClock;
-  /** The backend caches a read-only origin, so it never holds a placeholder. */
+  /** The backend caches a read-only origin, so no key ever holds a placeholder for a client's load (see `Fills`). */
   readonly isReadOnly?: boolean;
-  /** Whether all nodes support fills (see `Fills`). Defaults to true. */
+  /**
+   * Whether all nodes support fill tokens, which let one client load a missing value (see `Fills`). Defaults to true.
+   */
   readonly mayFill?: () => boolean;
   /** Whether all nodes accept a `fill_id`, so that a reply may offer one. Defaults to true. */
   readonly namesFills?: () => boolean;
@@ -55,22 +57,22 @@ export class CacheApi {
     }: CacheApiDependencies = {},
   ) {
     this.filter = new PlaceholderFilter(backend);
-    // Bypass the filter for an origin. The filter reads a key before it deletes it, which would send a request to the
-    // origin.
+    // With a read-only origin, bypass the `PlaceholderFilter`. The filter reads each key before deleting it, which
+    // would send a request to the origin.
     this.backend = isReadOnly ? backend : this.filter;
     this.fills = new Fills(this.filter, mayFill, clock);
     this.namesFills = namesFills;
     this.ring = ring;
   }
 
-  /** The fields that a store adds to each write's reply. */
+  /** The fields of a write's reply that say how durable the write is. Empty if the cache has no Redis store. */
   confirmed(): { readonly durability?: RedisDurability; readonly replicas?: number } {
     if (this.store === undefined) return {};
     const { durability, replicas } = this.store;
     return replicas === undefined ? { durability } : { durability, replicas };
   }
 
-  /** Returns a local hit. On undefined, call {@link read}. */
+  /** Returns the value if this node has it cached. If the result is undefined, call {@link read}. */
   peek(key: string): CacheHit | undefined {
     return this.backend.peek(key);
   }
@@ -80,7 +82,7 @@ export class CacheApi {
     return this.filter.peekUncounted(key);
   }
 
-  /** The backend's statistics, without internal reads. */
+  /** The backend's statistics, without the reads that the node makes for its own purposes. */
   statistics(): CacheStatistics {
     return this.filter.statistics();
   }

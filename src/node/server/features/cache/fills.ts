@@ -12,8 +12,8 @@ import { kindOfKey } from "../../../../core/kernel/namespace-keys.ts";
 import { contended, isMismatch, MAX_ATTEMPTS, placeholder, type PlaceholderFilter, tokenIn } from "./placeholders.ts";
 
 /**
- * The bounds of the interval at which a node polls a placeholder. Polling is cheap, because it is a local hit until the
- * key changes.
+ * The bounds of the interval at which a node polls a key that another client is loading. Polling is cheap, because it
+ * is a local hit until the key changes.
  */
 const MIN_POLL_MS = 2;
 const MAX_POLL_MS = 50;
@@ -27,7 +27,10 @@ export interface FillRequest {
   readonly newToken: () => string;
   readonly leaseMs: number;
   readonly waitMs: number;
-  /** Wait only for this fill. Otherwise a client could wait for any number of loads that each leave no value. */
+  /**
+   * Wait only for the load with this id. Otherwise a client could wait through any number of successive loads that each
+   * end without a value.
+   */
   readonly fillId?: string | undefined;
   readonly signal?: CancelSignal | undefined;
 }
@@ -46,19 +49,22 @@ export type FillStart =
  * value never returns (rule C1) and a version never repeats (rule C6), so a void token stays void.
  */
 export class Fills {
-  /** Placeholder writes in flight, by key. A burst of misses on one node makes one attempt. */
+  /** Placeholder writes in flight, by key. Concurrent misses of one key on this node share one write. */
   private readonly claims = new Map<string, Promise<boolean>>();
   /** The requests that wait for a fill to end, by its token. `maxPendingRequests` bounds them. */
   private readonly waiters = new Map<string, Set<() => void>>();
 
-  /** @param isEnabled whether all nodes hide placeholders from their clients */
+  /** @param isEnabled whether all nodes support fill tokens, and so hide placeholders from their clients */
   constructor(
     private readonly cache: PlaceholderFilter,
     private readonly isEnabled: () => boolean,
     private readonly clock: NodeClock,
   ) {}
 
-  /** Returns the value, or else a token. Waits while another client holds the token. */
+  /**
+   * Returns the cached value, or else a fill token with which the caller may load it. Waits while another client holds
+   * the key's token.
+   */
   async begin(key: string, { newToken, leaseMs, waitMs, fillId, signal }: FillRequest): Promise<FillStart> {
     const untilMs = this.clock.monotonicMs() + waitMs;
     const isAborted = (): boolean => signal?.aborted === true;
@@ -162,7 +168,8 @@ export class Fills {
 
 /**
  * Whether the request should count as a read in the statistics. A request with a `fillId` continues a read that has
- * already been counted, and for a namespace's key the client reads before it fills.
+ * already been counted, and so does a request for a namespace's key, which the client always reads before it asks to
+ * load it.
  */
 export function isNewRead(key: string, fillId: string | undefined): boolean {
   return fillId === undefined && kindOfKey(key) === "plain";

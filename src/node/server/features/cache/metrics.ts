@@ -92,7 +92,10 @@ function addCache(page: Exposition, cache: CacheApi): void {
   );
 }
 
-/** The cache's part of the JSON metrics. That format has no state E, which is reported as S. */
+/**
+ * The cache's part of the JSON metrics. That format has no coherence state E (exclusive), so such lines are reported as
+ * S (shared).
+ */
 function cacheJson(cache: CacheApi, mayShow: (key: string) => boolean): Record<string, unknown> {
   const { hits, misses, invalidations, evictions, entries, maxEntries, bytes, states } = cache.statistics();
   const lines = cache.backend.lines(nodeLimits.maxShownLines).filter(({ key }) => mayShow(key));

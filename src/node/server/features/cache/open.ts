@@ -19,11 +19,14 @@ export interface CacheContext extends NodeContext {
   readonly cacheStore?: OpenStore | undefined;
   /** Remembers across restarts that a near cache has used this node. */
   readonly trackingMark?: TrackingMark;
-  /** Replaces the duration of the cache's lease. */
+  /** Overrides the default duration of this node's cache lease. */
   readonly cacheLeaseMs?: number;
 }
 
-/** How long a stopping node waits for the near caches, and then for its write-backs. */
+/**
+ * How long a stopping node waits for clients' near caches to give up their leases, and then again for its own
+ * write-backs.
+ */
 const LEAVE_MS = 1_000;
 const POLL_MS = 5;
 
@@ -90,15 +93,18 @@ export function openCache(context: CacheContext): CacheSubsystem {
 }
 
 /**
- * Call before the connections close, because clients need them to give up their leases. Otherwise writes would wait for
- * those leases to expire.
+ * Makes clients' near caches give up their leases. Call this before the connections close, because the clients need
+ * them to do so. Otherwise writes would wait for those leases to expire.
  */
 async function stopTracking(host: CacheHost): Promise<void> {
   host.stopTracking();
   await waitUntil(() => host.node.tracking.clients === 0);
 }
 
-/** Writes lines back and leaves the roster, so that other nodes need not wait for this node's lease to expire. */
+/**
+ * Writes cache lines back and leaves the cache's membership, so that other nodes need not wait for this node's lease to
+ * expire.
+ */
 async function leave(host: CacheHost): Promise<void> {
   host.leave();
   await waitUntil(() => host.hasLeft);

@@ -23,7 +23,9 @@ import { isNewRead } from "./fills.ts";
 import type { Register, RunContext } from "../../plumbing/handlers/handler.ts";
 import { randomId } from "../../plumbing/base/random-id.ts";
 
-/** Registers the cache handlers. HTTP reads bypass theirs: `routes/cache.ts` serves them from `CacheApi`. */
+/**
+ * Registers the cache handlers. Reads over HTTP use no handler: `routes/cache.ts` serves them directly from `CacheApi`.
+ */
 export function cacheOperations(register: Register, cache: CacheApi, nodeId: string): void {
   cacheEntryOperations(register, cache);
   cacheFillOperations(register, cache);
@@ -154,7 +156,7 @@ class Batch {
     const { cache } = this;
     const { key } = step;
     const { sender } = this.context;
-    // A step may have waited for the one before it.
+    // Check here whether the request is late, because this step may have waited for an earlier step on its key.
     if (step.op !== "get" && sender?.isLate === true) return cache.explained(Promise.reject(lateChange()));
     switch (step.op) {
       case "get": {

@@ -19,12 +19,15 @@ import { ReadCounts } from "./read-counts.ts";
  * feed.
  */
 const PLACEHOLDER_TYPE = "\nfill";
-/** Attempts of one compare-and-set. Every failed attempt means that another change of the key succeeded. */
+/**
+ * The maximum number of attempts at one compare-and-set. Every failed attempt means that another change of the key
+ * succeeded.
+ */
 export const MAX_ATTEMPTS = 64;
 
 type ReadOptions = Parameters<CacheBackend["read"]>[1];
 
-/** The value that occupies a key during a fill. It is always written with a TTL. */
+/** The value that occupies a key while a client loads the key's real value. It is always written with a TTL. */
 export function placeholder(token: string): CachedValue {
   return { body: new TextEncoder().encode(token), contentType: PLACEHOLDER_TYPE };
 }
@@ -53,7 +56,7 @@ export function contended(): CacheError {
  * placeholder like any value, so a delete or a failed condition needs a read to tell the two apart.
  */
 export class PlaceholderFilter implements CacheBackend {
-  /** A read of a placeholder is a miss, and internal reads do not count. */
+  /** Corrects the backend's statistics: a read of a placeholder is a miss, and the node's own reads do not count. */
   private readonly counts = new ReadCounts();
 
   constructor(readonly inner: CacheBackend) {}
@@ -149,7 +152,10 @@ export class PlaceholderFilter implements CacheBackend {
     return this.inner.lines(limit);
   }
 
-  /** Makes a conditional change. A placeholder satisfies `none`, and a mismatch never reports its version. */
+  /**
+   * Makes a conditional change. A key with a placeholder counts as absent: it satisfies the condition `none`, and a
+   * mismatch never reports the placeholder's version.
+   */
   private async changeIf<Result>(
     key: string,
     { condition: wanted, sender }: RemoveOptions,

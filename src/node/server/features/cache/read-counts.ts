@@ -21,7 +21,7 @@ export class ReadCounts {
   private recent = new Map<string, number>();
   private older = new Map<string, number>();
 
-  /** Takes back a read that the backend has counted. */
+  /** Removes from the statistics a read that the backend has counted. */
   ignore(isHit: boolean): void {
     if (isHit) this.hits--;
     else this.misses--;
@@ -39,7 +39,7 @@ export class ReadCounts {
     this.misses++;
   }
 
-  /** Whether the key is an entry with a recent hit. */
+  /** Whether the key is an entry of a cache namespace, and has had a recent hit. */
   hasHit(key: string): boolean {
     return kindOfKey(key) === "entry" && (this.hitsOf(key) ?? 0) > 0;
   }
@@ -48,7 +48,8 @@ export class ReadCounts {
   removedVersion(key: string): void {
     if (kindOfKey(key) !== "entry") return;
     const hits = this.hitsOf(key);
-    // No read is recorded, so a near cache may have served it without contacting this node. Count the miss anyway.
+    // No read is recorded, so a near cache may have served the entry without contacting this node. Count the miss
+    // anyway.
     if (hits === undefined) this.misses++;
     else if (hits > 0) {
       this.hitWasMiss();
@@ -57,8 +58,8 @@ export class ReadCounts {
   }
 
   /**
-   * Records the write of an entry that {@link hasHit}. If the entry's mark has changed, it was invalidated in between,
-   * so the hit was really a miss.
+   * Records a write to an entry for which {@link hasHit} is true. If the entry's mark (its `generation` and `since`)
+   * has changed, the old value had been invalidated, so the hit was really a miss.
    */
   replaced(key: string, old: CachedValue | undefined, { body }: CachedValue): void {
     // An entry's JSON begins with its mark, the two members `generation` and `since`, so the mark ends at the second

@@ -9,7 +9,9 @@ import entry from "./lua/cache-entry.lua" with { type: "text" };
 import load from "./lua/cache-load.lua" with { type: "text" };
 import save from "./lua/cache-save.lua" with { type: "text" };
 
-/** How long fences and tombstones are kept to reject delayed writes. */
+/**
+ * How long Redis keeps a key's fence (a version below which writes are refused) or tombstone, to reject delayed writes.
+ */
 const KEEP_MS = 120_000;
 /** How long a write may take to reach Redis. The rest of `KEEP_MS` allows for a difference between the clocks. */
 const TRAVEL_MS = KEEP_MS / 4;
@@ -37,8 +39,9 @@ export class RedisCacheStore implements CacheStore {
   ) {}
 
   async load(key: string, fence: string): Promise<StoredValue | undefined> {
-    // A load writes a fence. That is idempotent, so the call can be treated as a read when its reply is lost. But if
-    // Redis has replicas, they must confirm the fence, or a failover could lose it.
+    // A load also writes a fence, a version below which Redis refuses later writes. That is idempotent, so the call can
+    // be treated as a read when its reply is lost. But if Redis has replicas, they must confirm the fence, or a
+    // failover could lose it.
     const effect = this.router.replicas === undefined ? "read" : "kept";
     const found = (await this.run("load", key, [fence], effect)) as readonly [Buffer, Buffer, Buffer, number] | [];
     if (found.length === 0) return undefined;

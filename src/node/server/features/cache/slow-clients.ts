@@ -1,7 +1,7 @@
 import type { NodeClock } from "../../../io/clocks.ts";
 import { limits } from "../../../../core/kernel/limits.ts";
 
-/** The latest clients whose near caches have delayed a write on this node. */
+/** The most recent clients whose near caches have delayed a write on this node. */
 export class SlowClients {
   /** The client that was slow most recently comes last. */
   private readonly byName = new Map<string, { readonly times: number; readonly atMs: number }>();

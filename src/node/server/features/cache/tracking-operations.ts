@@ -61,14 +61,14 @@ export function trackingOperations(
     );
     const { clientId: borrower, recalled, recalls, leaseMs, barredMs } = reply;
     const refreshed = reply.refreshed?.map(({ key, json, version, expiresInMs }) => {
-      // The cast is safe: only JSON is refreshed.
+      // The cast is safe: only JSON values are sent to near caches as refreshes.
       return { key, data: new JsonText(json as JsonBytes), version, expires_in_ms: expiresInMs };
     });
     return { borrower, recalled, recalls, lease_ms: leaseMs, barred_ms: barredMs, refreshed };
   });
 }
 
-/** Clients of 0.3.0 send no name, so their token and address stand in for it. */
+/** Clients of 0.3.0 send no name, so their token and address identify them instead. */
 function describeUnnamed({ requester }: RunContext): string | undefined {
   return requester && `${requester.rights?.token.label ?? "unnamed"} at ${requester.address() ?? "an unknown address"}`;
 }

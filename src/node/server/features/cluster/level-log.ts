@@ -6,7 +6,8 @@ const CHECK_MS = 250;
 
 /**
  * Logs how the cluster's feature level relates to this node's `--hold-level`, whenever the level changes. A node learns
- * the level only by applying its log, so at startup it cannot refuse a hold that the cluster has already passed.
+ * the level only by applying its log, so at startup it cannot refuse a `--hold-level` that is below the cluster's
+ * level.
  *
  * @returns a function that stops the logging
  */

@@ -155,7 +155,7 @@ export async function changeMembers(group: ControlGroup, wanted: MembershipChang
   return end;
 }
 
-/** Explains what delays a node's removal. Undefined if it only waits for another change or for a leader. */
+/** Explains what delays a node's removal. Undefined if the removal only waits for another change or for a leader. */
 function removalBlocker(replica: number, group: ControlGroup): ApiError | undefined {
   const { members, groups } = group.status();
   const node = members.find((member) => member.replica === replica)?.nodeId;

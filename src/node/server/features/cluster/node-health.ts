@@ -29,7 +29,7 @@ export function openNodeHealth({ engine: { health }, group, log }: NodeContext):
   return {
     tick() {
       const { problem, report } = health;
-      // A full disk and a lack of readiness have their own lines in the log.
+      // A full disk and an unready node are logged elsewhere, so skip them here.
       const hasOwnLine = problem === "full_disk" || problem === "not_ready";
       if (problem !== undefined && !hasOwnLine && problem !== logged) {
         logged = problem;

@@ -4,7 +4,7 @@ import { apiErrorOf } from "../../plumbing/groups/control-group.ts";
 import { type BeforeRemoval, memberOperations } from "./member-operations.ts";
 import { clusterOperations } from "./operations.ts";
 
-/** Status, leadership and membership. The control group serves them. */
+/** Opens the handlers for status, leadership and membership, which all use the control group. */
 export function openCluster(
   { configuration, engine, group, redisHealth }: NodeContext,
   beforeRemoval: BeforeRemoval,

@@ -149,7 +149,7 @@ function clusterView(status: NodeStatus) {
   };
 }
 
-/** Exactly the details that release 0.2.0 knows. */
+/** The details for `detail=full`: exactly the fields that release 0.2.0 knows. */
 function fullView({ clientPort, tls }: NodeStatus) {
   const { tlsPortOffset, outside } = clientPort ?? {};
   return {

@@ -7,8 +7,8 @@
  */
 
 /**
- * The sole entry in the list of a node that is unready regardless of its peers, for example while it starts or knows no
- * leader.
+ * The sole entry in the list of unserved services of a node that is unready regardless of its peers, for example while
+ * it starts or knows no leader.
  */
 export const EVERYTHING = "everything";
 export const LOCKS = "locks";

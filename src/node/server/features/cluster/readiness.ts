@@ -1,4 +1,7 @@
-/** Finds what this node cannot serve, and turns it unready while another node can (rule R11). */
+/**
+ * Finds the services that this node cannot serve, and marks the node unready while another node can serve them
+ * (rule R11).
+ */
 import { CONTROL_GROUP, type ReplicaId } from "../../../../core/raft/types.ts";
 import type { CacheHost } from "../../../engine/cache/cache-host.ts";
 import type { AnyGroup } from "../../../engine/consensus/group-host.ts";
@@ -6,8 +9,8 @@ import type { NodeContext, Subsystem } from "../../plumbing/subsystem/subsystem.
 import { CACHE, EVERYTHING, LOCKS, servesMore } from "./readiness-rule.ts";
 
 /**
- * How long another node must serve more before this one turns unready. Nodes learn of a failure, and of the new leader,
- * at different times, so a brief difference is normal.
+ * How long another node must offer more services than this node before this node turns unready. Nodes learn of a
+ * failure, and of the new leader, at different times, so a brief difference is normal.
  */
 const GRACE_MS = 3_000;
 /**
@@ -21,7 +24,7 @@ const LEADERLESS_MS = 1_500;
 export const SILENT_PEER_MS = 1_000;
 
 export class Readiness implements Subsystem {
-  /** Why this node is unready although it has started and knows a leader. Undefined if it is not. */
+  /** Why this node is unready although it has started and knows a leader. Undefined if there is no such reason. */
   shortfall: string | undefined;
   private shortSinceMs: number | undefined;
 

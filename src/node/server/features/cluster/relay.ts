@@ -53,7 +53,7 @@ export function withRelay(
           message: "Mufakat-Relay-To names no member that is connected to this node.",
         });
       }
-      // `pending` includes this request.
+      // Subtract 1, because `pending` already includes this request.
       throwIfRefused(checkFeature("maxRelayedRequests", pending - 1));
       const { pathname, search } = new URL(request.url, "http://localhost");
       const method = operation.retry === "read" ? "GET" : "POST";

@@ -10,14 +10,20 @@ import { clusterLevel } from "../../plumbing/groups/level-gate.ts";
 import { changeMembers } from "./member-operations.ts";
 
 const CHECK_MS = 1_000;
-/** A new cluster needs some seconds until its nodes are connected and its level has risen. */
+/**
+ * How long to wait before warning that `--queue-replicas` has no effect. A new cluster needs some seconds until its
+ * nodes are connected and its feature level has risen.
+ */
 const WARN_AFTER_MS = 30_000;
 
 export function openReplicaCount(context: NodeContext, areQueuesInRedis: boolean): Subsystem {
   const { group } = context;
   const level = clusterLevel(context, capability.replicaCount);
 
-  /** @param isDefault see `MembershipChange` @throws {ApiError} */
+  /**
+   * @param isDefault change the count only if none was ever set
+   * @throws {ApiError}
+   */
   async function change(count: ReplicaCount, isDefault: boolean): Promise<boolean> {
     if (areQueuesInRedis) {
       throw refused("redis", "The queues are kept in Redis, which has its own replicas.", []);

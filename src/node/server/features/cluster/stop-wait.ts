@@ -6,7 +6,7 @@ import type { NodeContext, Subsystem } from "../../plumbing/subsystem/subsystem.
 import type { SubsystemMetrics } from "../../plumbing/telemetry/exposition.ts";
 
 const POLL_MS = 100;
-/** The peers of a healthy cluster answer within this time, so an ordinary stop logs no warning. */
+/** How long a stop waits before it logs a warning. The peers of a healthy cluster answer sooner. */
 const QUIET_MS = 300;
 const REMIND_MS = 30_000;
 const LEDGER_HINT =

@@ -24,7 +24,7 @@ export interface WorkSource {
 }
 
 interface IdleWorker {
-  /** The worker's time of day at `sinceMs`. Its own clock decides which jobs are due (rule T3). */
+  /** The worker's wall-clock time at `sinceMs`. The worker's clock decides which jobs are due (rule T3). */
   readonly wallMs: number;
   /** When the wait began and when it ends, on this node's monotonic clock. */
   readonly sinceMs: number;
@@ -39,9 +39,11 @@ interface Line {
   readonly emptied: Interrupt;
 }
 
-/** The workers that wait for jobs at this node. It wakes one for each job, the longest waiting first (rule J7). */
+/**
+ * The workers that wait for jobs at this node. Each job wakes one worker, the one that has waited longest (rule J7).
+ */
 export class IdleWorkers {
-  /** By `PREFIX:QUEUE`. Invariant: each line has a worker. */
+  /** The waiting workers of each queue, by `PREFIX:QUEUE`. Invariant: each line has at least one worker. */
   private readonly lines = new Map<string, Line>();
   private count = 0;
 
@@ -105,8 +107,8 @@ export class IdleWorkers {
   /**
    * Watches the queue on behalf of all its waiting workers, so a change costs one query however many wait.
    *
-   * Each new job wakes one worker. An older job has either woken one already or is held back by a limit, so all older
-   * jobs together wake just one more. That worker's claim changes the queue, which starts the next round.
+   * Each new job wakes one worker. An older job has either woken a worker already or is held back by a limit, so all
+   * older jobs together wake just one more worker. That worker's claim changes the queue, which starts the next round.
    */
   private async serve(line: Line, source: WorkSource, seen: AnswerOf<"work" | "backlog">): Promise<void> {
     const { workers, emptied } = line;
@@ -138,7 +140,7 @@ export class IdleWorkers {
     }
   }
 
-  /** The time of day of the first worker. */
+  /** The current wall-clock time of the worker that has waited longest. */
   private firstWorkerWallMs({ workers }: Line): number {
     const [first] = workers.keys();
     return first === undefined

@@ -22,11 +22,11 @@ const POLL_MS = 100;
  */
 const RECHECK_MS = 1_000;
 
-/** The job queues in the shards, as one node reaches them. A prefix decides the shard. */
+/** Gives this node access to the job queues in the shards. A queue's BullMQ prefix decides its shard. */
 export class JobShards {
   /** Set when the node is stopping. No request may wait after that. */
   isClosed = false;
-  /** The queues that requests wait for, by `PREFIX:QUEUE`. */
+  /** The queues on which requests are waiting for a change, by `PREFIX:QUEUE`. */
   private readonly watched = new Map<string, { revision: number; readonly listener: () => void }>();
   private readonly observers: Observers;
   private readonly idle: IdleWorkers;
@@ -79,7 +79,8 @@ export class JobShards {
 
   /** @throws {QueueError} @throws {ApiError} `feature_level` if a shard cannot keep jobs yet */
   async allHaveLevel(level: number): Promise<boolean> {
-    // A new shard starts at a low level and soon jumps to its highest. Wait for that jump before checking `level`.
+    // A new shard starts at a low feature level and soon jumps to the highest that the nodes support. Wait for that
+    // jump before checking `level`.
     const check = (shard: HostedShard): Promise<boolean> =>
       reachLevel(shard, capability.jobs).then(() => hasLevel(shard, level));
     return !(await Promise.all(this.shards.map(check))).includes(false);
@@ -97,8 +98,8 @@ export class JobShards {
     shard: HostedShard = this.shard(prefix),
   ): Promise<AnswerOf<Query["type"]>> {
     await reachLevel(shard, capability.jobs);
-    // A worker takes any answer to this query as proof that the shard supports fair claims, so refuse it below that
-    // level.
+    // A worker takes any answer to this query as proof that the shard has `capability.fairClaims`, so refuse the query
+    // if it does not.
     if (query.type === "backlog" && !(await hasLevel(shard, capability.fairClaims)))
       throw new ApiError("feature_level");
     return (await queryShard(shard, { type: "jobs", prefix, query }, "jobs")).answer as AnswerOf<Query["type"]>;

@@ -31,7 +31,7 @@ const figures: readonly (readonly [string, "counter" | "gauge", string, (queue: 
   ["mufakat_job_queue_stalled_total", "counter", "Jobs whose worker lost their lock.", ({ totals }) => totals.stalled],
 ];
 
-/** @param limit the most job queues that get series of their own */
+/** @param limit the most job queues that get their own metric series */
 export function jobMetrics(shards: readonly TimedShard[], limit: number, wallMs: () => number): SubsystemMetrics {
   const survey = limit === 0 ? undefined : new QueueSurvey(sourceOf(shards, wallMs), limit);
   return {

@@ -24,8 +24,8 @@ export function jobOperations(register: Register, { shards, admit, wallMs }: Job
   register(executeJobs, async ({ prefix, commands, request_id }, context) => {
     const { overload } = context;
     if (overload !== undefined && !isReservedBatch({ commands })) throw new ApiError("limit", overload);
-    // Check for room only if the batch adds jobs. Setting a scheduler is exempt, because an application does that at
-    // startup, before its workers can free any memory.
+    // Check for memory and disk space only if the batch adds jobs. Setting a scheduler is exempt, because an
+    // application does that at startup, before its workers can free any memory.
     if (commands.some((each) => "jobs" in each || (each.type === "transfer" && !isDrop(each.step)))) admit();
     try {
       const results = await shards().execute({ prefix, commands }, changeOptions(request_id, context));

@@ -19,7 +19,8 @@ export function spaceOperations(register: Register, shards: readonly QueueShard[
 
   register(changeJobBound, async ({ max_bytes: maxBytes }, { sender }) => {
     requireJobs();
-    // Read from all shards first. If one is down or below the level, the request then fails before any shard changes.
+    // Read from all shards first. If one is down or below the feature level, the request then fails before any shard
+    // changes.
     await Promise.all(shards.map((shard) => reachLevel(shard, capability.jobBounds)));
     await readBound(shards);
     const ends = await Promise.allSettled(shards.map((shard) => submit(shard, setJobBound, { maxBytes }, { sender })));

@@ -1,4 +1,7 @@
-/** Copies the other key files to a successor's directory, because a node looks for them beside its secrets file. */
+/**
+ * Copies the TLS, token and SQS key files to the key directory of a successor ledger, because a node looks for them
+ * beside its secrets file.
+ */
 import { existsSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { errorCode } from "../../../../core/kernel/thrown.ts";

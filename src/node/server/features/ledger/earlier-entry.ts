@@ -14,6 +14,7 @@ import type { PastLedgers } from "./past-ledgers.ts";
 const POLL_MS = 50;
 
 /**
+ * Finds the entry that an earlier ledger has recorded for this request.
  * @returns undefined if the present ledger must decide about the request
  * @throws {ApiError} The request had no effect.
  */
@@ -32,7 +33,8 @@ export async function earlierEntry(
     for (const sequence of own === undefined ? others : [own, ...others]) {
       const proof = archive.prove(sequence, archive.newest, true);
       if (proof === undefined || Buffer.compare(proof.request.operation, operation) !== 0) continue;
-      // A signature covers one ledger's id. The client may repeat the recorded one, or sign for the present ledger.
+      // A signature covers one ledger's id. The client may repeat the recorded signature, or sign for the present
+      // ledger.
       if (signatureOf(client) !== signatureOf(proof.request.client)) await service.checkSignature(wanted);
       return proof;
     }
@@ -47,8 +49,8 @@ export async function earlierEntry(
 }
 
 /**
- * Waits for the past ledgers. All submits share one deadline: if every retry waited again, the client would time out
- * and never see the cause.
+ * Waits until this node has fetched the earlier ledgers from its peers. All submits share one deadline: if every retry
+ * waited again, the client would time out and never see the cause.
  */
 async function awaitPastLedgers(past: PastLedgers): Promise<void> {
   const untilMs = (past.submitsWaitUntilMs ??= performance.now() + nodeLimits.pastLedgerWaitMs);

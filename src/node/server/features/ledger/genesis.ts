@@ -40,7 +40,7 @@ const FirstFile = z.strictObject({
     .array(z.strictObject({ node: z.string(), public_key: Key, address: z.string() }))
     .min(1)
     .max(limits.maxValidators),
-  /** Signs changes of the validator set (rule P6), and a successor. */
+  /** The public key that signs changes of the validator set (rule P6), and the genesis of a successor ledger. */
   operator_key: Key,
 });
 const SuccessorFile = FirstFile.extend({
@@ -64,7 +64,7 @@ export interface LedgerGenesis extends Genesis {
   readonly addresses: readonly string[];
   readonly operatorKey: Uint8Array;
   readonly predecessor?: Predecessor;
-  /** The file's content, which a successor and a backup embed. */
+  /** The genesis file's content, which is embedded in backups and in the genesis of a successor ledger. */
   readonly file?: object;
 }
 
@@ -79,7 +79,10 @@ export interface LedgerEnd {
 export interface Predecessor {
   readonly genesis: LedgerGenesis;
   readonly ledgerEnd: LedgerEnd;
-  /** The id of the only cluster in which the successor's keys sign. Each restore or recovery makes a new id. */
+  /**
+   * The id of the only cluster in which the successor ledger's keys may sign. Each restore or recovery gives the
+   * cluster a new id.
+   */
   readonly runsIn: string;
 }
 
@@ -277,8 +280,8 @@ export function readSecrets(path: string): Secrets {
 }
 
 /**
- * Reads a validator's genesis and secrets files. A key that was rotated or added is not in the genesis file, so its own
- * file must name the node and the ledger.
+ * Reads a validator's genesis and secrets files. A key that was rotated or added is not in the genesis file, so its
+ * secrets file must name the node and the ledger.
  *
  * @throws {StartError} if the node's key does not match the genesis file
  */

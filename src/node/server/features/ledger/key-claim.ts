@@ -15,7 +15,10 @@ export interface ClaimDependencies {
 }
 
 export class OwnKeyClaim {
-  /** Set once a linearizable read has shown that the cluster's feature level is too low to record claims. */
+  /**
+   * Set once a linearizable read has shown that the cluster's feature level is too low to record which data directory
+   * uses a key.
+   */
   private isUnrecorded = false;
   private isRequesting = false;
 
@@ -38,8 +41,8 @@ export class OwnKeyClaim {
   }
 
   /**
-   * Submits this node's claim until one is recorded. A node that already signs does so too, as soon as the feature
-   * level allows it.
+   * Submits the claim that this data directory uses the key, until the control group has recorded a claim for that key.
+   * A node that already signs does so too, as soon as the feature level allows it.
    */
   tick(): void {
     if (this.isRequesting || this.first !== undefined) return;
@@ -51,7 +54,8 @@ export class OwnKeyClaim {
   private async request(): Promise<void> {
     const { group, control, log } = this.deps;
     try {
-      // A node that has just joined may still be applying old entries and see too low a level, so catch up first.
+      // A node that has just joined may still be applying old entries and see too low a feature level, so catch up
+      // first.
       if (!supports(control.featureLevel, capability.keyClaims)) await group.readBarrier();
       this.isUnrecorded = !supports(control.featureLevel, capability.keyClaims);
       if (this.isUnrecorded) return;

@@ -58,7 +58,7 @@ export class KeyFiles {
     return keys.publicKey.toHex();
   }
 
-  /** Makes the pending key the node's key. @returns the path of the copy of its former key */
+  /** Makes the pending key the node's key. @returns the path of the copy of the node's former key */
   install(): string | undefined {
     const retired = this.copyAside(this.path);
     const text = this.read(this.pendingPath);
@@ -80,7 +80,7 @@ export class KeyFiles {
     return retired;
   }
 
-  /** Copies a key to a file that is named after it, so that the copy cannot overwrite another key. */
+  /** Copies a key to a file that is named after the key, so that the copy cannot overwrite another key. */
   private copyAside(path: string): string | undefined {
     const secrets = this.read(path);
     if (secrets === undefined) return undefined;
@@ -90,7 +90,7 @@ export class KeyFiles {
     return retired;
   }
 
-  /** Treats an empty file as missing, because a run that is killed before it writes its key leaves one. */
+  /** Treats an empty file as missing, because a run that is killed before it writes its key leaves an empty file. */
   private read(path: string): Secrets | undefined {
     if (!existsSync(path) || isEmpty(path)) return undefined;
     const secrets = readSecrets(path);

@@ -27,7 +27,10 @@ export function isMarkedUsed(secretsPath: string, key: Uint8Array): boolean {
   return readWords(secretsPath + USED).includes(key.toHex());
 }
 
-/** @returns the system error code if the mark could not be written, for example on a read-only mount */
+/**
+ * Records in the `.used` file that the key has signed.
+ * @returns the system error code if the file could not be written, for example on a read-only mount
+ */
 export function markUsed(secretsPath: string, key: Uint8Array): string | undefined {
   try {
     if (!isStoredFile(secretsPath)) return "ESPIPE";

@@ -67,7 +67,7 @@ export class LedgerCopy {
     this.sequence = genesis.sequenceBefore ?? 0;
   }
 
-  /** Where the batches so far end. */
+  /** The last entry, last batch and Merkle root of the batches added so far. */
   get end(): LedgerEnd {
     return { sequence: this.sequence, batch: this.history.size, chainHash: this.history.root.toHex() };
   }
@@ -82,7 +82,10 @@ export class LedgerCopy {
     return new LedgerTexts(this.genesis.nodes, this.sets).readBatch(text, sha256);
   }
 
-  /** The newest batch is stored only by the next call or by {@link finish}. @throws {NotProvenError} */
+  /**
+   * Verifies the next batch. It is stored only by the next call or by {@link finish}.
+   * @throws {NotProvenError}
+   */
   add(logged: LoggedBatch): void {
     const { commit, body, results, executed } = logged;
     const batch = this.history.size + 1;

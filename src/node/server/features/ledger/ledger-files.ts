@@ -1,6 +1,7 @@
 /**
  * A data directory has one database for each ledger that it has held. The first is `ledger.db`, and later ones carry
- * their genesis's id. The ledger records in the node's log belong to the *present* one.
+ * their genesis's id. The ledger records in the node's log belong to the *present* ledger, the one that the node
+ * currently runs.
  */
 import { existsSync, readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
@@ -8,7 +9,9 @@ import { LEDGER_FILE } from "../../../io/disk/data-directory.ts";
 import { readFileIfThere, writeFileDurably } from "../../../io/disk/durable-file.ts";
 import { ownerOfLedger } from "../../../io/sqlite/ledger.ts";
 
-/** Names the present ledger. Without this file, it is the one in `ledger.db`. */
+/**
+ * The file that names the ledger which the node currently runs. Without this file, that is the ledger in `ledger.db`.
+ */
 const PRESENT_FILE = `${LEDGER_FILE}.present`;
 
 export interface PresentLedger {
@@ -32,7 +35,7 @@ export function presentLedger(directory: string): PresentLedger | undefined {
   return clusterId === undefined ? undefined : { clusterId, closedAtMs: Number(closedAtMs ?? 0) };
 }
 
-/** Records which ledger is the present one. The record is durable when this returns. */
+/** Records which ledger the node currently runs. The record is durable when this returns. */
 export function notePresentLedger(directory: string, { clusterId, closedAtMs }: PresentLedger): void {
   writeFileDurably(join(directory, PRESENT_FILE), `${clusterId} ${closedAtMs}\n`);
 }
@@ -43,7 +46,7 @@ export function databaseFiles(directory: string): string[] {
 }
 
 /**
- * Deletes a closed database. Its write-ahead log goes first: if a crash left that behind, SQLite would apply it to a
+ * Deletes a closed database. Its write-ahead log goes first: if a crash left the log behind, SQLite would apply it to a
  * new database of the same name.
  */
 export function removeDatabase(path: string): void {

@@ -38,7 +38,7 @@ export interface WantedEntry {
 /** Simulated Byzantine behaviours by name. */
 export type Adversaries = Readonly<Record<string, MakeAdversary>>;
 
-/** How long a process's first requests wait for it to reach a quorum. */
+/** How long the first requests after a start wait for this node to connect to a quorum of validators. */
 const QUORUM_WAIT_MS = 5_000;
 /** How long requests wait for the nodes of a new validator set to find their keys. */
 const CHANGE_WAIT_MS = 2_000;
@@ -66,7 +66,7 @@ export class LedgerService {
     readonly claim?: Pick<OwnKeyClaim, "tick">,
   ) {}
 
-  /** The node's newest key pair as a validator, if it has a secrets file. */
+  /** The node's newest key pair as a validator, if the node has a secrets file. */
   get keys(): Ed25519KeyPair | undefined {
     return this.ownKeys?.present;
   }
@@ -114,8 +114,8 @@ export class LedgerService {
   }
 
   /**
-   * Appends an entry, and resolves with its proof once it is certified. A retry gets the proof of the first entry,
-   * which may be in an earlier ledger.
+   * Appends an entry, and resolves with its proof once it is certified. A retry gets the proof of the entry that its
+   * first attempt appended, which may be in an earlier ledger.
    *
    * @throws {ApiError}
    */
@@ -142,7 +142,7 @@ export class LedgerService {
 
   /**
    * Whether the request is signed by the operator or by this node. Both get new keys with each ledger, so the request
-   * cannot be a retry of an earlier ledger's entry, and need not wait for those ledgers.
+   * cannot be a retry of an earlier ledger's entry, and need not wait until the earlier ledgers have been fetched.
    */
   private isLedgersOwn({ client }: WantedEntry): boolean {
     if (client?.type !== "signed") return false;
@@ -235,7 +235,7 @@ export class LedgerService {
     }
   }
 
-  /** Runs before submitting, so that both errors guarantee that the request had no effect (rule Q2). */
+  /** Runs before submitting, so that the errors thrown here guarantee that the request had no effect (rule Q2). */
   private refuseWithoutQuorum(): void {
     const { whySilent, host } = this;
     if (whySilent !== undefined) throw new ApiError("cannot_sign", { message: whySilent });
@@ -268,7 +268,7 @@ export class LedgerService {
   }
 }
 
-/** The error for a request that became no entry. */
+/** The error for a request that the validators refused to append. */
 function refusalError(reason: Extract<RequestResult, { type: "refused" }>["reason"]): ApiError {
   switch (reason) {
     case "stale_timestamp":

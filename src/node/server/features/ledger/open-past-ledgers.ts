@@ -3,7 +3,7 @@ import type { LedgerService } from "./ledger-service.ts";
 import type { LedgerContext } from "./open.ts";
 import { PastLedgers } from "./past-ledgers.ts";
 
-/** @returns undefined unless this node's genesis continues another */
+/** @returns undefined unless this node's ledger is the successor of an earlier one */
 export function openPastLedgers(context: LedgerContext, ledger: LedgerService): PastLedgers | undefined {
   const { configuration, directory, engine, groups, group, log } = context;
   const genesis = configuration.ledger?.genesis;

@@ -63,8 +63,8 @@ export function openValidator(
   const signing = (): void => mark(ownKeys.present.publicKey);
   const silenced = (): void => {
     log.error({ ledger: genesis.clusterId }, silence.reason);
-    // Mark the key as used: it may have signed before it had a mark, and the mark outlives this data directory. Only a
-    // genesis key is marked, because a key from a later rotation may still be unused.
+    // Mark the key as used: it may have signed before its `.used` file was written, and that file outlives this data
+    // directory. Only a genesis key is marked, because a key from a later rotation may still be unused.
     if (isGenesisKey) mark(identity.keys.publicKey);
   };
   const { maySign } = silence;
@@ -73,8 +73,8 @@ export function openValidator(
   const createdAtMs = statSync(join(directory, IDENTITY_FILE)).mtimeMs;
   const mayUseNewKey = (set: ValidatorSet): boolean => {
     const key = keyOf(set, owner.nodeId);
-    // The `.used` mark does not depend on clocks, but a key on a read-only mount has none, so the times are compared
-    // too.
+    // The `.used` mark does not depend on clocks, but it cannot be written on a read-only mount, so the directory's age
+    // is checked too.
     const isUsed = key === undefined || isMarkedUsed(identity.secretsPath, key);
     return !isUsed && !silence.isClosed && createdAtMs < set.sinceMs;
   };
@@ -99,7 +99,9 @@ export function openValidator(
   return new LedgerService(host, checks, chaos, silence, ownKeys, claim);
 }
 
-/** Whether exactly these nodes were the cluster's initial members. Its id is a hash that covers their names. */
+/**
+ * Whether exactly these nodes were the cluster's initial members. The cluster's id is a hash that covers their names.
+ */
 function wasCreatedBy(
   nodes: readonly string[],
   { clusterId, clusterName, shards, shardReplicas }: DirectoryIdentity,
@@ -108,7 +110,7 @@ function wasCreatedBy(
   return idOfCluster(clusterName, initialMembers, shards, shardReplicas) === clusterId;
 }
 
-/** Returns a function that marks a key as used. It is cheap to repeat for the same key. */
+/** Returns a function that marks a key as used. Repeated calls for the same key are cheap. */
 function marker(secretsPath: string, log: Logger): (key: Uint8Array) => void {
   let marked: Uint8Array | undefined;
   return (key) => {
@@ -129,7 +131,10 @@ export function missingKeys(
   return `${directory} contains a ledger, but this node was started without --genesis and --secrets: it will not act as a validator`;
 }
 
-/** Executes a ledger's stored batches and records. Its replica has no key, and never joins the engine's loop. */
+/**
+ * Rebuilds a ledger's state from its stored batches and log records. The PBFT replica that executes them has no key,
+ * and never joins the engine's loop.
+ */
 export function readArchive(genesis: LedgerGenesis, store: SqliteLedger, engine: Engine): Archive {
   const settings = { ...SHARED, genesis, node: "", signerOf: () => undefined };
   const checks = new Ed25519Checks();

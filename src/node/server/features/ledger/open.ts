@@ -17,9 +17,9 @@ export interface LedgerContext extends NodeContext {
 }
 
 export interface LedgerSubsystem extends Subsystem {
-  /** Undefined if this node is no validator. It then passes submits on to one. */
+  /** Undefined if this node is not a validator. The node then forwards submits to a validator. */
   readonly service: LedgerService | undefined;
-  /** Undefined unless this node's genesis continues another. */
+  /** The earlier ledgers. Undefined unless this node's ledger is the successor of another. */
   readonly past: PastLedgers | undefined;
 }
 

@@ -35,7 +35,7 @@ const ALIASES: Readonly<Record<string, string>> = { conflicting_prepare: "twoFac
 const HONEST = "none";
 const PASS_ON_MS = 5_000;
 type Misbehaved = OperationOutput<typeof simulateByzantine>;
-/** A reply gets no more batches once its requests reach this size. */
+/** A reply that lists batches ends once the client requests in them reach this many bytes. */
 const MAX_LISTED_BYTES = 4 * 1024 * 1024;
 
 export interface LedgerDependencies {
@@ -43,12 +43,12 @@ export interface LedgerDependencies {
   /** Undefined if the ledger is disabled. */
   readonly ledger: LedgerService | undefined;
   readonly past?: PastLedgers | undefined;
-  /** Whether each peer signs, by replica id, if it is a validator. */
+  /** For each peer that is a validator, by replica id: whether it currently signs. */
   readonly validators?: ReadonlyMap<number, boolean>;
   readonly dial?: DialMember | undefined;
 }
 
-/** The present ledger, or one that it continues. */
+/** A ledger to read from: the current one, or an earlier one that it succeeds. */
 interface Readable {
   readonly archive: Archive;
   readonly texts: LedgerTexts;

@@ -24,7 +24,7 @@ import { LedgerTexts } from "./texts.ts";
 
 /** How long a node waits for batches before it asks the next peer. */
 const ANSWER_MS = 500;
-/** In place of a batch number, this says that the sender lacks the ledger. Earlier releases ignore it. */
+/** Sent in place of a batch number, this value says that the sender lacks the ledger. Earlier releases ignore it. */
 const LACKING = 0;
 
 export interface PastLedger {
@@ -33,7 +33,10 @@ export interface PastLedger {
   texts: LedgerTexts;
   /** Undefined until this node has the whole ledger. */
   archive: Archive | undefined;
-  /** Undefined as long as `archive` is. */
+  /**
+   * The client requests that this ledger has recorded, for recognizing retries. Undefined until this node has the whole
+   * ledger.
+   */
   identities: PastIdentities | undefined;
   /** Whether this node and every other validator were found to lack the ledger. The node still keeps requesting it. */
   isLost: boolean;
@@ -106,7 +109,7 @@ export class PastLedgers {
     }
   }
 
-  /** The past ledger that has the entry, if it is not one of the present ledger. */
+  /** The earlier ledger that holds the entry with this number. Undefined if the entry belongs to the current ledger. */
   of(sequence: number): PastLedger | undefined {
     return this.all.find(({ ledgerEnd }) => sequence <= ledgerEnd.sequence);
   }
@@ -120,8 +123,8 @@ export class PastLedgers {
   }
 
   /**
-   * Whether a backup must wait for the fetch. With `capability.lostLedgers` it waits only while batches keep arriving,
-   * because it can otherwise take the ledger from another node, or learn that the ledger is lost.
+   * Whether a backup must wait for the fetch. With `capability.lostLedgers` the backup waits only while batches keep
+   * arriving. If they stop, it can take the ledger from another node, or learn that the ledger is lost.
    */
   get delaysBackups(): boolean {
     return !supports(this.deps.level?.() ?? 0, capability.lostLedgers) ? this.fetch !== undefined : this.isFetching;
@@ -132,7 +135,8 @@ export class PastLedgers {
    * a new request.
    */
   get awaited(): PastLedger | undefined {
-    // Below this level no peer says that it lacks a ledger, so a node would wait indefinitely for one that is lost.
+    // Below this feature level no peer reports that it lacks a ledger, so a node would wait indefinitely for a lost
+    // ledger.
     if (!supports(this.deps.level?.() ?? 0, capability.lostLedgers))
       return this.isFetching ? this.fetch?.past : undefined;
     return this.all.findLast(({ archive, isLost }) => archive === undefined && !isLost);

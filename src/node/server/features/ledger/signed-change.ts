@@ -1,4 +1,4 @@
-/** The operator's side of a change of validators (rule P6). Keys are in hexadecimal. */
+/** Builds and signs a change of validators with the operator's key (rule P6). Keys are in hexadecimal. */
 import type { z } from "zod";
 import type { changeValidators, listValidators } from "../../../../api/ledger/operations.ts";
 import { ed25519Signer } from "../../../io/crypto/ed25519.ts";
@@ -18,7 +18,10 @@ export interface KnownSet {
   readonly keys: Keys;
 }
 
-/** Every set that the changes prove, from the first. @throws {NotProvenError} */
+/**
+ * Every validator set, from the genesis on, that the certified changes prove.
+ * @throws {NotProvenError}
+ */
 export function provenSets(
   genesis: LedgerGenesis,
   changes: z.output<typeof listValidators.output>["changes"],

@@ -1,4 +1,6 @@
-/** Decides whether a validator without ledger records may sign, and explains why one does not (rule P5). */
+/**
+ * Decides whether a validator without ledger records may sign, and explains why a validator does not sign (rule P5).
+ */
 import type { ControlMachine } from "../../../../core/control/control-machine.ts";
 import type { LedgerIdentity } from "./genesis.ts";
 import type { OwnKeyClaim } from "./key-claim.ts";
@@ -15,7 +17,8 @@ export class SigningPolicy {
    * @param isReplacement the node was an initial member of the cluster, and has just rejoined it with an empty
    * directory
    * @param clusterId the id of the node's cluster, not of its ledger
-   * @param claim undefined for a key that is not in the genesis
+   * @param claim tells whether this data directory is the first to use the key; undefined for a key that is not in the
+   * genesis
    */
   constructor(
     private readonly identity: LedgerIdentity,

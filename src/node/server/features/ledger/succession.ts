@@ -1,4 +1,7 @@
-/** Moves a data directory from its present ledger to that of another genesis. A rerun completes an interrupted move. */
+/**
+ * Moves a data directory from the ledger that it currently runs to the ledger of another genesis file. A rerun
+ * completes an interrupted move.
+ */
 import { existsSync } from "node:fs";
 import type { Engine } from "../../../engine/engine.ts";
 import { LEDGER_GROUP } from "../../../engine/ledger/ledger-host.ts";
@@ -44,7 +47,8 @@ export function checkLedger(
 }
 
 /**
- * Makes the genesis's ledger the present one, before the engine first writes to the log. The earlier database stays.
+ * Switches the data directory to the genesis file's ledger. Call this before the engine first writes to the log. The
+ * earlier ledger's database is kept.
  *
  * @throws {StartError}
  */
@@ -64,7 +68,8 @@ export async function succeedLedger(
 }
 
 /**
- * Moves the batches after the last checkpoint from the log to the database. A node that lacks some fetches them later.
+ * Moves the earlier ledger's batches after its last checkpoint from the log to its database. If this node lacks some
+ * batches, it fetches them from its peers later.
  */
 function seal(directory: string, { genesis, ledgerEnd }: Predecessor, engine: Engine): void {
   const store = new SqliteLedger(ledgerPath(directory, genesis.clusterId), genesis.clusterId, sha256);

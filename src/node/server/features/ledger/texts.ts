@@ -32,7 +32,8 @@ export type NamedSet = Pick<ValidatorSet, "nodes" | "start">;
 export class LedgerTexts {
   /**
    * @param initialValidators the names in the genesis file
-   * @param earlier finds the texts of the earlier ledger that has an entry, because its validators may be other nodes
+   * @param earlier returns the `LedgerTexts` of the earlier ledger that holds an entry, because that ledger's
+   * validators may be other nodes
    */
   constructor(
     private readonly initialValidators: readonly string[],
@@ -220,7 +221,7 @@ function readRequest(
   text: z.output<z.ZodObject<typeof clientFields>> & { readonly operation: { text: string } | { hex: string } },
 ): PbftRequest {
   const { client: name = "", public_key: key, signature, timestamp } = text;
-  // A lone surrogate is hashed as U+FFFD, so that is the name that the validators signed.
+  // A lone surrogate is hashed as U+FFFD, so the validators signed the name with that replacement.
   const client: Client =
     key === undefined || signature === undefined
       ? { type: "vouched", name: name.toWellFormed() }

@@ -36,7 +36,7 @@ export interface LogSource {
   readonly sets: readonly ValidatorSet[];
 }
 
-/** A genesis, and where its ledger ends if another one continues it. */
+/** A genesis, and where its ledger ends if that ledger has a successor. */
 interface Ledger {
   readonly genesis: LedgerGenesis;
   readonly ledgerEnd?: LedgerEnd | undefined;
@@ -243,7 +243,7 @@ async function* bytesOf(chunks: AsyncIterable<Uint8Array | string>): AsyncGenera
   for await (const chunk of chunks) yield typeof chunk === "string" ? new TextEncoder().encode(chunk) : chunk;
 }
 
-/** Checks that a reply's convenience fields match its certificate. */
+/** Checks that the fields that a reply repeats outside its certificate match the certificate. */
 function checkSaid(said: Readonly<Record<string, unknown>>, certificate: z.output<typeof Certificate>): void {
   const { commit, executed, sequence, operation, result } = certificate;
   const proven: Readonly<Record<string, unknown>> = {

@@ -30,7 +30,7 @@ import { randomId } from "../../plumbing/base/random-id.ts";
 
 /**
  * Registers the handlers for locks, semaphores, sessions and fences. A handler decides nothing: it submits one command
- * to the control group, `ControlMachine` in `src/core/locks/` decides it when the entry is applied, and `replies.ts`
+ * to the control group, `ControlMachine` in `src/core/control/` decides it when the entry is applied, and `replies.ts`
  * turns the result into the reply.
  */
 export function lockOperations(register: Register, group: ControlGroup): void {
@@ -52,8 +52,8 @@ function singleLockOperations(register: Register, group: ControlGroup): void {
   });
 
   register(releaseLock, async (input, { idempotencyKey, sender }) => {
-    // A release normally proceeds even if its client has gone. It has a `sender`, and can be refused as late, only if
-    // it could free a hold that the client has acquired since (rule Q5).
+    // A release normally proceeds even if its client has gone. Only a release that could free a hold which the client
+    // has acquired since gets a `sender`, which lets the node refuse it if it arrives late (rule Q5).
     const result = await group.submit(
       {
         type: "release",
@@ -90,8 +90,8 @@ function semaphoreOperations(register: Register, group: ControlGroup): void {
   });
 
   register(releasePermits, async (input, { idempotencyKey, sender }) => {
-    // A release normally proceeds even if its client has gone. It has a `sender`, and can be refused as late, only if
-    // it could free a hold that the client has acquired since (rule Q5).
+    // A release normally proceeds even if its client has gone. Only a release that could free a hold which the client
+    // has acquired since gets a `sender`, which lets the node refuse it if it arrives late (rule Q5).
     const result = await group.submit(
       {
         type: "releasePermits",
@@ -139,8 +139,8 @@ const SESSION = "ses_";
 
 function sessionOperations(register: Register, group: ControlGroup): void {
   register(openSession, async ({ ttl, name }, context) => {
-    // Put the name in the id only once all nodes support that. Replicas of an earlier release would derive a different
-    // public name from such an id (rule R7).
+    // Put the session's name in its id only once all nodes support that. Replicas of an earlier release would derive a
+    // different public name from such an id (rule R7).
     const isNamed = name !== undefined && supports(group.state.featureLevel, capability.namedWorkers);
     const id = SESSION + randomId() + (isNamed ? `@${name}` : "");
     const result = await group.submit({ type: "openSession", session: id, ttlMs: ttl }, context);
@@ -153,7 +153,7 @@ function sessionOperations(register: Register, group: ControlGroup): void {
     if (expiresInMs === undefined) throw new ApiError("session_expired");
     const lease = { session, expires_in_ms: expiresInMs };
     if (locks === undefined && semaphores === undefined) return lease;
-    // This node has applied the keepalive, so its state includes every earlier release without a barrier.
+    // This node has applied the keepalive, so its state includes every earlier release without a read barrier.
     await readIndex(group, "local");
     const held = group.state.locks;
     return {
@@ -207,7 +207,7 @@ function lockReadOperations(register: Register, group: ControlGroup): void {
     let index = await readIndex(group, consistency);
     if (waitMs !== undefined && after !== undefined && group.state.locks.revision(lock) === after) {
       await group.observe(lock, { after, waitMs, signal: context.signal });
-      // No second barrier is needed: the state is at least as new as at the first.
+      // No second read barrier is needed: the state is at least as new as it was at the first barrier.
       index = await readIndex(group, "local");
     }
     return lockOutput(group.state.locks.view(lock), group.leaseTimeMs(), index);
@@ -257,7 +257,8 @@ function readPage(
 async function readIndex(group: ControlGroup, consistency: "linearizable" | "local"): Promise<number> {
   if (consistency === "linearizable") return group.readBarrier();
   const { stopped } = group.status();
-  // A stopped group's state may be wrong or half applied, so it must not be served as merely stale.
+  // If this replica has stopped applying entries, its state may be wrong or half applied, so it must not be served as
+  // merely stale.
   if (stopped !== undefined) throw stoppedError(stopped);
   return group.state.appliedIndex;
 }
@@ -276,7 +277,7 @@ function waitForGraph(edges: readonly WaitEdge[]): Record<string, string[]> {
 const OWNER = "owner:";
 const ONCE = "once_";
 
-/** Identifies the hold to release: by principal, or as an anonymous hold. */
+/** Identifies the hold to release: by its owner or session, or as an anonymous hold. */
 type Holder = Extract<ControlCommand, { type: "release" }>["holder"];
 
 interface Identity {
@@ -284,7 +285,7 @@ interface Identity {
   readonly session?: string | undefined;
 }
 
-/** The principal of an acquire (rule L1) and the TTL of its hold. */
+/** Who acquires (the *principal* of rule L1), and the TTL of the hold. */
 function claimOf(
   { owner, session, ttl }: Identity & { readonly ttl?: number | undefined },
   group: ControlGroup,
@@ -295,7 +296,10 @@ function claimOf(
   return { principal: { kind: "once", id: ONCE + randomId(), node: group.nodeId }, ttlMs };
 }
 
-/** `session` accepts the `session` field of any grant, including those of owners and one-shot requests. */
+/**
+ * Identifies the hold that a request releases. Its `session` may be the `session` field of any grant's reply, even of a
+ * grant to an owner or to a request without an owner or session.
+ */
 function holderOf({ owner, session }: Identity, node: string): Holder {
   if (owner !== undefined) return { kind: "owner", name: owner };
   if (session === undefined) return { kind: "anonymous", node };

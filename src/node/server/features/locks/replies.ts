@@ -88,7 +88,7 @@ export function listedLock(view: LockView, nowMs: number) {
   return { ...lockState(view, nowMs), ...(view.value !== undefined && { election: true as const }) };
 }
 
-/** Omits the value, which can be long and would multiply the size of a page of locks. */
+/** A lock's state without its value, which can be long and would multiply the size of a page of locks. */
 function lockState(view: LockView, nowMs: number) {
   const { mode, holders, waiters, fencingToken, revision, holderTimes, waiterTimes } = view;
   return {

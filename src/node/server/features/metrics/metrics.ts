@@ -23,7 +23,7 @@ export interface MetricsSources {
   readonly http: HttpStatistics;
   /** Absent if tracing is off. */
   readonly spans?: SpanCounts | undefined;
-  /** Counts the requests with a token that continue a hold, a wait or a retry which began without one. */
+  /** Counts the requests with a token that continue a hold, a wait or a retry which began without a token. */
   readonly unlabelledRequests?: () => number;
 }
 

@@ -35,7 +35,7 @@ export function addRequests(page: Exposition, http: HttpStatistics): void {
   page.add("mufakat_limit_hits_total", "counter", hits, seriesBy("limit", http.limitHits));
 }
 
-/** Reports what a node would refuse once it requires tokens and TLS. */
+/** Reports the requests and connections that the node would refuse if it required tokens and TLS. */
 export function addInsecure(page: Exposition, http: HttpStatistics, unlabelled: number): void {
   const { insecureRequests: requests, insecureConnections: connections } = http;
   page.add(

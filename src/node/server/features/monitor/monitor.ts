@@ -24,9 +24,15 @@ export interface MonitorSources {
   readonly published: ReadonlyMap<string, HostPort> | undefined;
 }
 
-/** How often the timeline samples the node. It can miss a shorter fault, unless the fault changes a leader. */
+/**
+ * How often the timeline samples the node. A fault that is shorter than this can be missed, unless it causes a change
+ * of leader.
+ */
 const OBSERVE_MS = 1_000;
-/** The series for each scope that an operation can declare. Health checks and administration are not charted. */
+/**
+ * The chart series for each access scope that an operation can declare. Health checks and administration are not
+ * charted.
+ */
 const SUBSYSTEMS: Readonly<Record<Access["scope"], RouteCounts["subsystem"] | undefined>> = {
   locks: "locks",
   queues: "queues",
@@ -44,10 +50,13 @@ const SUBSYSTEMS: Readonly<Record<Access["scope"], RouteCounts["subsystem"] | un
  */
 const INSPECTION =
   /\.(overview|history|timeSeries|line|list|stats|settings|workers|browse|entries|evidence|failures|push|search|errors|schedulers|children|logs|message)$/;
-/** A near cache sends these by itself, so they are not part of an application's throughput. */
+/** A client's near cache sends these operations by itself, so they are not part of an application's throughput. */
 const UPKEEP: ReadonlySet<string> = new Set(["cache.poll", "cache.keep"]);
 
-/** Reads a running node for the dashboard. Only the timeline and the recorder cost anything while no page is open. */
+/**
+ * Collects a running node's figures for the dashboard. While no dashboard is open, only `timeline` and `recorder` do
+ * any work.
+ */
 export class Monitor {
   readonly timeline = new Timeline();
   readonly recorder: Recorder = new Recorder(() => this.counters());
@@ -60,8 +69,8 @@ export class Monitor {
   }
 
   /**
-   * Updates the timeline. The engine calls this in the middle of a turn, so reading the status is deferred until after
-   * it.
+   * Updates the timeline. The engine calls this in the middle of a turn, so reading the status is deferred until the
+   * turn has ended.
    */
   leaderChanged(): void {
     if (this.timer !== undefined) this.observeIn(0);
@@ -108,7 +117,9 @@ export class Monitor {
     };
   }
 
-  /** Describes a cache line without unpacking it or setting its reference bit, so that eviction is unaffected. */
+  /**
+   * Describes a cache line without unpacking its value or marking it as recently used, so that eviction is unaffected.
+   */
   line(key: string): OperationOutput<typeof cacheLine> {
     const cache = this.sources.cache.host;
     const { lines } = cache.node;

@@ -27,7 +27,7 @@ export function monitorOperations(register: Register, run: Run, nodeId: string, 
     if (live === undefined) throw new ApiError("not_found", { message: "Only a real node has these figures." });
     return live;
   };
-  // The samples run without a requester, because all clients share them.
+  // Sample without any client's token, because all clients share the result.
   const figures = new SharedSample(async () => {
     const own = monitor().figures();
     const { latency: _, ...cache } = await run(cacheStatistics, {}, {});

@@ -26,8 +26,8 @@ interface Sample {
 }
 
 /**
- * The backlog and rates of the cluster's first `maxHistoryQueues` queues over the last `historyMs`. Every node keeps
- * all of them, so the history outlives a shard's leader.
+ * The backlog and rates of the cluster's first `maxHistoryQueues` queues over the last `historyMs`. Every node records
+ * all those queues, so the history survives the loss of a shard's leader.
  */
 export class QueueHistory {
   private readonly samples: Sample[] = [];

@@ -6,7 +6,7 @@ import { type Counters, ratesBetween } from "../../../../core/kernel/rates.ts";
 import type { Run } from "../../plumbing/handlers/handler.ts";
 import { QueueHistory } from "./queue-history.ts";
 
-/** A span shorter than this is left out, because its rates would be too noisy. */
+/** The shortest interval between two samples that the history includes. Rates over a shorter one would be too noisy. */
 const MIN_SPAN_MS = 250;
 
 const KEPT_QUEUES = { prefix: "", after: "", limit: limits.maxHistoryQueues };
@@ -56,7 +56,9 @@ export class NodeHistory {
     while ((this.spans[0]?.to_ms ?? Infinity) <= now.uptime_ms - limits.historyMs) this.spans.shift();
   }
 
-  /** The last span ends now, so that live figures can continue it. */
+  /**
+   * Returns the history, with a last interval that ends now, so that the dashboard's live figures can continue from it.
+   */
   read(now: Counters): Reply {
     return {
       uptime_ms: now.uptime_ms,

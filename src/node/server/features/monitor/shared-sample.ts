@@ -1,6 +1,9 @@
 import { limits } from "../../../../core/kernel/limits.ts";
 
-/** Gives all readers of an interval the same result or failure, so that the work does not grow with their number. */
+/**
+ * Caches a sample for an interval. All readers in that interval get the same result or failure, so that the work does
+ * not grow with their number.
+ */
 export class SharedSample<Value> {
   private latest: { readonly value: Promise<Value>; untilMs: number } | undefined;
 

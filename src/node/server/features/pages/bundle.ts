@@ -1,6 +1,9 @@
 import { join } from "node:path";
 
-/** Bundles src/ui for browsers. It runs as a macro too, where `Bun.build` is not available. */
+/**
+ * Bundles src/ui for browsers. It spawns a process, because this also runs as a Bun macro, where `Bun.build` is not
+ * available.
+ */
 export async function bundlePage(): Promise<{ script: string; style: string }> {
   const [script, style] = await Promise.all([bundle("main.tsx"), bundle("style.css")]);
   return { script, style };

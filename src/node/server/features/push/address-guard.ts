@@ -6,7 +6,10 @@ export interface GuardDependencies {
   /** Undefined if the node may not push at all. */
   readonly allowed: AllowedTargets | undefined;
   readonly resolve: (host: string) => Promise<readonly string[]>;
-  /** The client and peer addresses of all members. A wildcard host stands for this machine. */
+  /**
+   * The client and peer addresses of all members. A wildcard host, such as `0.0.0.0`, means any address of this
+   * machine.
+   */
   readonly clusterAddresses: () => readonly HostPort[];
   /** The addresses of this machine's interfaces. */
   readonly localAddresses: () => readonly string[];
@@ -51,7 +54,7 @@ export class AddressGuard {
   private async ownAddressesAt(port: number): Promise<(address: string) => boolean> {
     const members = this.deps.clusterAddresses().filter((member) => member.port === port);
     if (members.length === 0) return () => false;
-    // A member that is down may have no address at present.
+    // The host name of a member that is down may not resolve, so ignore failed lookups.
     const found = await Promise.all(members.map(({ host }) => this.resolve(host).catch(() => [])));
     const own = found.flat().map(plainAddress);
     const local = ["0.0.0.0", "::", ...this.deps.localAddresses().map(plainAddress)];

@@ -1,7 +1,7 @@
 import { BlockList, isIP } from "node:net";
 import { domainToASCII } from "node:url";
 
-/** An origin of `--push-to`. `host` may begin with `*.`, and an undefined port stands for all. */
+/** An origin that `--push-to` allows. `host` may begin with `*.`, and an undefined port allows all ports. */
 interface OriginRule {
   readonly protocol: string;
   readonly host: string;
@@ -21,7 +21,10 @@ const NEVER = rangesOf([
   "100.100.100.200",
   "168.63.129.16",
 ]);
-/** From IANA's registries of special-purpose addresses, with multicast and the reserved rest. */
+/**
+ * The address ranges that are not global: IANA's special-purpose addresses, multicast, and the remaining reserved
+ * ranges.
+ */
 const SPECIAL = rangesOf([
   ...["0.0.0.0/8", "10.0.0.0/8", "100.64.0.0/10", "127.0.0.0/8", "172.16.0.0/12", "192.0.0.0/24", "192.0.2.0/24"],
   ...["192.88.99.0/24", "192.168.0.0/16", "198.18.0.0/15", "198.51.100.0/24", "203.0.113.0/24", "224.0.0.0/3"],
@@ -30,7 +33,7 @@ const SPECIAL = rangesOf([
 const GLOBAL_IPV6 = rangesOf(["2000::/3"]);
 
 /**
- * The entries of `--push-to`: the origins that a push may name, and the addresses besides global ones that it may
+ * The entries of `--push-to`: the origins that a push's URL may have, and the non-global addresses that a push may
  * reach.
  */
 export class AllowedTargets {
@@ -38,7 +41,7 @@ export class AllowedTargets {
   private readonly addresses = new BlockList();
   private readonly entries = new Set<string>();
 
-  /** What a cluster on loopback without tokens may reach. */
+  /** The targets that are allowed for a cluster which listens only on loopback and has no tokens. */
   static loopback(): AllowedTargets {
     const targets = new AllowedTargets();
     for (const host of ["localhost", "127.0.0.1", "[::1]"])
@@ -50,7 +53,7 @@ export class AllowedTargets {
     return this.origins.length > 0;
   }
 
-  /** The same text for lists that differ only in their order, or in how they spell an origin. */
+  /** A normalized form of the list: equal for lists that differ only in their order, or in how they spell an origin. */
   get canonicalText(): string {
     return [...this.entries].toSorted().join();
   }

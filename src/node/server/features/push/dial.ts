@@ -25,7 +25,8 @@ export const systemDial: Dial = (url, address, timeoutMs) =>
     );
     socket.on("error", fail).once(isSecure ? "secureConnect" : "connect", () => {
       clearTimeout(timer);
-      // A handler may work for an hour. Without the probes, a NAT would forget the connection and drop the answer.
+      // The endpoint may take an hour to answer. Without TCP keep-alive probes, a NAT would forget the connection and
+      // drop the answer.
       resolve(socket.setKeepAlive(true, nodeLimits.tcpKeepAliveMs));
     });
   });

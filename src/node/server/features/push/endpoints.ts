@@ -10,19 +10,19 @@ export interface Endpoints {
 
 export interface PushRequest {
   readonly queue: string;
-  /** Its credentials are already in the headers. */
+  /** Any credentials in the URL have already been moved to `headers`. */
   readonly url: URL;
-  /** With names in lower case. */
+  /** The header names are in lower case. */
   readonly headers: Readonly<Record<string, string>>;
   readonly body: Uint8Array;
   /** The request must not begin after this time on the monotonic clock (rule U8). */
   readonly startByMs: number;
-  /** Counts from when the request is sent. */
+  /** The timeout, measured from when the request is sent. */
   readonly timeoutMs: number;
 }
 
 export type PushReply =
-  /** `body` is the start of the body. */
+  /** The endpoint's reply. `body` holds only the first bytes of the reply's body. */
   | { readonly status: number; header(name: string): string | undefined; readonly body: string }
   /**
    * No valid reply arrived. `unsent`: the endpoint received nothing. `late` (timeout) and `cut` (connection broken): it

@@ -24,7 +24,7 @@ const LAST_READ_MS = 20;
 /** How long the check of a new target waits for DNS. */
 const CHECK_MS = 2_000;
 
-/** Keeps connections open, and makes each new one through the guard. */
+/** An HTTP agent that keeps connections open, and opens new ones only to addresses that the `AddressGuard` allows. */
 class GuardedAgent extends Agent {
   constructor(
     private readonly scheme: string,
@@ -79,7 +79,8 @@ export class NetworkEndpoints implements Endpoints {
 
   post({ url, headers, body, startByMs, timeoutMs }: PushRequest): Promise<PushReply> {
     const { promise, resolve } = Promise.withResolvers<PushReply>();
-    // A flat list is cheaper: an object would first be copied into the request, header by header.
+    // Pass the headers as a flat list, which is cheaper: an object would first be copied into the request, header by
+    // header.
     const lines = ["host", url.host, "content-length", String(body.length)];
     for (const name in headers) lines.push(name, headers[name] ?? "");
     const request = send({
@@ -108,7 +109,7 @@ export class NetworkEndpoints implements Endpoints {
       request.end(body);
     });
     request.on("error", (error: NodeJS.ErrnoException) => {
-      // Only the code is shown, because a message could quote the request.
+      // Show only the error's code, because its message could quote the request.
       const cause = error.code ?? error.name;
       if (error instanceof TargetRefusal) fail(error.message);
       else if (status === "cut" && /^HPE_(?!INVALID_EOF_STATE)/.test(cause)) {
@@ -146,7 +147,8 @@ export class NetworkEndpoints implements Endpoints {
 }
 
 /**
- * Lets IPv6 and IPv4 take turns, as RFC 8305 does. Otherwise a broken route of one could use up the time to connect.
+ * Interleaves IPv6 and IPv4 addresses, as RFC 8305 does. Otherwise a broken route for one family could use up the
+ * connect timeout.
  */
 function alternating(addresses: readonly string[]): string[] {
   const [first = [], second = []] = Map.groupBy(addresses, (address) => address.includes(":")).values();

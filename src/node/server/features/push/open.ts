@@ -12,11 +12,11 @@ import { Pushers } from "./pushers.ts";
 
 /** What push needs beyond the common context. */
 export interface PushContext extends NodeContext {
-  /** What the pushers use. Their clock has timers. */
+  /** The dependencies of the pushers. This `clock` sets timers as well as telling the time. */
   readonly push: { readonly endpoints: Endpoints; readonly clock: Clock; readonly tracer?: Tracer | undefined };
 }
 
-/** Sends the messages of queues that have a push to their endpoints. */
+/** Starts push delivery: the messages of each queue that has a push target are sent to its HTTP endpoint. */
 export function openPush(context: PushContext, store: QueueStore, shards: readonly PushedShard[]): Subsystem {
   const { clock, endpoints, tracer } = context.push;
   const deps: PusherDependencies = {

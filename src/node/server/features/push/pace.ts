@@ -3,8 +3,9 @@ import type { Trouble } from "./retry-decision.ts";
 
 const FIRST_PROBE_MS = 250;
 /**
- * While throttled, the interval between probes doubles after this many probes with untried messages. An endpoint whose
- * rate limit also counts refused requests recovers only if the probes become rarer.
+ * While an endpoint throttles, the interval between probes (single test requests) doubles after this many probes with
+ * messages that have not failed before. An endpoint whose rate limit also counts refused requests recovers only if the
+ * probes become rarer.
  */
 const THROTTLED_PROBES_TO_DOUBLE = 32;
 /**
@@ -16,8 +17,8 @@ const GAP = {
   maxMs: 250,
   asked: { factor: 2, minMs: 20 },
   /**
-   * A 503 without `Retry-After` may be unrelated to the rate. Ten answers undo this factor, so occasional 503s do not
-   * add up.
+   * A 503 without `Retry-After` may be unrelated to the rate. Ten ordinary answers undo this factor, so occasional 503s
+   * do not add up.
    */
   refused: { factor: 1.1, minMs: 5 },
   answered: { factor: 0.99, stepMs: 0.2 },
@@ -41,24 +42,24 @@ const CRASH = { apartMs: 5_000, togetherMs: 1_000 };
 export class Pace {
   /** The number of requests begun so far. Each request is numbered with this count. */
   begun = 0;
-  /** The highest number of a request that has got the endpoint's verdict. */
+  /** The highest number of any request that the endpoint has answered with an ack, a nack or a dead letter. */
   answered = 0;
-  /** The end of the longest `Retry-After`. */
+  /** No request may begin before this time, at which the longest `Retry-After` ends. */
   heldUntilMs = 0;
-  /** When the latest request or the pause began. */
+  /** When the latest request began, or the current pause if that is later. */
   private lastAtMs = Number.NEGATIVE_INFINITY;
   private gapMs = 0;
   /**
-   * The present pause. `after` is the value of `begun` at its start. `probes` counts its probes, and `untried` those
-   * that carried an untried message.
+   * The present pause. `after` is the value of `begun` at its start. `probes` counts its single test requests, and
+   * `untried` those whose message had not failed before.
    */
   private pause = { after: 0, probes: 0, untried: 0, jitter: 1, isUnreachable: false };
   private troubledAtMs = 0;
   /** Whether the only evidence for the present pause is a single request that broke off. */
   private isUnconfirmed = false;
-  /** The crashes since the last answer. */
+  /** How often the endpoint has seemed to crash (see `CRASH`) since its last answer. */
   private crashes = 0;
-  /** The first request of the latest group of requests that broke off together. */
+  /** The start and end times of the first request in the latest group of requests that broke off together. */
   private lastBreak = { fromMs: 0, toMs: Number.NEGATIVE_INFINITY, isCrash: false };
 
   constructor(public state: "working" | "throttled" | "down") {}
@@ -72,8 +73,8 @@ export class Pace {
   }
 
   /**
-   * When the next request may begin. A probe with an untried message goes sooner, because the tried messages, and not
-   * the endpoint, may be at fault.
+   * When the next request may begin. During a pause, a test request goes sooner if its message has not failed before,
+   * because the earlier failures may be the fault of their messages and not of the endpoint.
    */
   dueAtMs(hasUntried: boolean): number {
     if (this.state === "working") return Math.max(this.heldUntilMs, this.lastAtMs + this.gapMs);
@@ -107,17 +108,14 @@ export class Pace {
     this.answered = Math.max(this.answered, request);
     this.crashes = 0;
     this.gapMs = Math.max(0, this.gapMs * GAP.answered.factor - GAP.answered.stepMs);
-    // An answer to a request from before the pause does not normally end it, because an endpoint that is shutting down
-    // still finishes its old requests. But such an endpoint keeps failing the probes, so the answer does count if they
-    // have stopped failing.
+    // An answer to a request from before the pause does not normally end the pause, because an endpoint that is
+    // shutting down still finishes its old requests. But such an endpoint keeps failing the new test requests, so the
+    // answer does count if those have stopped failing.
     const isQuiet = this.state === "down" && this.lastAtMs > this.troubledAtMs + 2 * FIRST_PROBE_MS;
     if (request > this.pause.after || this.isUnconfirmed || isQuiet) this.state = "working";
   }
 
-  /**
-   * Records the start and end times of a request that the endpoint or its proxy ended without a verdict, to detect
-   * crashes.
-   */
+  /** Records the start and end times of a request that the endpoint or its proxy broke off, to detect crashes. */
   brokeOff(fromMs: number, toMs: number): void {
     const first = this.lastBreak;
     if (toMs - first.toMs > CRASH.togetherMs) this.lastBreak = { fromMs, toMs, isCrash: false };
@@ -128,7 +126,7 @@ export class Pace {
   }
 
   /**
-   * Starts or continues a pause after a request has ended without a verdict.
+   * Starts or continues a pause after a request has ended without an ack, a nack or a dead letter.
    *
    * @param random in [0, 1); its jitter keeps several pushes to one endpoint from probing at the same time
    */
@@ -136,7 +134,7 @@ export class Pace {
     this.troubledAtMs = nowMs;
     this.isUnconfirmed = this.state === "working" && type === "cut";
     if (this.state === "working") {
-      // A request that gets no answer says nothing about an endpoint that has answered a later one.
+      // Ignore a timeout or broken connection if the endpoint has answered a later request, and so is known to work.
       if ((type === "late" || type === "cut") && this.answered > request) return;
       this.pause = { after: this.begun, probes: 0, untried: 0, jitter: 1 - random() / 4, isUnreachable: false };
       this.lastAtMs = nowMs;

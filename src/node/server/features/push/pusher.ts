@@ -34,19 +34,27 @@ export interface PusherDependencies {
   isStopping: boolean;
 }
 
-/** The arguments of `takePush`: the most messages to take, and the already tried messages to pass over. */
+/**
+ * The arguments of the command `takePush`: the most messages to take from the queue, and the messages to pass over
+ * because they were already tried.
+ */
 interface Take {
   readonly max: number;
   readonly tried: readonly number[];
 }
 
-/** The pause after a command has failed, or after a take got nothing although the replica showed a message. */
+/**
+ * The pause after a command has failed, or after `takePush` returned no message although the local replica showed one.
+ */
 const RETRY_MS = 50;
-/** The minimum time between two health reports to the shard, unless a stall begins, changes or ends. */
+/**
+ * The minimum time between two health reports to the shard, unless the push becomes stalled, recovers, or stalls for
+ * another reason.
+ */
 const REPORT_MS = 1_000;
 /** A push is failing after this many failures with no ack between them. Fewer are usual for a healthy endpoint. */
 const FAILURES_IN_A_ROW = 3;
-/** The labels in the metrics. */
+/** The metric label for each way in which a request can end. */
 const RESULTS = {
   ack: "acked",
   nack: "failed",
@@ -72,7 +80,7 @@ export class Pusher {
   readonly version: number;
   /** When the pusher must wake even if no log entry or reply arrives, on the monotonic clock. */
   wakeAtMs: number = Number.POSITIVE_INFINITY;
-  /** When the last message that it has delayed is ready again. */
+  /** When the last message that this pusher has delayed becomes ready again. */
   delaysUntilMs = 0;
   private readonly builder: RequestBuilder;
   private readonly pace: Pace;
@@ -82,18 +90,18 @@ export class Pusher {
   private readonly use: Use = { requests: 0, bytes: 0 };
   private health: PushHealth;
   private reported: PushHealth;
-  /** The messages that the endpoint has failed since its last ack. */
+  /** How many messages the endpoint has failed since its last ack. */
   private failures: number;
   private reportAtMs = 0;
   private takeAtMs = 0;
   /**
-   * With a concurrency of 1, retries get at most half of the time. After this message's miss, they yield to other
-   * messages for as long as its request took.
+   * With a concurrency of 1, messages that keep getting no answer may use at most half of the time. After `message` got
+   * none, they yield to other messages until `untilMs`, which is as long again as its request took.
    */
   private yielding = { message: 0, untilMs: 0 };
   private isTaking = false;
   private isDeferred = false;
-  /** Counts the settlements and reports whose outcome is still unknown. */
+  /** How many submitted commands (settlements and health reports) have no result yet. */
   private commands = 0;
   private readonly acks: DeliveryId[] = [];
   private readonly returns: DeliveryId[] = [];
@@ -124,7 +132,7 @@ export class Pusher {
     return !this.deps.isStopping && this.shard.leads() && this.view !== undefined;
   }
 
-  /** Whether the pusher can be discarded. A new one is created when a message arrives. */
+  /** Whether the pusher can be discarded. A new pusher is created when a message arrives. */
   get isIdle(): boolean {
     if (this.isBusy) return false;
     // Keep the pusher while it counts failures. Otherwise, on a quiet queue, each message would get a new pusher, and
@@ -150,7 +158,7 @@ export class Pusher {
     this.stopTimer?.();
   }
 
-  /** Undefined once the target has been replaced or removed. */
+  /** The shard's current state of this push. Undefined once the target has been replaced or removed. */
   private get view(): PushView | undefined {
     const view = this.shard.machine.pushView(this.queue);
     return view?.version === this.version ? view : undefined;
@@ -175,14 +183,14 @@ export class Pusher {
   }
 
   /**
-   * Takes messages if the pace and the free slots allow it.
+   * Takes messages from the queue if the backoff (`Pace`) and the concurrency limit allow more requests.
    *
    * @param freed the number of acks that have just been submitted
    * @returns when to check again
    */
   private takeIfDue(view: PushView, freed: number, nowMs: number): number {
-    // If acks were just submitted, take without waiting for them to commit. The take follows them in the log, so it
-    // gets the slots and the message groups that they free, and is committed together with them.
+    // If acks were just submitted, take messages without waiting for the acks to commit. `takePush` follows them in the
+    // log, so it gets the concurrency slots and the message groups that they free, and is committed together with them.
     if (this.isTaking || (view.available <= 0 && (freed === 0 || view.waiting === 0))) return Infinity;
     const { pace, troubles, shard } = this;
     const isProbing = pace.state !== "working";
@@ -190,8 +198,8 @@ export class Pusher {
     const hasUntried = isProbing && shard.machine.hasUntried(this.queue, tried);
     const dueAtMs = Math.max(this.takeAtMs, pace.dueAtMs(hasUntried), nowMs + view.dueAtMs - shard.leaseTimeMs());
     if (dueAtMs > nowMs) return dueAtMs;
-    // Delay a probe until the pending settlements are applied, so that it can also choose among the messages that they
-    // return.
+    // Delay a probe (a single test request) until the pending settlements are applied, so that it can also use the
+    // messages that they return to the queue.
     if (isProbing && this.commands > 0) return Infinity;
     const paceRoom = pace.room(view.target.concurrency, this.use.requests, hasUntried);
     const room = Math.min(paceRoom, roomFor(this.use, this.deps.use));
@@ -201,12 +209,16 @@ export class Pusher {
     return Infinity;
   }
 
-  /** Adjusts a take so that messages which are likely to hang cannot occupy all slots. */
+  /**
+   * Adjusts the arguments of `takePush` so that messages whose requests are likely to hang cannot use up the push's
+   * whole concurrency.
+   */
   private keepSlotsFree(take: Take, { slots }: PushView, nowMs: number): Take {
     const { troubles, yielding } = this;
     const isProbing = this.pace.state !== "working";
-    // The shard itself limits retries to their share of the slots. The pusher must do so instead while it probes, which
-    // the shard does not know of, and while the shard cannot store miss counts.
+    // The shard itself limits how many concurrency slots go to retries, the messages that repeatedly got no answer. The
+    // pusher must apply that limit instead while it probes a paused endpoint, which the shard does not know of, and
+    // while the shard's feature level cannot store the counts that identify retries.
     const isLeftToShard = !isProbing && this.storesMisses;
     const retryRoom = isLeftToShard || troubles.isBlank ? Infinity : slotsForRetries(slots) - troubles.hanging.size;
     const isYielding = slots === 1 && !isProbing && nowMs < yielding.untilMs;
@@ -220,8 +232,8 @@ export class Pusher {
 
   private async take({ max, tried }: Take, expectsSome: boolean): Promise<void> {
     const { shard, queue, version, deps } = this;
-    // Start the deadline before proposing the take. The delivery begins later than this, so the deadline stays safe
-    // however long this process is paused before it learns the result.
+    // Compute the deadline for starting the requests before proposing `takePush`. The deliveries' timeouts start later
+    // than this, so the deadline stays safe however long this process is paused before it learns the result.
     const startByMs = deps.clock.monotonicMs() + limits.maxPushStartMs;
     const fields = { queue, version, max, nonce: randomNonce(), tried };
     this.isTaking = true;
@@ -288,7 +300,10 @@ export class Pusher {
     return storesMisses ? decision : withoutCount(decision);
   }
 
-  /** Repeats the command until it has an outcome, which is safe because a receipt settles only once. */
+  /**
+   * Settles the deliveries, and resubmits the command while its outcome is unknown. That is safe because a receipt
+   * settles only once.
+   */
   private async settle(receipts: readonly DeliveryId[], decision: RetryDecision): Promise<void> {
     const { deps } = this;
     const untilMs = deps.clock.monotonicMs() + limits.maxRetryMs;
@@ -341,7 +356,8 @@ export class Pusher {
     this.reported = health;
     this.reportAtMs = nowMs + REPORT_MS;
     submit(shard, reportPush, { queue, version, health }).catch(() => {
-      // Copy the object so that it differs from `this.reported`, which makes the next step report it again.
+      // Copy the health object so that it is not identical to `this.reported`, which makes the next step report it
+      // again.
       this.health = { ...this.health };
       this.wake();
     });

@@ -5,7 +5,7 @@ const POLL_MS = 5;
 
 /** Keeps a pusher for each queue that has messages to push or failures to count, in the shards that this node leads. */
 export class Pushers {
-  /** Includes those of replaced targets, until their requests have ended. */
+  /** All pushers, including those of replaced targets until their requests have ended. */
   private readonly all = new Set<Pusher>();
   private readonly byQueue = new Map<string, Pusher>();
 
@@ -16,14 +16,14 @@ export class Pushers {
     for (const shard of shards) shard.machine.onPushReady = (queue) => this.wake(shard, queue);
   }
 
-  /** The time until a pusher's pause ends. */
+  /** The time until the next pusher must be woken. */
   get dueInMs(): number {
     let atMs = Number.POSITIVE_INFINITY;
     for (const { wakeAtMs } of this.all) atMs = Math.min(atMs, wakeAtMs);
     return atMs - this.deps.clock.monotonicMs();
   }
 
-  /** Whether a message of the queue waits for a delay that its pusher has given it. */
+  /** Whether a message of the queue is still waiting out a retry delay that the queue's pusher has set. */
   isDelaying(queue: string): boolean {
     return (this.byQueue.get(queue)?.delaysUntilMs ?? 0) > this.deps.clock.monotonicMs();
   }
@@ -44,7 +44,10 @@ export class Pushers {
     }
   }
 
-  /** Takes no more messages, and gives the open requests a moment to end. The others are delivered again later. */
+  /**
+   * Stops taking messages, and briefly waits for the open requests. Messages whose requests do not end in time are
+   * delivered again later.
+   */
   async stop(): Promise<void> {
     const { clock } = this.deps;
     const untilMs = clock.monotonicMs() + nodeLimits.maxPushStopMs;

@@ -9,12 +9,12 @@ import { nativeData } from "../queues/traced-message.ts";
 import { version } from "../../plumbing/base/version.ts";
 import type { PushRequest } from "./endpoints.ts";
 
-/** How much of a reply's body a reason quotes. */
+/** How many characters of a reply's body are quoted in a failure reason. */
 const QUOTED_CHARACTERS = 300;
 /** The minimum length of a piece of a secret that is redacted. Shorter pieces would match ordinary text. */
 const MIN_HIDDEN = 4;
 
-/** The URL as replies, logs and pages may show it. */
+/** The URL without its credentials and query, which is safe to show in replies, logs and pages. */
 export function shownUrl(href: string): string {
   const { origin, pathname } = new URL(href);
   return origin + pathname;
@@ -41,7 +41,7 @@ export class RequestBuilder {
       ...(basic !== "" && { authorization: `Basic ${basic}` }),
       ...Object.fromEntries(target.headers.map(({ name, value }) => [name, value])),
       "content-type": "application/json",
-      // A compressed reply could not be quoted.
+      // Ask for no compression, because a failure reason quotes the reply's body.
       "accept-encoding": "identity",
       [names.queue]: encodeURIComponent(queue),
       [names.timeoutMs]: String(target.timeoutMs),
@@ -83,8 +83,8 @@ export class RequestBuilder {
   }
 
   /**
-   * Returns the start of a reply's body on one line, with secrets redacted. They are searched in the whole body, so
-   * that one which straddles the truncation point is also hidden.
+   * Returns the start of a reply's body on one line, with secrets redacted. Secrets are searched for in the whole body,
+   * so that a secret which straddles the truncation point is also hidden.
    */
   quote(body: string, { headers }: PushRequest): string {
     const units = body.slice(0, QUOTED_CHARACTERS).replaceAll("\0", " ").split("");

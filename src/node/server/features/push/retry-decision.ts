@@ -19,7 +19,7 @@ import { isRetry } from "../../../../core/queue/retries.ts";
 import type { Settlement } from "../../../../core/queue/types.ts";
 import type { PushReply } from "./endpoints.ts";
 
-/** A request that ended without the endpoint's verdict on its message. */
+/** A request that ended without the endpoint acking, nacking or dead-lettering its message. */
 export interface Trouble {
   /**
    * `unsent`: the endpoint received nothing. `refused`: a 503 without `Retry-After`. `throttled`: any other 429 or 503.
@@ -35,7 +35,8 @@ type Verdict = Exclude<Settlement, { type: "extend" }>;
 export type Outcome = Verdict | Trouble;
 
 /**
- * The decision for a miss that raises the message's miss count. `reason` is set if the miss also counts as a failure.
+ * The decision for a *miss* (an unanswered or refused request that may be the message's fault) that raises the
+ * message's miss count. `reason` is set if the miss also counts as a failure.
  */
 export interface Miss {
   readonly type: "miss";
@@ -45,20 +46,22 @@ export interface Miss {
   readonly reason: string | undefined;
 }
 
-/** `return` gives the message back without a failure, after a delay that holds up no other message. */
+/**
+ * `return` puts the message back in the queue without counting a failure, after a delay that holds up no other message.
+ */
 export type RetryDecision = Verdict | Miss | { readonly type: "return"; readonly delayMs: number };
 
-/** What a pusher remembers about a message that has had a trouble. */
+/** What a pusher remembers about a message whose request has ended in a {@link Trouble}. */
 export interface TroubleFacts {
-  /** The message's miss count before this request. */
+  /** How many of the message's earlier requests counted as a {@link Miss}. */
   readonly misses: number;
-  /** Whether the trouble is a miss that raises the count. A miss that an outage may have caused does not. */
+  /** Whether this request raises the message's miss count. It does not if an outage may have caused the failure. */
   readonly isCounted: boolean;
-  /** Whether the message has had a trouble before, and this request was not a probe. */
+  /** Whether the message has had a {@link Trouble} before, and this request was not a test of a paused endpoint. */
   readonly isRepeated: boolean;
   /** Whether only this message is delayed, instead of the whole push being paused. */
   readonly waitsAlone: boolean;
-  /** The number of messages that have had a trouble and no verdict since. */
+  /** The number of messages whose latest request ended in a {@link Trouble}. */
   readonly crowd: number;
 }
 
@@ -66,36 +69,42 @@ export interface RetryFacts extends TroubleFacts {
   readonly taken: Pick<TakenMessage, "message" | "attempt" | "history">;
   readonly tookMs: number;
   readonly freeMisses: number | undefined;
-  /** The queue's settings. */
+  /** The queue's retry backoff settings. */
   readonly backOff: BackOff;
 }
 
 /**
- * The backoff between misses: the delay after the second miss, and the maximum. A maximum of an hour would make good
- * messages wait too long after an outage.
+ * The backoff for a message that keeps getting no answer (see {@link Miss}): the delay after the second miss, and the
+ * maximum. A maximum of an hour would make good messages wait too long after an outage.
  */
 const SCHEDULE: BackOff = { backoffMs: 5_000, maxBackoffMs: 600_000 };
-/** A miss that takes this long counts twice, because it has kept a slot from other messages. */
+/**
+ * A request that takes this long to fail adds two to its message's miss count, because it has kept a concurrency slot
+ * from other messages.
+ */
 const SLOW_MISS_MS = 10_000;
 /**
- * The default number of misses that do not count as failures, by type. Timeouts (`late`) get fewer, because each may
- * have run the handler for the whole time limit.
+ * How many misses (see {@link Miss}) a message may have by default before they count as failures, by type. Timeouts
+ * (`late`) get fewer, because each may have run the handler for the whole time limit.
  */
 const FREE_MISSES = { late: 7, cut: 20, refused: 20 };
 /**
- * The delay for a message whose request breaks off repeatedly. Answers to other, slower requests end each pause at
- * once, so without this delay the message would be resent in a tight loop.
+ * The delay for a message whose request breaks off repeatedly. Answers to other, slower requests end each pause of the
+ * push at once, so without this delay the message would be resent in a tight loop.
  */
 const LOOP_GUARD_MS = 1_000;
 /**
- * Throttled messages are retried at random times within a span. Each message that has had a trouble widens the span by
- * `stepMs`, up to `crowdMs`.
+ * Throttled messages are retried at random times within a span. Each message whose latest request ended in a
+ * {@link Trouble} widens the span by `stepMs`, up to `crowdMs`.
  */
 const SPREAD = { stepMs: 1_000, crowdMs: 60_000 };
 const NUMBER = /^\d+(\.\d+)?$/;
 /** The pause for a `Retry-After` that cannot be parsed. */
 const UNREADABLE_WAIT_MS = 1_000;
-/** A proxy gives these when the application behind it does not answer. Those from 520 on are Cloudflare's. */
+/**
+ * The statuses with which a proxy reports that the application behind it did not answer. Those from 520 on are
+ * Cloudflare's.
+ */
 const PROXY_TIMEOUTS = [504, 522, 524];
 const PROXY_ERRORS = [502, 520, 521, 523, 525, 526, 527, 530];
 
@@ -138,14 +147,15 @@ export function isMiss(trouble: Trouble): trouble is Trouble & { readonly type: 
   return trouble.type in FREE_MISSES;
 }
 
-/** Decides whether a trouble is a failure of the message, and how long the message waits. */
+/** Decides whether a {@link Trouble} counts as a failure of the message, and how long the message waits. */
 export function decideRetry(trouble: Trouble, facts: RetryFacts, random: () => number): RetryDecision {
   if (!isMiss(trouble))
     return { type: "return", delayMs: facts.waitsAlone ? throttledDelayMs(trouble, facts.crowd, random()) : 0 };
   const guardMs = trouble.type === "cut" && facts.isRepeated ? LOOP_GUARD_MS : 0;
   if (!facts.isCounted) {
-    // Keep the delay short: a retry has already served the backoff for its miss count, and may be needed for the next
-    // probe. The delay is random, so that the message does not keep coinciding with one that crashes the endpoint.
+    // Keep the delay short: a message with repeated misses has already waited out the backoff for its miss count, and
+    // may be needed for the next test of the endpoint. The delay is random, so that the message does not keep
+    // coinciding with another message that crashes the endpoint.
     const delayMs = isRetry(facts) ? Math.ceil(limits.maxPushBackOffMs * (1 - random())) : guardMs;
     return { type: "return", delayMs };
   }
@@ -159,7 +169,8 @@ export function decideRetry(trouble: Trouble, facts: RetryFacts, random: () => n
 }
 
 /**
- * The same decision for a shard without `capability.pushMisses`, whose commands store no count and take shorter delays.
+ * Adapts a decision for a shard without `capability.pushMisses`, whose commands store no miss count and accept only
+ * shorter delays.
  */
 export function withoutCount({ delayMs, reason }: Miss): RetryDecision {
   if (reason !== undefined) return { type: "nack", delayMs, reason };

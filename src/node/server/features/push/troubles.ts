@@ -9,7 +9,7 @@ export interface Try {
   readonly message: number;
   /** The request's number from {@link Pace}. */
   readonly request: number;
-  /** The message's count of misses before this request. */
+  /** How many of the message's earlier requests counted as a `Miss` (see `retry-decision.ts`). */
   readonly misses: number;
   /** The push was paused when the request began. */
   readonly isProbe: boolean;
@@ -17,46 +17,58 @@ export interface Try {
 
 interface Troubled {
   /**
-   * The number of requests begun when the trouble was recorded. An answer to a request with a higher number shows that
-   * the endpoint has worked since.
+   * How many requests had begun when this message's failed request was recorded. An answer to a request with a higher
+   * number shows that the endpoint has worked since.
    */
   readonly since: number;
   readonly type: Trouble["type"];
   /**
-   * Whether the message has used a permit (see `Troubles.permits`), so that its repeated troubles do not pause the
-   * push.
+   * Whether the message has used a permit (see `Troubles.permits`), so that its further failed requests delay only this
+   * message and do not pause the push.
    */
   readonly hasPermit: boolean;
-  /** The message's count of misses while the shard's feature level is too low to store it. Otherwise 0. */
+  /**
+   * The message's miss count (see `retry-decision.ts`) while the shard's feature level is too low to store it.
+   * Otherwise 0.
+   */
   unstoredMisses: number;
 }
 
 /**
- * From this miss count on, every miss counts, even during a suspected outage. A single outage cannot raise a count this
- * high, so the message is probably at fault. Otherwise a bad message that is the last one left would look like an
- * outage, and be sent as a probe indefinitely.
+ * Once a message has this many misses (see `retry-decision.ts`), every further miss counts against it, even during a
+ * suspected outage. A single outage cannot raise a count this high, so the message is probably at fault. Otherwise a
+ * bad message that is the last one left would look like an outage, and be resent indefinitely to test the endpoint.
  */
 const ALWAYS_COUNTED_FROM = 5;
 const MAX_PERMITS = 100;
 /**
- * The probability that a message keeps its place in the order of probes after a trouble, instead of moving to the back.
- * In a strict rotation, a good message could always be sent just after a bad one has crashed the endpoint.
+ * The probability that a message keeps its place among the messages that take turns to test a paused endpoint, instead
+ * of moving to the back after its request has failed. In a strict rotation, a good message could always be sent just
+ * after a bad one has crashed the endpoint.
  */
 const KEPT_TURNS = 0.5;
 
 /**
- * Remembers the messages of one push whose requests ended without a verdict, and tells its {@link Pace} how each
- * request ended (rule U8). From that history it judges whether a trouble is the message's fault or an outage. This
- * state is not replicated, so a new leader starts empty. `retry-decision.ts` defines the terms.
+ * Remembers the messages of one push whose requests ended without an ack, a nack or a dead letter, and tells its
+ * {@link Pace} how each request ended (rule U8). From that history it judges whether such an end (a *trouble*) is the
+ * message's fault or an outage. This state is not replicated, so a new leader starts empty. `retry-decision.ts` defines
+ * the terms.
  */
 export class Troubles {
-  /** The messages whose open requests are likely to hang: retries, and probes that have timed out before. */
+  /**
+   * The messages whose open requests are likely to hang: those with repeated misses (see `retry-decision.ts`), and
+   * those that are testing a paused endpoint and have timed out before.
+   */
   readonly hanging: Set<number> = new Set();
-  /** The messages that have had a trouble, by message number, in the order of their turns as probes. */
+  /**
+   * The messages whose latest request ended in a `Trouble`, by message number, in the order in which they take turns to
+   * test a paused endpoint.
+   */
   private readonly troubled = new Map<number, Troubled>();
   /**
-   * Each verdict earns a permit, which lets one more message be delayed on its own instead of pausing the push. Without
-   * this limit, a whole backlog could keep hitting a rate-limited endpoint without ever causing a pause.
+   * Each ack, nack or dead letter from the endpoint earns a permit, which lets one more failing message be delayed on
+   * its own instead of pausing the push. Without this limit, a whole backlog could keep hitting a rate-limited endpoint
+   * without ever causing a pause.
    */
   private permits = 0;
 
@@ -66,12 +78,15 @@ export class Troubles {
     return this.troubled.size === 0;
   }
 
-  /** The messages that a probe should pass over. */
+  /** The messages that have already failed, which the next test of a paused endpoint should pass over. */
   get tried(): number[] {
     return [...this.troubled.keys()].slice(-limits.maxPushConcurrency);
   }
 
-  /** The messages whose next request would be in {@link hanging}, except for the retries that the shard knows. */
+  /**
+   * The messages whose next request would be in {@link hanging}, except those that the shard can identify by their
+   * stored miss count.
+   */
   get likelyToHang(): number[] {
     const found = [...this.troubled].filter(([, known]) => this.mayHang(known.unstoredMisses, known));
     return found.slice(-limits.maxPushConcurrency).map(([message]) => message);
@@ -101,11 +116,11 @@ export class Troubles {
     const { type } = trouble;
     const known = troubled.get(message);
     this.hanging.delete(message);
-    // Whether the endpoint has answered any request since this message's last trouble. Assume so if none is recorded:
-    // unless this is a probe, the endpoint was last known to work.
+    // Whether the endpoint has answered any request since this message's last failed request. Assume so if none is
+    // recorded: unless this request was a test during a pause, the endpoint was last known to work.
     const wasAnswered = known === undefined || pace.answered > known.since;
-    // A new leader has no records, so a stored miss count stands in for one. Otherwise each retry would pause the push
-    // once after a failover.
+    // A new leader has no history of the message, so treat a stored miss count as such a history. Otherwise each
+    // message with earlier misses would pause the push once after a failover.
     const hasPermit = known === undefined ? misses > 0 : known.hasPermit;
     const isAsBefore = known === undefined ? misses > 0 && isMiss(trouble) : known.type === type;
     const waitsAlone = wasAnswered && isAsBefore && pace.state === "working" && (hasPermit || this.permits > 0);
@@ -116,8 +131,8 @@ export class Troubles {
     const facts = { misses, isCounted, waitsAlone, isRepeated: known !== undefined && !isProbe, crowd: troubled.size };
     if (type === "unsent") return facts;
 
-    // An uncounted miss leaves `since` unchanged, so that an answer which arrived during the probe still lets the next
-    // miss count.
+    // Leave `since` unchanged if this miss did not raise the message's count. An answer that the endpoint gave during
+    // this request then still shows that it works, so that the message's next miss counts.
     const isRenewed = known === undefined || isCounted || (wasAnswered && type === "throttled");
     if (random() >= KEPT_TURNS) troubled.delete(message);
     troubled.set(message, {
@@ -131,15 +146,15 @@ export class Troubles {
   }
 
   /**
-   * Keeps a miss count that the shard cannot store. Call it after {@link endWithTrouble}, with 0 if the shard stores
-   * it.
+   * Remembers a miss count that the shard cannot store. Call this after {@link endWithTrouble}, with 0 if the shard
+   * stores the count.
    */
   keepUnstored(message: number, misses: number): void {
     const known = this.troubled.get(message);
     if (known !== undefined) known.unstoredMisses = misses;
   }
 
-  /** Call it for a message that will not come back. */
+  /** Discards the history of a message that will not be delivered again. */
   forget(message: number): void {
     this.troubled.delete(message);
   }

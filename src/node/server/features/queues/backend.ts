@@ -38,8 +38,9 @@ import type {
 export type Durability = "majority_disk" | RedisDurability;
 
 /**
- * Why an operation failed. `outcome_unknown`: it may have happened or may still happen; a publish with a dedupe id is
- * safe to retry. `aborted`: the client disconnected. The other codes are definite: it has not happened and never will.
+ * Why an operation failed. `outcome_unknown`: the operation may have taken effect or may still do so; a publish with a
+ * dedupe id is safe to retry. `aborted`: the client disconnected. The other codes are definite: the operation has not
+ * taken effect and never will.
  */
 export type QueueFailure =
   | "no_leader"
@@ -77,11 +78,11 @@ export interface ChangeOptions extends QueryOptions {
 }
 
 export interface ReceiveRequest {
-  /** 1…`maxReceiveMessages`. */
+  /** The most messages to return: 1…`maxReceiveMessages`. */
   readonly max: number;
   /** How long to wait for the first message. 0 returns at once. */
   readonly waitMs: number;
-  /** Defaults to the queue's setting. */
+  /** The visibility timeout of the deliveries. Defaults to the queue's setting. */
   readonly visibilityMs: number | undefined;
 }
 
@@ -94,9 +95,12 @@ export interface SubscribeRequest extends ReceiveRequest {
   readonly subscription: number;
   readonly epoch: number;
   readonly acks: readonly Receipt[];
-  /** Set when the worker resumes under a new epoch: the deliveries from earlier epochs that it still holds. */
+  /**
+   * Set when the worker resumes its subscription, which starts a new `epoch`: the deliveries from earlier epochs that
+   * the worker still holds.
+   */
   readonly held: readonly Receipt[] | undefined;
-  /** A shard without `capability.namedWorkers` ignores it. */
+  /** The worker's name and capacity, for listings. A shard without `capability.namedWorkers` ignores this report. */
   readonly report?: WorkerReport | undefined;
 }
 
@@ -121,14 +125,17 @@ export interface BrowseRequest {
   readonly limit: number;
 }
 
-/** The features of a store beyond {@link QueueBackend}. `capabilities.ts` refuses requests for those that it lacks. */
+/**
+ * The features of a store beyond {@link QueueBackend}. `capabilities.ts` refuses requests for features that the store
+ * lacks.
+ */
 export interface QueueCapabilities {
   /** The store supports the queue settings and message attributes of all feature levels up to this one. */
   readonly level: number;
   /** Only the embedded store offers `commands` and `records`. */
   readonly commands?: QueueCommands;
   readonly records?: QueueRecords;
-  /** Opens a search whose steps see every change that was confirmed before. @throws {QueueError} */
+  /** Opens a search whose steps see every change that was confirmed before this call. @throws {QueueError} */
   readonly search?: (queue: string) => Promise<QueueSearch>;
 }
 
@@ -142,7 +149,7 @@ export interface QueueSearch {
 export interface FoundMessages {
   readonly messages: readonly MessageView[];
   readonly scanned: number;
-  /** See `SearchStep`. */
+  /** The cursor that begins this search again, with the same bounds. */
   readonly start: SearchCursor;
   readonly next: SearchCursor | undefined;
   /**
@@ -156,7 +163,7 @@ export interface FoundMessages {
 
 export interface QueueDescription {
   readonly record: StoredRecord | undefined;
-  /** Whether the queue has had a message or has anything set. */
+  /** Whether the queue has ever had a message, or has any setting or other stored state. */
   readonly isUsed: boolean;
   readonly settings: QueueSettings;
   readonly statistics: QueueStatistics;
@@ -164,13 +171,17 @@ export interface QueueDescription {
   readonly firstClusterId: string | undefined;
 }
 
-/** What the SQS protocol needs of a store. The methods throw {@link QueueError}, and need `capability.sqs`. */
+/**
+ * What the SQS protocol needs of a store. A queue's *record* holds its SQS attributes, and makes it exist for SQS. The
+ * methods throw {@link QueueError}, and need `capability.sqs`.
+ */
 export interface QueueRecords {
   describe(queue: string): Promise<QueueDescription>;
   /** Whether the queue's shard has reached a feature level. */
   hasLevel(queue: string, level: number): Promise<boolean>;
   /**
-   * Sets the record and the settings atomically, if the record's version is still `version` (0 if there is no record).
+   * Sets the queue's SQS record and the settings atomically, if the record's version is still `version` (0 if there is
+   * no record).
    *
    * @returns false if the version differs
    */
@@ -192,35 +203,35 @@ export interface QueueRecords {
     deadLetterQueue?: string | undefined;
   }): Promise<string[]>;
   /**
-   * A publish that keeps each group's order. Needs `capability.fullSqs`.
+   * A publish for SQS that keeps the order within each message group. Needs `capability.fullSqs`.
    *
-   * @returns nothing if the queue has no record
+   * @returns an empty list if the queue has no SQS record
    */
   send(queue: string, messages: readonly NewMessage[]): Promise<readonly Published[]>;
   /**
-   * Needs `capability.messageMoves`.
+   * Starts an SQS message move task. Needs `capability.messageMoves`.
    *
-   * @returns the task's id, or undefined if the queue has no record or already runs a task
+   * @returns the task's id, or undefined if the queue has no SQS record or already runs a task
    */
   startMoveTask(queue: string, terms: MoveTerms, options?: ChangeOptions): Promise<number | undefined>;
   /** @returns whether the task was running */
   cancelMoveTask(queue: string, task: number): Promise<boolean>;
-  /** The latest tasks, newest first. */
+  /** The queue's latest SQS message move tasks, newest first. */
   moveTasks(queue: string): Promise<readonly MoveTask[]>;
-  /** Drops all messages. Without `capability.fullSqs` the dead letters stay. @returns how many */
+  /** Drops all messages. Without `capability.fullSqs` the dead letters stay. @returns how many were dropped */
   purgeAll(queue: string, options?: ChangeOptions): Promise<number>;
-  /** Drops the queue's messages, dedupe ids, settings, schedules and record. @returns the number of messages */
+  /** Drops the queue's messages, dedupe ids, settings, schedules and SQS record. @returns the number of messages */
   delete(queue: string, options?: ChangeOptions): Promise<number>;
   /**
    * A receive that may take several messages of a group, in order. The rest of the group waits until they are settled.
    */
   receiveRuns(queue: string, request: ReceiveRequest, options?: QueryOptions): Promise<readonly Delivery[]>;
   /**
-   * A receive for SQS, with or without runs, whose failed messages are requeued behind the waiting ones (rule U10).
-   * Needs `capability.sqsReleaseOrder`.
+   * A receive for SQS, optionally like {@link receiveRuns}, whose failed messages are requeued behind the waiting ones
+   * (rule U10). Needs `capability.sqsReleaseOrder`.
    */
   receiveSqs(queue: string, request: SqsReceiveRequest, options?: QueryOptions): Promise<readonly Delivery[]>;
-  /** An ack that also removes a message whose delivery has ended, unless a later one has begun (rule U1). */
+  /** An ack that also removes a message whose delivery has ended, unless a later delivery has begun (rule U1). */
   ackLate(queue: string, receipts: readonly Receipt[]): Promise<readonly SettlementResult[]>;
 }
 
@@ -264,7 +275,7 @@ export interface QueueBackend<Body extends Uint8Array = Uint8Array> {
 
   /**
    * Acks, resumes and receives in one atomic step (rule U4). It waits like {@link receive}, but only if all its acks
-   * succeeded. A request with an epoch below that of the latest resume only acks.
+   * succeeded. If the worker has since resumed under a higher epoch, the request only acks.
    */
   subscribe(queue: string, request: SubscribeRequest, options?: SubscribeOptions): Promise<Subscribed<Body>>;
 
@@ -296,11 +307,14 @@ export interface QueueBackend<Body extends Uint8Array = Uint8Array> {
 
   /** Changes only the given settings. @returns all settings */
   configure(queue: string, changes: Partial<QueueSettings>, options?: ChangeOptions): Promise<QueueSettings>;
-  /** The default bounds for queues that set none. Redis returns one copy, and the embedded store one for each shard. */
+  /**
+   * The default size bounds for queues that set none. Redis returns one copy of them, and the embedded store one copy
+   * per shard.
+   */
   defaultBounds(): Promise<readonly QueueBounds[]>;
   /**
-   * Changes only the given bounds. Needs `capability.queueBounds`. A failed call may have changed some copies, and is
-   * safe to repeat.
+   * Changes only the given default bounds. Needs `capability.queueBounds`. A failed call may have changed them on only
+   * some shards, and is safe to repeat.
    */
   setDefaultBounds(changes: Partial<QueueBounds>, options?: Pick<ChangeOptions, "sender">): Promise<void>;
   /** A paused queue delivers nothing. All other operations still work. */
@@ -311,7 +325,10 @@ export interface QueueBackend<Body extends Uint8Array = Uint8Array> {
    * @returns how many were dropped
    */
   purge(queue: string, part: "live" | "dead", options?: ChangeOptions): Promise<number>;
-  /** Requeues the oldest dead letters with a fresh delivery count. Attempt numbers keep rising. @returns how many */
+  /**
+   * Requeues the oldest dead letters with a fresh delivery count. Attempt numbers keep rising. @returns how many were
+   * requeued
+   */
   redrive(queue: string, max: number, options?: ChangeOptions): Promise<number>;
 
   /** One message in any state, by its id. @returns undefined if the queue does not hold it */

@@ -6,10 +6,9 @@ import type { QueueCapabilities, QueueCommands, QueueRecords } from "./backend.t
 // Refuses requests for features that the queue store lacks, with an error that names the feature.
 
 /**
- * The way to run an operation that only the embedded store has.
+ * Returns the interface for running an operation that only the embedded store has.
  *
- * @example
- * const { count } = await commandsFor(backend, "queues.purge").execute(purge, { queue, part }, options);
+ * @example const { count } = await commandsFor(backend, "queues.purge").execute(purge, { queue, part }, options);
  * @throws {ApiError} `bad_request` on another store
  */
 export function commandsFor(backend: { readonly capabilities: QueueCapabilities }, operation: string): QueueCommands {

@@ -17,14 +17,17 @@ const Envelope = z.object({
   trace_header: z.string().optional(),
   dedupe_id: z.string().optional(),
   group: z.string().optional(),
-  /** Set in a dead-letter queue: the queue that it came from, its first id, its deliveries and when it was sent. */
+  /**
+   * Set in a dead-letter queue: the queue that the message came from, its original id, its number of deliveries and
+   * when it was sent.
+   */
   moved: z
     .object({
       source: z.string(),
       id: z.string(),
       receives: z.int(),
       sent_at_ms: z.int(),
-      /** The reason of its last native nack. */
+      /** The reason given by the message's last nack through the native (non-SQS) API. */
       reason: z.string().optional(),
       /**
        * Set if the trace header was hidden from native receivers (see `traced-message.ts`). A redrive hides it again.
@@ -44,8 +47,8 @@ const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
 /**
- * Encodes a message for storage. One that has only a body is stored without an envelope if that body is JSON which a
- * native publisher could have sent.
+ * Encodes a message for storage. A message that has only a body is stored without an {@link Envelope} if that body is
+ * JSON which a native publisher could have sent.
  */
 export function encodeEnvelope(envelope: Envelope): JsonBytes {
   const { body, attributes, trace_header, dedupe_id, group, moved } = envelope;
@@ -53,7 +56,10 @@ export function encodeEnvelope(envelope: Envelope): JsonBytes {
   return (isPlain ? bare(body) : undefined) ?? toJsonText({ $sqs: 1, ...envelope }).bytes;
 }
 
-/** Anything but a valid envelope is a bare message, whose body is its JSON text. */
+/**
+ * Decodes a stored message. Bytes that are not a valid {@link Envelope} are a plain message, whose body is their JSON
+ * text.
+ */
 export function decodeEnvelope(bytes: Uint8Array): Envelope {
   const text = decoder.decode(bytes);
   return (text.startsWith(MARKER) ? Envelope.safeParse(JSON.parse(text)).data : undefined) ?? { body: text };

@@ -8,7 +8,10 @@ import { type ChangeOptions, QueueError, type QueueRecords } from "./backend.ts"
 
 const POLL_MS = 50;
 
-/** The queues whose dead letters go to this one. @throws {ApiError} if there are more than one task can serve */
+/**
+ * The queues whose dead letters go to `deadLetterQueue`. @throws {ApiError} if there are too many for one message move
+ * task
+ */
 export async function sourcesOf(records: QueueRecords, deadLetterQueue: string): Promise<string[]> {
   const sources = await records.names({ prefix: "", after: "", limit: limits.maxMoveSources + 1, deadLetterQueue });
   if (sources.length > limits.maxMoveSources) throw new ApiError("limit", { details: { limit: "maxMoveSources" } });
@@ -16,8 +19,8 @@ export async function sourcesOf(records: QueueRecords, deadLetterQueue: string):
 }
 
 /**
- * Runs a task for up to `max` messages that came from one of `sources`. A retry with the same key waits for the same
- * task.
+ * Runs a message move task that returns up to `max` messages that came from one of `sources`. A retry with the same
+ * idempotency key waits for the same task.
  *
  * @returns the number of messages moved
  * @throws {ApiError} `change_under_way` while another task runs

@@ -25,7 +25,7 @@ import { queueApiError, type QueueStore, queueStore } from "./operations/store.t
 
 /** What the queues need beyond the common context. */
 export interface QueueContext extends NodeContext {
-  /** Replaces the shards as the store of the queues. */
+  /** If set, this backend (Redis) stores the queues instead of the shards. */
   readonly queueStore?: QueueBackend | undefined;
   /** Returns the reason if the nodes disagree about their queue store. */
   readonly queueConflict?: () => string | undefined;
@@ -105,7 +105,7 @@ export function queueOperations(register: Register, store: QueueStore): void {
   scheduleOperations(register, store);
 }
 
-/** Loads one shard's newest state per step. */
+/** Loads each shard's newest state, one shard per step of the generator. */
 function* loadShards({ configuration, directory, identity, initialMembers, groups }: NodeContext): Steps<QueueShards> {
   const shards = new QueueShards(configuration.nodeId, directory);
   let isLoaded = false;

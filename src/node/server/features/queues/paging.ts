@@ -12,7 +12,7 @@ import type { BrowseRequest } from "./backend.ts";
 
 /** The messages of one queue in one state. */
 export interface MessageSource {
-  /** Reads atomically. It returns no dead letters after an id that is not among them. */
+  /** Reads one batch atomically. For dead letters, the batch is empty if `after` is not the id of one. */
   read(after: string | undefined, limit: number): Promise<Batch>;
   /** Looks up a message in any state. */
   find(id: string): Promise<MessageView | undefined>;
@@ -27,8 +27,8 @@ export interface Batch {
 interface Anchor {
   readonly id: string;
   /**
-   * A message that was redriven and failed again is at the end of the list, with a higher attempt. Undefined if the
-   * cursor is a bare id.
+   * The message's attempt number when it was listed. A message that was redriven and failed again is at the end of the
+   * list, with a higher attempt. Undefined if the cursor is a bare id.
    */
   readonly attempt: number | undefined;
 }
@@ -64,8 +64,8 @@ async function readDeadLetters(
 ): Promise<MessageView[]> {
   const page: MessageView[] = [];
   const { last, following } = parseCursor(after);
-  // Messages can also be removed between two batches, so every message read serves as a fallback anchor. Each anchor is
-  // discarded at most once, which bounds the loop.
+  // Messages can also be removed between two batches, so keep every message read as a fallback *anchor*, a position to
+  // continue from. Each anchor is discarded at most once, which bounds the loop.
   const anchors: Anchor[] = last === undefined ? [] : [last];
   while (page.length < limit) {
     const anchor = anchors.at(-1);
@@ -86,11 +86,12 @@ async function readDeadLetters(
 }
 
 /**
- * Whether the anchor was still at its position when the batch was read. Call this after the read: an anchor that is in
- * place now was also in place then.
+ * Whether the anchor, the dead letter that the listing continues after, was still at its position when the batch was
+ * read. Call this after the read: an anchor that is in place now was also in place then.
  */
 async function wasInPlace(source: MessageSource, anchor: Anchor, batch: readonly MessageView[]): Promise<boolean> {
-  // A non-empty batch proves that the id was still a dead letter, and a bare id has no attempt to compare.
+  // A non-empty batch proves that the id was still a dead letter, and a cursor that is only an id has no attempt number
+  // to compare.
   if (anchor.attempt === undefined && batch.length > 0) return true;
   return (await findInPlace(source, anchor)) !== undefined;
 }

@@ -7,7 +7,7 @@ import { decodeEnvelope, encodeEnvelope, type Envelope } from "./envelope.ts";
 
 const START = new TextEncoder().encode('{"$sqs":2,"trace_header":');
 
-/** @param header applies unless the message has a trace header of its own */
+/** @param header the request's trace header, which is stored unless the message has one of its own */
 export function encodeTraced(envelope: Envelope, header: string): JsonBytes {
   const { body, ...others } = envelope;
   return Object.values(others).every((value) => value === undefined)

@@ -1,4 +1,4 @@
-/** The URLs and ARNs of queues. They repeat the host and the region that the client has used. */
+/** The URLs and ARNs of queues. They echo the host and the region that the client has used. */
 import { ACCOUNT } from "../../../../api/sqs/fields.ts";
 import { assert } from "../../../../core/kernel/assert.ts";
 import type { RunContext } from "../../plumbing/handlers/handler.ts";

@@ -6,7 +6,7 @@ import { assert } from "../../../../core/kernel/assert.ts";
 /** Executes valid entries together. @returns the reply or the failure of each, in order */
 export type Execute<Item> = (items: readonly Item[]) => Promise<readonly (object | ApiError)[]>;
 
-/** Serves the single form of an action, which fails as its one entry does. */
+/** Serves the non-batch form of an SQS action as a batch of one. If that entry fails, so does the request. */
 export async function single<Item>(item: Item, execute: Execute<Item>): Promise<object> {
   const [outcome] = await execute([item]);
   assert(outcome !== undefined, "each entry has an outcome");
@@ -39,6 +39,6 @@ export async function batch<Item>(
     if (outcome instanceof ApiError) fail(ids[place], outcome);
     else Successful.push({ Id: ids[place], ...outcome });
   }
-  // The service model requires both lists, even if they are empty.
+  // AWS's API definition of SQS requires both lists, even if they are empty.
   return { Successful, Failed };
 }

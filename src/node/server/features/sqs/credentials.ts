@@ -1,4 +1,7 @@
-/** Finds the token of an SQS request, which sends it as its session token or signs with the token's secret. */
+/**
+ * Finds the mufakat token of an SQS request. The request either sends the token as its AWS session token, or is signed
+ * with the token's secret.
+ */
 import { ApiError } from "../../../../api/errors.ts";
 import { readCredentials } from "../../../../api/sqs/actions.ts";
 import type { AccessToken } from "../../../../core/control/access/table.ts";
@@ -14,7 +17,7 @@ const MALFORMED = "The Authorization header must be an AWS Signature Version 4 f
 const MISMATCH =
   "The signature is wrong: get the secret with `mufakat token env`, and let no proxy change Host or the body.";
 
-/** A request whose body has not been read yet. It is read only if the key id is known. */
+/** A request whose body has not been read yet. The body is read only if the access key id belongs to a known token. */
 interface Unread extends Omit<SignedRequest, "body"> {
   /** The most bytes that the body may have. */
   readonly maxBytes: number;
@@ -38,7 +41,7 @@ export class SqsCredentials {
     return token?.startsWith(PREFIX) === true ? token : undefined;
   }
 
-  /** @returns undefined unless the key id is one of ours */
+  /** @returns undefined unless the request's access key id is that of a mufakat token */
   proof(request: Unread): TokenProof | undefined {
     const { path, headers, maxBytes } = request;
     const authorization = headers.get("authorization") ?? "";

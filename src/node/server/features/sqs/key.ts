@@ -1,4 +1,7 @@
-/** The cluster's SQS key. It lies outside the data directory, so no backup contains it. */
+/**
+ * The cluster's SQS key, from which the tokens' secret access keys are derived. Its file lies outside the data
+ * directory, so no backup contains it.
+ */
 import { createHmac, randomBytes } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import type { Logger } from "../../../../core/kernel/logger.ts";
@@ -33,7 +36,7 @@ export class SqsKey {
     }
   }
 
-  /** The secret access key of a token. Hex needs no escapes in Celery's broker URL. */
+  /** The secret access key of a token. It is hexadecimal, so that it needs no escaping in Celery's broker URL. */
   secretOf(tokenHash: string): string {
     return this.derive(`secret ${tokenHash}`);
   }

@@ -9,7 +9,10 @@ export function messageIdOf(clusterId: string, nativeId: string): string {
   return `${hex.slice(0, 8)}-${hex.slice(8, 12)}-3${hex.slice(13, 16)}-8${hex.slice(17, 20)}-${hex.slice(20)}`;
 }
 
-/** A native id is `SHARD-NUMBER`, and the numbers of a queue rise. */
+/**
+ * Derives an SQS `SequenceNumber` from a native id. That id is `SHARD-NUMBER`, and the numbers within a queue only
+ * rise.
+ */
 export function sequenceNumberOf(nativeId: string): string {
   return nativeId.slice(nativeId.indexOf("-") + 1).padStart(20, "0");
 }

@@ -20,7 +20,7 @@ export interface SqsDependencies {
   readonly key?: SqsKey | undefined;
   /** Returns the reason if a connected node has another key. */
   readonly keyConflict?: () => string | undefined;
-  /** The start of every queue's URL. By default it is that of the request. */
+  /** The start of every queue's URL. Defaults to the scheme and host of the request. */
   readonly publicUrl?: string | undefined;
   readonly hasEncryptedDisks?: boolean | undefined;
 }

@@ -13,7 +13,10 @@ import { differingAttribute, type QueueChange, type SqsQueue, type SqsQueues } f
 const MAX_TAGS = 50;
 const MAX_TAG_KEY = 128;
 const MAX_TAG_VALUE = 256;
-/** Each failed attempt means that another change of the same queue has succeeded. */
+/**
+ * The maximum number of attempts to change a queue. Each failed attempt means that a concurrent change of the same
+ * queue has succeeded.
+ */
 const MAX_ATTEMPTS = 20;
 const NOT_ENCRYPTED =
   "SqsManagedSseEnabled: mufakat does not encrypt stored messages. Set it to false, or start the nodes with --encrypted-disks if their disks are encrypted.";

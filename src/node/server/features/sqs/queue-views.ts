@@ -11,7 +11,7 @@ interface Listing {
   readonly NextToken: string;
   readonly MaxResults?: number | undefined;
   readonly QueueNamePrefix?: string;
-  /** Lists only the queues whose dead letters go to this one. */
+  /** If set, only the queues whose dead letters go to this queue are listed. */
   readonly queue?: string;
 }
 
@@ -90,7 +90,10 @@ function shownAttributes(queue: SqsQueue, context: RunContext): Map<string, stri
   return new Map(texts.filter(([, text]) => text !== ""));
 }
 
-/** A policy that was set without `capability.fullSqs` has kept only the names of its queues. */
+/**
+ * The queue's redrive policies as SQS shows them. A policy that was set without `capability.fullSqs` stores only queue
+ * names, so its ARNs are rebuilt.
+ */
 function shownPolicies({ attributes, policies = {} }: SqsQueue, context: RunContext) {
   const { RedrivePolicy: redrive, RedriveAllowPolicy: allow } = attributes;
   const arn = (queue: string): string => arnOf(queue, context);
@@ -99,7 +102,8 @@ function shownPolicies({ attributes, policies = {} }: SqsQueue, context: RunCont
   let redriving = policies.RedrivePolicy;
   if (redrive) {
     redriving ??= { ...redrive, deadLetterTargetArn: arn(redrive.deadLetterTargetArn) };
-    // The native API may have changed the count. SQS shows it as a number, even if it was given as text.
+    // Show the current `maxReceiveCount`, because the native API may have changed it. SQS shows it as a number, even if
+    // it was given as text.
     const { maxReceiveCount } = redrive;
     if ("maxReceiveCount" in redriving || maxReceiveCount !== DEFAULT_RECEIVE_COUNT)
       redriving = { ...redriving, maxReceiveCount };

@@ -76,7 +76,8 @@ function systemAttributes(
     ApproximateReceiveCount: attempt + (moved?.receives ?? 0),
     // The store does not keep the time of the first delivery.
     ApproximateFirstReceiveTimestamp: Math.floor(nowMs),
-    // A native message without a group waits for no other, so it is a group of its own.
+    // A message published through the native API may have no group. It waits for no other message, so it is shown as
+    // its own group.
     MessageGroupId: groupKey ?? group ?? (isOrdered ? messageId : undefined),
     // A dead letter gets a new deduplication id. Its source queue may remember the original one, and would drop the
     // message if a script sent it back with that id.

@@ -1,4 +1,7 @@
-/** Reads, writes and briefly caches the record that makes a queue exist for SQS. */
+/**
+ * Reads, writes and briefly caches each queue's SQS *record*, which holds its SQS attributes. SQS clients see only
+ * queues that have one.
+ */
 import { isDeepStrictEqual } from "node:util";
 import type { JsonBytes } from "../../../../api/json-text.ts";
 import { invalidValue } from "../../../../api/sqs/errors.ts";
@@ -13,7 +16,9 @@ import type { ChangeOptions, QueryOptions, QueueRecords, ReceiveRequest } from "
 import { recordsFor } from "../queues/capabilities.ts";
 import type { QueueStore } from "../queues/operations/store.ts";
 
-/** The content of a record, which is stored as JSON. It omits the attributes that the store keeps itself. */
+/**
+ * The content of a queue's SQS record, which is stored as JSON. It omits the attributes that the store keeps itself.
+ */
 interface Content {
   readonly attributes: QueueAttributes;
   readonly policies?: GivenPolicies;
@@ -25,16 +30,19 @@ interface Content {
 /** A queue as SQS sees it. `attributes` holds every attribute that has a value, including defaults. */
 export interface SqsQueue extends Content {
   readonly name: string;
-  /** 0 if the queue has no record, and so does not exist for SQS. */
+  /** The version of the queue's SQS record. 0 if there is none, in which case SQS clients do not see the queue. */
   readonly version: number;
-  /** Whether it has been used, through either protocol. */
+  /** Whether the queue has been used, through SQS or the native API. */
   readonly isUsed: boolean;
-  /** Whether its shard has `capability.fullSqs`. */
+  /** Whether the queue's shard has `capability.fullSqs`. */
   readonly hasFullSqs: boolean;
-  /** Whether its shard has `capability.sqsReleaseOrder`. */
+  /** Whether the queue's shard has `capability.sqsReleaseOrder`. */
   readonly reordersReleased: boolean;
   readonly statistics: QueueStatistics;
-  /** If it is set, MessageIds derive from it instead of the cluster's id. */
+  /**
+   * The id of the original cluster, if this cluster was restored or recovered. MessageIds then derive from it instead
+   * of the current cluster's id.
+   */
   readonly firstClusterId: string | undefined;
   /** The `Mufakat…` attributes, which show native settings and states that keep messages from receivers. */
   readonly obstacles: Readonly<Record<string, number | boolean | undefined>>;
@@ -47,7 +55,9 @@ export interface QueueChange {
   readonly tags?: Content["tags"];
 }
 
-/** The store has no visibility timeout of 0, so its shortest one stands for that. */
+/**
+ * The stored visibility timeout that represents SQS's timeout of 0. The store does not allow 0, so this is its minimum.
+ */
 export const NO_VISIBILITY_MS: number = limits.minVisibilityMs;
 const DEFAULT_RETENTION_SECONDS = 345_600;
 const CACHE_MS = 1_000;
@@ -77,7 +87,7 @@ export class SqsQueues {
     return recordsFor(this.store.backend, "SQS");
   }
 
-  /** Reads the queue's current state, even if it has no record. */
+  /** Reads the queue's current state, even if it has no SQS record. */
   async read(name: string): Promise<SqsQueue> {
     const { record, isUsed, settings, statistics, firstClusterId } = await this.records.describe(name);
     const reordersReleased = await this.records.hasLevel(name, capability.sqsReleaseOrder);
@@ -105,7 +115,7 @@ export class SqsQueues {
     };
   }
 
-  /** @throws {ApiError} if the queue has no record */
+  /** @throws {ApiError} if the queue has no SQS record */
   async existing(name: string): Promise<SqsQueue> {
     const queue = await this.read(name);
     if (queue.version === 0) throw noSuchQueue(name);
@@ -124,14 +134,15 @@ export class SqsQueues {
     return queue;
   }
 
-  /** Creates or changes the record. @returns false if it has changed since `queue` was read */
+  /** Creates or changes the queue's SQS record. @returns false if the record has changed since `queue` was read */
   async write(
     queue: SqsQueue,
     { attributes: given, policies, tags = queue.tags }: QueueChange,
     options: ChangeOptions,
   ): Promise<boolean> {
     const isNew = queue.version === 0 && !queue.isUsed;
-    // Only a new queue gets the defaults of SQS. An adopted native queue keeps its retention and delivery limit.
+    // Only a new queue gets the defaults of SQS. A queue that was already in use through the native API keeps its
+    // retention and delivery limit.
     const changes = isNew
       ? { MessageRetentionPeriod: DEFAULT_RETENTION_SECONDS, RedrivePolicy: null, ...given }
       : given;
@@ -194,13 +205,15 @@ export function visibilityMsOf(seconds: number): number {
   return seconds === 0 ? NO_VISIBILITY_MS : seconds * 1000;
 }
 
-/** The first of the attributes that has another value in the queue. An empty value equals an absent one. */
+/**
+ * The name of the first attribute in `given` whose value differs from the queue's. An empty value equals an absent one.
+ */
 export function differingAttribute(queue: SqsQueue, given: QueueAttributes): string | undefined {
   const names = Object.keys(given) as (keyof QueueAttributes)[];
   return names.find((name) => !isDeepStrictEqual(given[name] || undefined, queue.attributes[name] || undefined));
 }
 
-/** The attributes that are the queue's own settings, which the native API may change too. */
+/** The SQS attributes that map to the queue's native settings, which the native API may change too. */
 function storeAttributes({ visibilityMs, maxDeliveries }: QueueSettings, record?: QueueRecord): QueueAttributes {
   const { retentionMs = 0, deadLetterQueue } = record ?? {};
   return {

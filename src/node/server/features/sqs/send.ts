@@ -23,7 +23,7 @@ const NO_GROUP = "MessageGroupId: a FIFO queue needs one for each message";
 
 interface Prepared {
   readonly input: Input;
-  /** The stored form. */
+  /** The message as it is stored, with its SQS attributes. */
   readonly body: JsonBytes;
   /** The bytes of the body and the attributes, as SQS counts them. */
   readonly size: number;

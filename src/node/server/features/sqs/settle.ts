@@ -54,7 +54,10 @@ function invalidHandle(): ApiError {
   return sqsError("ReceiptHandleIsInvalid", "ReceiptHandle: must be the unmodified handle of a message of this queue");
 }
 
-/** The grants cover only the queue in the URL, so a handle of another queue must fail. */
+/**
+ * Decodes a receipt handle. The token's grants were checked only for the queue in the URL, so a handle of another queue
+ * must fail.
+ */
 function receiptOf(queue: string, { ReceiptHandle }: z.output<typeof Deletion>): Receipt {
   const receipt = decodeAckToken(ReceiptHandle);
   if (receipt?.queue !== queue) throw invalidHandle();

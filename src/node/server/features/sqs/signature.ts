@@ -13,7 +13,10 @@ export interface Signature {
 }
 
 export interface SignedRequest {
-  /** A path with characters that a signer escapes does not match. No queue's URL has any. */
+  /**
+   * The request's path, used as is. A path with characters that a signer escapes would fail the check, but no queue's
+   * URL has any.
+   */
   readonly path: string;
   readonly headers: Pick<Headers, "get">;
   readonly body: Uint8Array;
@@ -57,7 +60,7 @@ export function signatureFault(
 
 /** Checks the signatures that were made with one secret. */
 export class SignatureCheck {
-  /** The key of the last valid signature's scope, which changes once a day. */
+  /** The signing key derived for the last valid signature's scope. The scope changes once a day. */
   private last: { readonly scope: string; readonly key: Uint8Array } | undefined;
 
   constructor(private readonly secret: string) {}

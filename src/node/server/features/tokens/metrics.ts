@@ -4,7 +4,7 @@ import type { AccessGate } from "../../plumbing/access/gate.ts";
 
 const NOTICE_MS = 14 * 86_400_000;
 
-/** Every token may read the metrics, so they name no token. */
+/** The metrics of access control. They name no token, because every token may read them. */
 export function accessMetrics(gate: AccessGate): SubsystemMetrics {
   return { text: (page) => addAccess(page, gate) };
 }

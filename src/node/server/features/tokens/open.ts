@@ -4,10 +4,13 @@ import type { NodeContext, Subsystem } from "../../plumbing/subsystem/subsystem.
 import { accessMetrics } from "./metrics.ts";
 import { tokenOperations } from "./operations.ts";
 
-/** Bounds how long a wait or a connection outlives its token. */
+/**
+ * The interval between checks for tokens that are no longer valid. It bounds how long a wait or a connection outlives
+ * its token.
+ */
 const TICK_MS = 100;
 
-/** Bearer tokens. */
+/** Opens the handlers and metrics for bearer tokens. */
 export function openAccess(context: NodeContext): Subsystem {
   const { gate } = context;
   return {

@@ -20,9 +20,11 @@ import type { TopicShard, TopicShards } from "./topic-shards.ts";
  * the others.
  */
 const MAX_DELIVERIES = 8;
-/** Cursors advance this long after a delivery, so that one log entry records many. */
+/**
+ * The subscriptions' cursors are advanced this long after a delivery, so that one log entry records many deliveries.
+ */
 const RECORD_MS = 50;
-/** The pause for a queue that is full or unreachable doubles within this range. */
+/** The minimum and maximum of the exponential backoff for a queue that is full or unreachable. */
 const MIN_PAUSE_MS = 20;
 const MAX_PAUSE_MS = 1_000;
 /** How many subscriptions of deleted queues a shard ends at once. */
@@ -38,18 +40,21 @@ export interface ForwarderDependencies {
   readonly hasRoom: () => boolean;
 }
 
-/** The leader's progress with one subscription. It is not replicated, so a new leader continues from the cursor. */
+/**
+ * The leader's progress with one subscription. It is not replicated, so a new leader continues from the subscription's
+ * stored cursor.
+ */
 interface Feed {
   readonly topic: string;
   readonly queue: string;
   readonly inbox: number;
-  /** The queue has all its events up to this position. */
+  /** The queue has received all the events that its subscription matches, up to this position in the topic. */
   sent: number;
-  /** Whether a step is waiting, running or pausing. */
+  /** Whether a delivery step for this subscription is queued, running or backing off. */
   isBusy: boolean;
   /**
-   * The queue has refused events, so query its free room before sending more. Even refused events take space in its
-   * log.
+   * The queue has refused events, so query its free room before sending more. Even refused events take space in the log
+   * of the queue's shard.
    */
   wasFull: boolean;
   pauseMs: number;
@@ -60,7 +65,7 @@ interface TopicFeeds {
   isRecording: boolean;
 }
 
-/** The feeds that deliver to one shard. They take turns. */
+/** The subscriptions (`Feed`s) whose queues are in one shard. They take turns to deliver. */
 interface Lane {
   readonly waiting: Set<Feed>;
   running: number;
@@ -79,7 +84,7 @@ export class Forwarder {
 
   constructor(private readonly deps: ForwarderDependencies) {}
 
-  /** Call after an entry has changed the topic. The work starts after the engine's turn. */
+  /** Call this after a log entry has changed the topic. Forwarding starts after the current event loop turn. */
   wake(shard: TopicShard, topic: string): void {
     if (shard.machine.topics.tables.subscriptions.size === 0 || !shard.leads()) return;
     if (this.woken.size === 0) this.deps.clock.defer(this.startWoken);
@@ -142,7 +147,7 @@ export class Forwarder {
 
   private async serve(lane: Lane): Promise<void> {
     lane.running++;
-    // The loop also visits the feeds that are added meanwhile.
+    // The loop also visits the feeds that are added to the set while it runs.
     for (const feed of lane.waiting) {
       lane.waiting.delete(feed);
       const next = await this.step(feed).catch((error: unknown) => this.failed(feed, error));
@@ -232,7 +237,10 @@ export class Forwarder {
     this.deps.clock.after(RECORD_MS, () => void this.record(topic, feeds));
   }
 
-  /** Advances the topic's cursors to what the feeds have sent, and forgets the feeds that have nothing left to do. */
+  /**
+   * Advances the stored cursors of the topic's subscriptions past the delivered events, and forgets the feeds that have
+   * nothing left to do.
+   */
   private async record(topic: string, feeds: TopicFeeds): Promise<void> {
     const cursors = this.subscriptionsToServe(topic).flatMap(({ queue, inbox, cursor }) => {
       const feed = feeds.byQueue.get(queue);
@@ -257,7 +265,7 @@ export class Forwarder {
     const closed = this.ending.has(shard) ? [] : closedInboxes(shard.machine.topics, MAX_ENDINGS);
     if (closed.length === 0) return;
     this.ending.add(shard);
-    // A failure is ignored, because the next tick finds the same inboxes again.
+    // A failure is ignored, because the next tick finds the same deleted queues again.
     await Promise.allSettled(closed.map((inbox) => this.deps.shards.removeClosed(inbox, inbox.version)));
     this.ending.delete(shard);
   }

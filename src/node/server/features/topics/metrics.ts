@@ -17,7 +17,7 @@ interface MetricSources {
   readonly counters: TopicCounters;
   readonly waitingReads: () => number;
   readonly wallMs: () => number;
-  /** The most topics that get series of their own. */
+  /** The most topics that get their own metric series. */
   readonly limit: number;
 }
 

@@ -39,7 +39,10 @@ export function eventOperations(
   register: Register,
   { shards, reader, counters, admit, wallMs }: TopicDependencies,
 ): void {
-  /** @returns the first event's position */
+  /**
+   * Publishes events to a topic.
+   * @returns the first event's position
+   */
   const publish = async (input: ChangeInput, given: readonly EventInput[], context: RunContext): Promise<number> => {
     const { topic } = input;
     const shard = shards().of(topic);

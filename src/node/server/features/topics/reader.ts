@@ -19,7 +19,7 @@ const POLL_MS = 100;
  */
 const CONFIRM_MS = 2_000;
 
-/** Serves the reads of topics. The entries that this node applies wake those that wait. */
+/** Serves the reads of topics. A waiting read is woken when this node applies a log entry for its topic. */
 export class TopicReader {
   private isClosed = false;
   private readonly watched = new Map<string, { revision: number; readonly listener: () => void }>();
@@ -47,7 +47,10 @@ export class TopicReader {
     watch.listener();
   }
 
-  /** Reads until it has an event or a gap, or the wait is over. @throws {QueueError} */
+  /**
+   * Reads until there is an event or a gap (a range of events that may be missing), or the wait is over.
+   * @throws {QueueError}
+   */
   async read(request: ReadRequest, waitMs: number, signal: CancelSignal | undefined): Promise<EventPage> {
     const { topic } = request;
     const shard = this.shards.of(topic);
@@ -85,7 +88,7 @@ export class TopicReader {
     this.observers.close();
   }
 
-  /** The page covers every event that was confirmed before the call (rule R4). */
+  /** A linearizable read: the page reflects every event that was confirmed before the call (rule R4). */
   private async readCurrent(shard: TopicShard, request: ReadRequest): Promise<EventPage> {
     await reachLevel(shard, capability.topics);
     for (;;) {

@@ -12,7 +12,7 @@ import type { QueueSubsystem } from "../queues/open.ts";
 
 export type TopicShard = QueueSubsystem["shards"][number];
 
-/** The steps of topics that span several shards. `src/core/topics/subscriptions.ts` explains the protocol. */
+/** The topic operations that span several shards. `src/core/topics/subscriptions.ts` explains the protocol. */
 export class TopicShards {
   constructor(
     readonly all: readonly TopicShard[],
@@ -34,7 +34,10 @@ export class TopicShards {
     return firstListed((await Promise.all(answers)).flat(), listing);
   }
 
-  /** @param keys undefined gives an existing subscription a new inbox, and keeps its filter */
+  /**
+   * @param keys the subscription's key filter. If undefined, an existing subscription keeps its filter and gets a new
+   * inbox (its record in the queue's shard)
+   */
   async subscribe(
     key: SubscriptionKey,
     keys: readonly string[] | undefined,
@@ -54,8 +57,8 @@ export class TopicShards {
       );
     } catch (error) {
       const isUnused = error instanceof ApiError && error.code === "limit" && id === version;
-      // If this cleanup fails, it only leaves an inbox that the next subscribe reuses, or that the queue's deletion
-      // removes.
+      // If this cleanup fails, it only leaves an inbox (the subscription's record in the queue's shard) that the next
+      // subscribe reuses, or that the queue's deletion removes.
       if (isUnused) await submit(this.of(queue), removeInbox, { topic, queue, version }).catch(() => {});
       throw error;
     }
@@ -77,8 +80,8 @@ export class TopicShards {
   }
 
   /**
-   * Opens the queue's inbox for the topic. If the queue was deleted and recreated, the old subscription is ended first,
-   * or the new queue would get its backlog.
+   * Opens the queue's *inbox* for the topic: the subscription's record in the queue's shard. If the queue was deleted
+   * and recreated, the old subscription is ended first, or the new queue would get its backlog.
    */
   private async openInbox({ topic, queue }: SubscriptionKey): Promise<Inbox> {
     for (;;) {

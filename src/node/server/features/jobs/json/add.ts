@@ -37,7 +37,7 @@ async function add(queue: JobQueue, jobs: NewJob[], request: JobRequest): Promis
   return { ids, after: String(lastEvent) };
 }
 
-/** @param dataField the field that a refusal of its size names */
+/** @param dataField the field name to report if the job's data is too large */
 function toNewJob(queue: JobQueue, input: NewJobInput, dataField: string): NewJob {
   const { id, delay, deduplication } = input;
   const options = toBullmqOptions(input);

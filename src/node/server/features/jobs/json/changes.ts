@@ -1,4 +1,4 @@
-/** What any client can do to one job without its token, and pausing a queue. */
+/** The handlers that change one job without the token of a claim, and those that pause a queue. */
 import { ApiError } from "../../../../../api/errors.ts";
 import { toCount } from "../../../../../api/job-options/numbers.ts";
 import {

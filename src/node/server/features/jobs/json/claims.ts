@@ -20,8 +20,8 @@ import { showJob } from "./views.ts";
 import { recoverStalled, stayListed } from "./upkeep.ts";
 
 /**
- * A waiting claim repeats the housekeeping at least this often, because another worker may claim a job and stall during
- * the wait.
+ * A waiting claim checks for stalled jobs and renews its worker's listing at least this often, because another worker
+ * may claim a job and stall during the wait.
  */
 const UPKEEP_MS = 5_000;
 const MIN_UPKEEP_MS = 50;
@@ -49,7 +49,7 @@ export function claimOperation(register: Register, open: OpenJobQueue, log: Logg
   });
 }
 
-/** One request of a worker. */
+/** One claim request of a worker, which may wait for jobs. */
 class Poll {
   readonly warnings: string[] = [];
   private readonly untilMs: number;
@@ -95,13 +95,13 @@ class Poll {
     const { queue } = this;
     try {
       // If the client has gone, return the jobs to the queue, unless the request has an idempotency key or request id.
-      // Its retry gets the same jobs, so they must stay claimed.
+      // The retry of such a request gets the same jobs, so they must stay claimed.
       if (this.signal?.aborted === true && !isKeyed(request)) throw new ApiError("outcome_unknown");
       await Promise.all(held.map((each) => this.prepareOne(each)));
       return held.filter(({ view }) => view.deferredFailure === undefined);
     } catch (error) {
-      // A job must not run unless its scheduler has advanced, so return the jobs. If that fails too, they are later
-      // recovered as stalled.
+      // A job must not run unless its scheduler's next job has been added, so return the claimed jobs to the queue. If
+      // that fails too, they are later recovered as stalled.
       const locks = held.map(({ view, token }) => ({ id: view.id, token }));
       if (!isKeyed(request)) await queue.run({ type: "unclaim", locks }).catch(() => {});
       const cause = error instanceof Error ? error.message : String(error);

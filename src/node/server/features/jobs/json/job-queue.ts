@@ -24,17 +24,20 @@ type Command = WithoutQueue<JobCommand>;
 type QueueQuery = Extract<JobQuery, { readonly queue: string }>;
 type QueueScopedQuery = WithoutQueue<QueueQuery>;
 
-/** What tells a client's retry from a new request (rule J12). */
+/** The fields that distinguish a client's retry from a new request (rule J12). */
 export interface JobRequest extends ChangeOptions {
   readonly fingerprint: number;
 }
 
-/** For a command that the node sends of its own accord, or that is harmless to repeat. */
+/** A request without an idempotency key, for a command that the node sends by itself or that is harmless to repeat. */
 export const UNKEYED: JobRequest = { fingerprint: 0 };
 
 export interface Receipt {
   readonly result: Exclude<JobResult, { type: "limit" }>;
-  /** For a retry, `memo` and `lastEvent` come from the request's first execution, as the result does. */
+  /**
+   * Data for the reply that was stored with the result. For a retry, `memo` and `lastEvent` come from the request's
+   * first execution, as the result does.
+   */
   readonly memo: string;
   readonly lastEvent: number;
 }
@@ -47,7 +50,7 @@ export function requestOf(
   isSettlement = false,
 ): JobRequest {
   const options = changeOptions(input.request_id, context, isSettlement);
-  // Leave out the fields that may differ in a retry: the request id, whose floor may have risen, and the wait.
+  // Leave out the fields that may differ in a retry: `wait`, and `request_id`, whose `floor` may have risen.
   const essence = { ...input, request_id: undefined, wait: undefined };
   return { ...options, fingerprint: isKeyed(options) ? new RequestHash().text(name).value(essence).finish() : 0 };
 }
@@ -77,12 +80,12 @@ export class JobQueue {
     ({ prefix: this.prefix, queue: this.name } = splitQueueKey(key));
   }
 
-  /** The answer covers everything that was acknowledged before. */
+  /** A linearizable read: the answer reflects every write that was acknowledged before the call. */
   query<Query extends QueueScopedQuery>(query: Query): Promise<AnswerOf<Query["type"]>> {
     return this.shards.query(this.prefix, this.named(query)) as Promise<AnswerOf<Query["type"]>>;
   }
 
-  /** The answer may be stale, but it covers this node's earlier requests. */
+  /** A local read: the answer may be stale, but it reflects the requests that this node has completed. */
   peek<Query extends QueueScopedQuery>(query: Query): Promise<AnswerOf<Query["type"]>> {
     return this.shards.queryLocally(this.prefix, this.named(query)) as Promise<AnswerOf<Query["type"]>>;
   }
@@ -127,7 +130,10 @@ export class JobQueue {
     return new ApiError("not_found", { message: `The job queue ${shownName(this.key)} has no job ${shownName(id)}.` });
   }
 
-  /** Explains a refusal by the job's present state. @param rule says which state the job would need */
+  /**
+   * Builds the error for a command that the job's present state does not allow.
+   * @param rule says which state the job would need
+   */
   async wrongState(id: string, rule: string): Promise<ApiError> {
     const { state } = await this.peek({ type: "state", id });
     if (state === undefined) return this.notFound(id);
@@ -150,7 +156,7 @@ function limitError(limit: JobLimit): ApiError {
   return new ApiError("limit", { details: { limit } });
 }
 
-/** @throws {ApiError} that names the field */
+/** @throws {ApiError} naming `field`, if `bytes` exceeds the limit */
 export function checkSize(field: string, bytes: number, limit: SizeLimit): void {
   if (bytes > limits[limit]) throw tooLarge(field, limit);
 }

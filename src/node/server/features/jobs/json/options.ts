@@ -7,7 +7,7 @@ import { isObject } from "../../../../../api/text/json.ts";
 const encoder = new TextEncoder();
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 
-/** A scheduler's times, in the option `repeat` of each of its jobs. */
+/** When a job scheduler fires. BullMQ stores this in the option `repeat` of each of the scheduler's jobs. */
 export interface Repeat {
   readonly pattern?: string | undefined;
   readonly tz?: string | undefined;
@@ -46,7 +46,7 @@ export function decodeText(bytes: Uint8Array): string {
   return decoder.decode(bytes);
 }
 
-/** The binary commands store any bytes. Those that are no JSON object count as an empty one. */
+/** Parses a stored JSON object. The binary job API can store any bytes, so anything else is read as an empty object. */
 export function decodeObject(bytes: Uint8Array): Readonly<Record<string, unknown>> {
   try {
     const value = parseOptions(decodeText(bytes));

@@ -14,13 +14,13 @@ const RECHECK_MS = 5_000;
 
 type EndEvent = Extract<JobEvent, { event: "completed" | "failed" }>;
 
-/** The job as it is, or the event with which it ended if it has been removed since. */
+/** The job's current state, or its final event if the job has been removed since it finished. */
 type Outcome = (FoundJob & { readonly lastEvent: number }) | EndEvent;
 
 interface Waiter {
-  /** The job's latest end or removal that the listener has seen. */
+  /** The latest event that the listener has seen in which the job finished or was removed. */
   latest: { readonly number: number; readonly event: JobEvent } | undefined;
-  /** Ends the present pause. */
+  /** Wakes the waiting request early. */
   alarm: Interrupt;
 }
 
@@ -32,8 +32,8 @@ interface Listener {
 }
 
 /**
- * Requests that wait for a job to finish. One listener reads a queue's events for all of them, so an entry costs the
- * same however many wait. It only wakes them: each request then reads its job.
+ * Requests that wait for a job to finish. One listener reads a queue's events for all of them, so a log entry costs the
+ * same however many requests wait. The listener only wakes the requests: each then reads its own job.
  */
 export class Outcomes {
   /** By `PREFIX:QUEUE`. Invariant: each listener has a waiter. */
@@ -123,7 +123,10 @@ async function listen(queue: JobQueue, listener: Listener, from: number): Promis
   }
 }
 
-/** Searches the events between two numbers. Each read waits for a barrier, which lets other work run. */
+/**
+ * Searches the events between two event numbers for the job's end. Each read waits for a read barrier, which lets other
+ * work run.
+ */
 async function findEnd(queue: JobQueue, id: string, from: number, to: number): Promise<EndEvent | undefined> {
   for (let after = from; after < to;) {
     const { events, last } = await queue.query({ type: "events", after });

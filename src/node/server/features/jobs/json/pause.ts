@@ -2,7 +2,7 @@ import type { CancelSignal } from "../../../../../core/kernel/interrupt.ts";
 import type { NodeClock } from "../../../../io/clocks.ts";
 import { GroupError } from "../../../plumbing/groups/control-group.ts";
 
-/** Resolves after the delay, or when `alarm` aborts. @throws {GroupError} `aborted` if the request's signal does */
+/** Resolves after the delay, or when `alarm` aborts. @throws {GroupError} `aborted` if the request's signal aborts */
 export function pause(
   clock: NodeClock,
   delayMs: number,

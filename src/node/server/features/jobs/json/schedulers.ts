@@ -54,9 +54,10 @@ export function schedulerOperations(register: Register, open: OpenJobQueue): voi
 }
 
 /**
- * Adds the job that follows a claimed one, unless the scheduler has ended or has one already.
+ * Adds a scheduler's next job after one of its jobs was claimed, unless the scheduler has ended or already has a next
+ * job.
  *
- * @returns a warning if the node cannot follow the times that a BullMQ program has set
+ * @returns a warning if the node cannot reproduce the due times that a BullMQ program has set
  */
 export async function advanceScheduler(queue: JobQueue, id: string, job: JobView): Promise<string | undefined> {
   const options: BullmqOptions = decodeObject(job.options);
@@ -104,7 +105,7 @@ function nextTimeOf(repeat: Repeat, afterMs: number): number | undefined {
   }
 }
 
-/** @param nextMs is 0 for an interval, whose times the table computes */
+/** @param nextMs the next due time. It is 0 for a scheduler with an interval, whose due times the job table computes */
 function toIteration(id: string, options: BullmqOptions, nextMs: number, wallMs: number): Iteration {
   const own = { timestamp: wallMs, prevMillis: nextMs || undefined, repeatJobKey: id };
   return {
@@ -131,7 +132,10 @@ function toSetCommand(input: SchedulerInput, wallMs: number): Omit<CommandOf<"se
   return { type: "setScheduler", ...iteration, name: input.name, data, details, ...times };
 }
 
-/** @throws {ApiError} unless the input describes a series of times */
+/**
+ * Returns a new scheduler's first due time.
+ * @throws {ApiError} unless the input describes a valid schedule
+ */
 function firstTimeOf({ cron, every, zone }: SchedulerInput, repeat: Repeat, wallMs: number): number {
   if ((cron === undefined) === (every === undefined)) throw badField("cron", "give either `cron` or `every`");
   if ((repeat.endDate ?? Infinity) <= Math.max(wallMs, repeat.startDate ?? 0)) {
@@ -142,7 +146,7 @@ function firstTimeOf({ cron, every, zone }: SchedulerInput, repeat: Repeat, wall
     return 0;
   }
   if (zone !== undefined && !isZone(zone)) throw badField("zone", "must be an IANA time zone, such as Asia/Jakarta");
-  // The library fills missing fields with `*`, so that a typo such as "5" would fire every minute.
+  // `cron-parser` fills missing fields with `*`, so that a typo such as "5" would fire every minute.
   if (!/^\s*(@\w+|\S+(\s+\S+){4,5})\s*$/.test(cron))
     throw badField("cron", "must have five fields, or six with seconds first");
   let nextMs: number | undefined;

@@ -48,7 +48,7 @@ export function searchOperations(register: Register, open: OpenJobQueue, pacer: 
   });
 }
 
-/** One request's part of a search. */
+/** The steps of a job search that one request runs. The next request continues from its cursor. */
 class Search {
   constructor(
     private readonly queue: JobQueue,
@@ -128,7 +128,8 @@ class Search {
     let cursor = input.after;
     let limit = firstLimit;
     let scanned = 0;
-    // This read barrier covers all steps. Inside a step, it would hold up the other searches.
+    // This query is only a read barrier, shared by all steps below. A barrier inside a step would hold up the other
+    // searches.
     await queue.query({ type: "state", id: "" });
     await this.pacer.run(async () => {
       const answer = await queue.peek({ type: "search", filter, wanted, isNewestFirst, limit, cursor });

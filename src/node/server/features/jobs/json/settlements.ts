@@ -17,7 +17,7 @@ import { stayListed } from "./upkeep.ts";
 import { tracesOf } from "./views.ts";
 
 /**
- * JSON needs at most six bytes per character, so a reason or a stack trace of this length always fits
+ * JSON needs at most six bytes per character, so a failure reason or a stack trace of this length always fits
  * `maxJobNoteBytes`.
  */
 const MAX_NOTE_CHARACTERS = Math.floor(limits.maxJobNoteBytes / 7);
@@ -29,7 +29,7 @@ type Held = { readonly id: string; readonly token: string };
 type Attempt = AnswerOf<"attempt"> & { readonly job: JobView };
 type Failure = { readonly reason: string; readonly stack?: string | undefined };
 
-/** A command that ends an attempt, and where it leaves the job. */
+/** A command that ends an attempt, and the state in which it leaves the job. */
 interface Ending {
   readonly command: Command<"finish" | "postpone" | "requeue" | "giveBack">;
   readonly outcome: Pick<OperationOutput<typeof failJob>, "state" | "due_at_ms">;
@@ -55,7 +55,7 @@ export function settlementOperations(register: Register, open: OpenJobQueue): vo
     const { id, token, delay: delayMs } = input;
     const unchanged = { failedReason: undefined, stacktrace: undefined, countsAttempt: false, next: undefined };
     return settle(await open(input.queue), input, requestOf(releaseJob, input, context, true), (attempt, wallMs) =>
-      // Only `giveBack` turns a pending cancellation into a failure.
+      // Skip the delay if the job has a pending cancellation, because only `giveBack` turns that into a failure.
       delayMs === 0 || attempt.cancellation !== undefined
         ? { command: { type: "giveBack", id, token }, outcome: { state: "waiting" } }
         : { command: { type: "postpone", id, token, wallMs, delayMs, ...unchanged }, outcome: { state: "delayed" } },

@@ -8,7 +8,7 @@ export function statsOperation(register: Register, open: OpenJobQueue): void {
     const queue = await open(key);
     const stats = await queue.query({ type: "stats", wallMs: queue.clock.wallMs() });
     const { rateMax: max, rateMs } = stats;
-    // A client's name is `PREFIX:BASE64:w:NAME`, and the second word of its id names its process.
+    // A worker's stored name is `PREFIX:BASE64:w:NAME`, as in BullMQ. The second word of its id identifies its process.
     const workers = stats.workers.map(({ id, name }) => ({
       name: /:w:(.*)/s.exec(name.slice(queue.prefix.length + 1))?.[1] ?? "",
       client: id.split(" ")[1] ?? "",

@@ -1,4 +1,7 @@
-/** The commands that a BullMQ Worker sends on timers, and the node sends while a worker polls it (rule J13). */
+/**
+ * The maintenance commands that a BullMQ Worker sends on timers. For a worker of the JSON API, the node sends them
+ * while that worker polls for jobs (rule J13).
+ */
 import type { AnswerOf } from "../../../../../core/jobs/queries.ts";
 import { base64Of } from "../../../../../api/text/base64.ts";
 import type { JobQueue } from "./job-queue.ts";

@@ -9,7 +9,10 @@ export function stateName(state: JobState): JobStateName {
   return state === "waiting-children" ? "waiting_children" : state;
 }
 
-/** The table's lists of a state, or of all states in the order in which a job passes through them. */
+/**
+ * The job table's lists that hold the jobs of an API state. Without a state: all lists, in the order in which a job
+ * passes through them.
+ */
 export function listsOf(state: JobStateName | undefined): JobState[] {
   if (state === "waiting") return ["waiting", "prioritized"];
   if (state !== undefined) return [state === "waiting_children" ? "waiting-children" : state];
@@ -17,8 +20,8 @@ export function listsOf(state: JobStateName | undefined): JobState[] {
 }
 
 /**
- * Stored JSON, byte for byte. The binary commands can store anything else, which is shown as a string. The bytes are
- * copied, because a view would keep its whole page in memory.
+ * Returns stored JSON byte for byte. The binary job API can also store other bytes, which are shown as a string. The
+ * bytes are copied, because a view would keep its whole page in memory.
  */
 export function showJson(bytes: Uint8Array): JsonText {
   return jsonText(new Uint8Array(bytes)) ?? toJsonText(decodeText(bytes));
@@ -29,7 +32,7 @@ export function tracesOf({ stacktrace }: JobView): string[] {
   return Array.isArray(traces) ? traces.filter((trace) => typeof trace === "string") : [];
 }
 
-/** @param score the job's score in its list, if it may be delayed */
+/** @param score the job's sort key in its list. Pass it if the job may be delayed, because it gives the due time */
 export function showJob(prefix: string, view: JobView, score?: number): ShownJob {
   const { state, parent } = view;
   const options: BullmqOptions = decodeObject(view.options);

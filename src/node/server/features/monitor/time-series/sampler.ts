@@ -10,8 +10,8 @@ const PAGE = 500;
 /** Added to each delay, because a timer may fire slightly early and would then sample in the previous interval. */
 const MARGIN_MS = 50;
 /**
- * The first retry delay until a first sample succeeds. That sample is only a baseline, so work done before it is never
- * counted, and it should be taken as early as possible.
+ * The initial delay between attempts to take the first sample. That sample is only a baseline, so work done before it
+ * is never counted, and it should be taken as early as possible.
  */
 const FIRST_RETRY_MS = 100;
 /** How long a stopping node waits for its last sample. If all nodes stop at once, no quorum may be left to serve it. */
@@ -23,7 +23,10 @@ interface Page {
 }
 
 interface QueueKind {
-  /** @returns undefined if the cluster cannot tell the figures yet */
+  /**
+   * Lists one page of queues with their totals.
+   * @returns undefined if the cluster cannot report them yet
+   */
   list(
     run: Run,
     page: { readonly prefix: string; readonly after: string; readonly limit: number },
@@ -61,7 +64,7 @@ export const jobQueues: QueueKind = {
 /** Feeds the {@link Series} of one kind of queue. */
 export class Sampler {
   readonly series: Series;
-  /** Resolves when the buckets of earlier processes have been read. */
+  /** Resolves when the history that earlier runs of this node saved has been read. */
   readonly loaded: Promise<void> | undefined;
   private timer: ReturnType<typeof setTimeout> | undefined;
   private run: Run | undefined;
@@ -84,7 +87,10 @@ export class Sampler {
     this.timer ??= setTimeout(() => void this.takeSample(run), 0);
   }
 
-  /** Counts the work since the last sample, while the node still serves. */
+  /**
+   * Takes a final sample, so that the work since the previous one is counted. Call this while the node still serves
+   * requests.
+   */
   async finish(): Promise<void> {
     if (this.run === undefined || !this.hasBegun) return;
     this.isStopped = true;

@@ -45,7 +45,7 @@ export class SeriesFiles {
     this.folder = join(directory, "history");
   }
 
-  /** Call it before the first {@link append}. */
+  /** Reads the saved history into `series`. Call this before the first {@link append}. */
   load(series: Pick<Series, "restore" | "resume">): Promise<void> {
     return this.inTurn(async () => {
       const last = parse(LastSample, await readFile(this.lastPath, "utf8").catch(() => ""));
@@ -87,7 +87,7 @@ export class SeriesFiles {
     return join(this.folder, `${this.kind}-last.json`);
   }
 
-  /** Oldest first. */
+  /** Lists this kind's history files, oldest first. */
   private async files(): Promise<{ path: string; range: Range; segment: number }[]> {
     const names = await readdir(this.folder).catch((error: NodeJS.ErrnoException) => {
       if (error.code === "ENOENT") return [];
@@ -112,7 +112,7 @@ export class SeriesFiles {
   }
 }
 
-/** @returns undefined for a damaged text, or one of a later format */
+/** @returns undefined if the text is damaged or has a later format */
 function parse<Value>(schema: z.ZodType<Value>, text: string): Value | undefined {
   try {
     return schema.parse(JSON.parse(text));

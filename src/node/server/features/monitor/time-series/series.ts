@@ -7,8 +7,8 @@ import type { TimeSeriesReply } from "../../../../../api/time-series.ts";
 
 export const SAMPLE_MS = 15_000;
 /**
- * The longest gap, in samples, whose increases are still counted. After a longer outage they would show as a false
- * peak, so they are dropped.
+ * The most sampling intervals across which the counters' increases are still counted. After a longer outage the
+ * increases would show as a false peak, so they are dropped.
  */
 const MAX_CARRIED_SAMPLES = 6;
 
@@ -41,7 +41,7 @@ export interface TimedSample extends Sample {
 
 export interface Bucket {
   readonly atMs: number;
-  /** Whether it has all its samples, and no counts from an earlier bucket. */
+  /** Whether the bucket has all its samples, and no counts carried over from an earlier bucket. */
   readonly isWhole: boolean;
   readonly cutAt: string | undefined;
   readonly names: readonly string[];
@@ -63,17 +63,20 @@ export class Series {
     return this.previous;
   }
 
-  /** Continues from the last sample of the node's previous process, so that a restart loses no counts either. */
+  /** Continues from the last sample of the node's previous process, so that a restart loses no counts. */
   resume(sample: TimedSample): void {
     this.previous = { ...sample, isOnTime: false };
   }
 
-  /** The queues of the last sample that this one lacks. */
+  /** The queues that the previous sample had and `sample` lacks. */
   missingFrom(sample: Sample): string[] {
     return [...(this.previous?.rows.keys() ?? [])].filter((name) => !sample.rows.has(name) && !isBeyond(name, sample));
   }
 
-  /** @param isOnTime whether it is the sample for a multiple of {@link SAMPLE_MS}, and not a process's first or last */
+  /**
+   * @param isOnTime true for a regular sample, taken at a multiple of {@link SAMPLE_MS}; false for a process's first or
+   * last sample
+   */
   record(sample: Sample, wallMs: number, isOnTime: boolean): void {
     const { previous } = this;
     const tick = Math.floor(wallMs / SAMPLE_MS);
@@ -82,7 +85,7 @@ export class Series {
     this.previous = { ...sample, wallMs, isOnTime };
     const changes = { rows: changesBetween(before, sample), cutAt: sample.cutAt };
     const isRegular = ticks === 1 && isOnTime && before?.isOnTime === true;
-    // A sample at the start of a bucket completes the bucket before.
+    // A sample taken at the start of a bucket measures the interval before it, so count it in the previous bucket.
     const atMs = isOnTime && before !== undefined && ticks > 0 ? tick * SAMPLE_MS - 1 : wallMs;
     for (const buckets of Object.values(this.ranges)) buckets.add(changes, atMs, isRegular);
   }
@@ -104,7 +107,10 @@ export class Series {
   }
 }
 
-/** The rows that are not all 0. Without an earlier sample of a queue, they have only its gauges. */
+/**
+ * Each queue's change between two samples, omitting rows that are all 0. A queue without an earlier sample gets only
+ * its gauges.
+ */
 function changesBetween(before: Sample | undefined, now: Sample): Map<string, Row> {
   const changes = new Map<string, Row>();
   for (const [name, row] of now.rows) {
@@ -138,7 +144,8 @@ class Buckets {
   private closed: Bucket[] = [];
   private open: OpenBucket | undefined;
   /**
-   * The names of the last bucket. Buckets share these strings, which would otherwise take more memory than the values.
+   * The queue names in the last bucket. Buckets share these strings, which would otherwise take more memory than the
+   * values.
    */
   private names = new Map<string, string>();
 

@@ -25,7 +25,7 @@ export class ClockSetter {
       const driftMs = Math.abs(wallMs - (shard.machine.wallTimeAt(nowMs) ?? wallMs));
       if (driftMs <= MAX_DRIFT_MS || nowMs < (this.lastSetMs.get(shard.group) ?? -Infinity) + PAUSE_MS) continue;
       this.lastSetMs.set(shard.group, nowMs);
-      // A failure leaves the drift, so a later tick tries again.
+      // Ignore a failure: the drift then remains, so a later tick tries again.
       submit(shard, setClock, { wallMs }).catch(() => {});
     }
   }

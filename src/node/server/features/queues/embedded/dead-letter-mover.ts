@@ -4,7 +4,7 @@ import { type MovedShard, type MoveDependencies, MoveSteps } from "./move-steps.
 
 /** How many queues may move messages at the same time. Each holds a few MiB of messages at most. */
 const MAX_MOVES = 16;
-/** After a failure, a queue waits for this many ticks. */
+/** After a failed move, a queue waits this many ticks before its next attempt. */
 const PAUSE_TICKS = 20;
 
 /**
@@ -12,9 +12,9 @@ const PAUSE_TICKS = 20;
  */
 export class DeadLetterMover {
   private readonly steps: MoveSteps;
-  /** The tick in which each running step began. */
+  /** The queues whose move step is running, each with the tick in which the step began. */
   private readonly moving = new Map<string, number>();
-  /** The queues that have had a step in this round. */
+  /** The queues that have already had their turn to move messages in this round. */
   private readonly served = new Set<string>();
   /** The tick at which each paused queue is tried again. */
   private readonly paused = new Map<string, number>();
@@ -37,7 +37,7 @@ export class DeadLetterMover {
 
   /**
    * Whether no further step may start. When memory or disk is short, steps run one at a time (rule D12). Only a step
-   * that began in this tick counts for that, so one that is stuck on a shard does not block the other queues.
+   * that began in this tick counts as running, so a step that is stuck on a shard does not block the other queues.
    */
   private get isBusy(): boolean {
     if (this.moving.size >= MAX_MOVES) return true;
@@ -60,8 +60,8 @@ export class DeadLetterMover {
     for (const { shard, due } of this.dueMoves()) {
       if (this.isBusy) return;
       if (this.moving.has(due.queue) || this.paused.has(due.queue)) continue;
-      // A move that has already begun does not wait for its turn, because its messages are hidden and it occupies a
-      // slot until it finishes.
+      // A move that has already begun does not wait for its turn, because its messages are hidden from receivers until
+      // it finishes, and it occupies a slot meanwhile.
       if ("move" in due || (!this.served.has(due.queue) && !this.steps.isTickUsed)) void this.step(shard, due);
     }
   }

@@ -64,7 +64,7 @@ import {
 import { searchShard } from "./shard-search.ts";
 
 export interface EmbeddedQueuesDependencies {
-  /** At least one. */
+  /** The queue shards. There is at least one. */
   readonly shards: readonly QueueShard[];
   /** Maps a queue to an index into `shards`. */
   readonly shardOf: (queue: string) => number;
@@ -199,7 +199,7 @@ export class EmbeddedQueues implements QueueBackend {
     const isOwn = ownedBy(shard, queue);
     const own = receipts.filter(isOwn);
     if (own.length === 0) return receipts.map(() => "unknown_receipt");
-    // Drop the reason if the shard's feature level cannot store it yet.
+    // Drop the nack's reason if the shard's feature level cannot store it yet.
     const dropsReason =
       settlement.type === "nack" &&
       hasReason(settlement) &&
@@ -256,7 +256,8 @@ export class EmbeddedQueues implements QueueBackend {
 
   async setDefaultBounds({ maxMessages, maxBytes }: Partial<QueueBounds>, options?: ChangeOptions): Promise<void> {
     const { shards } = this.deps;
-    // Read from all shards first. If one is down or below the level, the request then fails before any shard changes.
+    // Read from all shards first. If one is down or below the feature level, the request then fails before any shard
+    // changes.
     await Promise.all(shards.map((shard) => reachLevel(shard, capability.queueBounds)));
     await this.defaultBounds();
     const ends = await Promise.allSettled(
@@ -337,7 +338,7 @@ export class EmbeddedQueues implements QueueBackend {
     this.deps.admit?.();
     const shard = this.shard(queue);
     const fields = { queue, wallMs: this.deps.wallMs(), messages };
-    // Both commands have the same fields and the same result.
+    // The cast is safe: both possible commands have the same fields and the same result.
     const published = await this.commands.execute(command as typeof publish, fields, options);
     return published.messages.map(({ message, duplicate }) => ({ id: idOf(shard, message), duplicate }));
   }
@@ -350,7 +351,8 @@ export class EmbeddedQueues implements QueueBackend {
   ): Promise<readonly Delivery[]> {
     const shard = this.shard(queue);
     const fields = { queue, max, waitMs, visibilityMs, takesRuns, nonce: this.deps.nonce() };
-    // The commands have the same result and the same fields, except that only `receiveSqs` encodes `takesRuns`.
+    // The cast is safe: the possible commands have the same result and the same fields, except that only `receiveSqs`
+    // encodes `takesRuns`.
     const received = await submit(shard, command as typeof receive, fields, { signal });
     return received.messages.map((taken) => deliveryOf(shard, queue, taken, received.visibilityMs));
   }

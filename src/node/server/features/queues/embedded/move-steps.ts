@@ -30,7 +30,10 @@ export interface MoveDependencies {
   readonly hasRoom: () => boolean;
 }
 
-/** How far a task has skipped messages that it cannot move. This is not replicated, so a new leader starts over. */
+/**
+ * How far an SQS message move task has got in skipping the messages that it cannot move. This is not replicated, so a
+ * new leader starts over.
+ */
 interface SkippedMessages {
   readonly task: number;
   readonly last: number;
@@ -38,8 +41,8 @@ interface SkippedMessages {
 }
 
 /**
- * The most body bytes in one move. An envelope can double a body's size and adds its history, and the move must still
- * fit into `maxProposalBytes`.
+ * The most body bytes in one move. Wrapping a body in its SQS envelope can double its size and adds the message's
+ * history, and the move must still fit into `maxProposalBytes`.
  */
 const MOVE_BYTES = limits.maxBodyBytes / 2;
 
@@ -62,7 +65,7 @@ export class MoveSteps {
    * again.
    */
   private readonly full = new Set<string>();
-  /** The sources that have opened a move in this tick, or are opening one. */
+  /** The source queues that have begun a move in this tick, or are beginning one. */
   private readonly opened = new Set<string>();
 
   constructor(private readonly deps: MoveDependencies) {}
@@ -75,7 +78,10 @@ export class MoveSteps {
     return this.opened.size > 0 && !this.deps.hasRoom();
   }
 
-  /** Takes the queue's next step. @returns false if the queue must wait before another */
+  /**
+   * Runs the next step of the queue's move.
+   * @returns false if the queue must wait before its next step
+   */
   async take(shard: MovedShard, due: DueMove): Promise<boolean> {
     if ("move" in due) return this.finish(shard, due.queue, due.move);
     this.underWay.delete(due.queue);
@@ -107,10 +113,11 @@ export class MoveSteps {
     task: number,
     letters: readonly StoredMessageView[],
   ): Promise<boolean> {
-    // Copy the moves before reading the target's statistics. A move that finishes during the read may be missing from
-    // the reply, but must still count against the target's bounds.
+    // Copy the list of unfinished moves before reading the target's statistics. A move that finishes during the read
+    // may be missing from the reply, but must still count against the target's bounds.
     const earlier = [...this.underWay.values()];
-    // An open move hides its messages until the target's shard answers, so none begins while that shard is down.
+    // An open move hides its messages until the target's shard answers, so this read also ensures that no move begins
+    // while that shard is down.
     const { statistics } = await this.records.describe(target);
     if (this.isTickUsed) return false;
     const others = [...new Set([...earlier, ...this.underWay.values()])].filter((move) => move.target === target);
@@ -126,8 +133,8 @@ export class MoveSteps {
     const arrivals = candidates.map((letter) => arrivalOf(shard, queue, task, letter).message);
     const stored = contentsOf(statistics);
     const fits = countFitting(statistics.bounds, [stored, ...others].reduce(added), arrivals);
-    // An empty target takes one message of any size. For a task, the target's own dead letters are ignored here: they
-    // may be waiting for room in the task's queue, and the two queues would deadlock.
+    // An empty target takes one message of any size. For an SQS message move task, the target's own dead letters are
+    // ignored here: they may be waiting for room in the task's queue, and the two queues would deadlock.
     const isEmpty = others.length === 0 && stored.messages === (task === 0 ? 0 : statistics.dead);
     const count = Math.max(fits, isEmpty ? 1 : 0);
     if (count === 0) {
@@ -174,7 +181,10 @@ export class MoveSteps {
     return true;
   }
 
-  /** Begins a move to the target of the oldest message, skips messages that have no target, or ends the task. */
+  /**
+   * Advances an SQS message move task by one step: begins a move to the oldest message's target queue, skips messages
+   * that have no target, or ends the task.
+   */
   private async advance(shard: MovedShard, queue: string, task: MoveTask): Promise<boolean> {
     if (this.passed.get(queue)?.task !== task.id) this.passed.delete(queue);
     // The result is not needed. This linearizable read ensures that the local state is current, and yields to the event
@@ -240,7 +250,7 @@ function added(one: QueueContents, other: QueueContents): QueueContents {
   return { messages: one.messages + other.messages, bytes: one.bytes + other.bytes };
 }
 
-/** The first message, and as many of the next as fit with it. */
+/** The first message, and as many of the following ones as fit into `maxBytes` together with it. */
 function fitting<Item extends { readonly body: Uint8Array }>(messages: readonly Item[], maxBytes: number): Item[] {
   let bytes = 0;
   return messages.filter(({ body }, place) => (bytes += body.length) <= maxBytes || place === 0);

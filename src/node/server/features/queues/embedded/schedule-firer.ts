@@ -17,12 +17,15 @@ export interface FiredShard {
 /** A schedule with `missed: "skip"` fires at most this late, which allows for a leader election. */
 const SKIP_AFTER_MS = 10_000;
 /**
- * If a schedule's stored time is further in the future than this, a wrong clock wrote it, and it is reset. A smaller
- * lead is waited out instead, so that no instant fires twice.
+ * If a schedule's stored time is further in the future than this, a wrong clock wrote it, and it is reset. If it is
+ * ahead by less, the schedule waits instead, so that no due time fires twice.
  */
 const AHEAD_MS = 60_000;
 
-/** Bounds of the pause after a limit has refused a schedule's message. Each attempt costs an entry in the log. */
+/**
+ * The minimum and maximum delay before retrying after a limit has refused a schedule's message. Each attempt costs an
+ * entry in the log.
+ */
 const FIRST_RETRY_MS = 250;
 const LAST_RETRY_MS = 2_000;
 
@@ -30,20 +33,20 @@ interface Known {
   readonly cron: string;
   readonly zone: string;
   readonly next: NextInstant;
-  /** Instants up to this time have been fired or skipped. */
+  /** The schedule's due times up to this time have been fired or skipped. */
   sinceMs: number;
-  /** The cached next instant. */
+  /** The schedule's next due time, cached. */
   notBeforeMs: number;
   firing: boolean;
   /** The pause after the last refusal, or 0 if the last attempt was not refused. */
   retryMs: number;
-  /** The last tick that found the schedule. */
+  /** The last tick in which the schedule still existed. */
   seenIn: number;
 }
 
 /**
  * Proposes the due schedules of the shards that this node leads (rule T3). The leader evaluates the calendar; the state
- * machine ensures that each instant fires once, even if two leaders propose it.
+ * machine ensures that each due time fires once, even if two leaders propose it.
  */
 export class ScheduleFirer {
   /** When the next schedule is due, as of the last tick. A schedule that is firing does not count. */
@@ -80,7 +83,8 @@ export class ScheduleFirer {
       this.correct(shard, queue, state, known, wallMs);
       return;
     }
-    // This node's own clock was ahead and has been set back, so discard the progress that was cached under it.
+    // This node's own clock was ahead and has been set back, so discard the progress that was cached while it was
+    // wrong.
     if (known.sinceMs > wallMs + AHEAD_MS) Object.assign(known, { sinceMs, notBeforeMs: 0 });
     if (wallMs < known.notBeforeMs) return;
     const due = dueInstant(known.next, known.sinceMs, wallMs);
@@ -129,7 +133,7 @@ export class ScheduleFirer {
   }
 
   /**
-   * Backs off after a limit has refused a schedule's message. The retry fires for whichever instant is the latest due
+   * Backs off after a limit has refused a schedule's message. The retry fires for the latest due time that has passed
    * by then.
    */
   private retryLater({ queue, id }: { queue: string; id: string }, known: Known, wallMs: number): void {
@@ -156,7 +160,10 @@ export class ScheduleFirer {
   }
 }
 
-/** An expression that another version accepted but this one cannot parse never fires on this node. */
+/**
+ * Parses a cron expression. If another version accepted it but this one cannot parse it, the schedule never fires on
+ * this node.
+ */
 function readNext(cron: string, zone: string): NextInstant {
   try {
     return nextInstantOf(cron, zone);

@@ -21,13 +21,15 @@ export interface QueueShard {
   readonly group: GroupId;
   readonly client: Pick<GroupClient<QueueCommand, QueueResult>, "submit" | "close">;
   /**
-   * The answer covers everything that was acknowledged before the call (rule R4).
+   * A linearizable read: the answer reflects every write that was acknowledged before the call (rule R4).
    *
    * @throws {GroupError}
    * @throws {ApiError} `feature_level`
    */
   read(query: QueueQuery): Promise<QueueAnswer>;
-  /** Answers from this node's replica as it is, which may be stale. @returns undefined if the node has none in use */
+  /**
+   * Answers from this node's replica as it is, which may be stale. @returns undefined if the node has no active replica
+   */
   readLocally?(query: QueueQuery): QueueAnswer | undefined;
   /** Whether the shard has reached a feature level. @throws {GroupError} */
   hasLevel(level: number): Promise<boolean>;
@@ -42,7 +44,10 @@ export interface QueueShard {
   awaitLevel?(level: number): Promise<void> | undefined;
 }
 
-/** Submits a command once the shard has the level for it. @returns its declared result @throws {QueueError} */
+/**
+ * Submits a command once the shard has reached the command's feature level. @returns the command's declared result
+ * @throws {QueueError}
+ */
 export async function submit<Command extends BasicCommand | Subscribe | JobBatch, Result>(
   shard: QueueShard,
   declared: Declared<Command, Result>,
@@ -68,8 +73,8 @@ export async function submit<Command extends BasicCommand | Subscribe | JobBatch
 }
 
 /**
- * Ensures that the shard has the level before a command is submitted. A shard would skip a command of a higher level as
- * undecodable, and never answer it (rule R7).
+ * Ensures that the shard has reached a feature level before a command is submitted. A shard would skip a command of a
+ * higher level as undecodable, and never answer it (rule R7).
  */
 function passLevel(shard: QueueShard, level: number): Promise<void> | undefined {
   if (level <= capability.membership) return undefined;
@@ -100,10 +105,10 @@ export function storesReasons(shard: QueueShard): Promise<boolean> {
   return shard.hasLevel(capability.queueCorrections).catch(rethrow);
 }
 
-/** Whether the shard can store the report of a worker. @throws {QueueError} */
+/** Whether the shard can store the name and capacity that a worker reports. @throws {QueueError} */
 export async function storesReports(shard: QueueShard): Promise<boolean> {
-  // A new shard starts at a low level and soon jumps to its highest. Wait for that jump, or a worker's first report
-  // would be dropped.
+  // A new shard starts at a low feature level and soon jumps to the highest that the nodes support. Wait for that jump,
+  // or a worker's first report would be dropped.
   await reachLevel(shard, capability.requestIds);
   return shard.hasLevel(capability.namedWorkers).catch(rethrow);
 }
@@ -159,7 +164,7 @@ function rethrow(error: unknown): never {
   throw toQueueError(error);
 }
 
-/** Whether a queue's own bound has refused the messages (rule U9). */
+/** Whether the error says that the queue's own size bound has refused the messages (rule U9). */
 export function isQueueFull(error: unknown): boolean {
   const limit = error instanceof ApiError ? error.details?.["limit"] : undefined;
   return limit === "queueMaxMessages" || limit === "queueMaxBytes";

@@ -29,14 +29,14 @@ import { stoppedError } from "../../../plumbing/groups/stopped-group.ts";
 /** Keeps the log cache small because there are many shards. Older entries for a lagging follower are read from disk. */
 const SHARD_BOUNDS = { maxLogCacheBytes: 4 * 1024 * 1024 };
 
-/** A shard with its local state machine, which may be empty. */
+/** A shard with this node's state machine for it, which is empty if the node is not a replica. */
 export interface HostedShard extends QueueShard {
   readonly machine: QueueMachine;
   /** True if this node has no replica. */
   isOutside(): boolean;
   /** True if this node has no replica, or a suspended one. The local machine is stale then. */
   isElsewhere(): boolean;
-  /** The present lease time, for reads of the local machine. */
+  /** The current lease time (the clock that the leader stamps on log entries), for reads of the local machine. */
   leaseTimeMs(): number;
 }
 
@@ -71,12 +71,12 @@ export class QueueShards {
     });
   }
 
-  /** Creates the firer for the schedules of the shards that this node leads. */
+  /** Creates the component that fires the due schedules of the shards that this node leads. */
   firer(engine: Engine, log: Logger): ScheduleFirer {
     return new ScheduleFirer(this.withLeadership(engine), log);
   }
 
-  /** Creates the mover for the dead letters of the shards that this node leads. */
+  /** Creates the component that moves dead letters between queues, for the shards that this node leads. */
   mover(engine: Engine, deps: MoveDependencies, log: Logger): DeadLetterMover {
     return new DeadLetterMover(this.withLeadership(engine), deps, log);
   }
@@ -170,7 +170,7 @@ class ShardReader {
       await client.readBarrier();
       return answerTo(machine, query, client.host.raft.leaseTime.nowMs);
     } catch (error) {
-      // Read remotely if this node left the shard, or was suspended, during the barrier.
+      // Read remotely if this node left the shard, or was suspended, during the read barrier.
       if (!client.host.isRelayed) throw error;
       return this.query(query);
     }
@@ -184,8 +184,9 @@ class ShardReader {
   }
 
   /**
-   * Levels only rise, so a high local level is final. A low one needs a linearizable read (rule R7). Otherwise a
-   * restarted node that has not replayed its log yet would see the initial level, and drop the reason of a nack.
+   * Feature levels only rise, so a local level that is high enough settles the question. A lower one must be confirmed
+   * by a linearizable read (rule R7). Otherwise a restarted node that has not replayed its log yet would see the
+   * initial level, and drop the reason of a nack.
    */
   async hasLevel(level: number): Promise<boolean> {
     if (this.knownLevel >= level) return true;
@@ -195,7 +196,7 @@ class ShardReader {
     return this.level >= level;
   }
 
-  /** Whether every node supports the level. */
+  /** Whether every node supports the feature level. */
   private async clusterHas(level: number): Promise<boolean> {
     const { control } = this;
     if (control.host.machine.featureLevel < level) await control.readBarrier();

@@ -8,7 +8,7 @@ interface Dependencies {
   readonly admit?: () => void;
 }
 
-/** See `QueueCapabilities.search`. */
+/** Opens a search of a queue in a shard. Implements `QueueCapabilities.search`. */
 export async function searchShard(
   shard: QueueShard,
   queue: string,

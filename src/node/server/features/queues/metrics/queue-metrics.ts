@@ -35,7 +35,7 @@ export interface QueueCounts {
   readonly receivers: number;
 }
 
-/** @param survey undefined if no queue gets series of its own */
+/** @param survey chooses the queues that get their own metric series; undefined if none do */
 export function queueMetrics(counts: () => QueueCounts, survey: QueueSurvey | undefined): SubsystemMetrics {
   return {
     figures() {

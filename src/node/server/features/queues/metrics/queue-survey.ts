@@ -4,14 +4,14 @@ import type { QueueLoad } from "../../../../../core/queue/views.ts";
 import { within } from "../../../plumbing/base/promises.ts";
 
 /**
- * The fill ratio from which a queue is ranked as nearly full. With a default bound, every queue has some ratio, so a
- * low one is not worth a metric series.
+ * The fill ratio (a queue's size divided by its bound) from which a queue is ranked as nearly full. With a default
+ * bound, every queue has some ratio, so a low one is not worth a metric series.
  */
 const NOTABLE_FILL = 0.5;
 
 /** The queues that a node reports in its metrics. */
 export interface QueueSource<Load extends QueueLoad = QueueLoad, Statistics = QueueStatistics> {
-  /** Each page is small enough not to delay the loop. */
+  /** Lists the queues in pages, each small enough not to delay the event loop. */
   pages(): Iterable<readonly Load[]> | AsyncIterable<readonly Load[]>;
   /** The newest figures that need no I/O, or undefined if the node no longer reports the queue. */
   statistics(load: Load): Statistics | undefined;
@@ -20,16 +20,19 @@ export interface QueueSource<Load extends QueueLoad = QueueLoad, Statistics = Qu
 export interface QueueReport<Statistics = QueueStatistics> {
   readonly queues: readonly Statistics[];
   readonly omitted: number;
-  /** The time since the survey ended. */
+  /** The time since the scan that chose these queues ended. */
   readonly ageMs: number;
 }
 
-/** A scrape waits for a survey of up to this many queues, and at most this long. */
+/** With up to this many queues, a scrape waits for a fresh scan of them, for at most `WAIT_MS`. */
 const FEW_QUEUES = 100;
 const WAIT_MS = 250;
-/** The pause between surveys of more queues. */
+/** The minimum time between two scans if there are more than `FEW_QUEUES` queues. */
 const PAUSE_MS = 10_000;
-/** A survey older than this is not reported. Prometheus also drops a series after five minutes. */
+/**
+ * The result of a scan of the queues is not reported once it is older than this. Prometheus also drops a series after
+ * five minutes.
+ */
 const STALE_MS = 300_000;
 
 /**
@@ -48,7 +51,7 @@ export class QueueSurvey<Statistics = QueueStatistics> {
     private readonly nowMs: () => number = () => performance.now(),
   ) {}
 
-  /** @returns undefined if the last survey failed, or none has ended recently */
+  /** @returns undefined if the last scan of the queues failed, or none has ended recently */
   async report(): Promise<QueueReport<Statistics> | undefined> {
     if (this.queueCount <= FEW_QUEUES || this.ageMs > STALE_MS) await within(WAIT_MS, this.refresh());
     else if (this.ageMs >= PAUSE_MS) void this.refresh();
@@ -58,7 +61,7 @@ export class QueueSurvey<Statistics = QueueStatistics> {
     return { queues, omitted: this.queueCount - last.chosen.length, ageMs };
   }
 
-  /** Starts a survey unless one is running. Never rejects. */
+  /** Starts a scan of the queues unless one is running. Never rejects. */
   refresh(): Promise<void> {
     return (this.running ??= this.survey().finally(() => (this.running = undefined)));
   }
@@ -115,7 +118,7 @@ class QueueRanking<Load extends QueueLoad> {
     return [...new Set(inTurns)].slice(0, this.limit);
   }
 
-  /** @param best in descending order of score */
+  /** @param best the ranking so far, in descending order of score */
   private insert(best: Load[], load: Load, scoreOf: (load: QueueLoad) => number): void {
     const score = scoreOf(load);
     const at = best.findLastIndex((other) => scoreOf(other) >= score) + 1;

@@ -110,8 +110,8 @@ export async function delivered<Received extends Delivery>(
 }
 
 /**
- * Returns the messages of a client that has disconnected. Otherwise messages that never reached a client would wait
- * out their visibility timeout and count as failed (rule U1).
+ * Requeues the messages that were received for a client that has disconnected. Otherwise messages that never reached a
+ * client would wait out their visibility timeout and count as failed (rule U1).
  */
 export async function abandon(backend: JsonQueues, deliveries: readonly Delivery[]): Promise<never> {
   if (deliveries.length > 0) await backend.giveBack(deliveries.map(({ receipt }) => receipt));

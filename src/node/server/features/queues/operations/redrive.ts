@@ -33,9 +33,9 @@ async function redrive(
   const { sqs, dead } = await backend.statistics(queue);
   if (sqs === undefined) return redriveOwn();
 
-  // A queue that has a dead-letter queue always counts as a source, even if it is itself the dead-letter queue of
-  // others. Redriving it fetches its messages back from its own dead-letter queue. To empty it instead, the caller
-  // redrives its source queues.
+  // A queue that has a dead-letter queue is always treated as a source queue, even if it is itself the dead-letter
+  // queue of others. Redriving it fetches its messages back from its own dead-letter queue. To empty it instead, the
+  // caller redrives its source queues.
   const isSource = sqs.deadLetterQueue !== undefined;
   const from = sqs.deadLetterQueue ?? queue;
   const returnMoved = async (): Promise<Redriven> => {
@@ -49,8 +49,8 @@ async function redrive(
 
   const [chosen, other] = dead > 0 ? [redriveOwn, returnMoved] : [returnMoved, redriveOwn];
   return chosen().catch((error: unknown) => {
-    // A retry may take the other branch than its first attempt did. The shard then refuses the idempotency key as
-    // belonging to a different request, so try the other branch.
+    // A retry may choose differently from its first attempt between redriving in place and moving messages back. The
+    // shard then refuses the idempotency key as belonging to a different request, so try the other way.
     if (error instanceof ApiError && error.code === "bad_request") return other();
     throw error;
   });

@@ -22,8 +22,8 @@ export function scheduleOperations(register: Register, store: QueueStore): void 
     const nextAtMs = firstInstant(cron, zone, store.wallMs());
     const { dedupeId: _none, ...message } = newMessage(input);
     const schedule = { id, cron, zone, missed, message, ...(overlap === "skip" && { overlap }) };
-    // Nodes that share a Redis must all support the schedule first. A node of release 0.2.0 would ignore `overlap`, and
-    // would never fire an interval.
+    // Nodes that share a Redis must all support this kind of schedule before it is stored. A node of release 0.2.0
+    // would ignore `overlap`, and would never fire an interval.
     if (supports(levelOfSchedule(schedule), capability.intervalSchedules)) await store.workerLevel?.pass();
     await store.backend.setSchedule(queue, schedule, changeOptions(request_id, context));
     return { status: "scheduled" as const, queue, ...store.confirmed(), schedule: id, next_at_ms: nextAtMs };
@@ -42,7 +42,10 @@ export function scheduleOperations(register: Register, store: QueueStore): void 
   });
 }
 
-/** Checked before parsing, because the parser's own error message offers a seventh field for the year. */
+/**
+ * The form of a cron expression. It is checked before parsing, because the parser's own error message offers a seventh
+ * field for the year.
+ */
 const cronForm = /^\s*(@\w+|(\S+\s+){4,5}\S+)\s*$/;
 const FIELDS = "it needs 5 or 6 fields (with 6, the first is seconds), or a name such as @daily";
 
@@ -125,7 +128,10 @@ function scheduleOutput(view: ScheduleView<JsonBytes>, nowMs: number) {
   };
 }
 
-/** Also returns null for an expression that only another version can parse, so that one row cannot fail the list. */
+/**
+ * The schedule's next due time, or null if it has none. Also null for an expression that only another version can
+ * parse, so that one schedule cannot fail the whole listing.
+ */
 function nextInstant(cron: string, zone: string, nowMs: number): number | null {
   try {
     return nextInstantOf(cron, zone)(nowMs) ?? null;

@@ -124,15 +124,15 @@ class MessageSearches {
         const { id: example, deadAtMs: atMs } = message;
         groups.add({ error: errorGroupOf(reason), count: 1, example, first_at_ms: atMs, last_at_ms: atMs });
       }
-      // This bounds the reply if every failure has another text.
+      // Stop at this many groups, which bounds the reply even if every failure has a different text.
       return groups.size < limits.maxSearchStepItems;
     });
     return { groups: groups.sorted(), ...progress };
   }
 
   /**
-   * Redrives or drops the matches of a single search step, once the search has released the pacer. Each request thus
-   * makes only one change to the shard, and other searches do not wait for that change to commit.
+   * Redrives or drops the matches of a single search step, after the search has given up its turn in the `SearchPacer`.
+   * Each request thus makes only one change to the shard, and other searches do not wait for that change to commit.
    */
   async change(action: "redrive" | "drop", input: SearchInput & { readonly dry_run: boolean }, context: RunContext) {
     let count = 0;

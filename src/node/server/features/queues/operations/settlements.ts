@@ -13,13 +13,13 @@ interface Tokens {
   readonly ack_tokens?: readonly ReceiptFields[] | undefined;
 }
 
-/** The reply's `status` for each successful outcome. */
+/** The reply's `status` for each successful outcome of an ack, nack or extend. */
 interface Words<Done extends string> {
   readonly done: Done;
   readonly dead: Done;
 }
 
-/** The result for one token of a list: its outcome, or the error from its queue. */
+/** The result for one ack token of a list: its outcome, or the error from its queue. */
 type TokenResult = SettlementResult | Exclude<QueueFailure, "aborted" | "limit">;
 
 /**
@@ -52,7 +52,10 @@ export function settlementOperations(register: Register, store: QueueStore): voi
   );
 }
 
-/** Never refuses a token: a delivery that is no longer in flight counts as returned. */
+/**
+ * Requeues deliveries without counting them. Never refuses an ack token: a delivery that is no longer in flight counts
+ * as returned.
+ */
 async function giveBack(store: QueueStore, { ack_token: one, ack_tokens: several }: Tokens) {
   const receipts = several ?? (one === undefined ? [] : [one]);
   const dead = new Set(await store.backend.giveBack(receipts));
@@ -103,7 +106,7 @@ async function settleAll(
   const outcomes = new Array<TokenResult>(receipts.length);
   const settling = [...places].map(async ([name, own]) => {
     const theirs = own.flatMap((place) => receipts[place] ?? []);
-    // Omit the key or request id, which cannot cover several commands. A retry finds the receipts stale.
+    // Omit the idempotency key or request id, which cannot cover several commands. A retry finds the receipts stale.
     const got = await backend.settle(name, theirs, settlement, {}).catch(toTokenResult);
     for (const [index, place] of own.entries()) {
       const outcome = typeof got === "string" ? got : got[index];
@@ -117,6 +120,7 @@ async function settleAll(
 
 function toTokenResult(error: unknown): TokenResult {
   if (!(error instanceof QueueError)) throw error;
-  // Neither code is expected, since settlements use reserved capacity and have no signal. Assume an unknown outcome.
+  // Neither `aborted` nor `limit` is expected, since settlements use reserved capacity and have no abort signal. Assume
+  // an unknown outcome.
   return error.code === "aborted" || error.code === "limit" ? "outcome_unknown" : error.code;
 }

@@ -31,7 +31,7 @@ export function singleMessageOperations(register: Register, store: QueueStore): 
 }
 
 function notFound(queue: string, id: string): ApiError {
-  // A MessageId is a hash of the native id, so no index leads from it to the message.
+  // An SQS MessageId is a hash of the native id, so the message cannot be looked up by it.
   if (UUID.test(id)) {
     return new ApiError("not_found", {
       message: `${shownName(id)} is a MessageId of SQS: give the message's native id instead, which \`mufakat queue peek\` lists.`,

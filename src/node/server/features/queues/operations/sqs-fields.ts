@@ -1,4 +1,4 @@
-/** What the native API shows of a queue that exists for SQS. */
+/** The SQS settings that the native API shows for a queue which has been created through SQS. */
 import { isFifo } from "../../../../../api/sqs/fields.ts";
 import type { QueueStatistics } from "../../../../../core/queue/types.ts";
 
@@ -8,7 +8,7 @@ interface SqsFields {
   readonly dead_letter_queue?: string;
 }
 
-/** @returns undefined if the queue does not exist for SQS */
+/** @returns undefined if the queue has not been created through SQS */
 export function sqsFields({ queue, sqs }: QueueStatistics): SqsFields | undefined {
   if (sqs === undefined) return undefined;
   const { retentionMs, deadLetterQueue } = sqs;

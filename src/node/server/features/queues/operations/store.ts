@@ -28,7 +28,7 @@ export interface QueueStore {
   /** Whether every node can continue a listing from a `deadLetterCursor`. */
   readonly takesCursors: () => boolean;
   readonly wallMs: () => number;
-  /** Counts and audits the denials that only a handler can find. */
+  /** Counts and audits the access denials that a handler detects after the request has passed the gate. */
   readonly gate?: Pick<AccessGate, "denied"> | undefined;
 }
 
@@ -85,9 +85,9 @@ export function queueStore(deps: QueueDependencies): QueueStore {
  * Builds a change's options: its idempotency key or request id, and its sender. There is no abort signal: a change
  * proceeds even if the client disconnects, unless `sender.isLate` shows that it could overwrite a newer write.
  *
- * @param isSettlement if the request id is outside the window, drop it instead of refusing the request. That is safe
- * because a receipt settles only once (rule R9). Otherwise one publish that is stuck on a leaderless shard would block
- * the client's extensions on every shard.
+ * @param isSettlement if the request id is more than `maxRequestWindow` ahead of the client's oldest open request, drop
+ * the id instead of refusing the request. That is safe because a receipt settles only once (rule R9). Otherwise one
+ * publish that is stuck on a leaderless shard would block the client's extensions on every shard.
  * @throws {ApiError}
  */
 export function changeOptions(
@@ -97,8 +97,8 @@ export function changeOptions(
 ): ChangeOptions {
   if (requestId === undefined) return { idempotencyKey, sender };
   if (idempotencyKey !== undefined) throw badField("request_id", "cannot be combined with Idempotency-Key");
-  // A client's floor only rises between attempts, so a request that passed this check once passes it on every retry.
-  // The refusal is therefore definite (rule Q2).
+  // A client's `floor` (its oldest open request) only rises between attempts, so a request that passed this check once
+  // passes it on every retry. The refusal is therefore definite (rule Q2).
   if (requestId.sequence - requestId.floor >= limits.maxRequestWindow) {
     if (isSettlement) return {};
     throw new ApiError("limit", { details: { limit: "maxRequestWindow" } });
@@ -110,7 +110,7 @@ export function changeOptions(
 export function queueApiError(error: unknown): unknown {
   if (!(error instanceof QueueError)) return error;
   const { code, message, refusal } = error;
-  // The client of an aborted request is gone.
+  // The client of an aborted request has disconnected and reads no reply.
   if (code === "aborted") return new ApiError("outcome_unknown");
   if (refusal !== undefined) return new ApiError("limit", refusal);
   // Keep the backend's message if it has one.

@@ -13,8 +13,8 @@ export function subscribeOperation(register: Register, store: QueueStore): void 
     const { queue, subscription, epoch, credit: max, visibility: visibilityMs, ack_tokens: acks = [], held } = input;
     const { worker, with_failures: withFailures } = input;
     const { backend } = store;
-    // Without `onWaiting`, the client learns that its acks succeeded only from the reply, so do not delay that by
-    // waiting.
+    // Without `onWaiting`, the client learns that its acks succeeded only from the reply, so do not delay the reply by
+    // waiting for messages.
     const waitMs = acks.length > 0 && onWaiting === undefined ? 0 : input.wait;
     const report = worker && { name: worker.name, capacity: worker.capacity, isStopping: worker.stopping };
     const request: SubscribeRequest = { subscription, epoch, max, waitMs, visibilityMs, acks, held, report };
@@ -36,7 +36,10 @@ export function subscribeOperation(register: Register, store: QueueStore): void 
   });
 }
 
-/** Both refusals are definite, so the acks have not been applied. */
+/**
+ * Whether the request was refused for load or disk space. Both refusals are definite, so its acks have not been
+ * applied.
+ */
 function lacksCapacity(error: unknown): boolean {
   if (!(error instanceof QueueError || error instanceof ApiError)) return false;
   return error.code === "limit" || error.code === "disk_full";

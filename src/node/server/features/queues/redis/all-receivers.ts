@@ -33,7 +33,10 @@ export class AllReceivers {
     }
   }
 
-  /** Handles a notification that the queue may have a message for the named receiver, or that a worker has resumed. */
+  /**
+   * Handles a notification that the queue may have a message for the named receiver, or that a worker has resumed its
+   * subscription under a new epoch.
+   */
   poll(name: string, key: string): void {
     const waiting = this.byKey.get(key);
     if (name.startsWith("resumed:")) {
@@ -48,7 +51,7 @@ export class AllReceivers {
     for (const waiting of this.byKey.values()) waiting.poll();
   }
 
-  /** Builds a unique receiver name. It must begin with the wait in ms, which the Lua scripts parse. */
+  /** Builds a unique receiver name. The name must begin with the receiver's wait in ms, which the Lua scripts parse. */
   private nextName(waitMs: number): string {
     return `${Math.ceil(waitMs)}:${this.process}:${(this.count += 1)}`;
   }

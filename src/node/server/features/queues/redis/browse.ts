@@ -38,7 +38,10 @@ export async function readBatch(
   return { messages: viewsOf(queue, views), isTruncated: more === 1 };
 }
 
-/** Reads the messages with these numbers, a few in each call, as they are needed. It omits those in another state. */
+/**
+ * Reads the messages with these numbers, a few in each call, as they are needed. Messages that are not in the requested
+ * state are omitted.
+ */
 export async function* lookAtAll(
   calls: QueueCalls,
   queue: string,
@@ -61,7 +64,10 @@ export async function lookAt(calls: QueueCalls, queue: string, id: string): Prom
   return viewsOf(queue, views)[0];
 }
 
-/** Reads the numbers, then the messages. A message that changes state in between is omitted. */
+/**
+ * Lists messages in flight: reads their numbers first, then the messages. A message that changes state in between is
+ * omitted.
+ */
 async function inFlight(calls: QueueCalls, queue: string, after: number, limit: number): Promise<MessageView[]> {
   const found: MessageView[] = [];
   for await (const message of lookAtAll(calls, queue, "in_flight", await numbersOut(calls, queue, after))) {
@@ -70,9 +76,9 @@ async function inFlight(calls: QueueCalls, queue: string, after: number, limit: 
   return found;
 }
 
-/** The numbers above `after` of the messages in flight, ascending. `maxInFlight` bounds the work. */
+/** The numbers of the messages in flight that are above `after`, ascending. `maxInFlight` bounds the work. */
 export async function numbersOut(calls: QueueCalls, queue: string, after: number): Promise<number[]> {
-  // Process due timeouts first.
+  // First requeue the messages whose visibility timeout has passed.
   await calls.call("look", queue, [""], { isRead: true, needs: left.due });
   const found = new Set<number>();
   let cursor = "0";

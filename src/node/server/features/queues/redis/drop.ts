@@ -4,7 +4,7 @@ import type { QueueCalls } from "./queue-calls.ts";
 
 const MAX_TRIES = 3;
 
-/** @param state if given, a message in another state is not found */
+/** @param state if given, a message in any other state is treated as not found */
 export async function dropOne(
   calls: QueueCalls,
   queue: string,

@@ -43,13 +43,13 @@ import taken from "./lua/taken.lua" with { type: "text" };
 import views from "./lua/views.lua" with { type: "text" };
 import worker from "./lua/worker.lua" with { type: "text" };
 
-/** The scripts implement the settings and message attributes up to this feature level, and know no later ones. */
+/** The scripts implement the settings and message attributes up to this feature level, and none of later levels. */
 export const SCRIPTS_LEVEL = capability.queueBounds;
 export const SETTING_NAMES: readonly SettingKey[] = QUEUE_SETTINGS.filter(({ since }) => since <= SCRIPTS_LEVEL).map(
   settingKey,
 );
 
-/** 2025-01-01 in Unix seconds. Message numbers are µs since then, which lasts until 2053. */
+/** 2025-01-01 in Unix seconds. Message numbers are µs since then, a range that lasts until 2053. */
 export const EPOCH_SECONDS = 1_735_689_600;
 /** Maximum messages of one kind that a call expires, drops or copies: a few ms of work. The next call continues. */
 const PAGE = 250;
@@ -101,7 +101,7 @@ const bodies = {
 
 export type QueueFunction = keyof typeof bodies;
 
-/** Lua conditions under which a script needs lua/endings.lua even if nothing is due. */
+/** For each script, a Lua condition under which it needs the helpers in lua/endings.lua even if no timeout is due. */
 const needsEndings: Partial<Record<QueueFunction, string>> = {
   settle: "ARGV[3] == 'nack' or ARGV[3] == 'deadLetter'",
   giveBack: "true",

@@ -1,6 +1,9 @@
 import { newsChannel } from "../../../../io/redis/permissions.ts";
 
-/** A queue's keys, in the order that lua/queue.lua expects. Only `state` outlives the last message, by a day. */
+/**
+ * A queue's keys, in the order that lua/queue.lua expects. Only the key `state` remains after the queue's last message
+ * has gone, for a day.
+ */
 export const QUEUE_KEYS = [
   "state",
   "records",
@@ -63,7 +66,7 @@ export class RedisKeys {
     return this.place(queue, `key:${key}`);
   }
 
-  /** The floor and results of a client that sends request ids. */
+  /** The key with the deduplication state of a client that sends request ids: its `floor` and its stored results. */
   client(queue: string, client: number): string {
     return this.place(queue, `client:${client}`);
   }
@@ -72,7 +75,7 @@ export class RedisKeys {
     return this.place(queue, `subscription:${subscription}`);
   }
 
-  /** The subscriptions whose workers have reported lately. */
+  /** The key that lists the subscriptions whose workers have reported recently. */
   workers(queue: string): string {
     return this.place(queue, "workers");
   }

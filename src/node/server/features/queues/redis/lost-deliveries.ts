@@ -16,14 +16,17 @@ interface PendingRecovery extends LostReply {
 
 export interface RecoveryStore {
   isUsable(queue: string): boolean;
-  /** Finds the deliveries made under the request's nonce. */
+  /** Finds the deliveries that the lost request made, by the random nonce in their receipts. */
   takenBefore(lost: LostReply): Promise<readonly Delivery[]>;
   giveBack(receipts: readonly Receipt[]): Promise<unknown>;
 }
 
 /** Time allowed for commands sent on a broken connection to reach Redis. */
 const SETTLED_MS = 2_000;
-/** Recovery gives up after this long. A typical visibility timeout has requeued the messages by then. */
+/**
+ * The attempts to requeue a lost reply's deliveries stop after this long. A typical visibility timeout has requeued the
+ * messages by then.
+ */
 const KEEP_MS = 300_000;
 const MAX_PENDING = 10_000;
 
@@ -36,7 +39,7 @@ export class LostDeliveries {
   constructor(private readonly store: RecoveryStore) {}
 
   /**
-   * Schedules the recovery of a lost reply.
+   * Schedules the requeuing of the deliveries in a lost reply.
    *
    * @param kept the deliveries that a retry returned, which must not be requeued
    */
@@ -47,7 +50,7 @@ export class LostDeliveries {
     this.start();
   }
 
-  /** Queues a retry for receipts that could not be returned. */
+  /** Remembers deliveries that could not be requeued, to try again later. */
   giveBackLater(receipts: readonly Receipt[]): void {
     this.receipts = [...this.receipts, ...receipts].slice(-MAX_PENDING);
     this.start();

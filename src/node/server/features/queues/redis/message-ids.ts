@@ -7,8 +7,8 @@ const RANDOM = 2 ** 32;
 const MARKS = 2 ** 16;
 
 /**
- * Builds a nonce that includes a hash of the queue's name. Message numbers alone could not distinguish another queue's
- * receipt from a stale one.
+ * Builds a receipt's nonce, which includes a hash of the queue's name. Message numbers alone could not distinguish
+ * another queue's receipt from a stale one.
  *
  * @param random 0…2⁴⁸−1
  */
@@ -20,12 +20,14 @@ export function isNonceOf(nonce: number, queue: string): boolean {
   return Math.floor(nonce / RANDOM) === markOf(queue);
 }
 
-/** Never 0, because nonce 0 means "not in flight". */
+/** The hash of a queue's name that its receipts' nonces include. Never 0, because nonce 0 means "not in flight". */
 function markOf(queue: string): number {
   return ((hashText(queue) >>> 0) % (MARKS - 1)) + 1;
 }
 
-/** A message's number is unique within its queue. */
+/**
+ * Builds a message id from the message's number, which is unique only within its queue, and a hash of the queue's name.
+ */
 export function messageId(queue: string, message: number): string {
   return `${message.toString(36)}-${(hashText(queue) >>> 0).toString(36)}`;
 }

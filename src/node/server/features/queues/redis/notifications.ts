@@ -31,7 +31,7 @@ export class RedisNotifications {
     // Subscribe explicitly, to know when the subscription is active.
     this.redis = new Redis({ ...connection.clientOptions(), autoResubscribe: false });
     this.heartbeat = new Heartbeat(this.redis, { beatMs: 1_000, silenceMs: 5_000 });
-    // The main connection reports errors.
+    // Ignore errors here, because the main connection reports them.
     this.redis.on("error", () => {});
     this.redis.on("message", (_channel: string, subject: string) => this.events.onNews(subject));
     this.redis.on("ready", () => void this.subscribe());

@@ -26,7 +26,7 @@ export interface RedisProbes {
   readonly cache: RedisProbe | undefined;
 }
 
-/** @param log gets the warnings about the node's own files */
+/** @param log gets the warnings about local files, as opposed to those about Redis */
 export async function probeStores(
   configuration: BaseConfiguration,
   clusterName: string,

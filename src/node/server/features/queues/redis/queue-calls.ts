@@ -19,8 +19,8 @@ export interface CallOptions {
   /** The call is safe to repeat, so a lost reply is a definite failure. */
   readonly isRead?: boolean;
   /**
-   * The kinds of leftover work ({@link left}) that would make the reply incomplete. If the script reports any of them,
-   * that work is finished first and the script is called again.
+   * The kinds of work that a script may leave unfinished ({@link left}) and that would make the reply incomplete. If
+   * the script reports any of them, that work is finished first and the script is called again.
    */
   readonly needs?: number;
 }
@@ -37,7 +37,10 @@ const KEPT: ReadonlySet<QueueFunction> = new Set([
 /** The scripts that include lua/bounds.lua, and so take the default bounds as their last arguments. */
 const BOUNDED: ReadonlySet<QueueFunction> = new Set(["publish", "fireSchedule", "statistics"]);
 
-/** Calls queue scripts, and handles idempotency keys, the queue index and leftover work. */
+/**
+ * Calls queue scripts, and handles idempotency keys, the index of queue names, and the work that a script leaves
+ * unfinished.
+ */
 export class QueueCalls {
   readonly defaultBounds: DefaultBounds;
   private readonly upkeep: Upkeep;
@@ -68,7 +71,7 @@ export class QueueCalls {
     return (await this.invoke(name, queue, inputs, options)).reply;
   }
 
-  /** Whether a call for the queue would be sent at once. */
+  /** Whether the Redis server that holds the queue is usable, so that a call would be sent at once. */
   isUsable(queue: string, effect?: Effect): boolean {
     return this.router.isUsable(this.keys.one(queue, "state"), effect);
   }
@@ -102,7 +105,7 @@ export class QueueCalls {
       const sender = idempotency?.options.sender;
       const answer = await asStep("redis", this.router.run(queueFunctions[name], keys, all, effect, sender));
       const [isListed, reply, rest] = answer as [number, unknown, number];
-      // The operation has succeeded even if indexing fails. The next call retries the indexing.
+      // The operation has succeeded even if adding the queue to the index of names fails. The next call tries again.
       if (isListed === 0) await this.index.add(queue).catch(() => {});
       this.index.used(queue);
       return { reply, left: rest };

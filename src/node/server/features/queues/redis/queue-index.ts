@@ -4,7 +4,7 @@ import { nodeLimits } from "../../../../limits.ts";
 import { queueFunctions } from "./functions.ts";
 import type { QueueKey, RedisKeys } from "./keys.ts";
 
-/** Names checked per sweep. */
+/** How many queue names one sweep or renewal of the index handles. */
 const PAGE = 1_000;
 const MAX_USED = 10_000;
 
@@ -44,12 +44,15 @@ export class QueueIndex {
     if (this.doubtful.size < MAX_USED) this.doubtful.add(queue);
   }
 
-  /** Marks the index entries of all queues that this node has used for renewal. Call this after a failover. */
+  /** Makes {@link renew} rewrite the index entry of every queue that this node has used. Call this after a failover. */
   doubt(): void {
     for (const queue of this.usedQueues) if (this.doubtful.size < 2 * MAX_USED) this.doubtful.add(queue);
   }
 
-  /** Renews a page of doubtful entries. Never rejects: those that fail go to the end of the line. */
+  /**
+   * Rewrites a page of the index entries that a failover may have lost. Never rejects: entries that fail are retried
+   * last.
+   */
   async renew(): Promise<void> {
     if (this.isRenewing) return;
     this.isRenewing = true;
@@ -72,7 +75,7 @@ export class QueueIndex {
       await this.schedulesChanged();
   }
 
-  /** Notifies all nodes, including this one. The periodic reload covers missed notifications. */
+  /** Tells all nodes, including this one, to reload the schedules. The periodic reload covers missed notifications. */
   async schedulesChanged(): Promise<void> {
     const primary = this.router.primaries.find(({ isUsable }) => isUsable);
     await primary?.redis.publish(this.keys.news, this.keys.scheduled).catch(() => {});
@@ -87,7 +90,7 @@ export class QueueIndex {
     return found.map(decoded);
   }
 
-  /** Deletes a page of empty, unconfigured queues that had no message for `keepMs`. @returns how many */
+  /** Deletes a page of empty, unconfigured queues that had no message for `keepMs`. @returns how many were deleted */
   async sweep(keepMs: number = nodeLimits.idleQueueKeepMs): Promise<number> {
     const names = await this.page({ prefix: "", after: this.sweptUntil, limit: PAGE });
     this.sweptUntil = names.length < PAGE ? "" : (names.at(-1) ?? "");
@@ -95,7 +98,10 @@ export class QueueIndex {
     return ends.filter((end) => end.status === "fulfilled" && end.value).length;
   }
 
-  /** Checks again after unlisting, because a message may be published between the first check and the removal. */
+  /**
+   * Deletes an idle queue and its index entry. It checks the queue again afterwards, because a message may be published
+   * between the first check and the removal.
+   */
   private async forget(queue: string, keepMs: number): Promise<boolean> {
     const { router, keys } = this;
     const reply = await router.run(queueFunctions.forget, keys.of(queue), [keys.news, "", keepMs], "change");
@@ -118,7 +124,7 @@ export class QueueIndex {
   }
 }
 
-/** Redis sorts by bytes, and big-endian UTF-16 sorts by code unit. */
+/** Encodes a name as big-endian UTF-16, so that Redis's byte order equals JavaScript's code unit order. */
 function encoded(name: string): Buffer {
   return Buffer.from(name, "utf16le").swap16();
 }

@@ -1,10 +1,10 @@
 import type { Receipt, SettlementResult } from "../../../../../core/queue/types.ts";
 import { INSTANCE, isNonceOf } from "./message-ids.ts";
 
-/** The index is the code in lua/settling.lua. */
+/** The settlement results, indexed by the codes that lua/settling.lua returns. */
 const ENDS: readonly SettlementResult[] = ["done", "dead", "stale_attempt", "unknown_receipt"];
 
-/** Whether the queue can have issued the receipt. */
+/** Whether the receipt could have been issued by this queue. */
 export function isReceiptOf(receipt: Receipt, queue: string): boolean {
   return receipt.queue === queue && receipt.shard === INSTANCE && isNonceOf(receipt.nonce, queue);
 }

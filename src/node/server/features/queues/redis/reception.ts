@@ -9,7 +9,7 @@ import type { QueueCalls } from "./queue-calls.ts";
 import type { LostReply, LostDeliveries } from "./lost-deliveries.ts";
 import { decodeEnds, receiptInputs } from "./receipts.ts";
 
-/** What a subscribe adds to a receive. */
+/** The fields that a worker's subscribe request has beyond those of a receive. */
 export type WorkerRequest = Pick<SubscribeRequest, "subscription" | "epoch" | "acks" | "held" | "report">;
 
 export interface ReceiveTerms {
@@ -33,7 +33,7 @@ export interface Taken {
   readonly nextInMs: number | undefined;
   /** The results of a worker's acks. */
   readonly ends?: readonly SettlementResult[];
-  /** A resume has ended the worker's epoch. */
+  /** The worker has since resumed its subscription under a higher epoch, so this request is outdated. */
   readonly isSuperseded?: boolean;
   /**
    * The next message is suspected of crashing workers, so this busy worker gets nothing for now (rule U5). Redis has
@@ -61,7 +61,7 @@ export class Reception {
   constructor(
     private readonly calls: QueueCalls,
     private readonly lostDeliveries: LostDeliveries,
-    /** 0…2⁴⁸−1, from a cryptographic source. */
+    /** Returns a random integer in 0…2⁴⁸−1 from a cryptographic source. */
     private readonly nonce: () => number,
   ) {}
 
@@ -69,7 +69,8 @@ export class Reception {
   async take(queue: string, asked: ReceiveTerms): Promise<Taken> {
     const nonce = markedNonce(this.nonce(), queue);
     const lost = { queue, nonce, requestedAtMs: performance.now(), visibilityMs: asked.visibilityMs };
-    // A second attempt would report successful acks as stale. The worker resumes instead.
+    // Do not retry a request that ends deliveries: the second attempt would report its successful acks as stale. The
+    // worker resumes its subscription instead.
     const attempts = asked.worker !== undefined && endsDeliveries(asked.worker) ? 1 : MAX_ATTEMPTS;
     for (let attempt = 1; ; attempt++) {
       try {
@@ -88,7 +89,7 @@ export class Reception {
     }
   }
 
-  /** Finds the deliveries made under the nonce, without making new ones. */
+  /** Finds the deliveries that an earlier attempt made under the same nonce, without making new ones. */
   async takenBefore({ queue, visibilityMs, nonce, requestedAtMs }: LostReply): Promise<readonly Delivery[]> {
     const sinceMs = Math.ceil(performance.now() - requestedAtMs + SLACK_MS);
     const deliveries: Delivery[] = [];
@@ -127,7 +128,10 @@ function takenOf(queue: string, nonce: number, reply: unknown): Taken {
   return { deliveries, nextInMs: nextInMs < 0 ? undefined : nextInMs, isHeldBack: nextInMs === HELD_BACK };
 }
 
-/** The messages are a flat list of their numbers, attempts, failures and records. */
+/**
+ * A script's reply with deliveries. `messages` is a flat list: the number, attempt, failures and record of each
+ * message.
+ */
 type Given = [visibilityMs: number, maxDeliveries: number, ...messages: (number | Buffer)[]];
 
 function deliveriesOf(queue: string, nonce: number, [visibilityMs, maxDeliveries, ...taken]: Given): Delivery[] {

@@ -2,7 +2,10 @@ import { demand } from "../../../../../core/kernel/bytes.ts";
 import { readUtf8 } from "../../../../../core/kernel/utf8.ts";
 import type { NewMessage } from "../../../../../core/queue/types.ts";
 
-/** Header: priority, TTL in ms, group length. Group and body follow. Keep in sync with lua/messages.lua. */
+/**
+ * The size of a stored message's header: priority, TTL in ms, and the group key's length. The group key and the body
+ * follow. Keep in sync with lua/messages.lua.
+ */
 const HEAD_BYTES = 7;
 
 type Recorded = Pick<NewMessage, "priority" | "expiresMs" | "groupKey" | "body">;

@@ -23,7 +23,7 @@ export interface RedisQueuesDependencies {
   readonly clusterName: string;
   readonly nodeId: string;
   readonly log: Logger;
-  /** 0…2⁴⁸−1, from a cryptographic source. */
+  /** Returns a random integer in 0…2⁴⁸−1 from a cryptographic source. */
   readonly nonce: () => number;
   readonly wallMs: () => number;
   readonly timings?: Partial<RedisTimings>;
@@ -118,7 +118,7 @@ export class RedisParts {
     await this.router.close();
   }
 
-  /** Keeps the subscription at a usable primary. */
+  /** Keeps the pub/sub subscription on a usable primary, and moves it if its server is no longer one. */
   private listen(): void {
     const usable = this.router.primaries.filter(({ isUsable }) => isUsable);
     if (this.news !== undefined && usable.includes(this.news.connection)) return;
@@ -163,7 +163,7 @@ export class RedisParts {
       giveBack: (deliveries: readonly { readonly receipt: Receipt }[]) =>
         void this.giveBack(deliveries.map(({ receipt }) => receipt)),
       leave: (queue: string, name: string) => {
-        // Best effort: a leftover entry is skipped once its wait has expired.
+        // Best effort: Redis skips a waiter that is still registered once its wait has expired.
         if (this.calls.isUsable(queue)) this.calls.call("leave", queue, [name]).catch(() => {});
       },
     };

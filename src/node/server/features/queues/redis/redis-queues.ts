@@ -148,7 +148,7 @@ export class RedisQueues implements QueueBackend {
     return listWorkers(this.parts.calls, queue);
   }
 
-  /** In a Cluster, it omits the queues of a shard that is down and of a slot that is stuck. */
+  /** Lists queues. In a Redis Cluster, it omits those on a Redis shard that is down or in a hash slot that is stuck. */
   async list(request: { prefix: string; after: string; limit: number }): Promise<QueueStatistics[]> {
     const { index, calls, router } = this.parts;
     const read = async (name: string): Promise<QueueStatistics[]> => {
@@ -201,7 +201,7 @@ export class RedisQueues implements QueueBackend {
       // The reply for an idempotent retry is stored only after the last page, so a retry that arrives before then
       // continues the purge.
       const purged = await this.purgePages(queue);
-      // The purge has taken effect, so omit the sender: this last call must not be refused for arriving late.
+      // The purge has taken effect, so omit `sender`: this last call must not be refused for arriving late.
       const last = { ...call, idempotency: { options: { ...options, sender: undefined }, command } };
       return Number(await calls.call("purge", queue, [part, purged], last));
     }
@@ -258,7 +258,7 @@ export class RedisQueues implements QueueBackend {
 
   private async purgePages(queue: string): Promise<number> {
     const { calls } = this.parts;
-    // Paging needs a complete `places` index to find grouped and delayed messages.
+    // First complete the `places` index, through which the purge finds grouped and delayed messages.
     await calls.call("statistics", queue, [], { isRead: true, needs: left.places });
     let [sum, upTo] = [0, ""];
     do {

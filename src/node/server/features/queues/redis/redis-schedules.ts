@@ -10,9 +10,12 @@ import { isQueueFull } from "../embedded/shard-client.ts";
 import type { QueueCalls } from "./queue-calls.ts";
 import type { QueueIndex } from "./queue-index.ts";
 
-/** The set and last-fired times, which the script prepends to the output of {@link encodeSchedule}. */
+/**
+ * The size of the two times (when the schedule was set and when it last fired) that the script prepends to the output
+ * of {@link encodeSchedule}.
+ */
 const TIMES_BYTES = 16;
-/** The delay and the record's length. */
+/** The size of an encoded schedule's header: the message's delay and the length of its record. */
 const HEAD_BYTES = 12;
 
 /** The JSON at the end of a stored schedule. With `overlap`, lua/fire-schedule.lua adds `last` and `skipped`. */
@@ -41,8 +44,8 @@ function decodeSchedule(id: string, kept: Buffer): ScheduleState {
 }
 
 /**
- * This node's copy of all schedules in Redis. Every node proposes due instants and Redis fires each one once (rule T3),
- * so no leader is needed.
+ * This node's copy of all schedules in Redis. Every node proposes to fire each due time, and Redis fires it only once
+ * (rule T3), so no leader is needed.
  */
 export class RedisSchedules implements FiredShard {
   private known: readonly { readonly queue: string; readonly schedules: readonly ScheduleState[] }[] = [];
@@ -110,7 +113,7 @@ export class RedisSchedules implements FiredShard {
       if (!isQueueFull(error)) throw error;
       return limitReached("queueMaxMessages");
     }
-    // Reload, or the correction would repeat until the next periodic reload.
+    // Reload the schedules, or this node would send the same correction again until the next periodic reload.
     if (command.type === "correctSchedule") await this.load();
     return { type: "counted", count: Number(count) };
   }
@@ -163,7 +166,8 @@ export class RedisSchedules implements FiredShard {
     for (const { queue, schedules, isRead } of hasSet ? all : []) {
       if (!isRead || listed.has(queue) === schedules.length > 0) continue;
       if (listed.has(queue)) await router.query(keys.scheduled, (redis, key) => redis.srem(key, queue));
-      // This also runs after a removal from the set, because a schedule may have been added since the queue was read.
+      // Do this even if the queue was just removed from the set of scheduled queues, because a schedule may have been
+      // added since the queue was read.
       await this.index.enterIfScheduled(queue);
     }
   }

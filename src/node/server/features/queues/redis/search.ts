@@ -28,7 +28,7 @@ const NO_BODY = new Uint8Array(0);
 type StepRequest = Parameters<QueueSearch["step"]>[0];
 type Entry = readonly [position: number, message: MessageView];
 
-/** See `QueueCapabilities.search`. */
+/** Opens a search of a queue in Redis. Implements `QueueCapabilities.search`. */
 export function searchRedis(calls: QueueCalls, queue: string): QueueSearch {
   return {
     isRemote: true,

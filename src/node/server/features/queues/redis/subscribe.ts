@@ -41,7 +41,8 @@ async function takeOrWait(
     return { ends: ends ?? [], deliveries };
   } catch (error) {
     if (ends === undefined || !(error instanceof QueueError) || !endsDeliveries(worker)) throw error;
-    // Only the wait failed. A definite error would claim that the acks and the resume had no effect (rule Q2).
+    // Only the wait failed. A definite error would claim that the request's acks and its resume of the subscription had
+    // no effect (rule Q2).
     return { ends, deliveries: [] };
   }
 }

@@ -6,13 +6,13 @@ export const left = { nothing: 0, due: 1, places: 2 } as const;
 
 export interface Answer {
   readonly reply: unknown;
-  /** Flags of {@link left}. */
+  /** The work that the script left unfinished, as flags of {@link left}. */
   readonly left: number;
 }
 
 type RunQuery = (name: "advance" | "arrange", queue: string, inputs: readonly RedisArgument[]) => Promise<Answer>;
 
-/** How long a request waits for leftover work, which then continues in the background. */
+/** How long a request waits for the work that a script left unfinished. That work then continues in the background. */
 const MAX_WAIT_MS = 2_000;
 /**
  * The minimum time between two rebuilds of a queue's `places` index. Nodes of an earlier release do not maintain that
@@ -28,7 +28,7 @@ const MAX_KNOWN = 10_000;
 export class Upkeep {
   private readonly advancing = new Map<string, Promise<void>>();
   private readonly arranging = new Map<string, Promise<void>>();
-  /** The time of each queue's last rebuild. */
+  /** When each queue's index of grouped and delayed messages was last rebuilt. */
   private readonly arrangedAtMs = new Map<string, number>();
 
   constructor(
@@ -38,7 +38,8 @@ export class Upkeep {
   ) {}
 
   /**
-   * Runs leftover work and waits up to `MAX_WAIT_MS` for it. Never rejects: the next call reports failed work again.
+   * Runs the work that a script left unfinished, and waits up to `MAX_WAIT_MS` for it. Never rejects: the next call
+   * reports failed work again.
    */
   async finish(queue: string, work: number): Promise<void> {
     const parts: Promise<void>[] = [];
@@ -48,7 +49,7 @@ export class Upkeep {
     await within(MAX_WAIT_MS, Promise.all(parts));
   }
 
-  /** Rebuilds `places`. Never rejects. */
+  /** Rebuilds `places`, the index of the queue's grouped and delayed messages. Never rejects. */
   arrange(queue: string): Promise<void> {
     return shared(this.arranging, queue, async () => {
       const mark = this.nextMark();

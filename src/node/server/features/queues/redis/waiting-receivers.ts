@@ -6,22 +6,22 @@ import type { Delivery, SettlementResult } from "../../../../../core/queue/types
 import type { ReceiveTerms, Taken, WorkerRequest } from "./reception.ts";
 
 interface WaitRequest {
-  /** Unique among the waiters of all nodes. */
+  /** The waiter's name in Redis, which is unique among the waiters of all nodes. */
   readonly name: string;
   readonly max: number;
   readonly visibilityMs: number | undefined;
   readonly untilMs: number;
   /**
-   * Set for a subscribe, and used for the later calls to Redis. It omits the acks, the resume and the report, which
-   * only the first call may carry.
+   * Set for a worker's subscribe request, and used for the calls to Redis after the first. It omits `acks`, `held` and
+   * `report`, which only the first call may carry.
    */
   readonly worker: WorkerRequest | undefined;
 }
 
-/** Makes a waiting receive a subscribe. */
+/** The extra arguments that turn a waiting receive into a worker's subscribe request. */
 export interface Subscribing {
   readonly worker: WorkerRequest;
-  /** Called after the first call, with the results of the acks. */
+  /** Called after the request's first call to Redis, with the results of its acks. */
   readonly onApplied: (ends: readonly SettlementResult[]) => void;
   readonly onWaiting: (() => void) | undefined;
 }
@@ -42,11 +42,14 @@ export interface ReceiverStore {
 }
 
 const BUSY_MS = 1_000;
-/** How long another node gets to serve its receiver before this node checks, in case that node is dead. */
+/**
+ * When the next message is for another node's receiver, this node checks the queue after this long, in case that node
+ * is dead.
+ */
 const OTHERS_MS = 1_000;
 /**
- * How long a request waits while a suspect message holds it back (rule U5). It is short, because such a request is not
- * registered in Redis and gets no notification.
+ * How long a request waits if it gets nothing because the next message is suspected of crashing workers (rule U5). It
+ * is short, because such a request is not registered in Redis and gets no notification.
  */
 const HELD_BACK_MS = 250;
 /** Maximum receivers served by one call. */
@@ -68,11 +71,14 @@ export class WaitingReceivers {
   /** Counts notifications, to detect one that arrives during a call. */
   private heard = 0;
   private isLooking = false;
-  /** The receivers covered by the call in flight. */
+  /** The receivers that the current call to Redis is serving. */
   private asking: readonly Waiting[] = [];
   /** Members of `asking` that timed out during the call. */
   private readonly late = new Set<Waiting>();
-  /** Requests whose first call is in flight. A resume removes those that it ends. */
+  /**
+   * Requests whose first call to Redis is in flight. A worker that resumes under a new epoch removes its older requests
+   * from this set.
+   */
   private readonly entering = new Set<WaitRequest>();
   /** Number of open requests, including those not yet waiting. */
   private present = 0;
@@ -149,7 +155,10 @@ export class WaitingReceivers {
     if (!this.isLooking) void this.distribute();
   }
 
-  /** Repeats each receiver's first call, because Redis may have lost its registration. */
+  /**
+   * Registers the waiting receivers again by repeating their first calls, because Redis may have lost the
+   * registrations.
+   */
   async reregister(): Promise<void> {
     await Promise.all([...this.waiting].map((one) => this.reenter(one)));
   }
@@ -186,7 +195,7 @@ export class WaitingReceivers {
     const abort = (): void => reject(new QueueError("aborted"));
     signal?.addEventListener("abort", abort, { once: true });
     this.waiting.add(waiting);
-    // The only notification may have arrived between the first call and this line.
+    // A notification may have arrived since the first call to Redis, and no other may follow, so check the queue now.
     if (heard !== this.heard) this.poll();
     try {
       return await promise;
@@ -268,7 +277,7 @@ export class WaitingReceivers {
     }
   }
 
-  /** Requeues the deliveries if the receiver has just left. */
+  /** Hands deliveries to a waiting receiver, or requeues them if the receiver has just left. */
   private hand(one: Waiting, deliveries: readonly Delivery[]): void {
     if (this.waiting.delete(one)) one.end(deliveries);
     else this.store.giveBack(deliveries);

@@ -3,10 +3,13 @@ import type { WorkerView } from "../../../../../core/queue/types.ts";
 import { isListed } from "../../../../../core/queue/views.ts";
 import type { QueueCalls } from "./queue-calls.ts";
 
-/** Workers whose scripts are sent at once. */
+/** How many workers are read from Redis concurrently. */
 const PAGE = 50;
 
-/** Implements `QueueBackend.workers`. Beyond the limit, it keeps the workers that have reported last. */
+/**
+ * Implements `QueueBackend.workers`. If there are more than `maxListedWorkers`, it returns those that reported most
+ * recently.
+ */
 export async function listWorkers(calls: QueueCalls, queue: string): Promise<WorkerView[]> {
   // Twice the limit, because the set still holds the workers that have just stopped.
   const ids = await calls.router.query(calls.keys.workers(queue), (redis, key) =>

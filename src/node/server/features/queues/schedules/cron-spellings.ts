@@ -11,7 +11,7 @@ interface Field {
   readonly name: "second" | "minute" | "hour" | "day" | "month" | "weekday";
   readonly min: number;
   readonly max: number;
-  /** The names of its values, from `min` on. */
+  /** The names of the field's values, such as `jan`, starting with the value `min`. */
   readonly words?: readonly string[];
 }
 
@@ -65,7 +65,10 @@ function withoutHash(item: string, field: Field, seed: string): string {
   return step === undefined ? String(first) : `${first}-${to}/${step}`;
 }
 
-/** Gives a step such as `0/5` the end of its range, and drops a step that exceeds its field. */
+/**
+ * Rewrites a step for croner: completes `0/5` to a range up to the field's maximum, and drops a step that is larger
+ * than the field's range.
+ */
 function withPlainStep(item: string, field: Field): string {
   const [, start = "", end, stepText] = /^([*?]|\w+)(?:-(\w+))?\/(\d+)$/.exec(item) ?? [];
   if (stepText === undefined) return item;
@@ -75,7 +78,7 @@ function withPlainStep(item: string, field: Field): string {
   const to = end === undefined ? Math.max(from, field.max) : valueOf(end, field);
   if (!isRange(from, to, field)) {
     if (end === undefined) throw new Error(`${item} needs a start within ${field.min}-${field.max}`);
-    // Pass it on, because it may still be valid: croner reads the end of `mon-sun` as 7.
+    // Leave the item unchanged, because it may still be valid: croner reads the end of `mon-sun` as 7.
     return item;
   }
   if (step > field.max - field.min + 1) return String(from);

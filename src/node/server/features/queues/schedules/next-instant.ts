@@ -2,7 +2,7 @@ import { Cron } from "croner";
 import { intervalMsOf } from "../../../../../core/queue/intervals.ts";
 import { type TimeZone, timeZoneOf } from "./time-zone.ts";
 
-/** Returns a schedule's next instant after `afterMs`, if any. Both are Unix times in ms. */
+/** Returns a schedule's next due time after `afterMs`, if any. Both are Unix times in ms. */
 export type NextInstant = (afterMs: number) => number | undefined;
 
 const DAY_MS = 86_400_000;
@@ -11,14 +11,15 @@ const DAY_MS = 86_400_000;
 interface Period {
   readonly startMs: number;
   readonly endMs: number;
-  /** Local time minus UTC, in this period and in the one before. */
+  /** Local time minus UTC in this period. `formerOffsetMs` is the same for the period before. */
   readonly offsetMs: number;
   readonly formerOffsetMs: number;
 }
 
 /**
- * The instants of an interval are its multiples since the Unix epoch. They depend neither on when the schedule was set
- * nor on when it last fired, so they do not drift, and setting the schedule again does not move them.
+ * Parses a schedule's expression. The due times of an interval schedule are the interval's multiples since the Unix
+ * epoch. They depend neither on when the schedule was set nor on when it last fired, so they do not drift, and setting
+ * the schedule again does not move them.
  *
  * @throws if the expression or the zone is invalid
  */
@@ -29,10 +30,10 @@ export function nextInstantOf(cron: string, zone: string): NextInstant {
 }
 
 /**
- * Finds the instants of a cron expression in a time zone. When the zone's offset changes:
+ * Finds the due times of a cron expression in a time zone. When the zone's offset changes:
  *
  * - A listed time fires once. Skipped times fire together when the clocks go forward; a repeated time fires the first
- * time.
+ *   time.
  * - With `*` for the hour, the expression follows real time: skipped times do not fire, and repeated times fire twice.
  *
  * croner matches times in UTC and this function maps them to the zone, because croner's own zone support treats a list

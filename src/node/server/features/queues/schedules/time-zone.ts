@@ -18,7 +18,10 @@ interface ZonedTime {
   getTimeZoneTransition(direction: Direction): { readonly epochMilliseconds: number } | null;
 }
 
-/** Short enough that a zone's offset changes at most once within it. */
+/**
+ * How far one search for a zone's next transition looks. It is short enough that the offset changes at most once within
+ * it.
+ */
 const HORIZON_MS = 3 * 86_400_000;
 
 /** Uses `Temporal` where it exists. The in-memory cluster also runs on Node 20, which lacks it. */
@@ -32,7 +35,10 @@ export function timeZoneOf(name: string): TimeZone {
   };
 }
 
-/** `Intl` does not list transitions, so this searches for the nearest. If it finds none, it reports the horizon. */
+/**
+ * `Intl` does not list transitions, so this finds the nearest one by bisection. If there is none within `HORIZON_MS`,
+ * it reports the end of that span.
+ */
 function searchedZone(offsetAt: TimeZone["offsetAt"]): TimeZone {
   return {
     offsetAt,

@@ -5,18 +5,19 @@ import { readU32, readU64, writeU32, writeU64 } from "../kernel/integers.ts";
 import { encodeSnapshotHead } from "./snapshot-header.ts";
 
 /**
- * A backup is one file: a header, then each group's snapshot (header and content, as in a snapshot file), from format 2
- * on any number of parts, and then a trailer with a CRC of everything before it. See docs/internals/storage.md.
+ * A backup is one file: a header, then each group's snapshot (header and content, as in a snapshot file), then any
+ * number of parts (pieces of a ledger or audit log, only in format 2 and later), and then a trailer with a CRC of
+ * everything before it. See docs/internals/storage.md.
  *
  * The layout of the magic, version, header length and header CRC never changes, so every release can distinguish a
  * newer format from damage.
  */
 export const BACKUP_FORMAT = 2;
-/** The format without parts, which releases up to 0.2.0 read. */
+/** The format without ledger or audit parts, which releases up to 0.2.0 read. */
 export const FIRST_BACKUP_FORMAT = 1;
 const MAGIC = [0x616b756d, 0x6b636162] as const; // "muka", "back"
 const END_MAGIC = [0x616b756d, 0x2e646e65] as const; // "muka", "end."
-/** Magic, format version, length of the fields. */
+/** The size of the header's fixed prefix: the magic, the format version and the length of the header's fields. */
 export const BACKUP_PREFIX_BYTES = 16;
 /** The maximum size of the header's fields. The names and the version in a real header are far shorter. */
 export const MAX_BACKUP_FIELD_BYTES = 4096;
@@ -24,7 +25,7 @@ const CRC_BYTES = 4;
 /** The trailer: magic, number of preceding bytes, CRC. */
 export const BACKUP_END_BYTES = 20;
 
-/** A part's header: the number of its kind, its length and its CRC. The number 0 ends the parts. */
+/** A part's header: the number of its kind, its length and its CRC. Kind 0 marks the end of the list of parts. */
 export const PART_HEAD_BYTES = 12;
 /** The file stores a kind as its index in this list plus one, so add new kinds only at the end. */
 export const partKinds = ["genesis", "batch", "checkpoint", "audit"] as const;
@@ -36,8 +37,8 @@ export interface BackupPart {
 }
 
 /**
- * The suffix of the header's `version` in a backup that omits some of the cluster's data. It is not a field of its own,
- * because earlier releases refuse a header with a new field, whereas they only print the version.
+ * The suffix of the header's `version` in a backup that omits some of the cluster's data. The marker is not a separate
+ * field, because earlier releases refuse a header with a new field, whereas they only print the version.
  */
 export const PARTIAL = "+partial";
 
@@ -84,7 +85,7 @@ export class BackupWriter {
     return this.count(bytes);
   }
 
-  /** Call after the last group. */
+  /** Encodes a piece of a ledger or audit log. Call only after the last group has been written. */
   part({ kind, bytes }: BackupPart): Uint8Array {
     const part = new Uint8Array(PART_HEAD_BYTES + bytes.length);
     writeU32(part, 0, partKinds.indexOf(kind) + 1);
@@ -120,7 +121,7 @@ export function backupHeadBytes(prefix: Uint8Array): number | undefined {
 
 export const MAX_BACKUP_HEAD_BYTES = BACKUP_PREFIX_BYTES + MAX_BACKUP_FIELD_BYTES + CRC_BYTES;
 
-/** @returns undefined when it is damaged, "newer" when a newer release wrote it */
+/** @returns undefined when the header is damaged, "newer" when a newer release wrote it */
 export function decodeBackupHead(head: Uint8Array): BackupHead | "newer" | undefined {
   const crcAt = head.length - CRC_BYTES;
   if (readU32(head, crcAt) !== crc32c(head, 0, crcAt)) return undefined;

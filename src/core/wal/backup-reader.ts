@@ -112,7 +112,7 @@ export class BackupReader {
     }
   }
 
-  /** The prefix contains the header's length. */
+  /** Handles the file's first bytes, which give the header's length. */
   private takePrefix(prefix: Uint8Array): void {
     if (ageFormOf(prefix) !== undefined) throw new EncryptedBackupError();
     const length = backupHeadBytes(prefix);

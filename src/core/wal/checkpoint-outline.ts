@@ -3,14 +3,17 @@ import { crc32c } from "../kernel/crc32c.ts";
 import type { GroupId, Snapshot } from "../raft/types.ts";
 import { SNAPSHOT_HEAD_BYTES, decodeSnapshotHead, encodeSnapshotHead } from "./snapshot-header.ts";
 
-/** A part of a checkpoint's content. A state page uses its own id; all other pieces have negative ids. */
+/**
+ * A stored part of a checkpoint's content. If the piece is a page of the state machine, `id` is the page's id; all
+ * other pieces have negative ids.
+ */
 export interface Piece {
   readonly id: number;
   readonly bytes: number;
   readonly crc: number;
 }
 
-/** A checkpoint's manifest: its list of pieces, which other checkpoints may share. */
+/** A checkpoint's manifest: the list of its pieces. Several checkpoints may share a piece. */
 export interface Outline {
   readonly group: GroupId;
   readonly snapshot: Snapshot;
@@ -31,7 +34,7 @@ export function encodeOutline({ group, snapshot, pieces }: Outline): Uint8Array 
   return writer.copy();
 }
 
-/** @returns undefined when it is damaged, "newer" when a newer release wrote it */
+/** @returns undefined when the manifest is damaged, "newer" when a newer release wrote it */
 export function decodeOutline(row: Uint8Array): Outline | "newer" | undefined {
   const head = decodeSnapshotHead(row.subarray(0, SNAPSHOT_HEAD_BYTES));
   if (head === undefined || head === "newer") return head;

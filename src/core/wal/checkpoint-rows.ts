@@ -16,7 +16,7 @@ export interface CheckpointRows {
   remove(table: RowTable, id: number): void;
   /** All changes so far are durable when `done` is called without an error, which may happen synchronously. */
   commit(done: (error?: Error) => void): void;
-  /** Gives up to this much unused space back to the file system, if it can. No transaction may be open. */
+  /** Returns at most `bytes` of unused space to the file system, if possible. No transaction may be open. */
   shrink?(bytes: number): void;
   /** Discards the open transaction. */
   rollback(): void;
@@ -27,13 +27,13 @@ export interface CheckpointRows {
 export interface CheckpointDatabases {
   list(): string[];
   /**
-   * Call this at startup, before opening the database. Otherwise the node could rely on changes that the previous
-   * process left only in the page cache (rule D5).
+   * Syncs the database to disk. Call this at startup, before opening the database. Otherwise the node could rely on
+   * changes that the previous process left only in the page cache (rule D5).
    */
   makeDurable(name: string): void;
   /** Creates the database if it does not exist. Does not wait for writers. */
   open(name: string): CheckpointRows;
-  /** Not durable: the database may reappear after a power cut. Open connections can still read it. */
+  /** Deletes the database, but not durably: it may reappear after a power cut. Open connections can still read it. */
   remove(name: string): void;
   /** Records whether a read has found damage, so that the next start verifies the whole database. Never throws. */
   setSuspect?(name: string, isSuspect: boolean): void;
@@ -42,7 +42,7 @@ export interface CheckpointDatabases {
    * Whether to replace the database, because it is much larger than the `usedBytes` that it holds.
    *
    * @param isRead whether a state machine still reads pages from the database. Deleting the file would then free no
-   * space, because it stays open.
+   *   space, because the file stays open.
    */
   isWasteful(name: string, usedBytes: number, isRead?: boolean): boolean;
 }

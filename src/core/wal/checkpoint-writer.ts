@@ -22,22 +22,25 @@ export interface CheckpointTarget {
  */
 const COMMIT_EVERY_BYTES = 2 * 1024 * 1024;
 /**
- * What deleting one piece counts towards `COMMIT_EVERY_BYTES`. A deletion takes space in the database's journal until
- * it commits.
+ * The bytes that each deleted piece counts towards `COMMIT_EVERY_BYTES`. A deletion takes space in the database's
+ * journal until its transaction commits.
  */
 const REMOVAL_BYTES = 8 * 1024;
-/** An outline row with this id means that orphaned pieces may exist. No log entry has index 0. */
+/**
+ * A row with this id in the `outline` table means that pieces of an unfinished checkpoint may exist. The other ids are
+ * log indexes, which are never 0.
+ */
 export const UNFINISHED = 0;
 const EMPTY = new Uint8Array(0);
 
 /**
- * Writes a checkpoint: a snapshot that shares pages with earlier ones. It writes only new pieces and deletes
- * unreferenced ones, and can run on any thread. The checkpoint exists once its outline is durable (rule D8); the caller
- * then reports it to the store.
+ * Writes a checkpoint: a snapshot that shares pages with earlier checkpoints. The writer stores only new pieces,
+ * deletes unreferenced pieces, and can run on any thread. The checkpoint exists once its manifest (`Outline`) is
+ * durable (rule D8); the caller then reports it to the `SnapshotStore`.
  */
 export class CheckpointWriter {
   private readonly pieces: Piece[] = [];
-  /** The pieces of the kept checkpoints, by id. */
+  /** The pieces of the earlier checkpoints that stay in the database, by id. */
   private readonly stored = new Map<number, Piece>();
   private nextOwn = -1;
   private totalBytes = 0;
@@ -72,7 +75,7 @@ export class CheckpointWriter {
     }
   }
 
-  /** Calls `done` once. Either the checkpoint is durable or it has been abandoned. */
+  /** Calls `done` once. By then, either the checkpoint is durable or it has been abandoned. */
   finish(done: SnapshotWritten): void {
     assert(this.totalBytes > 0, "checkpoint must not be empty");
     const { index, term, leaseTimeMs, configuration } = this.point;
@@ -114,11 +117,11 @@ export class CheckpointWriter {
     }
   }
 
-  /** Deletes what is not kept first, so that the new pieces can take its space on a full disk. */
+  /** First deletes the obsolete checkpoints, so that the new pieces can use their space on a full disk. */
   private begin(): void {
     const { rows } = this;
     const indexes = rows.ids("outline");
-    // An interrupted checkpoint has left pieces that no outline lists.
+    // An interrupted checkpoint has left pieces that no checkpoint's manifest lists.
     const present = new Set(indexes.includes(UNFINISHED) ? rows.ids("piece") : []);
     rows.put("outline", UNFINISHED, EMPTY);
     for (const index of indexes) {

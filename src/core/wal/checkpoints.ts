@@ -22,7 +22,7 @@ export interface FoundCheckpoints {
 /** Reads checkpoints. Each thread uses its own instance. */
 export class Checkpoints {
   private readonly opened = new Map<string, CheckpointRows>();
-  /** Caches the last outline and piece, because transfers and backups read sequentially. */
+  /** Caches the manifest and the piece that were read last, because transfers and backups read sequentially. */
   private last: { readonly database: string; readonly outline: Outline; bytes: Uint8Array; place: number } | undefined;
 
   /** The pages that {@link check} has left for {@link verifyRest}, by database. */
@@ -52,9 +52,10 @@ export class Checkpoints {
   /**
    * Verifies a database at startup, reading each row once. To keep startup short, the oldest pages beyond `startBytes`
    * are left for {@link verifyRest}, unless the previous process found damage. Pages that only the newest checkpoint
-   * has are always verified here, because if one is damaged the node can still fall back to the older checkpoint.
+   * has are always verified here, because if such a page is damaged the node can still fall back to the older
+   * checkpoint.
    *
-   * @throws {SnapshotFormatError} if a newer release wrote it
+   * @throws {SnapshotFormatError} if a newer release wrote the database
    */
   *check(database: string, group: GroupId, path: string): Steps<FoundCheckpoints> {
     const sound = new Map<number, number>();
@@ -167,14 +168,18 @@ export class Checkpoints {
     return result;
   }
 
-  /** The content in order, with pages as ids, for restoring local state. @throws {DatabaseDamagedError} */
+  /**
+   * Yields the content in order, for restoring local state. A page is yielded as its id, not its bytes. @throws
+   * {DatabaseDamagedError}
+   */
   *parts(database: string, snapshot: Snapshot): Generator<Uint8Array | number> {
     const { pieces } = this.outline(database, snapshot);
     for (const piece of pieces) yield piece.id > 0 ? piece.id : this.readPiece(database, this.rows(database), piece);
   }
 
   /**
-   * Opens the checkpoint's pages on a separate connection, which lasts while a state needs it. Undefined without pages.
+   * Opens the checkpoint's pages on a separate connection, which stays open while a restored state machine needs it.
+   * Returns undefined if the checkpoint has no pages.
    */
   pages(database: string, snapshot: Snapshot): KeptPages | undefined {
     const pages = this.outline(database, snapshot).pieces.filter(({ id }) => id > 0);

@@ -22,7 +22,7 @@ export interface GroupState {
   /** The group's compaction point. */
   start: LogPoint;
   readonly positions: PositionIndex;
-  /** The last index, including records not yet durable. Equals `positions.lastIndex` once they are. */
+  /** The last index, including records not yet durable. Equals `positions.lastIndex` once all are durable. */
   acceptedIndex: number;
 }
 
@@ -80,7 +80,7 @@ export class EntryLog implements EntryReader {
     }
   }
 
-  /** Applies an accepted record that is now durable in the unit at `offset`. */
+  /** Applies an accepted record that is now durable in the flush at `offset` of the segment. */
   absorb(record: LogRecord, segment: number, offset: number): void {
     const { group } = record;
     switch (record.type) {
@@ -118,7 +118,10 @@ export class EntryLog implements EntryReader {
     else state.positions.restart(point.index);
   }
 
-  /** Sets the group's range to `point`…`lastIndex`. The entries in it were in segments that have been deleted. */
+  /**
+   * Sets the group's log to run from `point` to `lastIndex`. The entries in that range were in segments that have been
+   * deleted.
+   */
   absorbExtent(group: GroupId, point: LogPoint, lastIndex: number): void {
     const state = this.group(group);
     state.start = point;
@@ -129,7 +132,7 @@ export class EntryLog implements EntryReader {
     this.group(group).positions.append(firstIndex, firstIndex + count - 1, segment, offset);
   }
 
-  /** Returns every group's recovered state, which later flushes continue. */
+  /** Returns every group's recovered state. Later flushes build on this state. */
   recovered(replayed: (group: GroupId) => Pick<GroupLog, "termRuns" | "configurations">): Map<GroupId, GroupLog> {
     const logs = new Map<GroupId, GroupLog>();
     for (const [group, state] of this.states) {

@@ -53,7 +53,7 @@ export class EntrySource {
       const position = find(next);
       assert(position !== undefined, "entry does not exist");
       const { entries } = this.frameOf(group, next, position);
-      // Entries after the position's last index have since been truncated.
+      // Any entries in the frame after `position.lastIndex` were truncated after the frame was written.
       const end = Math.min(to, position.lastIndex);
       const taken: Entry[] = [];
       let isFull = false;
@@ -95,8 +95,8 @@ export class EntrySource {
 }
 
 /**
- * Copies the payloads out of the frame. A state machine may keep a view of a payload, which would otherwise keep the
- * whole frame, with the entries of all groups, in memory.
+ * Copies the payloads out of the frame. A state machine may keep a view of a payload, and without a copy that view
+ * would keep the whole frame, with the entries of all groups, in memory.
  */
 function appendCopies(target: Entry[], entries: readonly Entry[]): void {
   const buffer = new Uint8Array(entries.reduce((sum, { payload }) => sum + payload.length, 0));
@@ -112,7 +112,7 @@ function holds(frame: FrameEntries, index: number): boolean {
   return first !== undefined && first.index <= index && index < first.index + frame.entries.length;
 }
 
-/** Reads the entries of an excerpt, on any thread. */
+/** Reads a range of committed entries from their positions (a `LogExcerpt`), on any thread. */
 export class ExcerptReader implements EntryReader {
   private readonly source: EntrySource;
 

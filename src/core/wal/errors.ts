@@ -37,7 +37,7 @@ export class SnapshotLostError extends LogDamageError {
   }
 }
 
-/** No readable record of this node's vote remains. It must never vote again under its old identity (rule M1). */
+/** No readable record of this node's vote remains. The node must never vote again under its old identity (rule M1). */
 export class AmnesiaError extends LogDamageError {
   override name = "AmnesiaError";
 

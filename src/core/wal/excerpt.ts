@@ -3,8 +3,9 @@ import type { Position } from "./position-index.ts";
 import type { Segment } from "./segment.ts";
 
 /**
- * The positions of some of a group's committed entries, as plain data. Another thread can read them while the log is
- * being written: durable units never change, even in the active segment, and committed entries are never truncated.
+ * The positions of some of a group's committed entries, as plain data. Another thread can read the entries while the
+ * log is being written: durable flushes never change on disk, even in the active segment, and committed entries are
+ * never truncated.
  */
 export interface LogExcerpt {
   readonly group: GroupId;
@@ -15,7 +16,7 @@ export interface LogExcerpt {
   readonly positions: readonly Position[];
 }
 
-/** An excerpt whose segments are kept until it is released, even if the log is compacted. */
+/** A range of entries whose segments stay on disk until `release` is called, even if the log is compacted. */
 export interface PinnedExcerpt {
   readonly excerpt: LogExcerpt;
   /** Call exactly once when reading has finished or failed. */

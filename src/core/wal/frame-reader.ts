@@ -16,7 +16,7 @@ export interface FrameEntries {
    * their payloads.
    */
   readonly entries: readonly Entry[];
-  /** The offset of the next unit. */
+  /** The segment offset at which the next flush starts. */
   readonly nextOffset: number;
 }
 
@@ -27,7 +27,7 @@ export class FrameReader {
   private chunkBase = 0;
   /**
    * A reusable buffer for frames larger than a chunk. A frame can take many megabytes, and groups that take turns
-   * replaying the log would otherwise allocate it again in each step.
+   * replaying the log would otherwise allocate such a buffer again in each step.
    */
   private largeBuffer: WeakRef<Uint8Array> | undefined;
 
@@ -37,7 +37,7 @@ export class FrameReader {
   ) {}
 
   /**
-   * @param unitOffset the offset of a durable unit
+   * @param unitOffset the segment offset at which a durable flush starts
    * @param wanted entries before this index may be left out
    * @throws {LogCorruptError} when the frame is damaged
    */
@@ -124,7 +124,7 @@ class EntryCollector implements RecordVisitor {
 
   entries(group: GroupId, firstIndex: number, count: number, encoded: Uint8Array): void {
     if (group !== this.group) return;
-    // Only a prefix may be skipped. Once a record is kept, so are all later ones.
+    // Skip only leading records that end before the wanted index. Once a record is kept, so are all later records.
     if (this.found.length === 0 && firstIndex + count <= this.wanted) return;
     for (const entry of decodeEntries(firstIndex, count, encoded)) this.found.push(entry);
   }

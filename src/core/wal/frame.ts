@@ -4,7 +4,8 @@ import { readU32, readU64, writeU32, writeU64 } from "../kernel/integers.ts";
 import type { Segment } from "./segment.ts";
 
 /**
- * One flush on disk is a *unit*: the mark of the flush before it, then its frame, then zeros up to the alignment.
+ * One flush on disk is a *unit*: a *mark*, which proves that the previous flush was durable, then the *frame* with this
+ * flush's records, then zeros up to the alignment.
  *
  *     mark   magic, segment, salt, sequence and CRC of the flush before, CRC of the mark      32 bytes
  *     frame  magic, segment, salt, sequence, offset, length, CRC of all but itself            36 bytes + body
@@ -15,7 +16,7 @@ import type { Segment } from "./segment.ts";
 export const UNIT_ALIGNMENT = 32;
 export const MARK_BYTES = 32;
 const FRAME_HEADER_BYTES = 36;
-/** The size of the mark and the frame header. */
+/** The bytes before a flush's records: the previous flush's durability mark, and the frame header. */
 export const UNIT_HEAD_BYTES = MARK_BYTES + FRAME_HEADER_BYTES;
 
 const MARK_MAGIC = 0x4b52414d; // "MARK"
@@ -39,7 +40,8 @@ export function alignUnit(bytes: number): number {
 }
 
 /**
- * Fills in the mark and the header of a unit whose body is written and padded.
+ * Completes a unit (one flush on disk) whose body is written and padded, by filling in the previous flush's durability
+ * mark and the frame header.
  *
  * @param unitOffset the unit's offset in the segment
  */
@@ -91,7 +93,7 @@ export function readMark(bytes: Uint8Array, at: number, segment: Segment): Flush
 /**
  * @param at where the frame starts in `bytes`
  * @param base the segment offset of `bytes[0]`
- * @returns undefined when there is no valid frame, or when it is longer than `bytes`
+ * @returns undefined when there is no valid frame, or when the frame extends beyond `bytes`
  */
 export function readFrame(bytes: Uint8Array, at: number, base: number, segment: Segment): Frame | undefined {
   const length = frameBodyBytes(bytes, at, base, segment);

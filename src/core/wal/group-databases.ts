@@ -19,7 +19,7 @@ export interface FoundDatabase extends FoundCheckpoints {
 }
 
 /**
- * Lists each group's databases, oldest first, and checks their checkpoints as `Checkpoints.check` says.
+ * Lists each group's databases, oldest first, and verifies their checkpoints with `Checkpoints.check`.
  *
  * @throws {SnapshotFormatError}
  */
@@ -57,7 +57,10 @@ export class GroupDatabases {
     this.isNewestClosed = found.at(-1)?.isDamaged === true;
   }
 
-  /** Chooses the next checkpoint's database. A new one gets all pages, so a damaged or bloated one can be deleted. */
+  /**
+   * Chooses the next checkpoint's database. A new database gets a copy of every page, so that a damaged or bloated
+   * predecessor can be deleted.
+   */
   target(newest: Snapshot | undefined, keptIn: (database: string) => readonly number[]): CheckpointTarget {
     const last = this.names.at(-1);
     const isGood = !this.isNewestClosed && last !== undefined;
@@ -79,7 +82,10 @@ export class GroupDatabases {
     this.isNewestClosed = true;
   }
 
-  /** Deletes unused databases except the newest, which may have a writer. Open connections can still read them. */
+  /**
+   * Deletes unused databases except the newest, which may have a writer. Open connections can still read a deleted
+   * database.
+   */
   prune(isUsed: (database: string) => boolean): void {
     const newest = this.names.at(-1);
     this.removeUnless((name) => name === newest || isUsed(name));

@@ -15,7 +15,7 @@ const MAGIC = 0x746f7668; // "hvot"
 const CRC_AT = HARD_STATE_SLOT_BYTES - 4;
 
 export interface HardStateSlot {
-  /** Counts slot writes from 1; the higher slot is newer. 0 marks the initial empty slot. */
+  /** Counts slot writes from 1; the slot with the higher number is newer. 0 marks the initial empty slot. */
   readonly sequence: number;
   /** The sequence number of the durable log flush with this state. */
   readonly flush: number;
@@ -31,12 +31,13 @@ export interface FoundHardStates extends HardStateSlot {
 type Done = (error?: Error) => void;
 
 /**
- * The second copy of every group's term, vote and repair `Floor`, in a file separate from the log (rule D7). Without
- * it, a node whose damaged log lost its vote in term 9 would return to term 8, and could vote for another candidate in
- * term 9.
+ * The second copy of every group's term, vote and `Floor` (the end of a lost log), in a file separate from the log
+ * (rule D7). Without the copy, a node whose damaged log lost its vote in term 9 would return to term 8, and could vote
+ * for another candidate in term 9.
  *
- * The copy is written after the log flush with the change and before anything that depends on the change. It is
- * therefore never newer than an intact log; a newer copy proves that the log has lost its tail.
+ * When a term or vote changes, the copy is written after the log flush that holds the change, and before anything that
+ * depends on the change. The copy is therefore never newer than an intact log; a newer copy proves that the log has
+ * lost its tail.
  */
 export class HardStateCopy {
   private sequence: number;
@@ -65,9 +66,9 @@ export class HardStateCopy {
   }
 
   /**
-   * Makes both slots durable and the newest equal to the log's state. Called once at startup, because the data just
-   * read may exist only in the page cache (rule D5). Otherwise a slot that a killed process wrote but never synced
-   * would pass as durable. After a power cut and damage to the log, the node would use an older vote.
+   * Syncs both slots of the copy, and makes the newer slot match the log's hard states. Called once at startup, because
+   * the data just read may exist only in the page cache (rule D5). Otherwise a slot that a killed process wrote but
+   * never synced would pass as durable. After a power cut and damage to the log, the node would use an older vote.
    */
   level(hardStates: ReadonlyMap<GroupId, HardState>, flush: number, done: Done): void {
     const { found } = this;
@@ -80,7 +81,7 @@ export class HardStateCopy {
   }
 
   /**
-   * @param flush the durable log flush with the same states
+   * @param flush the sequence number of the durable log flush that holds the same states
    * @param done after an {@link UnwrittenError} the write may be retried
    */
   write(hardStates: ReadonlyMap<GroupId, HardState>, flush: number, done: Done): void {

@@ -4,15 +4,15 @@ import type { EntryLog, GroupState } from "./entry-log.ts";
 import { writeExtent, writeHardState, writeOldestSegment } from "./record-codec.ts";
 import type { LogRecord } from "./records.ts";
 
-/** If a group's first live entry is this many segments old and it has few entries, they are copied forward. */
+/** A group with few live entries has them copied into the next segment once the first is this many segments old. */
 const HELD_SEGMENTS = 4;
 /** The maximum payload copied forward into one new segment. */
 const MAX_CARRIED_BYTES = 256 * 1024;
 
 /**
- * Writes the *head* of a unit. It repeats every group's hard state, compaction point and last index, so they do not
- * depend on earlier segments (rule D6). Configurations are not repeated: the snapshot has those up to the compaction
- * point, and later ones are entries.
+ * Writes the *head* of a flush: records that repeat every group's hard state, compaction point and last index, so that
+ * these do not depend on earlier segments (rule D6). Configurations are not repeated: the snapshot has those up to the
+ * compaction point, and later configurations are log entries.
  *
  * @returns the offset at which to patch in the number of the oldest needed segment
  */
@@ -44,9 +44,9 @@ export function oldestNeeded(log: EntryLog, records: readonly LogRecord[], carri
 }
 
 /**
- * Builds records that copy the live entries of groups pinning old segments into the next segment. Each copy is a
- * truncation followed by the same entries, which leaves the log unchanged. It skips groups that `records` write to, and
- * groups with too much data, which need a snapshot instead.
+ * Builds records that copy live entries into the next segment, for the groups whose entries keep old segments from
+ * being deleted. Each copy is a truncation followed by the same entries, which leaves the log unchanged. This function
+ * skips groups that `records` write to, and groups with too much data, which need a snapshot instead.
  */
 export function carriedForward(log: EntryLog, records: readonly LogRecord[], segment: number): LogRecord[] {
   const carried: LogRecord[] = [];
@@ -64,7 +64,7 @@ export function carriedForward(log: EntryLog, records: readonly LogRecord[], seg
 function carry(log: EntryLog, group: GroupId, state: GroupState, maxBytes: number, carried: LogRecord[]): number {
   const from = state.start.index + 1;
   const to = state.positions.lastIndex;
-  // Each entry counts as at least one byte, so this case needs no read.
+  // Each entry counts as at least one byte, so this many entries exceed `maxBytes` and need not be read.
   if (to - from >= maxBytes) return 0;
   const entries = log.read(group, from, to, maxBytes);
   const bytes = entries.reduce((sum, { payload }) => sum + payload.length + 1, 0);

@@ -23,9 +23,9 @@ export interface RepairReport {
   readonly floors: ReadonlyMap<GroupId, Floor>;
 }
 
-/** A buffer that a large flush grew beyond this size is released. */
+/** If a large flush has grown the write buffer beyond this size, the buffer is released. */
 const KEPT_BUFFER_BYTES = 4 * 1024 * 1024;
-/** A unit's size besides its entries: the header, and a few records per group, including repeated ones. */
+/** What a flush takes on disk besides its entries: a fixed header, and a few records of state for each group. */
 const UNIT_OVERHEAD_BYTES = 256;
 const GROUP_OVERHEAD_BYTES = 192;
 const NONE: readonly never[] = [];
@@ -34,7 +34,7 @@ const NONE: readonly never[] = [];
 export interface Oldest {
   /** The oldest segment on disk. */
   readonly kept: number;
-  /** The oldest segment that starts with every group's state (rule D6). Earlier ones have format 1. */
+  /** The oldest segment that starts with every group's state (rule D6). Earlier segments have log format 1. */
   readonly headed: number;
   /** The oldest segment with live data. */
   readonly needed: number;
@@ -45,23 +45,23 @@ export interface SegmentedLogDependencies {
   readonly entries: EntryLog;
   readonly pool: SegmentPool;
   readonly recovered: ReadonlyMap<GroupId, GroupLog>;
-  /** The position of the next unit, and the flush that precedes it. */
+  /** `segment` and `end` are where the next flush will be written. `flush` identifies the last flush so far. */
   readonly segment: Segment;
   readonly end: number;
   readonly flush: FlushId;
   readonly oldest: Oldest;
-  /** Without a copy, hard states exist only in the log. */
+  /** The second copy of the terms and votes. Without it, hard states exist only in the log. */
   readonly copy: HardStateCopy | undefined;
   /** Present if the log was damaged and has been reset. */
   readonly repair?: RepairReport | undefined;
 }
 
-/** The content of one unit. */
+/** The content of one flush. */
 interface Flush {
   readonly records: readonly LogRecord[];
-  /** Other groups' entries that are copied forward, written before `records`. */
+  /** Other groups' entries that are copied from old segments so that those can be deleted. They precede `records`. */
   readonly carried: readonly LogRecord[];
-  /** Present if the unit repeats every group's state, so earlier segments are needed only for their entries. */
+  /** Present if the flush repeats every group's state, so earlier segments are needed only for their entries. */
   readonly head: { readonly patchAt: number; readonly oldestNeeded: number } | undefined;
   readonly onDurable: (error?: Error) => void;
 }
@@ -93,14 +93,19 @@ export class SegmentedLog implements WriteAheadLog, LogRoom {
   private readonly oldestKept: number;
   private headedFrom: number;
   private segment: Segment;
-  /** Invariant: aligned and ≤ segment.bytes. Everything before it is durable unless `flushing`. */
+  /**
+   * Where the next flush starts in the segment: aligned, and ≤ segment.bytes. All earlier bytes are durable unless
+   * `flushing`.
+   */
   private end: number;
-  /** The last durable flush. The next unit begins with its mark, which proves that it was durable (see frame.ts). */
+  /**
+   * The last durable flush. The next flush begins with a mark which proves that this flush was durable (see frame.ts).
+   */
   private durable: FlushId;
   private unit = new ByteWriter(64 * 1024);
   private flushing = false;
   private failed = false;
-  /** Whether the last flush's mark has been written. */
+  /** Whether the mark that proves the last flush durable has been written. */
   private isSettled = true;
   /** A write that failed for lack of space and awaits {@link retry}. Nothing else is written until it succeeds. */
   private unwritten: { readonly error: Error; readonly again: () => void } | undefined;
@@ -173,7 +178,8 @@ export class SegmentedLog implements WriteAheadLog, LogRoom {
       this.fail(this.pool.failure, onDurable);
       return;
     }
-    // A compaction repeats the group state, so it frees segments at once, even without space for a new segment.
+    // A flush that compacts a log also repeats every group's state, so it frees old segments at once, even without
+    // space for a new segment.
     const compacts = records.some(({ type }) => type === "logStart");
     const flush = this.encode(records, NONE, compacts, onDurable);
     const essential = records.every(isEssential);
@@ -195,7 +201,7 @@ export class SegmentedLog implements WriteAheadLog, LogRoom {
   private roll(records: readonly LogRecord[], essential: boolean, onDurable: (error?: Error) => void): void {
     const carried = carriedForward(this.entries, records, this.segment.number + 1);
     let flush = this.encode(records, carried, true, onDurable);
-    // Do not copy entries forward if the unit would then outgrow the next blank segment. The flush would have to wait
+    // Do not copy entries forward if the flush would then outgrow the next blank segment. The flush would have to wait
     // for disk space, although `entryBytes` had promised that its records fit.
     if (carried.length > 0 && this.unit.length > this.pool.spareBytes) {
       flush = this.encode(records, NONE, true, onDurable);
@@ -253,7 +259,9 @@ export class SegmentedLog implements WriteAheadLog, LogRoom {
     else this.fail(error, onDurable);
   }
 
-  /** Updates the second copy (rule D7). Terms and votes rarely change, so most flushes skip this. */
+  /**
+   * Updates the second copy of the terms and votes (rule D7). Terms and votes rarely change, so most flushes skip this.
+   */
   private copyHardStates(flush: Flush, id: FlushId, then: () => void): void {
     const { records, onDurable } = flush;
     if (this.copy === undefined || !records.some(({ type }) => type === "hardState")) {
@@ -269,7 +277,7 @@ export class SegmentedLog implements WriteAheadLog, LogRoom {
     });
   }
 
-  /** The oldest segment needed once the flush is durable, or 0 if the flush does not record it. */
+  /** The oldest segment needed once the flush is durable, or 0 if the flush does not record that segment. */
   private oldestFor({ head }: Flush): number {
     if (head === undefined) return 0;
     const oldest = Math.min(head.oldestNeeded, this.segment.number);
@@ -292,8 +300,8 @@ export class SegmentedLog implements WriteAheadLog, LogRoom {
   }
 
   /**
-   * Writes the last flush's mark, unsynced, when the log is idle. Without the mark, later damage to that flush would
-   * look like a torn write, and recovery would discard acknowledged entries.
+   * When the log is idle, writes the mark that proves the last flush durable, without syncing. Without the mark, later
+   * damage to that flush would look like a torn write, and recovery would discard acknowledged entries.
    */
   settle(): void {
     const { segment, end, durable } = this;
@@ -320,7 +328,7 @@ export class SegmentedLog implements WriteAheadLog, LogRoom {
 
 /**
  * Whether a record may use the reserve segment: terms, votes, truncations, compactions, and the no-op that a leader
- * needs to serve reads. These are small and not much more frequent than elections.
+ * needs to serve reads. These records are small and not much more frequent than elections.
  */
 function isEssential(record: LogRecord): boolean {
   return record.type !== "entries" || record.entries.every(({ kind }) => kind === "noop");

@@ -46,8 +46,8 @@ export type Opened = (error: Error | undefined, log: SegmentedLog | undefined) =
  * Opens or creates the log. Calls `done` once, possibly synchronously, with the log or with a {@link LogDamageError},
  * {@link LogFormatError} or disk error.
  *
- * The last flush is rewritten and synced first (rule D5). It may exist only in the page cache if the previous process
- * died before its fdatasync or because that failed.
+ * The last flush is rewritten and synced first (rule D5). That flush may exist only in the page cache, if the previous
+ * process died before the fdatasync or because the fdatasync failed.
  */
 export function openLog(volume: Volume, options: LogOptions, done: Opened): void {
   const { run = runAtOnce } = options;
@@ -156,13 +156,13 @@ class Opening {
     }
     if (first !== undefined || copy?.found !== undefined || hadLog !== true) return;
     const where = this.options.directory ?? "the log";
-    // A node that lost its log and votes must never start as a new one. If all other members have left the cluster,
-    // nodes that were removed earlier would refill its log.
+    // A node that lost its log and votes must never start as if it were a new node. If all other members have left the
+    // cluster, nodes that were removed earlier would refill its log.
     if (repair === undefined) throw new LogDamageError(`There is nothing in ${where}`);
     throw new AmnesiaError(`there is nothing in ${where}`);
   }
 
-  /** Rewrites the headers of the last used segment and all blank ones, which may not be durable yet. */
+  /** Rewrites the headers of the last used segment and of all blank segments, as these headers may not be durable. */
   private rewriteHeads(scan: Scan, touched: Set<string>): Segment[] {
     const { identity } = this.options;
     const finished = scan.headless.map(({ number, name, bytes }) => ({ number, name, bytes, salt: identity() }));
@@ -235,8 +235,9 @@ class Opening {
   }
 
   /**
-   * Writes the last flush's mark where the next unit will start. This must follow the sync: written with the flush, the
-   * mark alone could survive a power cut and make a torn flush look like corruption.
+   * Writes the mark that proves the last flush durable, where the next flush will start. This must follow the sync: if
+   * written together with the flush, the mark alone could survive a power cut and make a torn flush look like
+   * corruption.
    */
   private mark(segment: Segment, end: number, flush: FlushId): void {
     if (end + MARK_BYTES <= segment.bytes) this.volume.write(segment.name, end, encodeMark(segment, flush));
@@ -248,7 +249,7 @@ class Opening {
     const log = this.attempt(() => {
       if (flush.sequence > 0) this.mark(segment, end, flush);
       entries.addSegment(segment);
-      // Delete obsolete segments only now that the frame releasing them has been synced again.
+      // Delete obsolete segments only now that the frame which declares them obsolete has been synced again.
       for (const number of scan.strays) volume.remove(segmentName(number), () => {});
       const oldest = { kept: scan.lowest, headed: recovery.headedFrom, needed: recovery.oldestNeeded };
       const { copy } = this.options;

@@ -16,7 +16,7 @@ export type PieceStored = (error: Error | undefined, snapshot: Snapshot, bytes: 
 
 /**
  * The file for a snapshot being received from a leader. Its header records how many bytes are durable. The header is
- * updated after each sync, so it never overstates, and a restart resumes from there.
+ * updated after each sync, so it never claims more than is durable, and a restart resumes from there.
  */
 export class PartialSnapshot {
   private readonly name: string;
@@ -59,7 +59,7 @@ export class PartialSnapshot {
 
   /**
    * Writes the next chunk. Durability is reported later, possibly for several chunks at once. After a chunk fails for
-   * lack of space, later chunks are refused until that one is sent again.
+   * lack of space, later chunks are refused until the failed chunk is sent again.
    */
   write(offset: number, bytes: Uint8Array): void {
     // A disk failure has already been reported.
@@ -117,7 +117,7 @@ export class PartialSnapshot {
     this.files.remove(this.name, () => {});
   }
 
-  /** Runs one sync at a time. The next one covers chunks that arrive meanwhile. */
+  /** Runs one sync at a time. The next sync covers chunks that arrive meanwhile. */
   private sync(): void {
     const written = this.contentBytes;
     this.syncing = true;

@@ -3,20 +3,20 @@ const STRIDE_BYTES = 32 * 1024;
 
 /** A location from which a forward scan reaches the entry. */
 export interface Position {
-  /** Number of the segment. */
+  /** The number of the segment in which the scan starts. */
   readonly segment: number;
-  /** The unit's offset in the segment. */
+  /** The segment offset of the flush at which the scan starts. */
   readonly offset: number;
-  /** The last index that may be read from here on. */
+  /** The last entry that a scan from this position may return. */
   readonly lastIndex: number;
 }
 
 /**
  * A sparse index of one group's entries, with 16 bytes per 32 KiB of log. A row covers the entries from its first index
- * up to the next row's. They are in one segment, in order, with no truncation between them.
+ * up to the next row's. Those entries are in one segment, in order, with no truncation between them.
  */
 export class PositionIndex {
-  /** Invariant: strictly ascending in 0…rows−1. */
+  /** The first entry index of each row. Invariant: strictly ascending over the first `rows` elements. */
   private firstIndexes = new Float64Array(16);
   private segments = new Uint32Array(16);
   private offsets = new Uint32Array(16);
@@ -49,7 +49,7 @@ export class PositionIndex {
     this.rows -= drop;
   }
 
-  /** Records entries `firstIndex`…`lastIndex` in the unit at `offset`. */
+  /** Records that the entries from `firstIndex` to `lastIndex` are in the flush at `offset`. */
   append(firstIndex: number, lastIndex: number, segment: number, offset: number): void {
     this.end = lastIndex;
     const last = this.rows - 1;

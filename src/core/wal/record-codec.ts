@@ -4,7 +4,10 @@ import { readEntry, writeEntries } from "../raft/codec.ts";
 import type { Entry, GroupId, HardState, LogPoint } from "../raft/types.ts";
 import type { LogRecord } from "./records.ts";
 
-/** Record codes on disk: append only, never renumber. A body's zero padding reads as END. */
+/**
+ * Record codes on disk: add new ones only at the end, and never renumber. The zero padding of a frame's body reads as
+ * END.
+ */
 const END = 0;
 const HARD_STATE = 1;
 const TRUNCATE = 2;
@@ -23,7 +26,7 @@ export interface RecordVisitor {
   hardState(group: GroupId, hardState: HardState): void;
   truncate(group: GroupId, fromIndex: number): void;
   logStart(group: GroupId, point: LogPoint, keepsRest: boolean): void;
-  /** Segments before this one may have been deleted. */
+  /** Segments before `number` may have been deleted. */
   oldestSegment(number: number): void;
   /** Repeats the start and end of the group's log, as of this point in the frame. */
   extent(group: GroupId, point: LogPoint, lastIndex: number): void;
@@ -80,7 +83,7 @@ function readHardState(reader: ByteReader, hasFloor: boolean): HardState {
   return hasFloor ? { ...hardState, floor: { index: reader.varint(), term: reader.varint() } } : hardState;
 }
 
-/** Marks a log reset. It must be a segment's first record, and invalidates all earlier segments, readable or not. */
+/** Marks a log reset. This must be a segment's first record, and invalidates all earlier segments, readable or not. */
 export function writeReset(writer: ByteWriter): void {
   writer.u8(RESET);
   writer.varint(0);

@@ -21,7 +21,7 @@ export type LogRecord =
 export interface LogRoom {
   /** Entry bytes that the next flush can hold. At 0, only terms, votes and no-ops fit. */
   readonly entryBytes: number;
-  /** The error from the last attempt to get disk space; undefined if it succeeded. */
+  /** The error from the last attempt to get disk space; undefined if that attempt succeeded. */
   readonly refusal: Error | undefined;
   /** Tries again to get disk space. */
   retry(): void;
@@ -42,8 +42,10 @@ export interface WriteAheadLog extends EntryReader {
   flush(records: readonly LogRecord[], onDurable: (error?: Error) => void): void;
   /** Pins the committed, durable entries `from`…`to`, so another thread can read them until the pin is released. */
   pin(group: GroupId, from: number, to: number): PinnedExcerpt;
-  /** How many segments before the active one stay on disk for the group's entries. Absent without segments. */
+  /**
+   * How many segments before the active one stay on disk for the group's entries. Absent if the log has no segments.
+   */
   heldSegments?(group: GroupId): number;
-  /** Called when the log is idle. Writes the last flush's mark without syncing. */
+  /** Called when the log is idle. Writes, without syncing, the mark that proves the last flush durable. */
   settle(): void;
 }

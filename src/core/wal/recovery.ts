@@ -41,11 +41,12 @@ export class Recovery implements RecordVisitor {
       if (this.oldestNeeded > segment.number) throw new DecodeError("the oldest needed segment is newer than this one");
     } catch (error) {
       if (!(error instanceof DecodeError)) throw error;
-      // An unknown kind is not damage. A repair would discard the log, and the peers would send the same records again.
+      // A record of an unknown kind is not damage. A repair would discard the log, and the peers would send the same
+      // records again.
       if (error instanceof UnknownKindError) {
         throw new LogFormatError(this.pathOf(segment.name), "has records of a kind that this release does not know");
       }
-      // The CRC matches, so a bug wrote these bytes, or they were forged with knowledge of the salt.
+      // The CRC matches, so a bug wrote these bytes, or they were forged with knowledge of the segment's random salt.
       throw new LogCorruptError(this.pathOf(segment.name), unitOffset, `a record cannot be read: ${error.message}`);
     }
   }
@@ -75,7 +76,10 @@ export class Recovery implements RecordVisitor {
     if (this.unitOffset === SEGMENT_HEAD_BYTES) this.headedFrom = Math.min(this.headedFrom, this.segment);
   }
 
-  /** A group's first extent summarizes deleted segments. Later ones must match the replayed state. */
+  /**
+   * An `extent` record gives the start and end of a group's log. The first stands in for deleted segments, and later
+   * ones must match the replayed state.
+   */
   extent(group: GroupId, point: LogPoint, lastIndex: number): void {
     const known = this.groups.get(group);
     if (known === undefined) {

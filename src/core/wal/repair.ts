@@ -22,8 +22,9 @@ export interface RepairDependencies {
 }
 
 /**
- * Replaces a damaged log with one that has no entries but keeps every group's term, vote and floor. Each group's leader
- * then resends the entries. Fails with {@link AmnesiaError} if a vote may have been lost.
+ * Replaces a damaged log with a log that has no entries, but keeps every group's term, vote and floor (the position
+ * that the lost log had reached). Each group's leader then resends the entries. Fails with {@link AmnesiaError} if a
+ * vote may have been lost.
  */
 export function repairLog(
   deps: RepairDependencies,
@@ -90,10 +91,12 @@ function planRepair(
     const hardState = known?.hardState ?? trusted?.get(group);
     if (hardState !== undefined) {
       const last = known?.last ?? { index: UNKNOWN_INDEX, term: hardState.term };
-      // Keep an existing floor: acknowledgements sent during a repair did not count towards commits.
+      // Keep the floor of an earlier, unfinished repair: acknowledgements sent during that repair did not count towards
+      // commits.
       const { term, vote, floor = { index: last.index, term: last.term } } = hardState;
       hardStates.set(group, { term, vote, floor });
-      // The copy lists every group that ever had a term. Without a trusted copy, this group may have lost a vote.
+      // The second copy of the hard states lists every group that ever had a term. Without a trusted copy, this group
+      // may have lost a vote.
     } else if (trusted === undefined) return undefined;
   }
   return hardStates;

@@ -36,7 +36,7 @@ type ResetDone = (error: Error | undefined, empty: EmptyLog | undefined) => void
 
 /**
  * Starts an empty log after a damaged one, which is left untouched. The switch is atomic: a restart finds the damaged
- * log until the single frame written here is durable, and ignores it afterwards.
+ * log until the single frame written here is durable, and ignores the damaged log afterwards.
  */
 export function resetLog(deps: ResetDependencies, done: ResetDone): void {
   const { volume, identity, segmentBytes, numbers, lastUsed, hardStates } = deps;

@@ -39,11 +39,11 @@ export interface Scan {
   readonly segments: readonly Segment[];
   /** Segments with an unfinished header followed only by zeros. */
   readonly headless: readonly { readonly number: number; readonly name: string; readonly bytes: number }[];
-  /** The last valid flush and the one before it; undefined for a log without any. */
+  /** The last valid flush's location, and the id of the flush before it. Undefined if the log has no valid flush. */
   readonly last: { readonly segment: Segment; readonly offset: number; readonly before: FlushId } | undefined;
-  /** The flush that the next one follows. */
+  /** The id of the last flush, which the next flush names as its predecessor. */
   readonly flush: FlushId;
-  /** The offset for the next unit, in the segment of `last` or else the first segment. */
+  /** The offset for the next flush, in the segment of `last` or else the first segment. */
   readonly end: number;
   readonly remains: readonly Remains[];
 }
@@ -62,8 +62,8 @@ const PIECE_BYTES = 1024 * 1024;
 /**
  * Reads the whole log and distinguishes a torn tail from corruption (rule D4).
  *
- * The first bad unit is torn unless something later proves that its flush was once durable: its mark, or a
- * mark or a frame of a later flush, in this segment or a later one.
+ * The first bad flush counts as torn, unless later bytes prove that it was once durable: its own durability mark, or a
+ * mark or frame of a later flush, in the same segment or a later one.
  *
  * @throws {LogCorruptError}
  * @throws {LogFormatError}
@@ -82,7 +82,7 @@ class Scanner {
   private first: Scan["first"];
   private last: Scan["last"];
   private end = SEGMENT_HEAD_BYTES;
-  /** Reused for every segment. Otherwise a start would allocate as many bytes as the whole log has. */
+  /** Reused for every segment. Otherwise startup would allocate as many bytes as the whole log has. */
   private buffer = new Uint8Array(0);
 
   constructor(private readonly deps: ScanDependencies) {}
@@ -148,7 +148,10 @@ class Scanner {
     this.segments.push({ number, name, bytes, salt: head.salt });
   }
 
-  /** Replays the segment's valid units. The bytes after the last one are empty, torn, or evidence of corruption. */
+  /**
+   * Replays the segment's valid flushes. The bytes after the last valid flush are empty, torn, or evidence of
+   * corruption.
+   */
   private *walk(segment: Segment): Steps<void> {
     if (this.buffer.length !== segment.bytes) this.buffer = new Uint8Array(segment.bytes);
     const bytes = this.buffer;
@@ -165,7 +168,7 @@ class Scanner {
       if (frame.sequence !== this.flush.sequence + 1) throw this.gapBefore(segment, at);
       this.checkMark(bytes, at, segment);
       this.deps.onFrame(bytes, frame, segment, at);
-      // The sequence continues here, so earlier bytes that looked torn were not a flush.
+      // This frame has the next sequence number, so earlier bytes that looked torn were not a flush.
       this.remains.length = 0;
       this.last = { segment, offset: at, before: this.flush };
       this.flush = { sequence: frame.sequence, crc: frame.crc };
@@ -176,7 +179,8 @@ class Scanner {
   }
 
   /**
-   * Accepts any first sequence number, because compaction may have deleted earlier segments. `openLog` verifies that.
+   * Accepts any sequence number for the first flush, because compaction may have deleted earlier segments. `openLog`
+   * verifies that the missing segments are obsolete.
    */
   private begin(bytes: Uint8Array, at: number, segment: Segment, sequence: number): void {
     if (this.first !== undefined || at !== SEGMENT_HEAD_BYTES) return;
@@ -199,9 +203,9 @@ class Scanner {
   }
 
   /**
-   * Whether a mark refers to the last flush that was read, or to a flush in a deleted segment. The second case arises
-   * when a segment's first flush was torn and the next flush was too large for the segment, so only the mark remains.
-   * `openLog` checks that no deleted segment is needed.
+   * Whether a durability mark refers to the last flush that was read, or to a flush in a deleted segment. The second
+   * case arises when a segment's first flush was torn and the next flush was too large for the segment, so only the
+   * mark remains. `openLog` checks that no deleted segment is needed.
    */
   private isExpected({ sequence, crc }: FlushId): boolean {
     if (this.first === undefined && this.lowest > 1) return true;
@@ -220,7 +224,7 @@ class Scanner {
     );
   }
 
-  /** Reports a gap in the sequence at the end of the last valid flush, where the missing one should be. */
+  /** The error for a missing flush. It points at the end of the last valid flush, where the missing flush should be. */
   private gapBefore(segment: Segment, at: number): LogCorruptError {
     return this.lost(this.last?.segment ?? segment, this.end, segment, at);
   }

@@ -5,7 +5,7 @@ interface ScratchFile {
   readonly size: number;
   /** The file exists only in memory. */
   readonly isNew: boolean;
-  /** In the order in which they were written. */
+  /** The writes to this file, oldest first. */
   readonly patches: { readonly offset: number; readonly bytes: Uint8Array }[];
 }
 

@@ -47,7 +47,7 @@ export class SegmentCleaner {
     const number = this.lowest;
     this.deps.volume.remove(segmentName(number), (error) => {
       this.removing = false;
-      // A failed deletion is retried on the next release.
+      // A failed deletion is retried at the next call of `release`.
       if (error !== undefined) return;
       this.lowest = number + 1;
       this.deps.removed(number);

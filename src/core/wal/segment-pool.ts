@@ -23,7 +23,7 @@ interface Waiting {
   readonly done: Taken;
 }
 
-/** Blank segments kept ready: the next one and the reserve. */
+/** The number of blank segments kept ready: the next segment to use, and a reserve for when the disk is full. */
 const READY = 2;
 
 /**
@@ -55,7 +55,7 @@ export class SegmentPool {
     return this.blank.length > 0;
   }
 
-  /** The largest unit with entries that fits in the next segment. */
+  /** The size of the largest flush of entries that fits the next blank segment; 0 if only the reserve is left. */
   get spareBytes(): number {
     return this.blank.length < READY ? 0 : (this.blank[0]?.bytes ?? 0) - SEGMENT_HEAD_BYTES;
   }
@@ -80,7 +80,8 @@ export class SegmentPool {
   }
 
   /**
-   * Passes the next segment that fits the unit to `done`, possibly synchronously. Waits while the disk is full.
+   * Passes the next segment with room for a flush of `unitBytes` to `done`, possibly synchronously. Waits while the
+   * disk is full.
    *
    * @param mayTakeReserve for records that must be writable on a full disk, such as terms and votes
    */

@@ -23,7 +23,7 @@ export interface SegmentHead {
   readonly format: number;
   readonly number: number;
   readonly salt: number;
-  /** The file's fixed size, or 0 if the header does not record it. */
+  /** The file's fixed size, or 0 if the header does not record the size. */
   readonly bytes: number;
 }
 

@@ -12,7 +12,7 @@ import { SNAPSHOT_HEAD_BYTES, snapshotName } from "./snapshot-header.ts";
 export interface SnapshotContent {
   /** Yields bytes and page ids in order. Throws `DecodeError` or `DatabaseDamagedError` if the snapshot is damaged. */
   parts(): Iterable<Uint8Array | number>;
-  /** Access to those pages, if there are any. */
+  /** Reads the pages whose ids `parts` yields. Undefined if there are none. */
   readonly pages: KeptPages | undefined;
 }
 

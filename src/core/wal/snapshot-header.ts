@@ -8,7 +8,7 @@ import { readU32, writeU32 } from "../kernel/integers.ts";
 /**
  * The header of a snapshot file takes two pages. Its first sector holds the magic, format version, group, metadata and
  * the configuration's CRC, and ends with its own CRC. The rest holds the configuration. The content follows the header;
- * its CRC is the snapshot's digest.
+ * the content's CRC is the snapshot's digest.
  *
  * The positions of the magic, version and sector CRC never change. All fields that change during a transfer are in the
  * first sector, so a crash cannot tear a header update.

@@ -16,7 +16,7 @@ import {
 export interface FoundSnapshots {
   /** Fully verified snapshots, oldest first. */
   readonly whole: readonly Snapshot[];
-  /** The latest partly received snapshot, if it is newer than those. `crc` covers the first `heldBytes`. */
+  /** The latest partly received snapshot, if it is newer than all in `whole`. `crc` covers the first `heldBytes`. */
   readonly partial: { readonly snapshot: Snapshot; readonly heldBytes: number; readonly crc: number } | undefined;
   /** The names of damaged files. */
   readonly damaged: readonly string[];

@@ -49,7 +49,7 @@ export interface FoundStore {
 }
 
 /**
- * Verifies the stored snapshots, all but the old pages of large checkpoints, and deletes leftovers.
+ * Verifies the stored snapshots, except for the old pages of large checkpoints, and deletes files left by a crash.
  *
  * @throws {SnapshotFormatError} for a snapshot of a newer release
  */
@@ -101,8 +101,8 @@ export class SnapshotStore {
   }
 
   /**
-   * The index up to which the log may be compacted (rule D8): that of the second newest snapshot, or 0 without one.
-   * That snapshot and the entries after it can replace an unreadable newest snapshot.
+   * The index up to which the log may be compacted (rule D8): that of the second newest snapshot, or 0 if there are
+   * fewer than two. That snapshot and the entries after it can replace an unreadable newest snapshot.
    */
   compactableIndex(group: GroupId): number {
     const kept = this.groups.get(group)?.kept ?? [];
@@ -130,7 +130,7 @@ export class SnapshotStore {
     );
   }
 
-  /** Makes the next checkpoint start a new database, after a failure in the current one. */
+  /** Makes the next checkpoint start a new database, after a failure in the current database. */
   closeTarget(group: GroupId): void {
     const { databases, kept } = this.group(group);
     databases?.close();
@@ -146,7 +146,8 @@ export class SnapshotStore {
   adopt(group: GroupId, snapshot: Snapshot, database?: string): void {
     const state = this.group(group);
     const { kept } = state;
-    // A rebuilt snapshot has the name of the damaged one. If the name stayed listed, the rebuilt file would be deleted.
+    // A rebuilt snapshot has the same file name as the damaged snapshot. If the name stayed listed, the rebuilt file
+    // would be deleted.
     const name = snapshotName(group, snapshot, "snapshot");
     state.damaged = state.damaged.filter((other) => other !== name);
     const same = this.find(group, snapshot);
@@ -172,7 +173,7 @@ export class SnapshotStore {
       return readKept(this, group, snapshot, kept.database, [offset, length]);
     } catch (error) {
       // Start a new database with the next checkpoint. That copies every live page, which reveals whether the state
-      // machine still uses the damaged one.
+      // machine still uses the damaged page.
       if (error instanceof DatabaseDamagedError) this.closeTarget(group);
       throw error;
     }
@@ -246,8 +247,8 @@ export class SnapshotStore {
   }
 
   /**
-   * Verifies the fully received snapshot and adopts it. On error it is deleted; {@link SnapshotDamagedError} means a
-   * checksum mismatch.
+   * Verifies the fully received snapshot and adopts it. On error the snapshot is deleted; {@link SnapshotDamagedError}
+   * means a checksum mismatch.
    */
   complete(group: GroupId, snapshot: Snapshot, done: (error?: Error) => void): void {
     const partial = this.incoming(group, snapshot);

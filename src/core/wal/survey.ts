@@ -68,7 +68,8 @@ class Surveyor {
     const head = decodeSegmentHead(bytes.subarray(0, SEGMENT_HEAD_BYTES));
     if (isUsed || bytes.length < (head?.bytes ?? 0)) this.lastUsed = number;
     if (head === undefined || head.number !== number) {
-      // Skip the segment. Its header held the salt, without which a client's payload could pass for a frame.
+      // Skip the segment. Its damaged header held the random salt, without which a client's payload could pass for a
+      // frame.
       if (isUsed) this.hole = true;
       return;
     }

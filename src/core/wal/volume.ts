@@ -21,8 +21,8 @@ export interface Volume {
    */
   write(name: string, offset: number, bytes: Uint8Array): void;
   /**
-   * fdatasync. `done` may be called before `sync` returns; an error is fatal for the log (rule D9)
-   * and `done` is then called with it, once.
+   * Runs fdatasync on the file. `done` is called once, possibly before `sync` returns. An error passed to `done` is
+   * fatal for the log (rule D9).
    */
   sync(name: string, done: (error?: Error) => void): void;
   /**

@@ -9,7 +9,7 @@ export interface CacheOptions {
   readonly self: NodeId;
   readonly bounds: CacheBounds;
   readonly place: ChooseHome;
-  /** The cache's backend. A store is written through; an origin is read-only. */
+  /** The cache's backend. Writes go through to a `store`; an `origin` is only read. */
   readonly backing: "none" | "store" | "origin";
   /** The length of a node's lease, if it is not the default. */
   readonly leaseMs?: number;
@@ -17,16 +17,19 @@ export interface CacheOptions {
 
 /** I/O that the host must perform for a cache node. The host performs effects in order. */
 export type CacheEffect =
-  /** Must be delivered exactly once and in order. `epoch` is the sender's. */
+  /** A message to a peer, to be delivered exactly once and in order. `epoch` is the sender's membership epoch. */
   | { readonly type: "send"; readonly to: NodeId; readonly epoch: number; readonly message: CacheMessage }
   | { readonly type: "answer"; readonly id: number; readonly outcome: Outcome }
   /** Answers a near cache's poll. */
   | { readonly type: "polled"; readonly id: number; readonly reply: PollReply }
   /** An invalidation round has completed. */
   | { readonly type: "round"; readonly tookMs: number }
-  /** Completed by `CacheNode.loaded`. The store must reject in-flight writes with a version below `fence`. */
+  /**
+   * Loads a key from the backend. Report the result to `CacheNode.loaded`. The store must reject in-flight writes with
+   * a version below `fence`.
+   */
   | { readonly type: "load"; readonly id: number; readonly key: string; readonly fence: string }
-  /** Completed by `CacheNode.saved`. */
+  /** Writes a change to the store. Report the result to `CacheNode.saved`. */
   | { readonly type: "save"; readonly key: string; readonly version: string; readonly change: Change };
 
 /** State shared by a node's line controller and its directory: time, membership and outgoing messages. */
@@ -34,7 +37,7 @@ export class CacheContext {
   readonly homes: Homes;
   nowMs = 0;
   isLeaseAlive = false;
-  /** 0 while this node is not a member. */
+  /** The version of the member list that this node has entered; 0 while this node is not a member. */
   epoch = 0;
   members: readonly Member[] = [];
   effects: CacheEffect[] = [];
@@ -76,7 +79,7 @@ export class CacheContext {
     this.homes.clear();
   }
 
-  /** The current roster marks this node as leaving. */
+  /** Whether the current member list marks this node as leaving. */
   get isLeaving(): boolean {
     return this.members.some(({ node, isLeaving }) => node === this.self && isLeaving);
   }

@@ -23,7 +23,7 @@ interface Walk {
   unpacked: string[] | undefined;
 }
 
-/** Keys per scan batch. Small, because each may have to be unpacked with its value. */
+/** Keys per scan batch. Small, because each key may have to be unpacked with its value. */
 const STEP = 32;
 
 interface Settler {
@@ -70,7 +70,10 @@ export class CacheNode {
     return this.controller.lines;
   }
 
-  /** Omits the methods that change lines. Call those through this class, so that it processes their follow-up work. */
+  /**
+   * The tracking table without its methods that change cache lines. Call those through `CacheNode`, which also does the
+   * work that they trigger.
+   */
   get tracking(): Omit<TrackingTable, "track" | "poll" | "tick" | "recall" | "recallOldest" | "clear"> {
     return this.controller.tracking;
   }
@@ -79,7 +82,7 @@ export class CacheNode {
     return this.controller.counts;
   }
 
-  /** 0 while this node is not a member. */
+  /** The version of the member list that this node has entered; 0 while this node is not a member. */
   get epoch(): number {
     return this.context.epoch;
   }
@@ -90,7 +93,7 @@ export class CacheNode {
   }
 
   /**
-   * Call before every other method.
+   * Sets the time and the state of the lease. Call before each call of another method.
    *
    * @param isLeaseAlive must come from a clock read after the current request arrived (rule C3)
    */
@@ -103,7 +106,7 @@ export class CacheNode {
     if (context.isServing) this.run(() => this.controller.resume());
   }
 
-  /** Undefined while this node is not a member. */
+  /** The node whose directory tracks the key (its home). Undefined while this node is not a member. */
   homeOf(key: string): NodeId | undefined {
     return this.epoch === 0 ? undefined : this.context.homes.homeOf(key);
   }
@@ -233,7 +236,7 @@ export class CacheNode {
       context.own = [];
       for (const message of own) this.deliver(context.self, context.epoch, message);
     }
-    // Packing is safe here because no caller holds a line or an entry.
+    // Idle objects can be serialized (packed) here, because no caller holds a line or a directory entry.
     this.lines.byKey.packIdle();
     this.directory.entries.packIdle();
     return value;
@@ -260,7 +263,8 @@ function newWalk(): Walk {
 }
 
 /**
- * Scans the next keys. Packed keys come first, so the final pass covers any key that is unpacked meanwhile.
+ * Scans the next keys. Keys stored as bytes (packed) come first, so the final pass over the objects covers any key that
+ * is unpacked meanwhile.
  *
  * @returns the number of keys scanned, which is below `max` when the scan is complete
  */

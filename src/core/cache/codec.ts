@@ -4,7 +4,7 @@ import type { Packet, Parcel } from "./link.ts";
 import type { CacheMessage, Condition, FilledBy, SentCopy } from "./messages.ts";
 import type { Grant } from "./version.ts";
 
-/** The index is the wire code: append only, never reorder. */
+/** A type's index in this list is its wire code, so add new types only at the end. */
 const messageTypes: readonly CacheMessage["type"][] = [
   ...(["read", "own", "yield", "drop", "copy", "released", "refused", "register", "entered"] as const),
   ...(["fill", "absent", "grant", "mismatch", "unavailable", "share", "release", "kept"] as const),

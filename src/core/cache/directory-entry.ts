@@ -3,7 +3,7 @@ import type { DirectoryEvent, DirectoryState } from "./directory-table.ts";
 import type { Condition, FilledBy, SentCopy, ToHome } from "./messages.ts";
 import type { Packing, PackedRef } from "./packed-entries.ts";
 
-/** Requests that a home processes one at a time per key. */
+/** The requests that a key's home (its directory node) processes one at a time for that key. */
 export type DirectoryRequest = Extract<ToHome, { type: "read" | "own" | "yield" | "drop" }>;
 
 export interface Waiting {
@@ -25,7 +25,7 @@ export interface Transaction extends Waiting {
   load: number;
 }
 
-/** The home's record of one key. */
+/** The record of one key at its home, the node that tracks which nodes hold the key. */
 export interface DirectoryEntry {
   readonly key: string;
   state: DirectoryState;
@@ -33,7 +33,7 @@ export interface DirectoryEntry {
   holders: number;
   /** The last owner failed while holding the only copy (rule C5). */
   isLost: boolean;
-  /** The epoch whose roster the slots in `holders` refer to. */
+  /** The epoch (version of the member list) to which the member slots in `holders` refer. */
   epoch: number;
   transaction: Transaction | undefined;
   queue: Waiting[];
@@ -51,7 +51,7 @@ export function newEntry(key: string, epoch: number): DirectoryEntry {
   return { key, state: "None", holders: 0, isLost: false, epoch, transaction: undefined, queue: EMPTY_QUEUE };
 }
 
-/** Only Shared and Owned entries without requests are packed. */
+/** Stores idle directory entries as bytes. Only Shared and Owned entries without requests count as idle. */
 export const entryPacking: Packing<DirectoryEntry> = {
   isIdle: ({ state, transaction, queue, isLost }) =>
     (state === "Shared" || state === "Owned") && transaction === undefined && queue.length === 0 && !isLost,
@@ -67,7 +67,7 @@ export const entryPacking: Packing<DirectoryEntry> = {
   },
 };
 
-/** The tag holds the number of epochs since the entry was packed, multiplied by this value. */
+/** A packed record's tag (a word updated in place) holds the epochs since it was packed, times this value. */
 const EPOCH = 2;
 
 /** A view of a packed entry, valid until the map next changes. */
@@ -98,7 +98,7 @@ export function enqueue(entry: DirectoryEntry, waiting: Waiting): void {
   else entry.queue.push(waiting);
 }
 
-/** Frees an empty queue. A used array keeps its capacity, and there is one entry per key. */
+/** Frees an empty queue. An emptied array keeps its capacity, which adds up because every key has an entry. */
 export function releaseQueue(entry: DirectoryEntry): void {
   if (entry.queue.length === 0) entry.queue = EMPTY_QUEUE;
 }
@@ -141,7 +141,7 @@ export function clearedEvent(
 
 /**
  * Evaluates a write's condition at the home. If a node held the value, that holder has checked the condition already.
- * Otherwise the result depends on the backend (`load`), or on the key having no value.
+ * Otherwise the value must be loaded from the backend (`load`) or, without a backend, the key has no value.
  */
 function decide(condition: Condition, existed: boolean, isBacked: boolean): "holds" | "load" | "fails" {
   if (condition === undefined || existed) return "holds";

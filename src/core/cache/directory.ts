@@ -21,7 +21,7 @@ import { type PackedRef, PackedEntries } from "./packed-entries.ts";
 import type { CacheContext } from "./cache-context.ts";
 import { type Grant, versionOf } from "./version.ts";
 
-/** The home's own cache. */
+/** The cache of the node that this directory runs on. */
 interface HomeCache {
   /** Caches a value from another node if there is spare room. */
   keep(key: string, copy: SentCopy): boolean;
@@ -50,7 +50,7 @@ export class Directory {
   private readonly lost = new Set<DirectoryEntry>();
   /** The latest epoch that each member has fully entered, by member id. */
   private readonly entered = new Map<number, number>();
-  /** All members have entered this epoch and registered their lines for the keys that had moved here by then. */
+  /** All members have entered this epoch and reported their copies of the keys that had moved to this home by then. */
   settledEpoch = 0;
   private lastGrant = 0;
   private lastLoad = 0;
@@ -66,7 +66,7 @@ export class Directory {
     this.settledEpoch = 0;
   }
 
-  /** Continues open transactions without departed members, and abandons those whose key has moved. */
+  /** Continues open transactions without departed members, and abandons transactions whose key has a new home. */
   rosterChanged(): void {
     const ids = new Set(this.context.members.map(({ id }) => id));
     for (const id of this.entered.keys()) if (!ids.has(id)) this.entered.delete(id);
@@ -82,7 +82,9 @@ export class Directory {
     this.countEntered();
   }
 
-  /** The caller has checked that the key has not moved since the message's epoch. */
+  /**
+   * Handles a message about a key. The caller has checked that the key's home is unchanged since the message's epoch.
+   */
   receive(from: Member, message: Exclude<ToHome, { type: "entered" }>): void {
     const entry = this.entryOf(message.key);
     this.refresh(entry);
@@ -145,7 +147,7 @@ export class Directory {
     return isUnchanged;
   }
 
-  /** Advances an entry to the current epoch, in which its key may have moved or its holders left. */
+  /** Advances an entry to the current epoch, in which the key may have a new home, or holders may have left. */
   settle(key: string): void {
     const entry = this.entries.get(key);
     if (entry === undefined) return;
@@ -177,7 +179,7 @@ export class Directory {
     return this.context.members.some((member) => member.id === id);
   }
 
-  /** Checks the current roster, which may be newer than the member's request. */
+  /** Whether the current member list, which may be newer than the member's request, marks the member as leaving. */
   private isLeaving({ id }: Member): boolean {
     return this.context.members.some((member) => member.id === id && member.isLeaving);
   }
@@ -226,8 +228,8 @@ export class Directory {
   }
 
   /**
-   * Removes the member's queued `drop`. Otherwise, if the home released the value and cached the next one, its own
-   * stale `drop` would then remove it from the holders.
+   * Removes the member's queued `drop`. Otherwise, if the home node gave up one value and then cached the key's next
+   * value, its own stale `drop` would remove the home node from the holders.
    */
   private forgetDrop(entry: DirectoryEntry, from: Member): void {
     if (entry.queue.length === 0) return;
@@ -277,8 +279,8 @@ export class Directory {
 
   /**
    * Takes the next queued request. The home's own request goes before a write-back at the front of the queue. Otherwise
-   * the value would be lost: the home cannot cache the write-back while its own line waits for the value, but it would
-   * still let the sender drop its copy.
+   * the value would be lost: the home cannot cache the write-back while its own line waits for the value, but the home
+   * would still let the sender drop its copy.
    */
   private takeNext({ queue }: DirectoryEntry): Waiting {
     const { self } = this.context;
@@ -308,7 +310,8 @@ export class Directory {
   /** Deletes the entry if it has no holders and no requests. */
   private tidy(entry: DirectoryEntry): void {
     releaseQueue(entry);
-    // An entry without waiters may be packed. If it stayed in `early`, the next epoch would process a stale object.
+    // An entry without waiters may be packed into bytes, which discards this object. If the entry stayed in `early`,
+    // the next epoch would process a stale object.
     if (entry.queue.length === 0) this.early.delete(entry);
     const isIdle = entry.transaction === undefined && entry.queue.length === 0;
     if (!isIdle || entry.state !== "None" || entry.isLost) return;
@@ -326,8 +329,9 @@ export class Directory {
     if (transaction === undefined || !isIdle) return;
     entry.transaction = undefined;
     this.busy.delete(entry);
-    // If the requester has left the roster, the ownership just granted to it is lost. After any other action its bit in
-    // `holders` is left alone, because the node may have rejoined in the same slot and read the value.
+    // If the requester has left the roster, the ownership just granted to it is lost. After any other action the
+    // requester's bit in `holders` is left alone, because the node may have rejoined in the same slot and read the
+    // value.
     if (!this.isMember(transaction.from) && transition.does.some((does) => does === "grant" || does === "fillAlone")) {
       entry.holders = 0;
       this.markLost(entry);
@@ -378,7 +382,8 @@ export class Directory {
         this.keep(entry, copy as SentCopy);
         return;
       case "sayKept":
-        // Without a reply the sender keeps its copy until it runs out of room. A leaving node cannot wait for that.
+        // Without a reply, the sender keeps its copy until it runs out of room. A leaving node cannot wait that long,
+        // so it always gets a reply.
         if ((entry.holders & this.ownBit) !== 0 || this.isLeaving(from)) this.tell(from, { type: "kept", key });
         return;
       case "add":

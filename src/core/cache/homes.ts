@@ -2,7 +2,10 @@ import { assert } from "../kernel/assert.ts";
 import type { Member, Roster } from "../control/roster.ts";
 import type { NodeId } from "./messages.ts";
 
-/** Picks a key's home. It must depend only on the key and the set of nodes, and move few keys when the set changes. */
+/**
+ * Picks a key's home, the node whose directory tracks the key. The choice must depend only on the key and the set of
+ * nodes, and move few keys when the set changes.
+ */
 export type ChooseHome = (key: string, nodes: readonly NodeId[]) => NodeId;
 
 interface Epoch extends Roster {
@@ -10,13 +13,16 @@ interface Epoch extends Roster {
   readonly homes: readonly NodeId[];
 }
 
-/** A member that is leaving is a home only if all are leaving. */
+/** The nodes that can be a key's home: the members that are not leaving, or all members if all are leaving. */
 export function homesOf({ members }: Roster): NodeId[] {
   const staying = members.filter(({ isLeaving }) => !isLeaving);
   return (staying.length > 0 ? staying : members).map(({ node }) => node);
 }
 
-/** Tracks each key's home across epochs. An old epoch is kept for as long as a message from it can arrive. */
+/**
+ * Tracks each key's home across epochs. An old epoch's member list is kept while a message from that epoch can still
+ * arrive.
+ */
 export class Homes {
   /** Consecutive epochs, oldest first. */
   private epochs: readonly Epoch[] = [];
@@ -29,7 +35,7 @@ export class Homes {
     this.epochs = [...this.epochs, { ...roster, homes: homesOf(roster) }];
   }
 
-  /** Call once no message from an earlier epoch can arrive. */
+  /** Drops the member lists before `epoch`. Call only when no message from those epochs can still arrive. */
   forgetBefore(epoch: number): void {
     if ((this.epochs[0]?.epoch ?? epoch) < epoch) this.epochs = this.epochs.filter((each) => each.epoch >= epoch);
   }
@@ -46,7 +52,7 @@ export class Homes {
   since(key: string): number {
     let index = this.epochs.length - 1;
     const home = this.at(index, key);
-    // Compare members rather than nodes, because a restarted node has an empty directory.
+    // Compare member ids rather than node ids: a restarted node is a new member, with an empty directory.
     while (index > 0 && this.at(index - 1, key).id === home.id) index--;
     return this.epochs[index]?.epoch ?? 0;
   }

@@ -9,8 +9,8 @@ export function overAfterMs(leaseMs: number): number {
 }
 
 /**
- * A node's right to serve its own lines. The node is not excluded before its lease expires (rules C2, C3). A client
- * serves its near cache under a lease too (rule C8).
+ * A node's right to serve reads from its own cache. The node is not removed from the members before its lease expires
+ * (rules C2, C3). A client serves its near cache under a lease too (rule C8).
  *
  * The lease must be alive by both the monotonic and the wall clock. Suspending a machine stops its monotonic clock, so
  * the node would otherwise resume with most of its lease left, although it was excluded and values have changed.
@@ -28,17 +28,17 @@ export class Lease {
     return monotonicMs < this.untilMs && leftMs > 0 && leftMs <= 1.5 * this.leaseMs;
   }
 
-  /** The time left by the clock that has advanced further. */
+  /** The time left on the lease, by whichever of the two clocks gives less. 0 if the lease has expired. */
   leftMs(monotonicMs: number, wallMs: number): number {
     return this.isAlive(monotonicMs, wallMs) ? Math.min(this.untilMs - monotonicMs, this.untilWallMs - wallMs) : 0;
   }
 
-  /** Checks only the wall clock, for callers that have just checked both. */
+  /** Checks only the wall clock, for callers that have just checked both clocks. */
   isAliveBy(wallMs: number): boolean {
     return wallMs < this.untilWallMs;
   }
 
-  /** Records a granted renewal by its send times. A late grant never shortens the lease. */
+  /** Extends the lease, counted from when the renewal request was sent. A late grant never shortens the lease. */
   renewed(sentAtMs: number, sentAtWallMs: number, forMs = this.leaseMs): void {
     if (sentAtMs + forMs <= this.untilMs) return;
     this.untilMs = sentAtMs + forMs;

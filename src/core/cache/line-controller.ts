@@ -9,7 +9,10 @@ import type { PackedRef } from "./packed-entries.ts";
 import type { CacheContext } from "./cache-context.ts";
 import { type Grant, versionOf } from "./version.ts";
 
-/** Maximum evictions per step to restore the reserve. One large value can displace thousands of small ones. */
+/**
+ * Maximum evictions per step to free the cache's spare capacity again. One large value can displace thousands of small
+ * ones.
+ */
 const MAX_EVICTIONS = 64;
 
 /** A change in flight to the store. */
@@ -34,7 +37,7 @@ export class LineController {
   /** `writeBacks` counts the evictions that sent the value to its home first. */
   readonly counts = { invalidations: 0, evictions: 0, writeBacks: 0 };
   private readonly savings = new Map<number, Saving>();
-  /** Lines whose clients wait until this node serves again. */
+  /** Lines whose requests wait until this node is again a member with a live lease. */
   private readonly stalled = new Set<Line>();
 
   constructor(private readonly context: CacheContext) {
@@ -56,7 +59,9 @@ export class LineController {
     this.serve(line);
   }
 
-  /** Cancels a request. @returns false if it has completed or is in flight to the store, so it may take effect */
+  /**
+   * Cancels a request. @returns false if the request has completed or is in flight to the store, and so may take effect
+   */
   cancel(id: number, key: string): boolean {
     const line = this.lines.get(key);
     if (line === undefined || this.savings.has(id)) return false;
@@ -76,15 +81,15 @@ export class LineController {
     // Without a backend the home keeps its copy, because other nodes rely on it after dropping theirs.
     if (!isBacked && this.context.isHome(key)) return true;
     if (this.tracking.recall(line)) this.evict(line);
-    // The recall is still open. With a backend, expire the line so that the next read reloads the value. Without one,
-    // the line can stay.
+    // A client's near cache has yet to drop its copy. With a backend, expire the line so that the next read reloads the
+    // value. Without one, the line can stay.
     else if (isBacked) this.lines.expire(line);
     return true;
   }
 
   /**
-   * Records that a client gets a tracked copy, if the line still has that version. @returns whether the client may keep
-   * it
+   * Records that a client's near cache gets a copy, if the line still has `version`. Returns whether the client may
+   * keep the copy.
    */
   track(key: string, version: string, clientId: number, ttlMs: number): boolean {
     const line = this.lines.get(key);
@@ -92,7 +97,9 @@ export class LineController {
     return this.context.isServing && !this.context.isLeaving && this.tracking.track(line, clientId, ttlMs);
   }
 
-  /** Called when a line's recall has ended. Resumes the requests and the message that waited for it. */
+  /**
+   * Called when no near cache can serve the line any more. Resumes the requests and the message that waited for this.
+   */
   returned(line: Line): void {
     this.lines.setTracked(line, undefined);
     this.follow(line);
@@ -128,7 +135,7 @@ export class LineController {
       if (victim === undefined && !this.tracking.recallOldest()) break;
       if (victim === undefined) continue;
       if (victim.state !== "SI") this.counts.evictions++;
-      // A write-back would keep the value in memory, and add copies of it, until its home has answered.
+      // A write-back would keep the value in memory, and add copies of it, until the key's home has answered.
       this.remove(victim);
     }
     lines.maxBytes = Math.max(maxBytes, lines.bytes);
@@ -142,17 +149,20 @@ export class LineController {
     for (const line of stalled) this.serve(line);
   }
 
-  /** The caller has checked that the sender has been the key's home since the message's epoch. */
+  /**
+   * Handles a message from a key's home. The caller has checked that the sender has been the key's home since the
+   * message's epoch.
+   */
   receive(message: FromHome): void {
     const line = this.lineOf(message.key);
     const isCurrent = this.expire(line);
-    // A grant that arrived after the lease expired has left the line empty. There is no value to hand on.
+    // If ownership was granted after this node's lease expired, the line is still empty and has no value to pass on.
     if (line.copy === undefined && isOwner(line)) this.step(line, "discard");
     const isRefused = message.type === "release" && line.copy !== undefined && failsCondition(line, message.condition);
     const isAsked = message.type === "share" || message.type === "release";
     if (isAsked && (!isCurrent || (message.type === "release" && !isRefused && !this.tracking.recall(line)))) {
       // Advance the line to the current epoch first. If the key has moved, a later `follow` would discard the postponed
-      // message as one from the old home, although it is from the new one.
+      // message as coming from the old home, although it came from the new home.
       this.follow(line);
       line.postponed = message;
       return;
@@ -194,7 +204,10 @@ export class LineController {
     else this.serve(line);
   }
 
-  /** Like {@link settle}, but in place: unpacking every line at each epoch would be too slow. */
+  /**
+   * Like {@link settle}, but updates a line that is stored as bytes (packed) in place: unpacking every line at each
+   * epoch would be too slow.
+   */
   settlePacked(at: PackedRef, key: string): boolean {
     const { epoch, homes } = this.context;
     const line = new PackedLine(at);
@@ -250,15 +263,17 @@ export class LineController {
     return line;
   }
 
-  /** Serves the requests that the line's state allows, and asks the home for the rest. */
+  /** Serves the requests that the line's state allows, and contacts the key's home for the other requests. */
   private serve(line: Line): void {
-    // The fill did not fit. Discard the line so that neither clients nor the home take it for a copy.
+    // The fetched value did not fit in the cache. Discard the empty line, so that neither clients nor the home take it
+    // for a copy.
     if (line.copy === undefined && line.state === "S") this.step(line, "discard");
     if (isAwaited(line) && !this.context.isServing) {
       this.stalled.add(line);
       return;
     }
-    // The line may be packed from here on. If it stayed in `stalled`, `resume` would serve a stale object.
+    // From here on the line may be packed into bytes, which discards this object. If the line stayed in `stalled`,
+    // `resume` would serve a stale object.
     this.stalled.delete(line);
     if (!this.expire(line)) return;
     if (line.copy !== undefined) this.answerReaders(line);
@@ -266,10 +281,11 @@ export class LineController {
       if (!this.apply(line, line.changes[0] as Change)) break;
     }
     if (isUnknown(line)) this.step(line, "discard");
-    // Answer after applying. Otherwise readers that wait on a write would get "absent" from the still empty line.
+    // Answer the readers only after applying the writes. Otherwise readers that wait on a write would get "absent" from
+    // the still empty line.
     this.answerReaders(line);
     this.startNext(line);
-    // The value was deleted or did not fit.
+    // The value was deleted or did not fit in the cache.
     if (line.copy === undefined && (isOwner(line) || line.state === "S")) this.step(line, "discard");
     this.lines.tidy(line);
     this.tracking.written(line);
@@ -296,7 +312,7 @@ export class LineController {
       this.refuseFirst(line, line.copy?.version);
     }
     if (line.changes.length > 0 && (isSharer || line.state === "I")) {
-      // The recall runs while the home invalidates the other nodes.
+      // Invalidate the clients' near caches while the home invalidates the other nodes.
       this.tracking.recall(line);
       this.step(line, "change");
     } else if (line.readers.length > 0 && line.state === "I") this.step(line, "read");
@@ -307,10 +323,10 @@ export class LineController {
     if (change !== undefined) this.context.answer(change.id, { type: "mismatch", version });
   }
 
-  /** Applies a change to a line that this node owns. @returns false if the change must wait for a recall */
+  /** Applies a change to a line that this node owns. @returns false if near caches must first drop their copies */
   private apply(line: Line, change: Change): boolean {
     const ownership = line.ownership as Ownership;
-    // The previous holders checked the condition before they invalidated.
+    // The previous holders checked the condition before they invalidated their copies.
     const isChecked = ownership.checked === change.id;
     if (!isChecked && failsCondition(line, change.condition)) {
       this.refuseFirst(line, line.copy?.version);
@@ -349,7 +365,7 @@ export class LineController {
     );
   }
 
-  /** Leaves the line empty if the value does not fit. */
+  /** Stores the value in the line, or leaves the line empty if the value does not fit in the cache. */
   private put(line: Line, copy: Copy): void {
     const bytes = sizeOf(line.key, copy.value);
     if (!this.makeRoom(line, bytes)) {
@@ -365,7 +381,10 @@ export class LineController {
     }
   }
 
-  /** Frees room immediately. Lines in SI are dropped first, because their values have been sent to the home. */
+  /**
+   * Frees room immediately. Lines with a write-back in progress (state SI) are dropped first, because their values have
+   * been sent to the home.
+   */
   private makeRoom(line: Line, bytes: number): boolean {
     if (bytes > this.lines.maxBytes || this.lines.bounds.maxEntries < 1) return false;
     while (!this.lines.hasRoom(line, bytes)) {
@@ -380,7 +399,7 @@ export class LineController {
     return true;
   }
 
-  /** Writes the value back first if this may be the only copy. */
+  /** Evicts the line. If it may be the only copy, the value is first written back to the key's home. */
   private evict(line: Line): void {
     if ((!isOwner(line) && line.isKept) || this.context.isBacked || this.context.isHome(line.key)) {
       this.remove(line);
@@ -395,7 +414,7 @@ export class LineController {
     this.serve(line);
   }
 
-  /** Drops an expired value. @returns false if that must wait for a recall */
+  /** Drops an expired value. @returns false if near caches must first drop their copies */
   private expire(line: Line): boolean {
     if (!this.hasExpired(line) || line.state === "EM") return true;
     if (!this.tracking.recall(line)) return false;
@@ -480,7 +499,8 @@ export class LineController {
         ? { type: "absent", isLost: message.isLost }
         : { type: "unavailable", isDefinite: true };
     const { readers, asked } = line;
-    // A read that began after the request was sent must not get "absent": a write may have completed elsewhere since.
+    // A read that began after the request to the home was sent must not get "absent": a write may have completed
+    // elsewhere since.
     const isTooLate = (id: number): boolean => outcome.type === "absent" && id > asked;
     line.readers = readers.filter(isTooLate);
     for (const id of readers) if (!isTooLate(id)) this.context.answer(id, outcome);
@@ -523,8 +543,8 @@ function isAwaited({ readers, changes }: Line): boolean {
 }
 
 /**
- * Whether this node owns the line but does not know its value. A grant carries no value, so this happens if the write
- * that requested the grant was cancelled.
+ * Whether this node owns the line but does not know its value. A grant of ownership carries no value, so this happens
+ * if the write that requested the grant was cancelled.
  */
 function isUnknown({ state, copy, changes, ownership }: Line): boolean {
   return state === "E" && copy === undefined && (changes[0] === undefined || changes[0].id !== ownership?.checked);

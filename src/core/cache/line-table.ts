@@ -70,7 +70,7 @@ export type LineAction = keyof typeof lineActions;
 export interface LineTransition {
   readonly next: LineState;
   readonly does: readonly LineAction[];
-  /** The race that this transition resolves. */
+  /** Describes the race between messages that makes this transition necessary, if there is one. */
   readonly race?: string;
 }
 
@@ -114,7 +114,8 @@ function alone(state: "E" | "M"): Transitions {
 /**
  * The line state machine. A missing transition cannot occur; `npm run model` checks this on small clusters.
  *
- * Links deliver messages exactly once and in order, so a fill and an invalidation are never reordered.
+ * Links deliver messages exactly once and in order, so a reply with a value (a fill) and an invalidation are never
+ * reordered.
  */
 export const lineTable: { readonly [State in LineState]: Transitions } = {
   I: {

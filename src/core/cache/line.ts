@@ -34,7 +34,10 @@ export interface SeenLine {
 export interface Line extends Linked<Line> {
   readonly key: string;
   state: LineState;
-  /** Defined in M, E, S, SM and SI, except between a grant and its write. Undefined in I, IS and IM. */
+  /**
+   * Defined in states M, E, S, SM and SI, except between a grant of ownership and the write that requested it.
+   * Undefined in I, IS and IM.
+   */
   copy: Copy | undefined;
   /** The size charged against `maxBytes`. */
   bytes: number;
@@ -46,24 +49,29 @@ export interface Line extends Linked<Line> {
   epoch: number;
   ownership: Ownership | undefined;
   /**
-   * The id of the client request for which the home was last contacted: the newest waiting read, or a single change.
+   * The id of the client request for which this node last contacted the key's home. That request is a change, or the
+   * newest of the reads that were waiting.
    */
   asked: number;
   /** Ids of the reads that wait for the value. */
   readers: number[];
   /** Pending changes, oldest first. */
   changes: Change[];
-  /** A message from the home, deferred during a store write or a recall. The home has at most one outstanding. */
+  /**
+   * A message from the home, deferred during a store write or while near caches are being invalidated. The home has at
+   * most one such message outstanding.
+   */
   postponed: FromHome | undefined;
   /**
-   * Defined while clients may have copies. While it is defined, the value must neither change nor be dropped (rule C8).
+   * Defined while clients' near caches may have copies. During that time the value must neither change nor be dropped
+   * (rule C8).
    */
   tracked: TrackedCopies | undefined;
 }
 
-/** The grant under which an owner creates versions. */
+/** The home's grant of ownership of a key. The owner derives the versions of its writes from the grant. */
 export interface Ownership extends Grant {
-  /** Changes under this grant so far. */
+  /** The number of changes made under this grant so far. */
   writes: number;
   /** Id of the change whose condition the previous holders checked, or 0. */
   checked: number;

@@ -15,7 +15,9 @@ export interface CacheBounds {
   readonly maxEntries: number;
   /** Memory for values and their overhead: see {@link sizeOf}. */
   readonly maxBytes: number;
-  /** Approximate number of lines kept as objects. {@link PackedEntries} has the default. */
+  /**
+   * Approximate number of lines kept as objects. The others are stored as bytes. {@link PackedEntries} has the default.
+   */
   readonly maxUnpacked?: number;
 }
 
@@ -32,7 +34,7 @@ const MAX_CHANCES = 64;
 const NO_READERS: number[] = [];
 const NO_CHANGES: never[] = [];
 
-/** A set of lines that hold values. The totals include packed lines. */
+/** A set of lines that hold values. The totals also count lines stored as bytes (packed), which are not listed. */
 class LineList {
   unpacked = new LinkedList<Line>();
   entries = 0;
@@ -59,11 +61,13 @@ class LineList {
 /** A node's lines, indexed by key and ordered for eviction. Lookups and updates are O(1). */
 export class Lines implements Packing<Line> {
   readonly byKey: PackedEntries<Line>;
-  /** Coldest first. Packed lines count as colder than all unpacked ones. */
+  /** The lines in eviction order, coldest first. Lines stored as bytes (packed) count as colder than all others. */
   private readonly used = new LineList();
-  /** Lines in SI, which wait for their write-back to be acknowledged. Oldest first. */
+  /** Lines in state SI, which wait for their write-back to be acknowledged. Oldest first. */
   private readonly leaving = new LineList();
-  /** Lines with a tracked copy, oldest first. Eviction does not visit them, and they are never packed. */
+  /**
+   * Lines that a client's near cache may hold, oldest first. Eviction does not visit them, and they are never packed.
+   */
   private readonly trackedLines = new LineList();
   private readonly replies = new ReplyCache();
 
@@ -124,7 +128,7 @@ export class Lines implements Packing<Line> {
 
   /** Creates a line in state I. Call {@link add} to insert it. */
   blank(key: string, epoch: number): Line {
-    // One literal with all fields, those that a hit reads first, keeps them adjacent in memory.
+    // One literal with all fields keeps them adjacent in memory. The fields that a hit reads come first.
     return {
       isUsed: false,
       copy: undefined,
@@ -144,7 +148,9 @@ export class Lines implements Packing<Line> {
     };
   }
 
-  /** Replaces empty arrays with a shared one. A used array keeps its capacity, and most lines are idle. */
+  /**
+   * Replaces the line's empty arrays with shared ones. An emptied array keeps its capacity, and most lines are idle.
+   */
   tidy(line: Line): void {
     if (line.readers.length === 0) line.readers = NO_READERS;
     if (line.changes.length === 0) line.changes = NO_CHANGES;
@@ -187,7 +193,10 @@ export class Lines implements Packing<Line> {
     line.isUsed = true;
   }
 
-  /** Changes the line's state. Lines in SI have their own list, so that eviction does not revisit them. */
+  /**
+   * Changes the line's state. Lines that await a write-back (SI) have their own list, so that eviction does not revisit
+   * them.
+   */
   enter(line: Line, state: LineState): void {
     const before = this.listOf(line);
     this.states[line.state]--;
@@ -201,8 +210,8 @@ export class Lines implements Packing<Line> {
   }
 
   /**
-   * Whether the line may get a tracked copy. At most half of the cache may be tracked, so that eviction always finds
-   * lines that need no recall.
+   * Whether a client's near cache may get a copy of the line. At most half of the cache may have such tracked copies,
+   * so that eviction always finds lines that it can drop without waiting for clients.
    */
   mayTrack({ bytes }: Line): boolean {
     const { trackedLines, bounds } = this;
@@ -236,7 +245,7 @@ export class Lines implements Packing<Line> {
     return entries <= this.bounds.maxEntries && this.bytes - line.bytes + bytes <= this.maxBytes;
   }
 
-  /** Whether another value fits without using the reserve. */
+  /** Whether another value fits without using the capacity that is reserved for write-backs. */
   hasRoomToSpare(bytes: number): boolean {
     const { maxEntries } = this.bounds;
     const { maxBytes } = this;
@@ -244,7 +253,7 @@ export class Lines implements Packing<Line> {
     return isAmple && this.bytes + bytes <= maxBytes - Math.max(0, spareOf(maxBytes) - this.leaving.bytes);
   }
 
-  /** The reserve is in use, and pending write-backs will not free it. */
+  /** Whether the cache is using its reserved capacity, and would still do so after the pending write-backs. */
   get isNearlyFull(): boolean {
     const { maxEntries } = this.bounds;
     const { entries, bytes, leaving, maxBytes } = this;
@@ -299,7 +308,7 @@ export class Lines implements Packing<Line> {
     return line.tracked !== undefined;
   }
 
-  /** The line has a value, and nothing waits for it. */
+  /** Whether the line has a value in a stable state, and no request or message is waiting on the line. */
   isAtRest({ state, copy, readers, changes, postponed }: Line): boolean {
     const isStable = copy !== undefined && (state === "S" || state === "E" || state === "M");
     return isStable && readers.length === 0 && changes.length === 0 && postponed === undefined;

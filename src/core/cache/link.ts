@@ -28,8 +28,8 @@ const ANSWER_MS = 20;
 const MAX_PACKETS = 256;
 const MAX_IN_FLIGHT = 4_096;
 /**
- * Limits on the bytes of values in one parcel and in all unacknowledged packets. The value that reaches a limit is
- * still included. A parcel must fit into a frame.
+ * Limits on the bytes of values in one batch of packets (a `Parcel`) and in all unacknowledged packets. The value that
+ * reaches a limit is still included. A parcel must fit into a frame.
  */
 const MAX_PARCEL_BYTES = 512 * 1024;
 const MAX_IN_FLIGHT_BYTES = 4 * 1024 * 1024;
@@ -44,7 +44,7 @@ export class Link {
   private acknowledged = 0;
   /** How many of `waiting` have been sent. */
   private sent = 0;
-  /** The size of the values in `waiting`, and in its sent part. */
+  /** `bytes` is the size of the values in `waiting`, and `sentBytes` the size of those already sent. */
   bytes = 0;
   private sentBytes = 0;
   private lastSentMs = 0;
@@ -86,7 +86,7 @@ export class Link {
     this.sent = this.sentBytes = 0;
   }
 
-  /** Requests retransmission of the packets that arrived too early. */
+  /** Requests retransmission of the packets that were rejected because this node could not process them yet. */
   requestResend(nowMs: number): void {
     if (!this.isEarly) return;
     this.isEarly = false;
@@ -114,7 +114,7 @@ export class Link {
   }
 
   /**
-   * @param canTake whether a packet can be processed now; delivery stops at the first that cannot
+   * @param canTake whether a packet can be processed now; delivery stops at the first packet that cannot
    * @returns the new packets, in order
    */
   receive(parcel: Parcel, nowMs: number, canTake: (packet: Packet) => boolean): Packet[] {

@@ -15,7 +15,7 @@ const MIN_SEGMENT_BYTES = 4_096;
 const LARGE_PART = 8;
 /** Waste may reach 1/5 of the live bytes. Each update then copies two other records; at 1/10 it would copy five. */
 const WASTED_PART = 5;
-/** Up to this size a loop copies faster than `set`. */
+/** Up to this size, a loop copies bytes faster than `TypedArray.set`. */
 const MAX_LOOPED_BYTES = 256;
 
 /** An append-only block of memory. */
@@ -98,7 +98,7 @@ export class LogMemory {
     if (segment.usedBytes === 0 && segment !== this.head) this.close(segment);
   }
 
-  /** Compacts one segment if too much memory is wasted. This may invalidate places that the caller holds. */
+  /** Compacts one segment if too much memory is wasted. This may invalidate record addresses that the caller holds. */
   tidy(): void {
     const { head } = this;
     const wasted = this.allocatedBytes - this.usedBytes - (head === undefined ? 0 : head.bytes.length - head.end);
@@ -107,7 +107,7 @@ export class LogMemory {
     for (let segment = this.segments.first; segment !== undefined; segment = segment.next) {
       if (segment !== head && (emptiest === undefined || wastedIn(segment) > wastedIn(emptiest))) emptiest = segment;
     }
-    // Compaction gains nothing if only segment ends are wasted.
+    // Compaction gains nothing if the only waste is the unused space at the ends of segments.
     if (emptiest === undefined || wastedIn(emptiest) * 2 * WASTED_PART < emptiest.bytes.length) return;
     for (const place of [...placesIn(emptiest)]) this.move(place);
   }
@@ -165,7 +165,8 @@ export class LogMemory {
   private segmentFor(room: number): Segment {
     const { head } = this;
     if (head !== undefined && head.end + room <= head.bytes.length) return head;
-    // An eighth of the live bytes, so a small cache stays small and a large one has few segments.
+    // Size the new segment at about an eighth of the live bytes, so a small cache stays small and a large one has few
+    // segments.
     const wanted = Math.min(
       MAX_SEGMENT_BYTES,
       Math.max(MIN_SEGMENT_BYTES, 2 ** Math.floor(Math.log2(this.usedBytes / 8 + 1))),
@@ -180,7 +181,10 @@ export class LogMemory {
     return this.head;
   }
 
-  /** Keeps the head last. Otherwise a scan that has passed the head would miss records written to it later. */
+  /**
+   * Moves the segment being appended to (the head) to the end of the list. Otherwise a scan that has passed the head
+   * would miss records written to it later.
+   */
   private putLast(head: Segment): void {
     this.segments.remove(head);
     this.segments.push(head);
@@ -205,8 +209,8 @@ export class LogMemory {
     this.byNumber[segment.number] = undefined;
     this.freeNumbers.push(segment.number);
     this.allocatedBytes -= segment.bytes.length;
-    // Free it now. The collector tolerates as much garbage as live memory, so a full cache would use twice its limit.
-    // Node 20, where the in-memory cluster may run, lacks `transfer`.
+    // Free the buffer now. The garbage collector tolerates as much garbage as live memory, so a full cache would use
+    // twice its limit. Node 20, where the in-memory cluster may run, lacks `transfer`.
     (segment.bytes.buffer as { transfer?(length: number): unknown }).transfer?.(0);
   }
 }

@@ -26,7 +26,7 @@ export type Condition = { readonly version: string } | "none" | "known" | undefi
 /** The source that served a miss. */
 export type FilledBy = "owner" | "home" | "store" | "origin";
 
-/** From a node to the home of a key. */
+/** A message to a key's home, the node whose directory tracks the key. */
 export type ToHome =
   /** Requests the value after a read miss. */
   | { readonly type: "read"; readonly key: string }
@@ -47,9 +47,9 @@ export type ToHome =
   /** The sender has registered all its lines for this epoch. */
   | { readonly type: "entered" };
 
-/** From the home of a key to a node. */
+/** A message from a key's home, the node whose directory tracks the key. */
 export type FromHome =
-  /** Answers `read`. A grant makes the copy exclusive. `isKept`: the home also has a copy. */
+  /** Answers `read`. If `grant` is set, the copy is exclusive. `isKept`: the home also has a copy. */
   | {
       readonly type: "fill";
       readonly key: string;
@@ -58,7 +58,7 @@ export type FromHome =
       readonly grant: Grant | undefined;
       readonly isKept: boolean;
     }
-  /** Answers `read` if there is no value. `isLost`: its owner failed with the only copy (rule C5). */
+  /** Answers `read` if there is no value. `isLost`: the key's owner failed with the only copy (rule C5). */
   | { readonly type: "absent"; readonly key: string; readonly isLost: boolean }
   /** Answers `own` once all other copies are invalidated. `existed`: the key had a value. */
   | { readonly type: "grant"; readonly key: string; readonly grant: Grant; readonly existed: boolean }

@@ -16,7 +16,7 @@ export class Tracker {
   readonly lease: Lease;
   round = 0;
   acked = 0;
-  /** The hits since the last poll. The caller counts them, because one read may call `find` twice. */
+  /** The hits since the last poll. The caller, not `find`, counts the hits, because one read may call `find` twice. */
   hits = 0;
   /** The keys whose new values the next poll asks for. */
   refresh: string[] = [];
@@ -35,7 +35,7 @@ export interface TrackedValue {
   readonly expiresInMs: number | undefined;
 }
 
-/** The parsed form of a copy. All readers of the copy get the same object. */
+/** The parsed value of a copy in the near cache. All readers of the copy get the same object. */
 export interface SharedValue {
   /**
    * The length of the JSON text that was parsed. It distinguishes a namespace's value from the whole entry around it,
@@ -46,7 +46,10 @@ export interface SharedValue {
   readonly bytes: number;
 }
 
-/** A key's tracked copy. After a recall the record stays without a value, to remember whether the copy was useful. */
+/**
+ * A key's tracked copy. After the node invalidates (recalls) the copy, this record stays without a value, to remember
+ * whether the copy was useful.
+ */
 export interface NearCopy extends Linked<NearCopy> {
   readonly key: string;
   /** Undefined if there is no copy. */
@@ -58,11 +61,11 @@ export interface NearCopy extends Linked<NearCopy> {
   bytes: number;
   /** The copy has had a hit. */
   hasServed: boolean;
-  /** The copy came as a refresh, and not for a read. */
+  /** The node sent this copy in a poll reply, to replace an invalidated one. No read fetched it. */
   readonly isRefreshed: boolean;
   /** Reference bit: the copy had a hit since eviction last considered it. */
   isUsed: boolean;
-  /** How many copies in a row were recalled without a hit. */
+  /** How many copies in a row of this key were invalidated before they had a hit. */
   wasted: number;
   /** How many more reads of this key do not request a tracked copy, as a back-off after `wasted` copies. */
   skips: number;
@@ -73,18 +76,25 @@ interface TrackedFetch {
   readonly tracker: Tracker;
   readonly clientId: number;
   readonly requestedAt: Moment;
-  /** A recall of the key has arrived meanwhile. It may have overtaken the reply, so the value must not be kept. */
+  /**
+   * The key was invalidated during the request. The invalidation may have overtaken the reply, so the value must not be
+   * kept.
+   */
   isRecalled: boolean;
 }
 
 /** The approximate memory of a copy without its strings, which take up to two bytes per character. */
 const COPY_BYTES = 480;
-/** After n wasted copies in a row, 2ⁿ − 2 reads of the key go without a tracked copy, up to this n. */
+/**
+ * After n copies of a key in a row are invalidated without a hit, the next 2ⁿ − 2 reads of the key bypass the near
+ * cache. This constant caps n.
+ */
 const MAX_WASTED = 8;
 /**
- * `refreshWaste` rises by two for each refresh that is never read, because that costs two polls, and falls by one for
- * each that is read. At or above this score, only one recall in `REFRESH_PROBE` requests a refresh, until the refreshes
- * are read again and the score falls.
+ * A refresh is a key's new value, sent in a poll reply after an invalidation (a recall). `refreshWaste` rises by two
+ * for each refresh that is never read, because a refresh costs two polls, and falls by one for each that is read. At or
+ * above this score, only one recall in `REFRESH_PROBE` requests a refresh, until the refreshes are read again and the
+ * score falls.
  */
 const MAX_REFRESH_WASTE = 16;
 const REFRESH_PROBE = 32;
@@ -114,7 +124,7 @@ export class NearCopies {
     return copy !== undefined && this.serves(copy, monotonicMs, wallMs) ? copy : undefined;
   }
 
-  /** Like {@link find}, for a copy that it has returned before. A copy never gets another value. */
+  /** Like {@link find}, for a copy that `find` has returned before. A copy never gets another value. */
   serves(copy: NearCopy, monotonicMs: number, wallMs: number): boolean {
     if (copy.value === undefined || !copy.tracker.lease.isAlive(monotonicMs, wallMs)) return false;
     if (copy.value.expiresInMs !== undefined && leftMs(copy, monotonicMs, wallMs) <= 0) return false;
@@ -150,7 +160,8 @@ export class NearCopies {
     const bytes = COPY_BYTES + 2 * (key.length + value.text.length + value.version.length);
     const known = this.byKey.get(key);
     if (bytes > this.maxBytes) return known && this.remove(known);
-    // The key stays in the map. Deleting it would leave a tombstone in its bucket, which every later hit must pass.
+    // The key stays in the map. Deleting the key would leave a tombstone in its hash bucket, which every later hit must
+    // pass.
     if (known !== undefined) this.unlist(known);
     while (this.bytes + bytes > this.maxBytes) this.evict();
     const copy: NearCopy = {
@@ -187,9 +198,9 @@ export class NearCopies {
     this.bytes += added;
   }
 
-  /** Makes the tracker's next poll. Replies to earlier ones no longer count. */
+  /** Builds the next poll for the tracker's node. Replies to earlier polls are ignored from then on. */
   poll(tracker: Tracker, intent: Poll["intent"]): Poll {
-    // The node takes any other intent as a promise that this client serves none of its copies.
+    // The node takes any intent except `reading` as a promise that this client serves none of its copies.
     if (intent !== "reading") tracker.lease.end();
     const { clientId, acked, hits } = tracker;
     const refresh = tracker.refresh.length > 0 ? tracker.refresh.splice(0) : undefined;
@@ -217,9 +228,9 @@ export class NearCopies {
   }
 
   /**
-   * Drops a recalled copy. If a key's copies get no hits, the client requests them less often.
+   * Drops a copy that the node has invalidated. If a key's copies get no hits, the client requests them less often.
    *
-   * @returns whether it had a hit
+   * @returns whether the copy had a hit
    */
   private drop(key: string): boolean {
     const trackedFetch = this.trackedFetches.get(key);
@@ -242,14 +253,14 @@ export class NearCopies {
   }
 
   /**
-   * Whether to request a refresh. Refreshes are wasted if a key's next reader is mostly another process, as with
-   * sessions behind a load balancer.
+   * Whether to request an invalidated key's new value in the next poll (a refresh). Refreshes are wasted if a key's
+   * next reader is mostly another process, as with sessions behind a load balancer.
    */
   private mayRefresh(): boolean {
     return this.refreshWaste < MAX_REFRESH_WASTE || ++this.skippedRefreshes % REFRESH_PROBE === 0;
   }
 
-  /** Evicts one record or gives it a second chance. The node is not told, so it may recall the key once in vain. */
+  /** Evicts one record or gives it a second chance. The node is not told, so it may send one needless invalidation. */
   private evict(): void {
     const copy = this.used.first;
     assert(copy !== undefined, "an empty near cache must count no bytes");
@@ -273,7 +284,7 @@ export class NearCopies {
     this.used.remove(copy);
     this.bytes -= copy.bytes;
     if (copy.value !== undefined) this.uncountCopy();
-    // Clear the value, because the caller may still hold this object, and later recalls cannot reach it.
+    // Clear the value, because the caller may still hold this object, and later invalidations cannot reach it.
     copy.value = copy.shared = undefined;
   }
 
@@ -283,7 +294,7 @@ export class NearCopies {
   }
 }
 
-/** What is left of a copy's TTL by the clock that has advanced further. Infinity if it has none. */
+/** The rest of a copy's TTL, by whichever of the two clocks gives less. Infinity if the copy has no TTL. */
 export function leftMs({ value, requestedAt }: NearCopy, monotonicMs: number, wallMs: number): number {
   const ageMs = Math.max(monotonicMs - requestedAt.monotonicMs, wallMs - requestedAt.wallMs);
   return (value?.expiresInMs ?? Number.POSITIVE_INFINITY) - ageMs;

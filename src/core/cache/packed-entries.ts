@@ -7,10 +7,14 @@ export interface Packing<Item> {
   /** Whether the item can be packed now. */
   isIdle(item: Item): boolean;
   /**
-   * Whether the item will stay busy for long. It is not considered again until {@link PackedEntries.get} returns it.
+   * Whether the item will stay busy for long. Such an item is not considered for packing again until {@link
+   * PackedEntries.get} returns it.
    */
   isPinned?(item: Item): boolean;
-  /** The object must not be used afterwards. @returns the record's tag: see {@link PackedMap.tagAt} */
+  /**
+   * Writes the item as bytes. The object must not be used afterwards. @returns the record's tag: see {@link
+   * PackedMap.tagAt}
+   */
   pack(item: Item, writer: ByteWriter): number;
   unpack(key: string, at: PackedRef): Item;
 }
@@ -25,9 +29,11 @@ export interface PackedRef {
 export const USED = 1;
 /** Approximate number of recently used items kept as objects. */
 const MAX_UNPACKED = 2_048;
-/** A step almost always unpacks fewer items than this, so packing keeps up. */
+/** How many items each step packs into bytes. A step almost always unpacks fewer, so packing keeps up. */
 const PACKED_PER_STEP = 4;
-/** Maximum bytes given a second chance per search, because a second chance copies the item. */
+/**
+ * The most bytes of items that get a second chance in one search for an eviction victim. Each chance copies its item.
+ */
 const MAX_RENEWED_BYTES = 256 * 1024;
 
 /**
@@ -41,7 +47,7 @@ export class PackedEntries<Item extends { readonly key: string }> {
   private old = new Map<string, Item>();
   private readonly pinned = new Map<string, Item>();
   private packCursor: Iterator<Item> = this.old.values();
-  /** Allocated on first use. */
+  /** The items that are stored as bytes. Allocated on first use. */
   private packed: PackedMap | undefined;
   private readonly writer = new ByteWriter();
 
@@ -71,7 +77,7 @@ export class PackedEntries<Item extends { readonly key: string }> {
     return map === undefined || place === 0 ? undefined : { map, place };
   }
 
-  /** The key must not be present. */
+  /** Adds an item whose key is not in the map yet. */
   add(item: Item): void {
     this.young.set(item.key, item);
   }
@@ -111,7 +117,7 @@ export class PackedEntries<Item extends { readonly key: string }> {
   /**
    * Unpacks the oldest packed item. Items used since they were packed get a second chance.
    *
-   * @param wasUsed reports uses that the tag does not record
+   * @param wasUsed reports uses of an item that its `USED` bit does not record
    * @param maxChances maximum number of second chances
    * @returns undefined if no item is packed
    */

@@ -6,17 +6,20 @@ import { type PackedRef, USED } from "./packed-entries.ts";
 
 /** The states in which a line can be packed. */
 const states = ["S", "E", "M"] as const satisfies readonly LineState[];
-/** Tag bits, so that a hit need not decode the record: the state, whether there is a TTL, and `isKept`. */
+/**
+ * Bits in the record's tag word, so that a hit need not decode the record: the state, whether there is a TTL, and
+ * `isKept`.
+ */
 const STATE = 2;
 const EXPIRES = 8;
 const KEPT = 16;
-/** The tag holds the number of epochs since the line was packed, multiplied by this value. */
+/** A packed record's tag (a word updated in place) holds the epochs since it was packed, times this value. */
 const EPOCH = 32;
 const OWNED = 1;
 const JSON_TYPE = 2;
 const JSON_CONTENT = "application/json";
 
-/** Packs an idle line, without its key. @returns its tag */
+/** Writes an idle line as bytes, without its key. @returns the record's tag word */
 export function writeLine(writer: ByteWriter, line: Line): number {
   const { state, isKept, epoch, ownership, isUsed } = line;
   const { value, version, expiresAtMs } = line.copy as Copy;

@@ -21,7 +21,7 @@ const MIN_BUCKETS = 8;
  */
 export class PackedMap {
   size = 0;
-  /** Incremented on every change that invalidates places. */
+  /** Incremented on every change that invalidates record addresses. */
   changes = 0;
   private buckets = new Uint32Array(MIN_BUCKETS);
   private bucketCount = MIN_BUCKETS;
@@ -134,7 +134,7 @@ export class PackedMap {
     this.buckets[bucket] = place;
   }
 
-  /** Redirects the link to `place` in the chain for `hash`. */
+  /** In the bucket chain for `hash`, makes the link that points at `place` point at `by`. */
   private replace(hash: number, place: RecordAddress, by: RecordAddress): void {
     const bucket = this.bucketOf(hash);
     let other = this.buckets[bucket] ?? 0;
@@ -167,7 +167,7 @@ export class PackedMap {
     if (this.bucketCount === 2 * this.level) this.level *= 2;
   }
 
-  /** Undoes the last split. */
+  /** Shrinks the table by one bucket, undoing the last split of linear hashing. */
   private merge(): void {
     if (this.bucketCount === this.level) this.level /= 2;
     const chain = this.buckets[--this.bucketCount] ?? 0;
@@ -194,7 +194,8 @@ export class PackedMap {
 }
 
 function isText(bytes: Uint8Array, start: number, length: number, text: string): boolean {
-  // A key with more bytes than the text has code units can match only if it is not ASCII.
+  // If the lengths differ, the stored key can equal `text` only if it is not ASCII, and so has more bytes than `text`
+  // has code units.
   if (length !== text.length) return length > text.length && readUtf8(bytes, start, start + length) === text;
   for (let i = 0; i < length; i++) {
     const unit = text.charCodeAt(i);

@@ -16,7 +16,7 @@ export interface RateKey {
 
 export interface RateDecision {
   readonly isAllowed: boolean;
-  /** The cost that the key could still take at once. */
+  /** The largest cost that would still be allowed for this key right now. */
   readonly remaining: number;
   /** The time until the refused cost would be allowed, or 0. */
   readonly retryAfterMs: number;
@@ -39,7 +39,7 @@ class Count implements Linked<Count>, HeapElement {
   previous: Count | undefined = undefined;
   next: Count | undefined = undefined;
   heapIndex = -1;
-  /** The cost that had not leaked away at `atMs`. */
+  /** The level of the leaky bucket at `atMs`. */
   used = 0;
   atMs = 0;
   /** The home's epoch at `atMs`. */
@@ -64,7 +64,7 @@ class Count implements Linked<Count>, HeapElement {
  * node's monotonic clock.
  */
 export class RateCounts {
-  /** The counts that were dropped for room before they had leaked away. */
+  /** How many counters were evicted to free memory before they had drained to 0. */
   evictions = 0;
   private readonly byId = new ChurnMap<string, Count>();
   /** Least recently used first. */
@@ -79,10 +79,11 @@ export class RateCounts {
   }
 
   /**
-   * A refused cost is not counted. A cost of 0 only tells whether a cost of 1 would be allowed.
+   * Charges `cost` to the key if the limit allows it. A refused cost is not counted. A cost of 0 only tells whether a
+   * cost of 1 would be allowed.
    *
-   * @param home if the key has had another home since its last use, its count is discarded, because that home may have
-   * reset it
+   * @param home if the key has had another home since its last use, its count is discarded, because the other home may
+   *   have reset the count
    */
   take(rate: RateKey, cost: number, nowMs: number, home?: RateHome): RateDecision {
     const { limit, windowMs } = rate;
@@ -118,7 +119,7 @@ export class RateCounts {
     if (known !== undefined) this.drop(known);
   }
 
-  /** Looks at up to `budget` counts, and drops those that have leaked away. */
+  /** Looks at up to `budget` counts, and drops those that have drained to 0. */
   sweep(nowMs: number, budget: number): void {
     for (let left = budget; left > 0; left--) {
       const count = this.byEnd.peek();
@@ -162,7 +163,7 @@ export class RateCounts {
   }
 }
 
-/** The name's length keeps a name and a key from running into each other. */
+/** The id includes the name's length, so that the boundary between name and key is unambiguous. */
 function idOf({ name, key, limit, windowMs }: RateKey): string {
   return `${limit}/${windowMs}/${name.length}/${name}${key}`;
 }

@@ -1,4 +1,7 @@
-/** Size limit per generation: enough for a few large replies, or for all hot keys. */
+/**
+ * The size limit of each of the two generations (`young` and `old`): enough for a few large replies, or for all hot
+ * keys.
+ */
 const MAX_BYTES = 4 * 1024 * 1024;
 
 interface CachedReply {
@@ -43,7 +46,7 @@ export class ReplyCache {
       this.young.delete(key);
       this.youngBytes -= cached.bytes;
     }
-    // A promoted reply is in both generations. Its stale copy in the old one would otherwise be served again.
+    // A promoted reply is in both generations. Its stale copy in `old` would otherwise be served again.
     this.old.delete(key);
   }
 

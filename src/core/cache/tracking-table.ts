@@ -10,7 +10,10 @@ import type { Poll, PollReply, Refreshed } from "./tracking-messages.ts";
 /** The clients that have a copy of a line. */
 export interface TrackedCopies {
   trackedClients: number[];
-  /** The number of open recalls. While there is one, no client gets a new tracked copy of the line. */
+  /**
+   * The number of unfinished recalls (invalidations sent to clients). While it is above 0, no client gets a new tracked
+   * copy of the line.
+   */
   awaited: number;
   /** The time by which every copy has reached the end of its own TTL, on the clock of {@link TrackingTable}. */
   lapsesAtMs: number;
@@ -18,7 +21,7 @@ export interface TrackedCopies {
   earlyRecall: EarlyRecall | undefined;
 }
 
-/** A recall that begins in time to end before the value expires. */
+/** An invalidation of clients' copies, scheduled early enough to finish before the value expires. */
 interface EarlyRecall extends HeapElement {
   readonly key: string;
   /** When the recall begins, on the node's monotonic clock. */
@@ -29,7 +32,7 @@ interface Recall {
   readonly key: string;
   readonly atMs: number;
   readonly lapsesAtMs: number;
-  /** The line waits for the acknowledgement, or for the end of the lease or of the copy's TTL. */
+  /** True until the client acknowledges this invalidation, or until its lease or the copy's TTL ends. */
   isOpen: boolean;
 }
 
@@ -44,7 +47,7 @@ interface TrackedClient {
   leaseEndMs: number;
   barredUntilMs: number;
   acked: number;
-  /** The recalls after the first `acked`, oldest first. */
+  /** The invalidations that the client has not acknowledged, oldest first. `acked` counts the earlier ones. */
   recalls: Recall[];
   /** The recalled keys whose new values go into a later reply. */
   readonly refreshes: Set<string>;
@@ -52,26 +55,30 @@ interface TrackedClient {
   refreshRequestedAtMs: number;
 }
 
-/** The longest wait of a poll. This and the next five constants are fractions of a lease. */
+/** The longest time that a poll waits for its reply. This and the next five constants are fractions of a lease. */
 const POLL = 0.2;
-/** A client is slow if a recall waits for it this long. */
+/** A client is slow if it takes this long to acknowledge an invalidation. */
 const SLOW = 0.25;
 /**
  * A longer gap between two readings of the node's clock is a pause or a jump. The table's clock then advances only by
  * this much, which the drift margin covers.
  */
 const MAX_STEP = 0.1;
-/** An early recall begins this long before the value expires, so that it ends in time even after a late tick. */
+/**
+ * Invalidation of clients' copies begins this long before the value expires, so that it ends in time even after a late
+ * tick.
+ */
 const LAST_STRETCH = 1.25;
 /** Covers the time between reading a value's TTL and recording its tracked copy. */
 const TTL_SLACK = 0.01;
 /**
- * If a client requests refreshes at shorter intervals than this, the new values wait for the reply with its next
- * recalls. That saves a poll for each refresh.
+ * If a client requests refreshes at shorter intervals than this, the new values are held back for the reply that
+ * carries the client's next invalidations. That saves a poll for each refresh.
  */
 const FREQUENT_REFRESH = 0.02;
 /**
- * The most tracked copies that a tick releases for forgotten clients, and the most that it recalls early (rule D10).
+ * Limits the work of one tick: the copies of dropped clients that it stops tracking, and the copies that it invalidates
+ * ahead of their expiry (rule D10).
  */
 const MAX_SWEPT = 2_000;
 
@@ -95,13 +102,13 @@ const MAX_SWEPT = 2_000;
 export class TrackingTable {
   readonly counts = { hits: 0, tracked: 0, recalls: 0, slowClients: 0 };
   /**
-   * Lines whose last recall has ended. They stay marked as tracked, and so cannot be packed or evicted, until
-   * `CacheNode` takes them from this list.
+   * Lines that no client can serve any more, because all their invalidations have finished. They stay marked as
+   * tracked, and so cannot be packed or evicted, until `CacheNode` takes them from this list.
    */
   returned: Line[] = [];
-  /** Copies that clients may hold. */
+  /** The number of copies that clients may hold. */
   copies = 0;
-  /** Called when a client is barred for delaying a recall. */
+  /** Called when a client is temporarily denied copies, because it was slow to acknowledge an invalidation. */
   onSlow: ((client: string | undefined) => void) | undefined;
   private readonly trackedClients = new Map<number, TrackedClient>();
   /** The clients that have a lease or a waiting poll. */
@@ -142,7 +149,7 @@ export class TrackingTable {
     this.seenAtMs = monotonicMs;
   }
 
-  /** While closed, the node hands out no tracked copies, and tells its clients to give up their leases. */
+  /** While `isOpen` is false, the node hands out no tracked copies, and tells its clients to give up their leases. */
   setOpen(isOpen: boolean): void {
     if (isOpen !== this.isOpen) for (const { id } of this.active) this.due.add(id);
     this.isOpen = isOpen;
@@ -180,9 +187,9 @@ export class TrackingTable {
   }
 
   /**
-   * Recalls the copies of a line, unless that has begun.
+   * Starts invalidating the clients' copies of a line, unless an invalidation is already in progress.
    *
-   * @returns whether no client can serve the line any more. Otherwise it will appear in {@link returned}.
+   * @returns whether no client can serve the line any more. If false, the line will later appear in {@link returned}.
    */
   recall(line: Line): boolean {
     const { key, tracked } = line;
@@ -226,7 +233,8 @@ export class TrackingTable {
     const trackedClient = known ?? (mayJoin ? this.admit(newId()) : undefined);
     this.counts.hits += poll.hits;
     if (trackedClient === undefined) return this.refuse(id);
-    // A delayed `resting` would otherwise end a lease that a later poll has obtained.
+    // Ignore an outdated poll. A delayed one with the intent `resting` would otherwise end a lease that a later poll
+    // has obtained.
     if (poll.round <= trackedClient.round) return this.answerEmpty(id, trackedClient);
     if (trackedClient.poll !== 0) this.answerEmpty(trackedClient.poll, trackedClient);
     trackedClient.round = poll.round;
@@ -253,7 +261,7 @@ export class TrackingTable {
     if (poll.intent === "leaving") this.forget(trackedClient);
   }
 
-  /** Marks the polls that wait for the line's new value. */
+  /** Marks as due for a reply the polls that wait for the line's new value. */
   written(line: Line): void {
     if (this.refreshing.size === 0 || !this.isRefreshable(line)) return;
     for (const { id, poll, refreshes } of this.refreshing) if (poll !== 0 && refreshes.has(line.key)) this.due.add(id);
@@ -269,8 +277,8 @@ export class TrackingTable {
   }
 
   /**
-   * Begins and ends the recalls that are due, ends leases, bars slow clients, and marks the polls that have waited long
-   * enough.
+   * Begins and ends the invalidations that are due, ends expired leases, temporarily denies copies to slow clients, and
+   * marks as due for a reply the polls that have waited long enough.
    */
   tick(): void {
     const { nowMs, leaseMs } = this;
@@ -311,8 +319,8 @@ export class TrackingTable {
   }
 
   /**
-   * Notes the refreshes that a poll requests. Only keys whose recall the poll acknowledges count, so that a client
-   * cannot use a poll to read other keys.
+   * Records the keys whose new values a poll requests. A key is accepted only if the poll acknowledges its
+   * invalidation, so that a client cannot use a poll to read other keys.
    */
   private noteRefreshes(trackedClient: TrackedClient, acked: readonly Recall[], keys: readonly string[]): void {
     const { refreshes } = trackedClient;
@@ -323,13 +331,13 @@ export class TrackingTable {
     trackedClient.refreshRequestedAtMs = this.nowMs;
   }
 
-  /** Whether the line's value is worth a copy that the client may never read. */
+  /** Whether the line's value is worth sending in a poll reply, although the client may never read it. */
   private isRefreshable(line: Line | undefined): line is Line & { readonly copy: Copy } {
     if (line?.copy === undefined || !this.lines.isAtRest(line)) return false;
     const { value, expiresAtMs } = line.copy;
     const isLasting = expiresAtMs - this.context.nowMs > LAST_STRETCH * this.leaseMs;
-    // The content type must match exactly. It has an extra parameter on an origin's value that stays cached beyond its
-    // TTL to be served stale, and such a value must not be refreshed.
+    // The content type must match exactly. An origin's value that stays cached beyond its TTL, to be served stale, has
+    // an extra parameter in its content type and must not be refreshed.
     return isLasting && value.body.length <= limits.maxRefreshBytes && value.contentType === "application/json";
   }
 
@@ -351,7 +359,8 @@ export class TrackingTable {
       // Without room, `track` would begin a recall that this reply does not list.
       if (value.body.length > roomBytes || !this.hasRoomFor(line) || !this.track(line, id, ttlMs)) continue;
       roomBytes -= value.body.length;
-      // The client counts the TTL from its poll, which has waited here. Its clock may be slow.
+      // The client counts the TTL from when it sent its poll, so add the time that the poll has waited here, allowing
+      // for a slow client clock.
       const expiresInMs = ttlMs + Math.floor((this.nowMs - polledAtMs) / (1 + DRIFT));
       refreshed.push({ key, json: value.body, version, expiresInMs: Number.isFinite(ttlMs) ? expiresInMs : undefined });
     }
@@ -359,7 +368,10 @@ export class TrackingTable {
     return refreshed;
   }
 
-  /** How much longer than `ms` a client may take to count that time. A jump of this node's clock is covered too. */
+  /**
+   * The margin for clock drift: how much longer a client's timer of `ms` may really take. It also covers a jump of this
+   * node's clock.
+   */
   private driftMs(ms: number): number {
     return DRIFT * Math.max(ms, this.leaseMs);
   }
@@ -412,7 +424,7 @@ export class TrackingTable {
     const recalled = recalls.slice(0, limits.maxRecalls).map(({ key }) => key);
     const barredMs = this.barredMs(trackedClient);
     const mayGrant = barredMs === 0 && recalled.length === recalls.length && this.context.isServing;
-    // A recall waits for one lease at most, even for a client that polls without acknowledging.
+    // An invalidation stays open for at most one lease duration, even for a client that polls without acknowledging.
     const remainingGraceMs = this.waitsSinceMs(trackedClient) + this.leaseMs - polledAtMs;
     const grantedMs = mayGrant ? Math.min(ownLeaseMs, remainingGraceMs) : 0;
     const leaseMs = Math.max(0, Math.floor(grantedMs - DRIFT * this.leaseMs));
@@ -420,7 +432,8 @@ export class TrackingTable {
     // Without a lease to grant, a client that has none would otherwise poll in a tight loop.
     else if (barredMs === 0 && recalls.length === 0 && this.nowMs - polledAtMs < POLL * this.leaseMs) return;
     trackedClient.poll = 0;
-    // Without a lease the client could not serve the new values, and an unlisted older recall would drop them.
+    // Without a lease the client could not serve the new values, and an older invalidation that is missing from this
+    // reply would later drop them.
     const refreshed = leaseMs > 0 && !this.context.isLeaving ? this.refresh(trackedClient) : [];
     const count = trackedClient.acked + recalled.length;
     this.reply(poll, { clientId: id, recalled, recalls: count, leaseMs, barredMs, refreshed });
@@ -472,7 +485,7 @@ export class TrackingTable {
     this.needsSweep = true;
   }
 
-  /** Ends the tracked copies of forgotten clients, so that their lines can be evicted again. */
+  /** Stops tracking the copies of clients that this table has dropped, so that those lines can be evicted again. */
   private sweep(): void {
     let left = MAX_SWEPT;
     for (let line = this.lines.oldestTracked; line !== undefined && left > 0;) {

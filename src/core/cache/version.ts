@@ -1,6 +1,8 @@
 import { assert } from "../kernel/assert.ts";
 
-/** Identifies a grant of ownership. It is the prefix of every version that the owner creates (rule C6). */
+/**
+ * Identifies a grant of ownership. The encoded grant is the prefix of every version that the owner creates (rule C6).
+ */
 export interface Grant {
   readonly epoch: number;
   /** Increases with each grant of the same home. */

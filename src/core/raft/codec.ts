@@ -4,7 +4,7 @@ import { limits } from "../kernel/limits.ts";
 import { decodeConfiguration, readConfiguration, writeConfiguration } from "./configuration.ts";
 import type { Entry, EntryKind, Message, Snapshot, SnapshotState } from "./types.ts";
 
-/** Codes on the wire and on disk: append only, never renumber. */
+/** An index in these lists is a code on the wire and on disk, so add new elements only at the end. */
 const ENTRY_KINDS: readonly EntryKind[] = ["noop", "command", "time", "configuration", "feature", "roster", "point"];
 const MESSAGE_TYPES: readonly (Message["type"] | "transferVoteRequest" | RepairingType)[] = [
   "preVoteRequest",
@@ -20,7 +20,7 @@ const MESSAGE_TYPES: readonly (Message["type"] | "transferVoteRequest" | Repairi
   "transferVoteRequest",
   "snapshotChunk",
   "snapshotReply",
-  // Also separate codes, for the same reason.
+  // The `repairing` flag is also sent as separate codes, which keeps the encoding of ordinary replies compatible.
   "repairingAppendReply",
   "repairingSnapshotReply",
 ];
@@ -37,12 +37,12 @@ export function writeEntry(writer: ByteWriter, entry: Entry): void {
 
 /** The minimum number of entries whose encoding is cached in `lastRun`. Fewer are cheaper to encode again. */
 const MIN_RUN = 4;
-/** The last run that was encoded or decoded. Entries are immutable, so their bytes stay valid. */
+/** The last sequence of entries that was encoded or decoded. Entries are immutable, so their bytes stay valid. */
 let lastRun: { readonly entries: readonly Entry[]; readonly bytes: Uint8Array } | undefined;
 
 /**
- * Writes consecutive entries. The wire and the log share their format, so a leader encodes a turn's entries once for
- * all followers and its log, and a follower copies them from the frame to its log.
+ * Writes consecutive entries. Entries have the same format on the wire and in the log, so a leader encodes a turn's
+ * entries once for all followers and its log, and a follower copies them from the frame to its log.
  */
 export function writeEntries(writer: ByteWriter, entries: readonly Entry[]): void {
   let next = 0;
@@ -219,7 +219,8 @@ function readSnapshot(reader: ByteReader, maxTerm: number): Snapshot {
 }
 
 /**
- * Entries must follow `prevIndex` without gaps, with non-decreasing term and lease time, and no term above `maxTerm`.
+ * Reads the entries of an append. They must follow `prevIndex` without gaps, with non-decreasing term and lease time,
+ * and no term above `maxTerm`.
  */
 function readEntries(reader: ByteReader, prevIndex: number, prevTerm: number, maxTerm: number): Entry[] {
   const count = reader.varint();

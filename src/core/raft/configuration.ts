@@ -20,7 +20,7 @@ export interface ConfigurationAt {
 
 /**
  * Whether a change is safe: at most one replica joins, leaves or changes role, so old and new majorities overlap. A
- * change may also update only `facts` or `asOf`. `asOf` must not decrease (rule R6).
+ * change may also leave the members alone and update only `facts` or `asOf`. `asOf` must not decrease (rule R6).
  */
 export function isOneStep(before: Configuration, after: Configuration): boolean {
   const [seenBefore, seen] = [before.asOf ?? 0, after.asOf ?? 0];
@@ -58,16 +58,16 @@ export function decodeConfiguration(payload: Uint8Array): Configuration {
 }
 
 /**
- * Encodes a configuration. The replica count is stored in the place of `asOf`, which is free because only a shard has
- * `asOf` and only the control group has facts. The `backup` command of every release can read that field, whereas a new
- * field would make an older one report a damaged download.
+ * Encodes a configuration. `facts.replicaCount` is stored in the field for `asOf`. The two never conflict, because only
+ * a shard has `asOf` and only the control group has `facts`. The `backup` command of every release can read that field,
+ * whereas a new field would make an older release report a damaged download.
  */
 export function writeConfiguration(writer: ByteWriter, { voters, learners, facts, asOf = 0 }: Configuration): void {
   const { leaving = [], revived = [], replicaCount } = facts ?? {};
   assert(facts === undefined || asOf === 0, "a configuration has both facts and asOf");
   const mark = replicaCount === undefined ? asOf : encodeReplicaCount(replicaCount);
-  // An empty block of marks (`asOf` and `leaving`) signals that revivals follow. Revivals need
-  // `capability.shardRecovery`, because older releases reject an empty block.
+  // An empty block for `asOf` and `leaving` signals that revivals (shards restarted after losing their majority)
+  // follow. Revivals need `capability.shardRecovery`, because older releases reject an empty block.
   if (revived.length > 0) writeMarks(writer, 0, []);
   if (revived.length > 0 || mark > 0 || leaving.length > 0) writeMarks(writer, mark, leaving);
   if (revived.length > 0) writeRevived(writer, revived);
@@ -107,7 +107,7 @@ export function readConfiguration(reader: ByteReader): Configuration {
   return { voters, learners, facts: asOf === 0 ? facts : { ...facts, replicaCount: decodeReplicaCount(asOf) } };
 }
 
-/** A voter count of 0, which is otherwise invalid, signals that the optional marks (`asOf`, `leaving`) follow. */
+/** A voter count of 0, which is otherwise invalid, signals that the optional fields `asOf` and `leaving` follow. */
 const MARKED = 0;
 
 function writeMarks(writer: ByteWriter, asOf: number, leaving: readonly ReplicaId[]): void {
@@ -171,13 +171,16 @@ export function readAddress(reader: ByteReader): NodeAddress {
   return { host, port };
 }
 
-/** The configuration's facts with one replica's node added or updated. */
+/** Returns the configuration's `facts` (its data about member nodes) with one replica's node added or updated. */
 export function withNode({ facts }: Configuration, replica: ReplicaId, node: NodeFacts): ConfigurationFacts {
   const nextReplica = Math.max(facts?.nextReplica ?? 1, replica + 1);
   return { ...facts, nextReplica, nodes: new Map(facts?.nodes).set(replica, node) };
 }
 
-/** The configuration's facts without one replica. Its id is never reused. */
+/**
+ * Returns the configuration's `facts` (its data about member nodes) without one replica. That replica's id is never
+ * reused.
+ */
 export function withoutNode({ facts }: Configuration, replica: ReplicaId): ConfigurationFacts | undefined {
   if (facts === undefined) return undefined;
   const nodes = new Map(facts.nodes);
@@ -188,19 +191,21 @@ export function withoutNode({ facts }: Configuration, replica: ReplicaId): Confi
   );
 }
 
-/** The facts with the list of leaving replicas replaced. */
+/** Returns `facts` with the list of leaving replicas replaced. */
 export function withLeaving(facts: ConfigurationFacts, leaving: readonly ReplicaId[]): ConfigurationFacts {
   const { leaving: _before, ...rest } = facts;
   return { ...rest, ...(leaving.length > 0 && { leaving }) };
 }
 
-/** The facts with a revival added, replacing any earlier revival of that shard. */
+/**
+ * Returns `facts` with a revival (a shard's restart after losing its majority), which replaces that shard's last one.
+ */
 export function withRevival(facts: ConfigurationFacts, revival: Revival): ConfigurationFacts {
   const others = (facts.revived ?? []).filter(({ group }) => group !== revival.group);
   return { ...facts, revived: [...others, revival].sort((one, other) => one.group - other.group) };
 }
 
-/** The shard's latest revival, according to the control group's configuration. */
+/** The shard's latest restart after losing its majority, according to the control group's configuration. */
 export function revivalOf({ facts }: Configuration, group: GroupId): Revival | undefined {
   return facts?.revived?.find((revival) => revival.group === group);
 }

@@ -54,7 +54,7 @@ export class Ballot {
     const { floor } = hard;
     // Persist the floor in the same flush that discards the log.
     if (floor !== undefined && log.restarted && log.lastIndex === 0) outbox.setHardState(hard);
-    // The current leader may have counted the lost entries, so only an entry of a later term can reach this floor.
+    // The current leader may have counted the lost entries, so the repair can end only with an entry of a later term.
     if (floor?.index === UNKNOWN_INDEX && floor.term === hard.term) this.enter(hard.term + 1);
     this.settle();
   }
@@ -93,15 +93,15 @@ export class Ballot {
     return floor === undefined ? this.log.isUpToDate(lastIndex, lastTerm) : reaches(floor, lastIndex, lastTerm);
   }
 
-  /** Whether this replica votes as one whose log has reached the entry. */
+  /** Whether this replica's log reaches the entry, for the purpose of voting. During a repair, the lost log counts. */
   reaches(index: number, term: number): boolean {
     const end = this.hard.floor ?? { index: this.log.lastIndex, term: this.log.lastTerm };
     return reaches({ index, term }, end.index, end.term);
   }
 
   /**
-   * Clears the floor once the log has reached it. The entries are written in the same flush or an earlier one, so a
-   * restart never finds the floor cleared and the entries missing.
+   * Ends a repair, by clearing the floor (the lost log's end), once the log has reached the floor. The entries are
+   * written in the same flush or an earlier one, so a restart never finds the floor cleared and the entries missing.
    */
   settle(): void {
     const { floor, term, vote } = this.hard;
@@ -124,8 +124,8 @@ function reaches(floor: Floor, lastIndex: number, lastTerm: number): boolean {
 /**
  * Whether this replica may campaign: it is a voter in the current configuration, or in the previous one while the
  * current one is uncommitted. The second case arises when the leader of two voters appends its own removal and crashes.
- * The other voter lacks that entry and cannot win, so the first must campaign, without counting its own vote (thesis
- * §4.2.2).
+ * The other voter lacks that entry and cannot win, so the old leader must campaign, without counting its own vote
+ * (thesis §4.2.2).
  *
  * Granting votes has no such condition. Even a learner votes when asked, because its configuration may be stale (§4.1).
  */
@@ -139,8 +139,8 @@ export function isCandidate({ configurations, commitIndex }: RaftLog, self: Repl
 
 /**
  * A follower's election timeout while it knows the leader. Instead of relying on random timeouts (Raft §5.2), followers
- * time out in id order, one slot apart, so each has time to win before the next starts. Timeouts are fully random only
- * after an election without a winner.
+ * time out in id order, at staggered times, so each has time to win before the next starts. Timeouts are fully random
+ * only after an election without a winner.
  *
  * @param voters the current configuration's voters
  */
@@ -152,6 +152,7 @@ export function successionTimeoutMs(
   let before = 0;
   for (const voter of voters) if (voter < self && voter !== leader) before++;
   const slotMs = Math.min(heartbeatIntervalMs, electionTimeoutMs / Math.max(1, voters.length - 1));
-  // Wait slightly longer than the minimum: the other voters must also have missed the leader for that long (rule R1).
+  // Wait slightly longer than the election timeout: the other voters refuse to vote until they too have not heard the
+  // leader for that long (rule R1).
   return electionTimeoutMs + slotMs * (before + 0.2 + 0.2 * random());
 }

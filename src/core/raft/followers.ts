@@ -5,7 +5,8 @@ import type { Configuration, ReplicaId } from "./types.ts";
 
 /**
  * The leader's {@link Progress} for every other replica, and the quorum calculations over them. Learners receive the
- * log but count towards no quorum. Neither does a leader that its newest configuration excludes (rule R5).
+ * log but count towards no quorum. The leader itself does not count either, if its newest configuration excludes it
+ * (rule R5).
  */
 export class Followers {
   private readonly all = new Map<ReplicaId, Progress>();

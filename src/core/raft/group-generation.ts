@@ -1,7 +1,7 @@
 /**
  * When a group permanently loses its majority and an operator accepts the loss, one replica starts a new generation.
- * The generation is the high part of the term, so every term comparison prefers it. A returning replica of an older
- * generation can neither win an election nor commit.
+ * The generation is the high part of the term, so every term of a newer generation beats all older terms. A returning
+ * replica of an older generation can neither win an election nor commit.
  *
  * For example, of {A, B, C}, B and C are lost and A continues alone in term 8. Without generations, a returning C in
  * term 9 would overwrite the entries that A has committed since.

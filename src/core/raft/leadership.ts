@@ -20,13 +20,16 @@ import type {
   SnapshotReply,
 } from "./types.ts";
 
-/** Reads start a new round only while fewer than this many are open. Further reads wait and share the next round. */
+/**
+ * Reads start a new heartbeat round only while fewer than this many rounds are unconfirmed. Further reads wait and
+ * share the next round.
+ */
 const MAX_READ_ROUNDS = 8;
-/** Bytes in flight to one follower. */
+/** The most bytes that may be in flight to one follower. */
 const MAX_INFLIGHT_BYTES = 8 * 1024 * 1024;
 /**
- * Bytes sent to one follower per turn; at least one append is always allowed. Otherwise reading and encoding a full
- * window for a follower that is far behind could outlast an election timeout and depose the leader.
+ * The most bytes sent to one follower per event-loop turn; at least one append is always allowed. Otherwise reading and
+ * encoding a full window for a follower that is far behind could outlast an election timeout and depose the leader.
  */
 const MAX_TURN_BYTES = 256 * 1024;
 /** The overhead charged per entry, so many small entries also count against the limits. */
@@ -74,18 +77,24 @@ interface Transfer {
 export class Leadership {
   private readonly followers: Followers;
   private readonly rounds = new Rounds();
-  /** This term's first entry. The leader does not know the true commit index until it commits (Raft §5.4.2, §8). */
+  /**
+   * This term's first entry. The leader does not know the true commit index until this entry commits (Raft §5.4.2, §8).
+   */
   private readonly noopIndex: number;
   /** Payload bytes of this term's uncommitted entries. Invariant: ≥ 0. */
   private uncommittedBytes = 0;
-  /** The commit index two quorum checks ago. A follower that has it lags by at most two election timeouts. */
+  /**
+   * The commit index two quorum checks ago. A follower that has reached this index lags by at most two election
+   * timeouts.
+   */
   private committedBefore = Infinity;
   private committedAtCheck = Infinity;
   private lastRoundMs: number;
   private sinceQuorumCheckMs = 0;
   private transfer: Transfer | undefined;
   /**
-   * The commit index at the last {@link replicate}, and whether reaching it needed a spare follower (see `Followers`).
+   * The commit index at the last {@link replicate}, and whether committing it needed a follower outside the minimal
+   * majority (a *spare*, see `Followers`).
    */
   private seenCommitIndex = 0;
   private needsSpares = true;
@@ -120,8 +129,8 @@ export class Leadership {
   /**
    * Appends to the leader's log. The entry is replicated with this turn's effects.
    *
-   * @param reserved for keepalive, release, cancel and time entries, which may use the reserved tenth of the limit
-   * (rule R9)
+   * @param reserved for keepalive, release, cancel and time entries, which may use the reserved tenth of
+   *   `maxUncommittedBytes` (rule R9)
    */
   propose(kind: Exclude<EntryKind, "configuration">, payload: Uint8Array, reserved: boolean): Proposed {
     // The log must stop growing so the transfer target can catch up (thesis §3.10).
@@ -171,7 +180,7 @@ export class Leadership {
     if (!this.options.room.take("configuration", payload.length)) return "noRoom";
     this.uncommittedBytes += payload.length;
     this.appendEntry("configuration", payload);
-    // A new replica is probed with this entry.
+    // The first append to a new replica starts with this configuration entry.
     this.followers.reconfigure(configuration, this.log.lastIndex);
     this.advanceCommit();
     return "accepted";
@@ -194,7 +203,7 @@ export class Leadership {
 
   /**
    * Like {@link isCaughtUp}, but also true once the replica has this term's no-op, and so all earlier entries. A `held`
-   * replica gets no further entries, so it must have reached the commit index instead.
+   * replica (disk full or suspended) gets no further entries, so it must have reached the commit index instead.
    */
   isInSync(replica: ReplicaId): boolean {
     const progress = this.followers.get(replica);
@@ -331,7 +340,7 @@ export class Leadership {
   advanceCommit(): void {
     const reached = this.followers.reached(this.log.durableIndex, countedIndexOf);
     if (reached <= this.log.commitIndex || this.log.term(reached) !== this.term) return;
-    // Only this term's entries were counted, and they stay in memory until they commit.
+    // Only this term's entries were counted in `uncommittedBytes`, and they stay in memory until they commit.
     this.uncommittedBytes -= this.log.payloadBytes(Math.max(this.log.commitIndex + 1, this.noopIndex), reached);
     this.log.commitTo(reached);
     if (this.established && !this.leaseTime.running) this.leaseTime.start();
@@ -395,8 +404,8 @@ export class Leadership {
   }
 
   /**
-   * Serves a `held` follower, such as one with a full disk. It gets only a term's first entry, or an empty probe to
-   * find its match index.
+   * Sends to a follower whose replication is paused (`held`), for example by a full disk. That follower gets only a
+   * term's first entry, or an empty probe to find its match index.
    */
   private sendTermStart(to: ReplicaId, progress: Progress, nowMs: number): void {
     const { nextIndex } = progress;
@@ -444,7 +453,7 @@ export class Leadership {
   }
 
   private sendSnapshot(to: ReplicaId, progress: Progress, nowMs: number): void {
-    // A disk without space for entries has none for a snapshot either.
+    // A follower whose disk has no space for entries has no space for a snapshot either.
     if (progress.held) return;
     const sender = this.senderFor(progress, nowMs);
     progress.sending(nowMs);
@@ -454,8 +463,9 @@ export class Leadership {
   }
 
   /**
-   * Chooses the snapshot to send. A responsive follower keeps receiving the same one even if newer ones appear, or a
-   * large snapshot would never finish. The newest replaces it if the entries after it have been compacted.
+   * Chooses the snapshot to send. A responsive follower keeps receiving the same snapshot even if newer ones appear, or
+   * a large transfer would never finish. The transfer switches to the newest snapshot if the entries that follow the
+   * current one have been compacted.
    */
   private senderFor(progress: Progress, nowMs: number): SnapshotSender {
     const { snapshot: newest, compacted } = this.log;

@@ -1,16 +1,16 @@
 /**
  * A group's lease clock (rule T1). It advances only while heartbeat rounds confirm that a majority follows the leader.
- * Pauses, partitions and restarts stop it, so they can lengthen a lease but never shorten it.
+ * Pauses, partitions and restarts stop it, so such events can lengthen a lease but never shorten one.
  */
 export class LeaseTime {
   private valueMs: number;
   /** The term of the leader that `valueMs` came from. */
   private term: number;
-  /** The local time up to which this leader has counted; undefined if the clock is not running here. */
+  /** The local time up to which this leader has advanced lease time; undefined if the clock is not running here. */
   private countedToMs: number | undefined;
   /** The latest observed local time. */
   private localMs = 0;
-  /** The running leader's newest stamp, and the local time at which it was made. */
+  /** The lease time that this leader last stamped on an entry, and the local time at which it did so. */
   private stampMs: number | undefined;
   private stampedAtMs = 0;
 
@@ -35,7 +35,7 @@ export class LeaseTime {
   /** Stops the clock while a backup pauses the leader, so that the pause shortens no lease (rule M3). */
   paused = false;
 
-  /** Rounded down, because state machines use only integers. */
+  /** The current lease time, rounded down because state machines use only integers. */
   get nowMs(): number {
     return Math.floor(this.valueMs);
   }
@@ -96,9 +96,9 @@ export class LeaseTime {
   /**
    * The lease time for an entry appended now. Never decreases.
    *
-   * Leases start at the stamp, so it must not lag by the open rounds as {@link nowMs} does: a 100 ms lease with a 60 ms
-   * old stamp would expire after 40 ms. After a stamp, lease time runs no faster than local time. Committing the entry
-   * serves as the majority's confirmation.
+   * Leases start at this stamp, so it must not lag behind by the unconfirmed heartbeat rounds, as {@link nowMs} does: a
+   * 100 ms lease with a 60 ms old stamp would expire after 40 ms. After a stamp, lease time runs no faster than local
+   * time. Committing the entry serves as the majority's confirmation.
    */
   stamp(): number {
     if (this.countedToMs === undefined) return this.nowMs;
@@ -110,7 +110,7 @@ export class LeaseTime {
     return this.stampMs;
   }
 
-  /** The upper bound on lease time at `localMs`: the newest stamp plus the local time since. */
+  /** The upper bound on lease time at `localMs`: the newest entry's stamp plus the local time since then. */
   private mostAt(localMs: number): number {
     if (this.stampMs === undefined) return Number.POSITIVE_INFINITY;
     return this.stampMs + Math.max(0, localMs - this.stampedAtMs);

@@ -3,7 +3,10 @@ import { Configurations, decodeConfiguration, isSame } from "./configuration.ts"
 import type { EntryReader, GroupLog, TermRun } from "./storage.ts";
 import type { Entry, GroupId, LogPoint, Snapshot } from "./types.ts";
 
-/** Limits a slice by count too, because even small entries take frame space and time to apply. */
+/**
+ * The most entries in one slice. A limit on bytes is not enough, because even small entries take frame space and time
+ * to apply.
+ */
 const MAX_SLICE_ENTRIES = 4096;
 /** The cache size that triggers trimming, and the size that it is trimmed to. */
 const MAX_CACHE_ENTRIES = 65_536;
@@ -39,7 +42,7 @@ export class RaftLog {
   durableIndex: number;
   lastIndex: number;
 
-  /** Entries cacheFirst…lastIndex. */
+  /** The entries from `cacheFirst` to `lastIndex`. */
   private cache: Entry[] = [];
   private cacheFirst: number;
   private cacheBytes = 0;
@@ -48,12 +51,12 @@ export class RaftLog {
   private start: LogPoint;
   private newestSnapshot: Snapshot | undefined;
   /**
-   * Whether the host must discard its stored log, because it ends before the newest snapshot, conflicts with it, or was
-   * explicitly forgotten.
+   * Whether the host must discard its stored log, because that log ends before the newest snapshot, conflicts with the
+   * snapshot, or was explicitly forgotten.
    */
   readonly restarted: boolean;
   readonly configurations: Configurations;
-  /** Undefined after a truncation; recomputed on demand. */
+  /** The last entry's lease time. Undefined after a truncation, and then recomputed on demand. */
   private lastLeaseMs: number | undefined;
 
   constructor(
@@ -110,7 +113,7 @@ export class RaftLog {
     return this.runs[this.runOf(index)]?.term;
   }
 
-  /** Raft §5.4.1: a later last term wins; with equal terms the longer log. */
+  /** Whether the given log is at least as up to date as this log: by last term, then by length (Raft §5.4.1). */
   isUpToDate(lastIndex: number, lastTerm: number): boolean {
     if (lastTerm !== this.lastTerm) return lastTerm > this.lastTerm;
     return lastIndex >= this.lastIndex;
@@ -171,8 +174,8 @@ export class RaftLog {
   }
 
   /**
-   * The largest index ≤ `index` whose term is ≤ `term`. A log with `term` at `index` may agree with this one up to
-   * there (backtracking by term, Raft §5.3, end). Any compacted entry is assumed to be a possible match.
+   * The largest index ≤ `index` whose term is ≤ `term`. A log with `term` at `index` may agree with this log up to the
+   * returned index (backtracking by term, Raft §5.3, end). Any compacted entry is assumed to be a possible match.
    */
   lastIndexWithTermAtMost(term: number, index: number): number {
     let at = Math.min(index, this.lastIndex);
@@ -184,7 +187,7 @@ export class RaftLog {
     return at === this.start.index && this.start.term > term ? at - 1 : at;
   }
 
-  /** Ignores a disk completion for an entry that has since been truncated (rule D2). */
+  /** Records that the log is durable up to this entry, unless the entry has since been truncated (rule D2). */
   markDurable(index: number, term: number): void {
     if (this.term(index) === term && index > this.durableIndex) this.durableIndex = index;
   }
@@ -233,8 +236,8 @@ export class RaftLog {
   }
 
   /**
-   * Evicts committed, durable entries when the cache exceeds its limit. That includes unapplied ones, or a replica that
-   * receives faster than it applies would hold its whole backlog in memory.
+   * Evicts committed, durable entries when the cache exceeds its limit. Unapplied entries are evicted too. Otherwise a
+   * replica that receives faster than it applies would hold its whole backlog in memory.
    */
   trimCache(): void {
     if (this.cacheBytes <= this.maxCacheBytes && this.cache.length <= MAX_CACHE_ENTRIES) return;

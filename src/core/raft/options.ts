@@ -21,16 +21,19 @@ export interface RaftOptions {
   readonly group: GroupId;
   readonly self: ReplicaId;
   /**
-   * The initial configuration, identical on all its voters and superseded by the log. It is empty on a replica that
-   * joins later, which learns the membership from the leader's log or snapshot.
+   * The initial configuration, identical on all its voters. Configurations in the log supersede it. It is empty on a
+   * replica that joins later, which learns the membership from the leader's log or snapshot.
    */
   readonly configuration: Configuration;
-  /** Election timeouts lie in [this, 2 × this). Votes are refused for this long after hearing the leader (rule R1). */
+  /**
+   * Election timeouts lie between this value and twice this value. Votes are refused for this long after hearing the
+   * leader (rule R1).
+   */
   readonly electionTimeoutMs: number;
   readonly heartbeatIntervalMs: number;
   /** The most that one heartbeat round adds to the lease clock. Defaults to two intervals (rule T1). */
   readonly maxLeaseStepMs?: number | undefined;
-  /** Uniform in [0, 1). */
+  /** Returns a uniformly distributed random number in [0, 1). */
   readonly random: () => number;
   readonly maxUncommittedBytes: number;
   readonly maxAppendBytes: number;

@@ -96,7 +96,7 @@ export class Outbox {
   private chunksToSend: ChunkOrder[] = [];
   private chunksToStore: StoredChunk[] = [];
   private toInstall: Snapshot | undefined;
-  /** Last index given to the host. */
+  /** The index of the last entry that was given to the host to write. */
   private handedOver: number;
   /** Counts of all hard state changes and of the durable ones. They are equal when none is pending. */
   private changes = 0;
@@ -125,7 +125,7 @@ export class Outbox {
     if (changes > this.durableChanges) this.durableChanges = changes;
   }
 
-  /** The entries up to `point` must already have been given to the host. */
+  /** Tells the host to discard the entries up to `point`, which it must already have received for writing. */
   compact(point: LogPoint): void {
     assert(this.logStart?.keepsRest !== false, "cannot compact while a log restart is pending");
     this.logStart = { point, keepsRest: true };
@@ -156,12 +156,15 @@ export class Outbox {
     else this.deferred.push(message);
   }
 
-  /** Sends after the next flush, because the message acknowledges data in it. */
+  /** Sends after the next flush, because the message acknowledges data in that flush. */
   sendAfterFlush(message: Message): void {
     this.deferred.push(message);
   }
 
-  /** The term is already durable: the leader learns that a snapshot is needed from a reply to an earlier message. */
+  /**
+   * Queues a snapshot chunk. The term is already durable, because the leader learns that a follower needs a snapshot
+   * only from a reply to an earlier message of this term.
+   */
   sendChunk(chunk: ChunkOrder): void {
     assert(this.hardStateDurable, "leader's term must be durable before it sends a snapshot");
     this.chunksToSend.push(chunk);

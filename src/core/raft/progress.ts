@@ -15,22 +15,29 @@ export type FollowerView = Readonly<Pick<Progress, "matchIndex" | "repairing">>;
  *   An acknowledgement that reaches the compaction point leads to *replicate*.
  */
 export class Progress {
-  /** The highest index known to match. Within a term it decreases only if the follower reports lost entries. */
+  /**
+   * The highest index known to match the leader's log. Within a term it decreases only if the follower reports lost
+   * entries.
+   */
   matchIndex = 0;
   /** The follower has lost entries, so its acknowledgements do not count towards commits (rule D7). */
   repairing = false;
   /**
-   * The next index to send. Invariant: matchIndex < nextIndex. In probe it is an upper bound on where the logs agree.
+   * The next index to send. Invariant: matchIndex < nextIndex. In the probe state it is an upper bound on where the
+   * logs agree.
    */
   nextIndex: number;
   state: "probe" | "replicate" | "snapshot" = "probe";
   /** Defined only in the snapshot state. */
   sender: SnapshotSender | undefined;
-  /** In probe: an append is in flight. No other is sent until it is answered or times out. */
+  /** In the probe state: an append is in flight. No other append is sent until this one is answered or times out. */
   probeSent = false;
   /** The follower gets no entries: its disk has no space for them, or it is suspended (rule D11). */
   held = false;
-  /** Whether the follower had been sent the whole log after the last turn that did not skip it. */
+  /**
+   * Whether the follower had been sent the whole log at the end of the last turn in which the leader did not delay its
+   * entries.
+   */
   wasSentAll = false;
   /** The highest commit index sent to the follower. */
   sentCommitIndex = 0;
@@ -145,7 +152,10 @@ export class Progress {
     this.sender?.repeatProbe();
   }
 
-  /** Earlier commits stay safe, because the follower votes as if it still had the lost entries (see `Ballot`). */
+  /**
+   * Resets `matchIndex` after the follower lost entries. Earlier commits stay safe, because the follower votes as if it
+   * still had the lost entries (see `Ballot`).
+   */
   private forgetMatch(prevIndex: number): void {
     this.matchIndex = 0;
     if (this.state === "snapshot") return;

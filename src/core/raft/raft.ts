@@ -62,7 +62,7 @@ const OVERDUE_HEARTBEATS = 1.5;
 export class Raft {
   private readonly ballot: Ballot;
   private currentRole: Role = "follower";
-  /** Whether this replica should lead only if no other one can. */
+  /** Whether this replica should lead only if no other replica can. */
   private reluctant = false;
   private knownLeader: ReplicaId = 0;
   private handedOver = false;
@@ -74,7 +74,7 @@ export class Raft {
   readonly snapshots: Snapshots;
 
   private lastTickMs: number;
-  /** When this turn began. */
+  /** The time at which the current event-loop turn began. */
   private nowMs: number;
   /**
    * The election timer as of the last tick. It restarts when this replica hears a leader, grants a vote or starts an
@@ -123,12 +123,15 @@ export class Raft {
     return this.ballot.repairing;
   }
 
-  /** Whether the log, or the floor of a repair, reaches an entry that is known to be committed. */
+  /** Whether the log, or during a repair the lost log, reaches an entry that is known to be committed. */
   reaches(index: number, term: number): boolean {
     return this.ballot.reaches(index, term);
   }
 
-  /** Called after appending entries or installing a snapshot. Ends the repair if the log has reached the floor. */
+  /**
+   * Called after appending entries or installing a snapshot. Ends the repair once the log has reached the lost log's
+   * end.
+   */
   refilled(): void {
     this.ballot.settle();
   }
@@ -182,7 +185,10 @@ export class Raft {
     return this.leadership?.propose(kind, payload, reserved) ?? "notLeader";
   }
 
-  /** Whether this leader refuses proposals, and stops lease time, for a backup (rule M3). Ends with its leadership. */
+  /**
+   * Whether this leader refuses proposals, and stops lease time, for a backup (rule M3). The pause ends when the leader
+   * steps down.
+   */
   get isPaused(): boolean {
     return this.leaseTime.paused;
   }
@@ -214,8 +220,8 @@ export class Raft {
   }
 
   /**
-   * Makes this replica yield elections, because its state machine has stopped. Its vote and log remain valid. If the
-   * others lack entries that it has, it must still lead long enough to replicate them.
+   * Makes this replica yield elections, because its state machine has stopped. Its vote and log remain valid. If other
+   * replicas lack some of its entries, this replica must still lead long enough to replicate those entries.
    */
   avoidLeading(): void {
     this.reluctant = true;
@@ -255,7 +261,7 @@ export class Raft {
     return true;
   }
 
-  /** Starts a turn. Every proposal in it was received before `nowMs`. */
+  /** Starts an event-loop turn. Every proposal in the turn was received before `nowMs`. */
   beginTurn(nowMs: number): void {
     this.nowMs = nowMs;
     this.leaseTime.observe(nowMs);
@@ -352,7 +358,10 @@ export class Raft {
     }
   }
 
-  /** Pauses or resumes replication to a follower with a full disk. It still receives the first entry of a term. */
+  /**
+   * Pauses or resumes replication to a follower with a full disk. A paused follower still receives the first entry of a
+   * term.
+   */
   hold(replica: ReplicaId, held: boolean): void {
     this.leadership?.hold(replica, held);
   }
@@ -383,9 +392,10 @@ export class Raft {
   }
 
   /**
-   * Whether a deferred message may still be sent. One from an earlier term may acknowledge entries that were truncated
-   * before they were written (rule D2). For example, entry 59 of term 1 waits for a slow disk while the leader of term
-   * 2 truncates it. After the flush that writes both changes, the reply to the old leader would still acknowledge 59.
+   * Whether a message that waited for a flush may still be sent. A message from an earlier term may acknowledge entries
+   * that were truncated before they were written (rule D2). For example, entry 59 of term 1 waits for a slow disk while
+   * the leader of term 2 truncates it. After the flush that writes both changes, the reply to the old leader would
+   * still acknowledge 59.
    */
   stillHolds(message: Message): boolean {
     return message.term >= this.term;
@@ -410,7 +420,8 @@ export class Raft {
         this.preVoteRequest(message);
         return false;
       case "preVoteReply":
-        // Granted: `term` is the one we probe. Refused: the replier is ahead of us.
+        // If granted, `message.term` is the term that our pre-vote asked about. If refused, the replier's term is ahead
+        // of ours.
         if (message.granted) this.countVote("preVote", message.from, message.term, true);
         else this.becomeFollower(message.term, 0);
         return false;
@@ -543,7 +554,7 @@ export class Raft {
     if (index === message.prevIndex && message.entries.length > 0) return;
     this.log.commitTo(Math.min(message.commitIndex, index));
     const reply = accepted(envelope, index, this.repairing);
-    // Rule D2: the reply covers only what is durable here, duplicates included.
+    // Rule D2: acknowledge only entries that are durable here, even if the append was a duplicate.
     if (index <= this.log.durableIndex) this.outbox.send(reply);
     else this.outbox.sendAfterFlush(reply);
   }
@@ -575,16 +586,16 @@ export class Raft {
   }
 
   private heartbeat(message: Heartbeat): void {
-    // A leader sends no commit index above what this replica has acknowledged to it. A higher one therefore proves that
-    // this log has lost entries (rule M5).
+    // A leader sends no commit index above what this replica has acknowledged to it. A higher commit index therefore
+    // proves that this log has lost entries (rule M5).
     if (message.commitIndex > this.log.lastIndex && !this.repairing)
       throw new RevertedError(this.options.group, message.commitIndex, this.log.lastIndex);
     this.log.commitTo(Math.min(message.commitIndex, this.log.lastIndex));
     const { round, commitIndex, term } = message;
     const envelope = this.envelope(message.from);
     if (round > 0) this.outbox.send({ type: "heartbeatReply", ...envelope, round });
-    // Report lost entries unasked. An idle leader whose entries are all acknowledged sends no appends, so it would
-    // never learn of the loss.
+    // Report lost entries without waiting for an append. An idle leader whose entries are all acknowledged sends no
+    // appends, so it would never learn of the loss.
     if (!this.repairing || commitIndex <= this.log.lastIndex) return;
     this.outbox.send(refused(envelope, this.log, { prevIndex: commitIndex, prevTerm: term }, true));
   }

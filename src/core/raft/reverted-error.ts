@@ -1,8 +1,8 @@
 import type { GroupId } from "./types.ts";
 
 /**
- * A peer has proved that this node's log has lost an entry, as when its disk is rolled back. Its record of votes may
- * have been rolled back too, so it must never vote or acknowledge again under its identity (rule M5).
+ * A peer has proved that this node's log has lost an entry, as when its disk is rolled back. The node's record of votes
+ * may have been rolled back too, so the node must never vote or acknowledge again under its identity (rule M5).
  */
 export class RevertedError extends Error {
   override name = "RevertedError";

@@ -6,7 +6,7 @@ export type ReadId = number;
 interface Round {
   readonly round: number;
   readonly sentAtMs: number;
-  /** The commit index when the round began. Its reads must see this entry. */
+  /** The commit index when the round began. The round's reads must see the entry at this index. */
   readonly readIndex: number;
   readonly reads: readonly ReadId[];
 }
@@ -20,7 +20,7 @@ export class Rounds {
   private readonly open: Round[] = [];
   private waiting: ReadId[] = [];
 
-  /** Number of the newest round; the leader itself confirms each at once. */
+  /** The number of the newest round. The leader counts itself as having confirmed every round. */
   get lastRound(): number {
     return this.last;
   }

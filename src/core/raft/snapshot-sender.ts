@@ -17,7 +17,7 @@ export class SnapshotSender {
   private asked = false;
   /** Bytes that the follower holds durably. */
   private heldBytes = 0;
-  /** Invariant: heldBytes ≤ sentBytes ≤ snapshot.totalBytes, and no further ahead than the window. */
+  /** Invariant: heldBytes ≤ sentBytes ≤ snapshot.totalBytes, and sentBytes − heldBytes fits the send window. */
   private sentBytes = 0;
   private lastReplyMs = Number.NEGATIVE_INFINITY;
   private refusals = 0;
@@ -54,7 +54,10 @@ export class SnapshotSender {
     return { offset, bytes };
   }
 
-  /** Records the follower's durable offset. A lower offset is accepted only after a probe, where it means a restart. */
+  /**
+   * Records the follower's durable offset. A lower offset is accepted only after a probe, where it means that the
+   * transfer restarts.
+   */
   received(offset: number, nowMs: number): void {
     if (offset > this.snapshot.totalBytes) return;
     this.lastReplyMs = nowMs;

@@ -118,7 +118,7 @@ export class Snapshots {
   /** Reports that the first `durableBytes` of the snapshot are durable. */
   stored(snapshot: Snapshot, durableBytes: number): void {
     const { incoming } = this;
-    // Ignore completions for another snapshot or for an abandoned attempt at this one.
+    // Ignore completions for another snapshot or for an abandoned transfer of this snapshot.
     if (incoming === undefined || !isSame(incoming.snapshot, snapshot)) return;
     if (durableBytes <= incoming.durableBytes || durableBytes > incoming.acceptedBytes) return;
     incoming.durableBytes = durableBytes;
@@ -137,7 +137,7 @@ export class Snapshots {
     this.answer(snapshot, "refused");
   }
 
-  /** Called once per turn. Installs a complete snapshot, or drops one that the commit index has passed. */
+  /** Called once per turn. Installs a fully received snapshot, or drops it if the commit index has passed it. */
   proceed(): void {
     const { incoming } = this;
     if (incoming === undefined || incoming.installing || this.leads) return;
@@ -206,7 +206,8 @@ export class Snapshots {
       return incoming;
     }
     if (incoming?.installing === true) return undefined;
-    // An older snapshot from the same leader is a delayed message. A different leader may have no newer one.
+    // An older snapshot from the same leader is a delayed message. An older snapshot from a different leader is
+    // accepted, because that leader may have nothing newer.
     if (incoming !== undefined && incoming.term === term && snapshot.index < incoming.snapshot.index) return undefined;
     this.incoming = { snapshot, term, acceptedBytes: 0, durableBytes: 0, installing: false };
     return this.incoming;

@@ -8,7 +8,7 @@ import type { ReplicaCount } from "../kernel/replica-count.ts";
 /** Identifies a consensus group. */
 export type GroupId = number;
 
-/** Every node replicates the control group. The queue shards follow it. */
+/** Every node replicates the control group. The shards' group ids come after it. */
 export const CONTROL_GROUP: GroupId = 0;
 
 /** Identifies a replica. A small positive integer; 0 means "none". */
@@ -58,7 +58,7 @@ export interface Configuration {
   readonly facts?: ConfigurationFacts;
   /**
    * For a shard: the control group's log index whose cluster membership this configuration is based on (rule R6).
-   * Absent if it depends on none. Never decreases along a log.
+   * Absent if the configuration does not depend on that membership. Never decreases along a log.
    */
   readonly asOf?: number;
 }
@@ -68,9 +68,9 @@ export interface ConfigurationFacts {
   readonly nextReplica: ReplicaId;
   /** The node of each voter and learner. */
   readonly nodes: ReadonlyMap<ReplicaId, NodeFacts>;
-  /** Members about to be removed, if any. Shards no longer add them (rule R6). */
+  /** Members about to be removed, if any. Shards no longer add them as replicas (rule R6). */
   readonly leaving?: readonly ReplicaId[];
-  /** The latest revival of each shard that has permanently lost its majority, if any. */
+  /** For each shard that has permanently lost its majority, the latest restart from a surviving replica. */
   readonly revived?: readonly Revival[];
   /** Replaces the replica count that the cluster was created with. Needs `capability.replicaCount`. */
   readonly replicaCount?: ReplicaCount;
@@ -88,7 +88,7 @@ export interface Revival {
 /** The node that holds a replica. */
 export interface NodeFacts {
   readonly nodeId: string;
-  /** The incarnation of its data directory (rule M1), or 0 if the log has not recorded one yet. */
+  /** Identifies this incarnation of the node's data directory (rule M1), or 0 if the log has not recorded one yet. */
   readonly incarnation: number;
   readonly peerAddress: NodeAddress;
   /** Undefined until known. */
@@ -118,7 +118,7 @@ export interface Snapshot extends LogPoint {
   readonly totalBytes: number;
   /** A checksum of the content, in 0…2⁵³−1. */
   readonly digest: number;
-  /** As of `index`. */
+  /** The configuration in effect at `index`. */
   readonly configuration: Configuration;
 }
 
@@ -130,14 +130,16 @@ export interface Envelope {
   readonly term: number;
 }
 
-/** Asks whether an election could be won; `term` is the one probed: the sender's own plus one (thesis §9.6). */
+/**
+ * Asks whether an election could be won; `term` is the term of that election: the sender's term plus one (thesis §9.6).
+ */
 export interface PreVoteRequest extends Envelope {
   readonly type: "preVoteRequest";
   readonly lastIndex: number;
   readonly lastTerm: number;
 }
 
-/** Granted: `term` is the probed term. Refused: the replier's own. */
+/** If the pre-vote is granted, `term` is the request's term. If it is refused, `term` is the replier's own term. */
 export interface PreVoteReply extends Envelope {
   readonly type: "preVoteReply";
   readonly granted: boolean;
@@ -212,7 +214,7 @@ export interface SnapshotChunk extends Envelope {
 
 export interface SnapshotReply extends Envelope {
   readonly type: "snapshotReply";
-  /** Identifies the snapshot. Within a term there is one per index. */
+  /** Identifies the snapshot. Within a term there is only one snapshot per index. */
   readonly index: number;
   /** The length of the prefix that is durable on the follower. */
   readonly offset: number;

@@ -88,8 +88,9 @@ export class LineController {
   }
 
   /**
-   * Records that a client's near cache gets a copy, if the line still has `version`. Returns whether the client may
-   * keep the copy.
+   * Records that a client's near cache gets a copy, if the line still has `version`.
+   *
+   * @returns whether the client may keep the copy
    */
   track(key: string, version: string, clientId: number, ttlMs: number): boolean {
     const line = this.lines.get(key);

@@ -7,13 +7,14 @@ export interface Packing<Item> {
   /** Whether the item can be packed now. */
   isIdle(item: Item): boolean;
   /**
-   * Whether the item will stay busy for long. Such an item is not considered for packing again until {@link
-   * PackedEntries.get} returns it.
+   * Whether the item will stay busy for long. Such an item is not considered for packing again until
+   * {@link PackedEntries.get} returns it.
    */
   isPinned?(item: Item): boolean;
   /**
-   * Writes the item as bytes. The object must not be used afterwards. @returns the record's tag: see {@link
-   * PackedMap.tagAt}
+   * Writes the item as bytes. The object must not be used afterwards.
+   *
+   * @returns the record's tag: see {@link PackedMap.tagAt}
    */
   pack(item: Item, writer: ByteWriter): number;
   unpack(key: string, at: PackedRef): Item;

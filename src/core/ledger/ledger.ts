@@ -95,8 +95,8 @@ export class Ledger implements Application {
   /** The validator sets so far. The last one is the present set. */
   readonly sets: ValidatorSet[] = [];
   /**
-   * The new validator set, if the last executed batch changed the validators. The set takes over at {@link
-   * Ledger.handOver}.
+   * The new validator set, if the last executed batch changed the validators. The set takes over at
+   * {@link Ledger.handOver}.
    */
   private next: ValidatorSet | undefined;
   /** The number of each validator's last executed bundle, by replica id. Each set numbers its bundles from 1. */

@@ -8,8 +8,8 @@ import type { Batch, Bundle, NewView, Outcome, ReplicaId, PbftRequest, ViewChang
 import { newViewDigest, viewChangeDigest } from "./view-codec.ts";
 
 /**
- * Signs and queues all of this replica's statements. Each statement can be signed again after a crash, from a {@link
- * LedgerRecord}.
+ * Signs and queues all of this replica's statements. Each statement can be signed again after a crash, from a
+ * {@link LedgerRecord}.
  */
 export class Signer {
   private readonly self: ReplicaId;

@@ -169,8 +169,9 @@ export class Checkpoints {
   }
 
   /**
-   * Yields the content in order, for restoring local state. A page is yielded as its id, not its bytes. @throws
-   * {DatabaseDamagedError}
+   * Yields the content in order, for restoring local state. A page is yielded as its id, not its bytes.
+   *
+   * @throws {DatabaseDamagedError}
    */
   *parts(database: string, snapshot: Snapshot): Generator<Uint8Array | number> {
     const { pieces } = this.outline(database, snapshot);

@@ -4,7 +4,9 @@ import type { EntryLog, GroupState } from "./entry-log.ts";
 import { writeExtent, writeHardState, writeOldestSegment } from "./record-codec.ts";
 import type { LogRecord } from "./records.ts";
 
-/** A group with few live entries has them copied into the next segment once the first is this many segments old. */
+/**
+ * A group with few live entries has them copied into the next segment once its oldest entry is this many segments old.
+ */
 const HELD_SEGMENTS = 4;
 /** The maximum payload copied forward into one new segment. */
 const MAX_CARRIED_BYTES = 256 * 1024;

@@ -181,7 +181,7 @@ export const ledgerStatus = operation({
     validators: z.array(z.string()).readonly(),
     /** The number of reachable validators that sign, including this node. */
     reachable: z.int(),
-    /** How many more of the signing validators may crash before the ledger loses its quorum. */
+    /** How many of the validators that still sign may be down at once, including any that are down now. */
     tolerated_silent: Count,
     /** A view change is in progress. */
     changing_view: z.boolean(),

@@ -37,7 +37,8 @@ interface PathStamp extends Stamp {
 export const ANY_PATH: string = `${PATH_TAG}any`;
 
 /**
- * The number of buckets in which revalidated paths are recorded. All servers must agree on it and on {@link hashOf}.
+ * The number of buckets in which revalidated paths are recorded. All servers of a namespace must agree on it and on
+ * {@link hashOf}.
  */
 const BUCKET_COUNT = 64;
 const BUCKETS = Array.from({ length: BUCKET_COUNT }, (_, at) => bucketOf(at));

@@ -59,7 +59,10 @@ export class TaggedLoad implements LoadSteps {
    * enough for this call, even if it has been invalidated since.
    */
   private asked: NamespaceMark | undefined;
-  /** The namespace's clock before this call's own load. It stays `VOID_MARK` if the result will not be stored. */
+  /**
+   * The namespace's clock before this call's own load. It stays `VOID_MARK` if the loader runs without a fill token or
+   * the clock cannot be read. The result is then not stored.
+   */
   private mark = VOID_MARK;
   /** The tags that the loader has added, and whose cache keys (stamps) may still have to be created. */
   private learned: readonly string[] = [];

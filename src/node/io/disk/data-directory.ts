@@ -26,7 +26,10 @@ export interface DataDirectoryOptions extends WantedIdentity {
   readonly identity: () => number;
   /** Supplies the identity of a new directory. */
   readonly fresh: () => FreshIdentity;
-  /** Treats a directory whose node has never exchanged a frame with a peer as an empty one. See {@link isUnused}. */
+  /**
+   * Treats a directory as empty if one of several initial members created it and has never exchanged a frame with a
+   * peer. See {@link isUnused}.
+   */
   readonly replacesUnused?: boolean;
 }
 

@@ -73,7 +73,8 @@ function putHold(queue: Queue, job: Job, { ttlMs, successor }: Step<"hold">): Jo
   const refusal = table.lacksRoom({ records: 2, bytes });
   if (refusal !== undefined) return refusal;
   tables.deduplications.put({ scope, id, list: "all", score: ttlMs ? queue.nowMs + ttlMs : FOREVER, head: job.id });
-  // Drop the parent: BullMQ forbids one on a deduplicated job, and the sender's grant for its queue was not checked.
+  // Drop the parent: BullMQ forbids one on a deduplicated job, and the sender's grant for the parent's queue was not
+  // checked.
   if (successor) tables.successors.put({ scope, id, list: "all", head: { ...successor, parent: undefined } });
   return counted(1);
 }

@@ -148,7 +148,7 @@ export class Bodies {
   }
 }
 
-/** Sets a message's state. If its body is paged out, also updates the page's count of used bytes for each state. */
+/** Sets a message's state. If its body is paged out, also moves its size to the matching `Part` in `usedBytes`. */
 export function setState(message: Message, state: Message["state"]): void {
   const { body } = message;
   if (body instanceof PagedBody) body.page.usedBytes[partOf(message)] -= body.length;

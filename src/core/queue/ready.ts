@@ -81,7 +81,7 @@ class Lane {
     return this.returnedByNumber?.get(number) ?? this.released?.get(number) ?? this.retries?.get(number);
   }
 
-  /** How many other messages were delivered since an SQS receiver released this message. */
+  /** How many other messages were delivered while this message, released by an SQS receiver, has been deliverable. */
   waitOf(message: Message): number {
     return this.released?.waitOf(message) ?? 0;
   }
@@ -187,7 +187,7 @@ export class ReadyMessages {
     return undefined;
   }
 
-  /** Whether the next message to deliver is suspected of having crashed a worker (`suspects.ts`). */
+  /** Whether the next message that a worker would get is suspected of having crashed a worker (`suspects.ts`). */
   get isSuspectNext(): boolean {
     return this.returnedNext("by number")?.isSuspect === true;
   }

@@ -24,8 +24,8 @@ class Past {
    */
   misses = 0;
   /**
-   * The message may have crashed a worker, so it is delivered alone (rule U5). Never set on a message that can be paged
-   * out.
+   * The message may have crashed a worker, so a worker gets it without other messages (rule U5). Never set on a message
+   * that can be paged out.
    */
   isSuspect = false;
   /** The nonce of the latest delivery. */

@@ -82,7 +82,7 @@ export class QueueState
   /** The number and body bytes of all messages in the shard. */
   messages = 0;
   bytes = 0;
-  /** The number and body bytes of the messages that are in memory rather than paged out. */
+  /** The number of messages in memory, and the bytes of the bodies in memory. A body can be paged out by itself. */
   hotMessages = 0;
   hotBytes = 0;
   receivers = 0;

@@ -188,8 +188,8 @@ export const nodeLimits = {
   maxProposalBytes: 2304 * 1024,
   /**
    * How long a leader may be silent before a node takes back a write that it has forwarded there, in ms. The shorter
-   * time applies if the client may already have given up and written again. The longer one applies if the client is
-   * still waiting.
+   * time applies if the client may already have given up and written again. The longer one applies to a write whose
+   * client could still do so.
    */
   recallSilenceMs: 250,
   maxRecallSilenceMs: 750,
@@ -217,7 +217,7 @@ export const nodeLimits = {
   /** The segments of the log that a group may keep on disk before the node asks for its snapshot. */
   maxHeldSegments: 32,
   /**
-   * The most records, not counting jobs, that a state may have for its snapshot to be encoded on the event loop
+   * The largest state, in records and in bytes and not counting jobs, whose snapshot is encoded on the event loop
    * (rule D10).
    */
   maxCaptureRecords: 3_000,

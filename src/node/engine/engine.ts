@@ -316,7 +316,8 @@ export class Engine implements PeerEvents, GroupDependencies {
   }
 
   /**
-   * Returns the groups that may have effects: all of them in a full turn, and otherwise only those that got a message.
+   * Returns the groups that may have effects: all of them in a full turn or a tick, and otherwise only those that got a
+   * message.
    */
   private takeVisited(kind: TurnKind): readonly AnyGroup[] {
     const visited = kind === turnKinds.routine ? this.addressed : this.hosts;

@@ -237,7 +237,7 @@ export class Shards implements ShardPolicy {
   }
 
   /**
-   * Restarts each shard that has lost its majority from this node's copy, if the control group has chosen that copy.
+   * Revives each shard that has permanently lost its majority, if the control group has chosen this node's copy for it.
    */
   private revive({ index, members: { configuration } }: ClusterView): void {
     const { self } = this.deps;

@@ -313,7 +313,7 @@ export class SnapshotScheduler {
         this.written = isShared ? { snapshot, lastPage: capture.lastPage } : undefined;
         return this.made(snapshot, order, applied, this.deps.nowMs() - startMs);
       }
-      // Retry this snapshot, unless a snapshot from the leader already covers its entry.
+      // Retry the due snapshot that this build would have covered, unless a snapshot from the leader has passed it.
       if (covered !== undefined && covered.index > (raft.log.snapshot?.index ?? 0) && this.confirmed === undefined) {
         this.pending ??= { ...covered, capture: undefined };
       }

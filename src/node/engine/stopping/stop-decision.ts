@@ -99,8 +99,8 @@ function isGone(peer: StopPeer | undefined): boolean {
 }
 
 /**
- * The nodes that must be ready before this node can stop. If the group has too few other voters for a quorum, any
- * member of the cluster could become the missing voter.
+ * The nodes that this node waits for before it stops. It needs only enough of them to complete the quorum. If the group
+ * has too few other voters for a quorum, any member of the cluster could become the missing voter.
  */
 function awaitedBy(quorum: StopQuorum, view: StopView): ReplicaId[] {
   const staying = stayingIn(quorum, view);

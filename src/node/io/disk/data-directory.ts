@@ -73,7 +73,7 @@ export interface DataDirectory {
   knownAddress(replica: ReplicaId): HostPort | undefined;
   /** Durable on return. @param address undefined once the log has the address */
   rememberAddress(replica: ReplicaId, address: HostPort | undefined): void;
-  /** Makes {@link close} empty the directory if it still holds no vote and no entry ({@link isUnused}). */
+  /** Makes {@link close} empty the directory if {@link isUnused} still shows that it holds no vote and no entry. */
   abandon(how: Abandonment): void;
   /** Releases the directory lock. */
   close(): void;

@@ -291,7 +291,7 @@ export class TcpPeerNetwork implements PeerNetwork {
     if (verdict === "undecided") return undefined;
     if (verdict === "clone") return this.refuseClone(member, source);
     // Check for lost data only after the check for clones. The log positions that a cloned peer remembers may be those
-    // of a clone of this node, and so proves nothing about this node's log.
+    // of a clone of this node, and so prove nothing about this node's log.
     const { targetRecord } = greeting;
     if (targetRecord?.incarnation === this.options.self().incarnation)
       this.options.deps.checkProgress?.(targetRecord.positions);

@@ -75,8 +75,8 @@ export function hasKnownNodes(known: KnownDeployment, shards: readonly RedisShar
 
 /**
  * Returns the layouts (reported lists of shards) that the node may use. It prefers those of its own deployment, then
- * those of an empty deployment that has replaced it, and then, if it remembers no deployment id, those of a single new
- * deployment.
+ * those of an empty deployment that has replaced it, and then, if it remembers no deployment id or may not read the
+ * stored one, those of a single new deployment.
  *
  * @param layouts the layouts from all servers that have answered
  */

@@ -63,7 +63,10 @@ export const capability = {
   signingReports: 8,
   /** Shards know their workers by name, and session ids and fill tokens can carry a name. */
   namedWorkers: 9,
-  /** A delivery carries its message's count of failures, and a worker can dead-letter a message at once. */
+  /**
+   * A delivery carries its message's count of failures and whether it is the last attempt, and a worker can dead-letter
+   * a message at once.
+   */
   failureControl: 9,
   /** A schedule can have an interval, and can skip a firing while its previous message is unfinished. */
   intervalSchedules: 9,

@@ -70,8 +70,8 @@ export const limits = {
   maxIdempotencyKeys: 100_000,
   idempotencyKeyKeepMs: 600_000,
   /**
-   * How long a lock that was granted under an idempotency key is kept for a retry after its client disconnects, in ms
-   * of lease time.
+   * How long locks or permits that were granted under an idempotency key are kept for a retry after their client
+   * disconnects, in ms of lease time.
    */
   unheardGrantKeepMs: 5_000,
   /**

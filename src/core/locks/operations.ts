@@ -106,7 +106,7 @@ export function unlinkGrant(state: LockState, hold: Hold | PermitHold): void {
   }
 }
 
-/** Whether this operation is still the only one that was answered with the hold. See {@link linkGrant}. */
+/** Whether the hold has so far been reported only to this operation and its retries. See {@link linkGrant}. */
 export function isLinkedTo(hold: Hold | PermitHold, ingress: number, sequence: number): boolean {
   return hold.soleOperation?.ingress === ingress && hold.soleOperation.sequence === sequence;
 }

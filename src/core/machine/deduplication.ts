@@ -13,9 +13,9 @@ import type { TransitionHash } from "./transition-hash.ts";
 type WindowVerdict = "new" | "seen" | "stale" | "beyond";
 
 /**
- * The recent results of one proposing node (an *ingress*), so that a repeated proposal is answered instead of executed.
- * Results are kept from the sequence number `floor` upwards. The ingress raises the floor as it sees its operations
- * applied.
+ * The recent results of one run of a proposing node (an *ingress*), so that a repeated proposal is answered instead of
+ * executed. Results are kept from the sequence number `floor` upwards. The ingress raises the floor as it sees its
+ * operations applied.
  */
 export class OperationWindow<Result> {
   /** The ingress has seen all lower sequences applied. Never decreases. */

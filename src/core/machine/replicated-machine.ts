@@ -53,7 +53,7 @@ export interface MachineRules<T extends MachineTypes, State extends MachineState
 
   /** Answers a waiting operation with {@link CANCELLED}. */
   cancelWait(state: State, wait: T["wait"], operation: OperationId): void;
-  /** Whether the operation was answered with a grant that `IngressRecord.granted` lists under another operation. */
+  /** Whether an operation that is not in `IngressRecord.granted` was answered with another operation's grant. */
   sharesGrant?(state: State, operation: OperationId): boolean;
   /** Takes back what a cancelled operation obtained. */
   revokeGrant(state: State, ingress: IngressOf<T>, sequence: number): void;

@@ -12,7 +12,7 @@ import type { IngressOf, MachineState, MachineTypes, ResultOf } from "./state.ts
  * 2. applied index, lease time, undecodable count and feature level
  * 3. the subsystem's counters
  * 4. the state hash
- * 5. the proposing nodes (ingresses) with their stored results
+ * 5. the runs of the proposing nodes (ingresses) with their stored results
  * 6. the subsystem's tables
  *
  * A snapshot holds the whole state except the limits. Tables must be written in an order that depends only on their

@@ -5,7 +5,7 @@ type Members = readonly { readonly key: string; readonly field: Field<unknown> }
 /**
  * Generates a codec in which the loop over an object's fields is unrolled. In a loop that serves all formats, the
  * compiler can neither inline a field's codec nor predict a property, which costs a fifth of the time in the job table.
- * The text contains only the keys of our own declarations, and never any input.
+ * The generated source contains only the keys of our own declarations, and never any input.
  *
  * @returns undefined if the runtime forbids generated code. The loop then gives the same results.
  */

@@ -11,7 +11,7 @@ export interface SettledHistory extends History {
 
 /**
  * Answers lagging nodes that are still in a validator set that this node has already left. The lagging nodes get the
- * old set's batches and last checkpoint, and verify both with the old set's keys. This node signs nothing new.
+ * old set's batches and last checkpoint, and verify both with the old set's keys. This node signs nothing for them.
  */
 export class EndedSets {
   /** Bytes sent to each node since the last `refill`. */

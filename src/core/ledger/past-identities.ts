@@ -23,7 +23,7 @@ export interface PastUse {
   readonly own: number | undefined;
   /** The entries with the same client name and timestamp that arrived through other nodes. */
   readonly others: readonly number[];
-  /** Whether the request's timestamp is older than the client's remembered timestamps, and so cannot be checked. */
+  /** Whether the request's `ClientWindow` has forgotten timestamps this old, so the request cannot be checked. */
   readonly isStale: boolean;
 }
 

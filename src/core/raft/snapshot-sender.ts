@@ -56,7 +56,7 @@ export class SnapshotSender {
 
   /**
    * Records the follower's durable offset. A lower offset is accepted only after a probe, where it means that the
-   * transfer restarts.
+   * transfer restarts from that offset.
    */
   received(offset: number, nowMs: number): void {
     if (offset > this.snapshot.totalBytes) return;

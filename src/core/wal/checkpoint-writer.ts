@@ -27,8 +27,8 @@ const COMMIT_EVERY_BYTES = 2 * 1024 * 1024;
  */
 const REMOVAL_BYTES = 8 * 1024;
 /**
- * A row with this id in the `outline` table means that pieces of an unfinished checkpoint may exist. The other ids are
- * log indexes, which are never 0.
+ * A row with this id in the `outline` table means that there may be pieces that no checkpoint's manifest lists. The
+ * other ids are log indexes, which are never 0.
  */
 export const UNFINISHED = 0;
 const EMPTY = new Uint8Array(0);

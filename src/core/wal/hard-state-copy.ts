@@ -35,9 +35,9 @@ type Done = (error?: Error) => void;
  * (rule D7). Without the copy, a node whose damaged log lost its vote in term 9 would return to term 8, and could vote
  * for another candidate in term 9.
  *
- * When a term or vote changes, the copy is written after the log flush that holds the change, and before anything that
- * depends on the change. The copy is therefore never newer than an intact log; a newer copy proves that the log has
- * lost its tail.
+ * When a term, vote or floor changes, the copy is written after the log flush that holds the change, and before
+ * anything that depends on the change. The copy is therefore never newer than an intact log; a newer copy proves that
+ * the log has lost its tail.
  */
 export class HardStateCopy {
   private sequence: number;

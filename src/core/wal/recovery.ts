@@ -77,8 +77,8 @@ export class Recovery implements RecordVisitor {
   }
 
   /**
-   * An `extent` record gives the start and end of a group's log. The first stands in for deleted segments, and later
-   * ones must match the replayed state.
+   * An `extent` record gives the start and end of a group's log. Each group's first such record stands in for deleted
+   * segments, and later ones must match the replayed state.
    */
   extent(group: GroupId, point: LogPoint, lastIndex: number): void {
     const known = this.groups.get(group);

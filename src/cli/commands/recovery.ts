@@ -296,7 +296,7 @@ export const restoreCommand = command({
   },
 });
 
-/** The decrypted bytes of the backup, or undefined if the file can be read as it is. */
+/** The bytes of the backup, decrypted if `identity` is given, or undefined if the file can be read as it is. */
 async function decrypted(
   context: CliContext,
   file: string,

@@ -6,7 +6,7 @@ import type { AppliedLog } from "./applied-log.ts";
 
 /** The tokens that clients had seen for a lock or resource at one moment. */
 interface Told {
-  /** The highest fencing token of an exclusive grant. */
+  /** The highest fencing token of an exclusive grant, and that grant's holder. */
   readonly exclusive: number;
   readonly exclusiveHolder: string;
   /** The highest fencing token of a grant in any mode. */

@@ -603,7 +603,7 @@ function leftIn(result: ControlResult): number[] {
 
 /**
  * Whether `now` is a valid answer to a retry whose first result was `first`: the same result, or an error saying that
- * the hold has ended.
+ * the first result no longer stands, for example because its hold or session has ended.
  */
 function isSameAsOfNow(first: ControlResult, now: ControlResult): boolean {
   if (now.type !== "error") return timeless(first) === timeless(now);

@@ -36,7 +36,8 @@ export class SubscriptionChecks {
   }
 
   /**
-   * Checks what a worker's resume (a subscribe that lists the deliveries it still holds) did to one delivery.
+   * Checks what a worker's resume (a subscribe that lists the deliveries it still holds) did to one delivery of the
+   * resume's queue.
    *
    * @param owner the subscribe request that got the delivery, or undefined if a receive got it
    * @returns whether the resume returned the delivery to the queue

@@ -83,7 +83,7 @@ export class SimDisk {
     random.pick([this.log, this.log, this.votes, this.snapshots, ...checkpoints]).failNextSync(error);
   }
 
-  /** Cancels the planned sync failures. */
+  /** Cancels the planned sync failures and misdirected reads. */
   mend(): void {
     this.log.failNextSync(undefined);
     this.votes.failNextSync(undefined);

@@ -58,9 +58,9 @@ export function drawLedgerProfile(random: Prng, overrides: LedgerOverrides): Led
   };
   const roundMs = ROUNDS * (base.diskMs.max + base.latencyMs.max + 1);
   const isUndisturbed = isCalm && adversary === undefined;
-  // The timeout allows for one round per node, because a batch may hold only one node's requests, so each node may have
-  // to wait for all others. Each write may also wait for the write in progress, which causes an occasional view change.
-  // A run without faults or adversaries forbids view changes, so it doubles the timeout.
+  // The timeout allows for one round per node, because a batch may have room for only one bundle of requests, so each
+  // node may have to wait for all others. Each write may also wait for the write in progress, which causes an
+  // occasional view change. A run without faults or adversaries forbids view changes, so it doubles the timeout.
   const requestTimeoutMs = Math.max(300, (isUndisturbed ? 2 : 1) * (replicas + 1) * roundMs);
   const checkpointEvery = random.pick([1, 2, 4, 8]);
   return {

@@ -18,7 +18,7 @@ export const HISTORY_READ = { timeoutMs: 10_000, retryMs: 0 } as const;
 /** The shortest interval over which a rate is computed. Over a shorter one, the rates would fluctuate. */
 const MIN_RATE_MS = 450;
 
-/** The page's connection to one node. It holds that node's current figures, or none after a failed poll. */
+/** The page's connection to one node. It holds that node's current figures, or none, as after a failed poll. */
 export class Feed {
   readonly caller: Caller;
   readonly track: Track;

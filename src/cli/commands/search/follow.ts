@@ -49,7 +49,7 @@ export async function follow<Reply extends Progress>(context: CliContext, search
   }
 }
 
-/** Reads all pages of an `errors` operation, and merges their groups of equal errors. The most frequent come first. */
+/** Reads all pages of an `errors` operation, and merges their groups of similar errors, the most frequent first. */
 export async function followErrors(
   context: CliContext,
   request: (after: string | undefined) => Promise<GroupsReply>,

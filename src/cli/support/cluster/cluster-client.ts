@@ -141,8 +141,8 @@ function unusableText(error: unknown): string {
 }
 
 /**
- * Sends a cluster change to one node. Retries only if the node has just stalled and refuses the write as possibly
- * outdated (rule Q5). After any other failure, a retry could find the change already made.
+ * Sends a cluster change to one node. Retries only if the node refuses the write as possibly outdated, for example
+ * after a stall (rule Q5). After any other failure, a retry could find the change already made.
  *
  * @throws {CliError} with the node's error code, or `unreachable`
  */

@@ -4,7 +4,7 @@ import type { ErrorGroup, Filter, Item, ItemSource, Step } from "./source.ts";
 
 export const PAGE_ROWS = 25;
 /**
- * The most distinct errors that are kept. Failures whose texts all differ would otherwise fill the browser's memory.
+ * The most error groups that are kept. Failures whose texts all differ would otherwise fill the browser's memory.
  */
 export const MAX_ERROR_GROUPS = 1_000;
 

@@ -82,7 +82,7 @@ export class Connection implements SocketHandler, CallDependencies, FrameTarget 
   private readonly withdrawn = new Set<number>();
   /**
    * One timer for three deadlines: for the client's first frame, for a client that has stopped reading, or for the lock
-   * waiters of a broken connection.
+   * and semaphore waiters of a broken connection.
    */
   private timer: ReturnType<typeof setTimeout> | undefined;
 
@@ -224,8 +224,8 @@ export class Connection implements SocketHandler, CallDependencies, FrameTarget 
     if (this.state === "stopping") this.outbox.announce(JSON.stringify({ type: "stopping", started }));
     this.closed(closeCodes.stopping);
     this.socket.close(closeCodes.stopping, "the node is stopping");
-    // Keep the lock waiters for a moment, so that the client can retry through another node without losing their
-    // places.
+    // Keep the lock and semaphore waiters for a moment, so that the client can retry through another node without
+    // losing their places.
     await this.whileCallsRemain(Math.min(FINISH_MS, graceMs / 2));
     clearTimeout(this.timer);
     this.abandon(() => true);

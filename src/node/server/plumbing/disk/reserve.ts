@@ -44,7 +44,8 @@ const RECLAIM_TO_FACTOR = 3;
  */
 const LOG_FRACTION = 1 / 8;
 /**
- * The least that a shard's log may grow. Without this floor, draining a queue would pause on a disk's last megabytes.
+ * A shard's log is always allowed to grow by this much beyond its newest snapshot. Without this floor, an ordinary
+ * drain of a queue would pause on a disk's last megabytes.
  */
 const MIN_LOG_BYTES = 4 * 1024 * 1024;
 

@@ -95,8 +95,9 @@ export class Stalls {
   private doubtedAtMs = Number.NEGATIVE_INFINITY;
   private doubtsUntilMs = Number.NEGATIVE_INFINITY;
   /**
-   * The HTTP sockets that have had a write since the latest stall. Only a socket's first write can be old, so further
-   * writes on these are not delayed. Once the set is full, every write on a socket outside it is delayed.
+   * The HTTP sockets that have had a write since the latest call of {@link doubt}. Only a socket's first write can be
+   * old, so these need no further grace period. Once the set is full, every write on a socket outside it gets the grace
+   * period, for as long as the node doubts its sockets.
    */
   private readonly checked = new Set<string>();
 
@@ -117,8 +118,8 @@ export class Stalls {
     this.tickedAtMs = nowMs;
     this.tickedAtWallMs = wallMs;
     const unledMs = nowMs - (this.ledAtMs ?? nowMs);
-    // While the node has no leader, keep extending the period in which sockets may deliver old requests. Extend it once
-    // more when a leader is back.
+    // Once the node has had no leader for `CUT_OFF_MS`, keep extending the period in which sockets may deliver old
+    // requests. Extend it once more when a leader is back.
     if (unledMs >= CUT_OFF_MS && (hasLeader || nowMs - this.doubtedAtMs >= CUT_OFF_MS)) this.doubt(nowMs, unledMs);
     if (hasLeader) this.ledAtMs = nowMs;
   }
@@ -155,8 +156,8 @@ export class Stalls {
   }
 
   /**
-   * Records a write on an HTTP socket, and returns whether it is the socket's first write since the latest stall. Only
-   * the first can be old, because an HTTP client waits for each reply before it sends the next request.
+   * Records a write on an HTTP socket, and returns whether it is the socket's first write since the latest call of
+   * {@link doubt}. Only the first can be old, because an HTTP client waits for each reply before its next request.
    */
   isFirstOn(socket: string): boolean {
     if (this.checked.has(socket)) return false;

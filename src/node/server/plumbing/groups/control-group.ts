@@ -111,7 +111,7 @@ export interface ControlGroup {
   changeMembers(change: MembershipChange): Promise<MembershipResult>;
   /** This node's applied state: stale unless read after {@link readBarrier}, in the same turn. */
   readonly state: LockStateReader;
-  /** The group's leadership as this node sees it. It must be cheap, because it is called for every lock grant. */
+  /** The group's leadership as this node sees it. It must be cheap, because it is called for every grant. */
   leadership(): Leadership;
   /** This node's view of lease time, the clock that the leader stamps on log entries. It is used to compute ages. */
   leaseTimeMs(): number;

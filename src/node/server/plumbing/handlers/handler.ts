@@ -50,8 +50,8 @@ export interface RunContext {
   /** Set if only reserved capacity is left (rule R9). The handler throws it unless the request renews or releases. */
   readonly overload?: Refusal | undefined;
   /**
-   * Tells the client that the request was applied and has joined a wait queue, as for a held lock. Absent if the
-   * transport has only final replies.
+   * Tells the client that the request was applied and now waits, for example for a lock or for a subscription's
+   * messages. Absent if the transport has only final replies.
    */
   readonly onWaiting?: (() => void) | undefined;
   /** Called with a function that revokes the grant. A transport uses it if it cannot deliver the reply (rule L7). */

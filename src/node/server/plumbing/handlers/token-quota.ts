@@ -4,8 +4,8 @@ export class TokenQuota {
   requests = 0;
   connections = 0;
   /**
-   * The bytes of incoming frames that the token's connections have put on hold, because their clients do not read
-   * replies.
+   * The length, in characters, of the incoming frames that the token's connections have put on hold, because their
+   * clients do not read replies.
    */
   heldBackBytes = 0;
   /**

@@ -37,7 +37,7 @@ export interface Listener extends Omit<HttpServer, "present"> {
   isIdleFor(ms: number): boolean;
   /**
    * Closes the listening socket and the idle connections. Resolves when the other connections have ended, and their
-   * lock waiters are cancelled.
+   * lock and semaphore waiters are cancelled.
    */
   close(): Promise<void>;
 }

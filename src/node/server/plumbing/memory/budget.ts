@@ -21,8 +21,8 @@ const CACHE_YIELDS_FRACTION = RECOVERED_FRACTION;
  */
 const SETTLE_MS = 500;
 /**
- * A garbage collection occupies a CPU core, so collections are at least this far apart. If `PAUSE_FACTOR` times the
- * duration of the last collection is longer, that applies instead.
+ * A garbage collection occupies a CPU core, so the next one normally waits this long, or `PAUSE_FACTOR` times the
+ * duration of the last one if that is longer. Growth of the process or a finished cache eviction ends the pause early.
  */
 const MIN_PAUSE_MS = 1_000;
 const PAUSE_FACTOR = 4;
@@ -93,7 +93,7 @@ export class MemoryBudget {
   /** The resident bytes after the last garbage collection. Growth is measured from this value. */
   private collectedBytes = 0;
   /**
-   * Evicted values stay resident until the next garbage collection, so no new decision is made until that collection
+   * Evicted values stay resident until a later garbage collection, so no new decision is made until that collection
    * has returned their memory.
    */
   private eviction: "none" | "evicting" | "collecting" = "none";

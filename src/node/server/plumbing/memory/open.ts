@@ -223,7 +223,8 @@ class MemoryWatch {
 }
 
 /**
- * A small heap is collected synchronously, because only a synchronous collection returns memory to the system at once.
+ * An urgent collection of a small heap runs synchronously, because only a synchronous collection can return memory to
+ * the system at once.
  */
 function toProcessMemory(collector: BackgroundCollector): ProcessMemory {
   return {

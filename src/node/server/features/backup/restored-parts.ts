@@ -82,7 +82,7 @@ export class RestoredParts {
     copy.finish();
   }
 
-  /** Starts the next ledger, which must be the successor of the ledger read before it. @throws {NotProvenError} */
+  /** Starts the next ledger, which must continue all the ledgers read before it. @throws {NotProvenError} */
   private begin(genesis: LedgerGenesis): LedgerCopy {
     const { copy, ends } = this;
     copy?.finish();

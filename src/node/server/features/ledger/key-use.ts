@@ -28,7 +28,7 @@ export function isMarkedUsed(secretsPath: string, key: Uint8Array): boolean {
 }
 
 /**
- * Records in the `.used` file that the key has signed.
+ * Records in the `.used` file that the key has signed, or may have.
  * @returns the system error code if the file could not be written, for example on a read-only mount
  */
 export function markUsed(secretsPath: string, key: Uint8Array): string | undefined {

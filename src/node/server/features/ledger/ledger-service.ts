@@ -268,7 +268,7 @@ export class LedgerService {
   }
 }
 
-/** The error for a request that the validators refused to append. */
+/** The error for a request that was refused, and so added no ledger entry. */
 function refusalError(reason: Extract<RequestResult, { type: "refused" }>["reason"]): ApiError {
   switch (reason) {
     case "stale_timestamp":

@@ -4,8 +4,8 @@ import type { Trouble } from "./retry-decision.ts";
 const FIRST_PROBE_MS = 250;
 /**
  * While an endpoint throttles, the interval between probes (single test requests) doubles after this many probes with
- * messages that have not failed before. An endpoint whose rate limit also counts refused requests recovers only if the
- * probes become rarer.
+ * messages that have not had a {@link Trouble} yet. An endpoint whose rate limit also counts refused requests recovers
+ * only if the probes become rarer.
  */
 const THROTTLED_PROBES_TO_DOUBLE = 32;
 /**
@@ -51,7 +51,7 @@ export class Pace {
   private gapMs = 0;
   /**
    * The present pause. `after` is the value of `begun` at its start. `probes` counts its single test requests, and
-   * `untried` those whose message had not failed before.
+   * `untried` those whose message had not had a {@link Trouble} yet.
    */
   private pause = { after: 0, probes: 0, untried: 0, jitter: 1, isUnreachable: false };
   private troubledAtMs = 0;
@@ -73,8 +73,8 @@ export class Pace {
   }
 
   /**
-   * When the next request may begin. During a pause, a test request goes sooner if its message has not failed before,
-   * because the earlier failures may be the fault of their messages and not of the endpoint.
+   * When the next request may begin. During a pause, a test request goes sooner if its message has not had a
+   * {@link Trouble} yet, because the earlier troubles may be the fault of their messages and not of the endpoint.
    */
   dueAtMs(hasUntried: boolean): number {
     if (this.state === "working") return Math.max(this.heldUntilMs, this.lastAtMs + this.gapMs);
@@ -115,7 +115,10 @@ export class Pace {
     if (request > this.pause.after || this.isUnconfirmed || isQuiet) this.state = "working";
   }
 
-  /** Records the start and end times of a request that the endpoint or its proxy broke off, to detect crashes. */
+  /**
+   * Records the start and end times of a request that the endpoint or its proxy broke off or turned away, as with a
+   * 503, to detect crashes.
+   */
   brokeOff(fromMs: number, toMs: number): void {
     const first = this.lastBreak;
     if (toMs - first.toMs > CRASH.togetherMs) this.lastBreak = { fromMs, toMs, isCrash: false };

@@ -95,8 +95,9 @@ export class Pusher {
   private reportAtMs = 0;
   private takeAtMs = 0;
   /**
-   * With a concurrency of 1, messages that keep getting no answer may use at most half of the time. After `message` got
-   * none, they yield to other messages until `untilMs`, which is as long again as its request took.
+   * With a concurrency of 1, messages whose requests are repeatedly unanswered or refused may use at most half of the
+   * time. After such a request for `message`, they yield to other messages until `untilMs`, which is as long again as
+   * its request took.
    */
   private yielding = { message: 0, untilMs: 0 };
   private isTaking = false;
@@ -216,7 +217,7 @@ export class Pusher {
   private keepSlotsFree(take: Take, { slots }: PushView, nowMs: number): Take {
     const { troubles, yielding } = this;
     const isProbing = this.pace.state !== "working";
-    // The shard itself limits how many concurrency slots go to retries, the messages that repeatedly got no answer. The
+    // The shard itself limits how many concurrency slots go to retries, the messages with two or more misses. The
     // pusher must apply that limit instead while it probes a paused endpoint, which the shard does not know of, and
     // while the shard's feature level cannot store the counts that identify retries.
     const isLeftToShard = !isProbing && this.storesMisses;

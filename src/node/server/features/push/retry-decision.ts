@@ -53,7 +53,7 @@ export type RetryDecision = Verdict | Miss | { readonly type: "return"; readonly
 
 /** What a pusher remembers about a message whose request has ended in a {@link Trouble}. */
 export interface TroubleFacts {
-  /** How many of the message's earlier requests counted as a {@link Miss}. */
+  /** The message's miss count (see {@link Miss}) before this request. */
   readonly misses: number;
   /** Whether this request raises the message's miss count. It does not if an outage may have caused the failure. */
   readonly isCounted: boolean;
@@ -74,13 +74,13 @@ export interface RetryFacts extends TroubleFacts {
 }
 
 /**
- * The backoff for a message that keeps getting no answer (see {@link Miss}): the delay after the second miss, and the
- * maximum. A maximum of an hour would make good messages wait too long after an outage.
+ * The backoff for a message whose requests keep going unanswered or being refused (see {@link Miss}): the delay after
+ * the second miss, and the maximum. A maximum of an hour would make good messages wait too long after an outage.
  */
 const SCHEDULE: BackOff = { backoffMs: 5_000, maxBackoffMs: 600_000 };
 /**
- * A request that takes this long to fail adds two to its message's miss count, because it has kept a concurrency slot
- * from other messages.
+ * A miss (see {@link Miss}) that takes this long adds two to its message's miss count, because it has kept a
+ * concurrency slot from other messages.
  */
 const SLOW_MISS_MS = 10_000;
 /**

@@ -9,7 +9,7 @@ export interface Try {
   readonly message: number;
   /** The request's number from {@link Pace}. */
   readonly request: number;
-  /** How many of the message's earlier requests counted as a `Miss` (see `retry-decision.ts`). */
+  /** The message's miss count (see `retry-decision.ts`) before this request. */
   readonly misses: number;
   /** The push was paused when the request began. */
   readonly isProbe: boolean;
@@ -78,7 +78,7 @@ export class Troubles {
     return this.troubled.size === 0;
   }
 
-  /** The messages that have already failed, which the next test of a paused endpoint should pass over. */
+  /** The messages that have already had a `Trouble`, which the next test of a paused endpoint should pass over. */
   get tried(): number[] {
     return [...this.troubled.keys()].slice(-limits.maxPushConcurrency);
   }

@@ -163,7 +163,7 @@ export interface FoundMessages {
 
 export interface QueueDescription {
   readonly record: StoredRecord | undefined;
-  /** Whether the queue has ever had a message, or has any setting or other stored state. */
+  /** Whether the queue has ever had a message, is paused, or has a setting, schedule, push or SQS record. */
   readonly isUsed: boolean;
   readonly settings: QueueSettings;
   readonly statistics: QueueStatistics;

@@ -12,7 +12,7 @@ import type { BrowseRequest } from "./backend.ts";
 
 /** The messages of one queue in one state. */
 export interface MessageSource {
-  /** Reads one batch atomically. For dead letters, the batch is empty if `after` is not the id of one. */
+  /** Reads one batch atomically. For dead letters, the batch is empty if `after` is an id that is not among them. */
   read(after: string | undefined, limit: number): Promise<Batch>;
   /** Looks up a message in any state. */
   find(id: string): Promise<MessageView | undefined>;

@@ -37,7 +37,8 @@ export class DeadLetterMover {
 
   /**
    * Whether no further step may start. When memory or disk is short, steps run one at a time (rule D12). Only a step
-   * that began in this tick counts as running, so a step that is stuck on a shard does not block the other queues.
+   * that began in this tick counts towards that limit of one, so a step that is stuck on a shard does not block the
+   * other queues.
    */
   private get isBusy(): boolean {
     if (this.moving.size >= MAX_MOVES) return true;

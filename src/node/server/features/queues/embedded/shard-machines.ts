@@ -29,7 +29,7 @@ import { stoppedError } from "../../../plumbing/groups/stopped-group.ts";
 /** Keeps the log cache small because there are many shards. Older entries for a lagging follower are read from disk. */
 const SHARD_BOUNDS = { maxLogCacheBytes: 4 * 1024 * 1024 };
 
-/** A shard with this node's state machine for it, which is empty if the node is not a replica. */
+/** A shard with this node's state machine for it, which may be empty or stale if the node is not a replica. */
 export interface HostedShard extends QueueShard {
   readonly machine: QueueMachine;
   /** True if this node has no replica. */

@@ -85,7 +85,7 @@ export function queueStore(deps: QueueDependencies): QueueStore {
  * Builds a change's options: its idempotency key or request id, and its sender. There is no abort signal: a change
  * proceeds even if the client disconnects, unless `sender.isLate` shows that it could overwrite a newer write.
  *
- * @param isSettlement if the request id is more than `maxRequestWindow` ahead of the client's oldest open request, drop
+ * @param isSettlement if the request id is at least `maxRequestWindow` ahead of the client's oldest open request, drop
  * the id instead of refusing the request. That is safe because a receipt settles only once (rule R9). Otherwise one
  * publish that is stuck on a leaderless shard would block the client's extensions on every shard.
  * @throws {ApiError}

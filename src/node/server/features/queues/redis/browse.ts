@@ -78,7 +78,7 @@ async function inFlight(calls: QueueCalls, queue: string, after: number, limit: 
 
 /** The numbers of the messages in flight that are above `after`, ascending. `maxInFlight` bounds the work. */
 export async function numbersOut(calls: QueueCalls, queue: string, after: number): Promise<number[]> {
-  // First requeue the messages whose visibility timeout has passed.
+  // First end the deliveries whose visibility timeout has passed.
   await calls.call("look", queue, [""], { isRead: true, needs: left.due });
   const found = new Set<number>();
   let cursor = "0";

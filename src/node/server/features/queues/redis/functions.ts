@@ -101,7 +101,7 @@ const bodies = {
 
 export type QueueFunction = keyof typeof bodies;
 
-/** For each script, a Lua condition under which it needs the helpers in lua/endings.lua even if no timeout is due. */
+/** For each script, a Lua condition under which it needs the helpers in lua/endings.lua even if no message is due. */
 const needsEndings: Partial<Record<QueueFunction, string>> = {
   settle: "ARGV[3] == 'nack' or ARGV[3] == 'deadLetter'",
   giveBack: "true",

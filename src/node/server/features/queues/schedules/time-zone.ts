@@ -19,8 +19,8 @@ interface ZonedTime {
 }
 
 /**
- * How far one search for a zone's next transition looks. It is short enough that the offset changes at most once within
- * it.
+ * How far one search for a zone's next or previous transition looks. It is short enough that the offset changes at most
+ * once within it.
  */
 const HORIZON_MS = 3 * 86_400_000;
 

@@ -29,7 +29,7 @@ export const libraryLimits = {
    * takes from one list at most as many jobs as that backlog had, plus this many.
    */
   maxLateMovedJobs: 20,
-  /** How many of the jobs that `moveJobs` could not move are listed in a queue's report. */
+  /** How many of the jobs and schedulers that `moveJobs` has left in a source queue are listed in its report. */
   maxListedLeftJobs: 1_000,
   /** The longest wait of one request for a job's result, in ms. Proxies end a request that is silent for 30 or 60 s. */
   maxJobWaitStepMs: 20_000,
@@ -54,7 +54,7 @@ export const libraryLimits = {
   maxWaitingKeyvCalls: 100_000,
   /** The largest cache entry of Next.js, in bytes. */
   maxNextEntryBytes: 64 * 1024 * 1024,
-  /** How many failed tag invalidations a Next.js server keeps retrying. Beyond that, it clears its namespace. */
+  /** For how many tags a Next.js server keeps retrying a failed invalidation. Beyond that, it clears its namespace. */
   maxRetriedTags: 10_000,
   /**
    * How many marks (readings of its cache namespace's clock), and how many rendered or stale pages, a Next.js server
@@ -75,7 +75,10 @@ export const libraryLimits = {
   maxShownName: 100,
   /** The furthest that one `advance` moves the in-memory cluster's clock, in ms: ten years. */
   maxAdvanceMs: 3_650 * 86_400_000,
-  /** The least time that `queue.drain` allows for its last acks and nacks after its handlers' deadline, in ms. */
+  /**
+   * The least time that `queue.drain` allows after its handlers' deadline for its last acks and for returning messages
+   * to the queue, in ms.
+   */
   drainConfirmMs: 2_000,
   /** How many messages one client may have accepted for publishing that the cluster has not confirmed yet. */
   maxUnconfirmedMessages: 100_000,

@@ -88,7 +88,7 @@ export const getJob = operation({
       .optional(),
   }),
   output: z.union([
-    /** If the request waited, the reply has the `after` to pass in the next request. */
+    /** If the request had a `wait` above 0, the reply has the `after` to pass in the next request. */
     z.strictObject({ queue: z.string(), ...shownJob, after: z.string().optional() }),
     z.strictObject({
       queue: z.string(),

@@ -57,7 +57,10 @@ const Token = text(limits.maxJobIdBytes).refine((token) => token !== "0", {
 });
 const heldJob = { ...oneJob, token: Token, ...numbered };
 
-/** `stale_attempt` means that the request's token is not that of the job's current attempt. */
+/**
+ * `stale_attempt` means that the request's token does not hold the job: its attempt has ended, its visibility has run
+ * out, or the token belongs to another job.
+ */
 const settlement = {
   ...jobChange,
   output: MovedJob,

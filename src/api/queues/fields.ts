@@ -102,9 +102,11 @@ export const numbered = {
     .optional(),
 };
 
-/** The reply fields that only a queue created for the SQS protocol has. */
+/**
+ * The reply fields that only an SQS queue has: one that `CreateQueue` has created, or has made visible to SQS clients.
+ */
 export const sqsOutputs = {
-  /** Whether the SQS queue is a FIFO queue. Absent unless the queue was created for the SQS protocol. */
+  /** Whether the SQS queue is a FIFO queue. Absent unless the queue is visible to SQS clients. */
   fifo: z.boolean().optional(),
   /** The SQS queue drops a message after this time, or never if it is 0. */
   retention_ms: z.int().optional(),

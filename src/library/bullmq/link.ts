@@ -129,9 +129,9 @@ export class JobLink {
   }
 
   /**
-   * Delivers a command's result. A Worker (the only user with a `signal`) gets each one in its own event loop task.
-   * Within a single task, the microtasks of all jobs would interleave, and no job could report its result until all the
-   * others had done their synchronous work.
+   * Delivers a command's result. A Worker or a `QueueEvents`, whose link has a `signal`, gets each result in its own
+   * event loop task. Within a single task, the microtasks of all of a Worker's jobs would interleave, and no job could
+   * report its result until all the others had done their synchronous work.
    */
   private handOver(resolve: () => void): void {
     if (this.options.signal === undefined) resolve();

@@ -83,7 +83,7 @@ type Fields = Readonly<Record<string, unknown>>;
  * Long enough for three attempts: one at an unresponsive node, one at a node that waits 5 s for a leader, and one more.
  */
 const DEFAULT_TIMEOUT_MS = 15_000;
-/** After the time limit of `close`, the last lock releases get this long to reach the cluster. */
+/** After the time limit of `close`, the last releases of locks, permits and messages get this long to be sent. */
 const CLOSE_GRACE_MS = 250;
 /** Once the client is closing, a call that waits, for example for a lock, is aborted after this long. */
 export const CLOSING_WAIT_MS = 1_000;

@@ -6,7 +6,7 @@ import type { RemoteNode } from "./remote-node.ts";
 import { isServerRuntime } from "./runtime.ts";
 import type { ClusterView } from "./transport.ts";
 
-/** How long a request waits for the link to its key's home, the node that owns the cache key. */
+/** How long a request waits for the link to its key's home, the node that tracks the copies of the cache key. */
 const OPEN_MS = 250;
 
 /** The links of a client. */
@@ -86,9 +86,7 @@ export class KeyHomes {
     return this.links.firstUsable();
   }
 
-  /**
-   * Opens the link to the node that owns the key. Otherwise one node would get all writes of a client's first burst.
-   */
+  /** Opens the link to the key's home node. Otherwise one node would get all writes of a client's first burst. */
   async reach(key: string): Promise<RemoteNode | undefined> {
     // Try more than once, because an address that the user gave may turn out to belong to another node.
     for (let tries = this.ids.size; tries > 0; tries--) {

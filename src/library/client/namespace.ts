@@ -291,7 +291,7 @@ class Namespace implements NamespaceProtocol {
     return checked.catch((error: unknown) => survive(options, error) ?? false);
   }
 
-  /** Runs an invalidation or a delete. It ignores the option `failOpen`, and `close()` waits for it. */
+  /** Runs an invalidation, a delete or a clear. It ignores the option `failOpen`, and `close()` waits for it. */
   change<Result>({ signal, timeoutMs }: RequestOptions, run: (budget: Budget) => Promise<Result>): Promise<Result> {
     return this.deps.caller.closeAfter(run(this.budget({ signal, timeoutMs })));
   }

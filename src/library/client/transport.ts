@@ -77,8 +77,8 @@ export interface Link {
   /** Fetches a new view. Only HTTP links have this method, because nodes announce changes over a WebSocket. */
   refresh?(): void;
   /**
-   * @param willRetry the client will repeat its requests elsewhere, so its waiting requests should keep their queue
-   * positions
+   * @param willRetry the client will repeat its requests elsewhere, so its waiting acquires should keep their positions
+   * among the waiters
    */
   close(willRetry: boolean): void;
 }

@@ -168,7 +168,7 @@ async function readProgress({ from, moved, schedulers, running }: Route): Promis
   return { queue: from.backend.qualifiedName, moved, schedulers, remaining, running };
 }
 
-/** Lists the jobs that are still in the source, so the report also covers jobs that the move never saw. */
+/** Lists the jobs and schedulers still in the source, so the report also covers jobs that the move never saw. */
 async function buildReport(route: Route): Promise<MoveReport> {
   const progress = await readProgress(route);
   const wanted = Math.min(progress.remaining, libraryLimits.maxListedLeftJobs);

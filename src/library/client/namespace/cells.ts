@@ -150,8 +150,8 @@ export class Cells {
   }
 
   /**
-   * Skips the batch for a single step, which `finish` then sends alone: going straight to the node that owns the key is
-   * faster.
+   * Skips the batch for a single step, which `finish` then sends alone: going straight to the key's home (the node that
+   * tracks its copies) is faster.
    */
   private async batch(operations: readonly Step[], budget: Budget): Promise<readonly StepResult[]> {
     if (operations.length === 1) return [];

@@ -19,7 +19,10 @@ export interface PresentMark extends NamespaceMark {
   readonly ageMs?: number;
 }
 
-/** The value of a tag's cache key, which says when the tag was last invalidated. `mufakat/next` extends it. */
+/**
+ * The value of a tag's cache key, which says when the tag was last invalidated, or else when that key was created.
+ * `mufakat/next` adds members to some stamps.
+ */
 export interface Stamp {
   readonly state: "claimed" | "invalidating" | "stamped" | "invalidated";
   /** The namespace's clock when the stamp was written. Undefined while the state is `claimed` or `invalidating`. */

@@ -218,8 +218,8 @@ export class Subscription {
     };
     let since = instant(caller.clock);
     const options: CallOptions = {
-      // A request that only takes messages is aborted when the subscription restarts or stops. Otherwise it could be
-      // sent after the worker has stopped.
+      // A request that only takes messages is aborted when the subscription fails, restarts or stops. Otherwise it
+      // could be sent after the worker has stopped.
       signal: wait > 0 || (credit > 0 && request.acks.length === 0) ? this.epochEnd.signal : this.held.signal,
       attemptMs: this.isStopping ? (waits ? STOP_ATTEMPT_MS : DRAIN_ATTEMPT_MS) * 1.25 ** this.failures : undefined,
       // A long series of retries would hide an outage from the worker's health.
@@ -240,7 +240,7 @@ export class Subscription {
     try {
       const { results, messages } = await this.call(input, options, since[0]);
       this.confirm(request, results);
-      // Ignore a reply from before the last restart. The resume request returns its messages to the queue.
+      // Ignore a reply from before the last failure or restart. The resume request returns its messages to the queue.
       if (!this.requests.delete(request)) return onReply([]);
       this.mustResume = false;
       if (credit > 0 && messages.length === 0) this.emptyAt = Math.max(this.emptyAt, changes);

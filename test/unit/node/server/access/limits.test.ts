@@ -158,7 +158,7 @@ describe("one token", () => {
 test("a node without descriptors closes the socket of an acquire that a token's rate has refused", async () => {
   await using node = await GuardedApp.start(
     true,
-    new SocketBudget(1_024, () => 1_024, "node1", { info() {}, warn() {} }),
+    new SocketBudget(1_024, () => 1_024, "node1", { debug() {}, info() {}, warn() {}, error() {} }),
   );
   const token = await node.token("writer", { rate: 1 });
   await node.ask(token, "GET /locks");

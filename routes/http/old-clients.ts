@@ -40,8 +40,9 @@ export interface AdaptedReply {
 
 /** @returns undefined if the client takes the reply as it is */
 export function adaptReply(operation: string, output: unknown, request: Request): AdaptedReply | undefined {
-  if (isOfFirstRelease(operation, request))
-    return { output: asInFirstRelease(operation, output), guessedVersion: "0.1.0" };
+  if (isOfFirstRelease(operation, request)) {
+    return { output: filtered(output, replies[operation], "keep"), guessedVersion: "0.1.0" };
+  }
   const added = addedAfterSecondRelease[operation];
   return added !== undefined && isOfSecondRelease(request) ? { output: filtered(output, added, "drop") } : undefined;
 }
@@ -78,11 +79,6 @@ function mayBeOfFirstRelease({ headers, url }: Request): boolean {
   // request.
   if (headers.get("connection") !== "close" && !headers.has("x-forwarded-for")) return false;
   return !new URL(url).pathname.startsWith("/v1/");
-}
-
-/** The reply of an operation without the fields that release 0.1.0 does not have. */
-export function asInFirstRelease<Reply>(operation: string, reply: Reply): Reply {
-  return filtered(reply, replies[operation], "keep") as Reply;
 }
 
 /** @param mode whether to keep only the listed fields, or to drop the listed leaves */

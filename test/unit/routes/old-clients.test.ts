@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { type IncomingMessage, request, type RequestOptions } from "node:http";
 import { json } from "node:stream/consumers";
-import { adaptReply, asInFirstRelease } from "../../../routes/http/old-clients.ts";
+import { adaptReply } from "../../../routes/http/old-clients.ts";
 import { toJsonText } from "../../../src/api/json-text.ts";
 import { appOver } from "../../support/http/app.ts";
 import { LocalControlGroup } from "../../support/engine/local-control-group.ts";
@@ -70,11 +70,12 @@ test.each(["/queue/q/dead", "/cluster", `/v1${STATUS}`, `/v1${BROWSE}`])(
 );
 
 test("user data and maps by node reach the commands of 0.1.0 unchanged", () => {
+  const old = new Request(url, { headers: { ...accept, connection: "close" } });
   const data = toJsonText({ new: 1 });
   const batch = { results: [{ key: "k", data, since: 1 }] };
-  expect<unknown>(asInFirstRelease("cache.batch", batch)).toEqual({ results: [{ key: "k", data }] });
+  expect(adaptReply("cache.batch", batch, old)?.output).toEqual({ results: [{ key: "k", data }] });
   const nodes = { suspicions: { node1: { mute: 3 } } };
-  expect(asInFirstRelease("ledger.status", nodes)).toEqual(nodes);
+  expect(adaptReply("ledger.status", nodes, old)?.output).toEqual(nodes);
 });
 
 describe("the commands of 0.2.0", () => {

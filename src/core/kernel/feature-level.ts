@@ -44,6 +44,8 @@ export const capability = {
   addressGossip: 6,
   /** The cache can store an origin server's "not found" replies, and can keep stale values. */
   originReplies: 6,
+  /** A shard raises its feature level only after the control group has. */
+  orderedRaises: 7,
   /** The control group keeps access tokens. */
   accessTokens: 7,
   /** Shards deduplicate request ids. */

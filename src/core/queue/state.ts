@@ -207,6 +207,11 @@ export class QueueState
     return supports(this.featureLevel, capability.messageMoves);
   }
 
+  /** Whether the shard's queues can push to webhooks. */
+  get keepsPushes(): boolean {
+    return supports(this.featureLevel, capability.push);
+  }
+
   /**
    * Whether the oldest message of those that one SQS receive took from a group can be delivered again while later ones
    * are in flight.

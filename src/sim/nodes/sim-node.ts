@@ -390,9 +390,7 @@ export class SimNode {
     const control = { group: 0, configuration, machine: new ObservedMachine(id, program, locks, checks.applied) };
     const host = createGroup({ ...common, ...control, protocol: controlProtocol(name) }, engine, log, source);
     engine.addGroup(host);
-    // Since release 0.2.0, a shard raises its feature level only after the control group has. `capability.accessTokens`
-    // stands for that release here.
-    if (supports(this.featureLevel, capability.accessTokens)) {
+    if (supports(this.featureLevel, capability.orderedRaises)) {
       engine.features.policy = {
         hold: undefined,
         controlLevel: () => locks.featureLevel,

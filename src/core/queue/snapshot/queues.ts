@@ -40,7 +40,7 @@ export function* writeQueues(out: BlockWriter, state: QueueState): Pieces<Snapsh
     yield* writeWaiting(out, queue);
     yield* writePagedList(out, state, queue.dead);
     if (state.keepsMoves && queue.record !== undefined) yield* writeQueueMoves(out, queue);
-    if (state.keepsMoves) yield* writePush(out, state, queue);
+    if (state.keepsPushes) yield* writePush(out, state, queue);
     yield* writeDedupe(out, state, queue);
     yield* writeSchedules(out, queue);
     yield* writeReceivers(out, state, queue);
@@ -72,7 +72,7 @@ export function* readQueues(input: BlockReader, state: QueueState): Steps {
     yield* readPagedList(input, state, queue, queue.dead, "dead");
     for (const page of queue.bodies.pages.values()) demand(page.isUsed, "no message refers to a page of bodies");
     if (state.keepsMoves && queue.record !== undefined) yield* readQueueMoves(input, state, queue);
-    if (state.keepsMoves) yield* readPush(input, state, queue);
+    if (state.keepsPushes) yield* readPush(input, state, queue);
     yield* readDedupe(input, state, queue);
     yield* readSchedules(input, state, queue);
     yield* readReceivers(input, state, queue);

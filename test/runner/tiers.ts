@@ -49,6 +49,7 @@ const GATE_FILES = [
   "test/integration/applications/sqs-consumer.test.ts",
   "test/integration/applications/webhooks.test.ts",
   // Simulations.
+  "test/simulation/admission.test.ts",
   "test/simulation/cache.test.ts",
   "test/simulation/client-lock-races.test.ts",
   "test/simulation/client-locks.test.ts",

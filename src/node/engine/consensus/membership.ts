@@ -271,10 +271,25 @@ export class Membership {
     }
     // Wait until every shard has removed the node. A shard in which it is one of two voters would otherwise never
     // commit again (rule R6).
-    if (change.type === "remove" && !deps.mayLeave(change.replica, isLost)) return undefined;
+    if (change.type === "remove" && !deps.mayLeave(change.replica, isLost)) {
+      this.repeatAnnouncement();
+      return undefined;
+    }
     if (change.type === "remove" && change.replica === self && this.givesWay(work)) return undefined;
     if (raft.proposeConfiguration(next.configuration) === "accepted") work.proposed = true;
     return undefined;
+  }
+
+  /**
+   * Appends the configuration with the leaving mark again, unless this leader appended it. A node that started from a
+   * snapshot dates the mark to that snapshot, and so may wait for a later `asOf` than the shards have recorded. The new
+   * entry makes every shard record a later one.
+   */
+  private repeatAnnouncement(): void {
+    const { raft } = this;
+    const { index, configuration } = raft.log.configurations.current;
+    if (configuration.facts === undefined || raft.log.term(index) === raft.term) return;
+    raft.proposeConfiguration({ ...configuration, facts: { ...configuration.facts } });
   }
 
   /**

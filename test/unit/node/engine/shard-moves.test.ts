@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import type { MembershipResult } from "../../../../src/node/engine/consensus/membership-change.ts";
+import { type MembershipResult, withLeaver } from "../../../../src/node/engine/consensus/membership-change.ts";
 import { FakeNodes, nodeFactsOf } from "../../../support/engine/engine-fakes.ts";
 
 const LEVEL = 5;
@@ -128,6 +128,30 @@ describe("a node that is being removed", () => {
   });
 
   // Rule R6.
+  test("leaves under a new leader that knows of the announcement only from a later snapshot", () => {
+    const nodes = cluster(3, 1);
+    const control = () => nodes.node(leaderOf(nodes, 0)).host;
+    const changeLeader = (to: number) => {
+      control().transferLeadership(to, nodes.node(to).nowMs, () => {});
+      nodes.pass(500);
+      expect(leaderOf(nodes, 0)).toBe(to);
+    };
+    const [restored = 0, leaving = 0] = [1, 2, 3].filter((id) => id !== leaderOf(nodes, 1));
+    // Each leader first records its own addresses, which must not fall between the steps below.
+    for (const id of [restored, leaving, leaderOf(nodes, 1)]) changeLeader(id);
+    control().raft.proposeConfiguration(withLeaver(control().raft.configuration, leaving)!);
+    nodes.pass(1_000);
+    expect(configurationOf(nodes, 1).voters).not.toContain(leaving);
+    // The new leader's first entry takes the log beyond the shard's `asOf`.
+    changeLeader(leaving);
+    const { configurations, commitIndex } = nodes.node(restored).host.raft.log;
+    configurations.restart(commitIndex, configurations.at(commitIndex));
+    changeLeader(restored);
+    const ends = remove(nodes, leaving);
+    nodes.pass(7_000);
+    expect(ends).toEqual([{ type: "done", replica: leaving }]);
+  });
+
   test("leaves alone, so one of the last two nodes stays when both are removed", () => {
     const nodes = cluster(2, 1);
     const ends = [1, 2].map((replica) => {

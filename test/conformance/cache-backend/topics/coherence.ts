@@ -29,17 +29,19 @@ export const coherence: Topic = {
         }
       });
       const seen: (readonly [version: string, text: string])[] = [];
-      const missesAfterWrites: string[] = [];
-      let longestReadMs = 0;
+      const misses: { readonly found: string; readonly atMs: number }[] = [];
+      // A node that is silent for a second loses its values. A read that takes half as long shows such a stall.
+      let firstStallMs = Infinity;
       const readers = key.nodes.flatMap((_, node) =>
         [1, 2].map(async () => {
           while (!isOver) {
             const before = newest;
             const startMs = performance.now();
             const found = await key.find(node);
-            longestReadMs = Math.max(longestReadMs, performance.now() - startMs);
+            const atMs = performance.now();
+            if (atMs - startMs >= LEASE_MS / 2) firstStallMs = Math.min(firstStallMs, startMs);
             if (typeof found === "string") {
-              if (found !== "absent" || before !== "") missesAfterWrites.push(found);
+              if (found !== "absent" || before !== "") misses.push({ found, atMs });
             } else {
               expect(found.version >= before).toBe(true);
               told(found.version);
@@ -53,8 +55,7 @@ export const coherence: Topic = {
       await Promise.all([writing, ...readers]);
       for (const [version, text] of seen) expect([version, text]).toEqual([version, texts.get(version)!]);
       expect(seen.length).toBeGreaterThan(0);
-      // A node that a busy machine stalls for a lease loses its values. Its readers then wait about as long.
-      if (longestReadMs < LEASE_MS / 2) expect(missesAfterWrites).toEqual([]);
+      expect(misses.filter(({ atMs }) => atMs < firstStallMs)).toEqual([]);
     },
 
     "a node serves a value locally until it changes": async (key) => {

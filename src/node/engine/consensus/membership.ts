@@ -281,14 +281,15 @@ export class Membership {
   }
 
   /**
-   * Appends the configuration with the leaving mark again, unless this leader appended it. A node that started from a
-   * snapshot dates the mark to that snapshot, and so may wait for a later `asOf` than the shards have recorded. The new
-   * entry makes every shard record a later one.
+   * Appends the configuration that names the leaving node again, unless the log holds one from this term. A snapshot
+   * omits the index of the announcement, so a node that started from one uses the snapshot's index instead. The shards'
+   * `asOf` may be lower than that, and the new entry makes them raise it.
    */
   private repeatAnnouncement(): void {
     const { raft } = this;
     const { index, configuration } = raft.log.configurations.current;
     if (configuration.facts === undefined || raft.log.term(index) === raft.term) return;
+    // Raft refuses a configuration that changes nothing, and compares `facts` by identity.
     raft.proposeConfiguration({ ...configuration, facts: { ...configuration.facts } });
   }
 

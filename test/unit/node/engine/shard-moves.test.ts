@@ -147,11 +147,13 @@ describe("a node that is being removed", () => {
     const { configurations, commitIndex } = nodes.node(restored).host.raft.log;
     configurations.restart(commitIndex, configurations.at(commitIndex));
     changeLeader(restored);
+    expect(nodes.node(restored).engine.shards.mayLeave(0, leaving)).toBe(false);
     const ends = remove(nodes, leaving);
     nodes.pass(7_000);
     expect(ends).toEqual([{ type: "done", replica: leaving }]);
   });
 
+  // Rule R6.
   test("leaves alone, so one of the last two nodes stays when both are removed", () => {
     const nodes = cluster(2, 1);
     const ends = [1, 2].map((replica) => {

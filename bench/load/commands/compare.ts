@@ -25,7 +25,7 @@ import { topicWorkloads } from "../workloads/topics.ts";
 import { readOptions, UsageError } from "./options.ts";
 
 /** Published figures need the Node that a new application would use. */
-const CURRENT_NODE = 24;
+const CURRENT_NODE = 26;
 
 /** The workloads of the published table. */
 const PUBLISHED = [

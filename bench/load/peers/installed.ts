@@ -8,7 +8,7 @@ import { ELASTICMQ_JAR } from "./elasticmq.ts";
 /** Figures need the `current` version, since an old peer would flatter mufakat. A smoke test needs a `working` one. */
 const PEERS = [
   { program: "etcd", name: "etcd", current: "3.7", working: "3.4", clients: ["@grpc/grpc-js"] },
-  { program: "go", name: "the Go clients of etcd and NATS", current: "1.26", working: "1.26", clients: [] },
+  { program: "go", name: "the Go clients of etcd and NATS", current: "1.27", working: "1.27", clients: [] },
   {
     program: "redis-server",
     name: "Redis, Redlock and BullMQ",
@@ -21,7 +21,7 @@ const PEERS = [
   { program: "cc", name: "the slow disk", current: "0", working: "0", clients: [] },
   { program: "elasticmq", name: "ElasticMQ", current: "1.6", working: "1.5", clients: [] },
   { program: "postgres", name: "PostgreSQL", current: "15", working: "14", clients: ["pg", "bullmq"] },
-  { program: "python3", name: "Python, with access to PyPI", current: "3.11", working: "3.11", clients: [] },
+  { program: "python3", name: "Python, with access to PyPI", current: "3.15", working: "3.15", clients: [] },
 ] as const;
 
 export type PeerProgram = (typeof PEERS)[number]["program"];

@@ -15,7 +15,7 @@ export function slowDisk(delayMs: number): string[] {
   onExit(() => rmSync(directory, { recursive: true, force: true }));
   const program = join(directory, "slow-disk");
   const prefix = [program, String(Math.round(delayMs * 1000))];
-  const compile = ["cc", "-O2", "-o", program, join(import.meta.dir, "slow-disk.c")];
+  const compile = ["cc", "-std=gnu23", "-O2", "-o", program, join(import.meta.dir, "slow-disk.c")];
   for (const command of [compile, [...prefix, "true"]]) {
     const { success, stderr } = Bun.spawnSync(command);
     if (!success) throw new UsageError(`A slow disk needs Linux 5.19 and its headers: ${stderr.toString()}`);

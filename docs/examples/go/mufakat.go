@@ -1,5 +1,5 @@
 // Holds a lock and runs a queue worker over mufakat's HTTP API, by the rules of docs/reference/own-client.md.
-// Copy this file and replace main. It needs Go 1.21, and nodes of 0.7.0 or later.
+// Copy this file and replace main. It needs Go 1.27, and nodes of 0.7.0 or later.
 //
 //	export MUFAKAT_URL=http://localhost:8001,http://localhost:8002,http://localhost:8003
 //	go run mufakat.go lock report

@@ -139,7 +139,7 @@ def test_an_odd_value_gets_its_cause(cluster, cause):
 
 
 def test_ids_and_enums_are_names(cluster):
-    class Name(str, enum.Enum):
+    class Name(str, enum.Enum):  # noqa: UP042
         REPORT = uuid.uuid4().hex
 
     own = uuid.uuid4()

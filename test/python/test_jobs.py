@@ -3,7 +3,7 @@ import contextlib
 import inspect
 import json
 import threading
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 from zoneinfo import ZoneInfo
 
@@ -146,7 +146,7 @@ def test_a_search_follows_its_pages(cluster, name):
     assert [job.id for job in drain(queue.search())] == [job.id for job in added]
     assert [job.data["n"] for job in drain(queue.search(field="n", value=249))] == [249]
     assert len(drain(queue.search(field="odd", value=None))) == 125
-    assert drain(queue.search(since=datetime.now(timezone.utc) + timedelta(days=1))) == []
+    assert drain(queue.search(since=datetime.now(UTC) + timedelta(days=1))) == []
 
 
 def test_a_search_drops_the_jobs_that_a_node_repeats(jobs, monkeypatch):
@@ -193,7 +193,7 @@ def test_errors_steer_the_retry_of_a_job(cluster, jobs, work):
     assert jobs.get(long).reason.startswith("ValueError: é?")
     assert failed(jobs, final).attempts_made == 1
     assert jobs.get(final).reason == "no address"
-    assert jobs.get(later).due_at > datetime.now(timezone.utc) + timedelta(seconds=400)
+    assert jobs.get(later).due_at > datetime.now(UTC) + timedelta(seconds=400)
     jobs.retry(final)
     assert failed(jobs, final).attempts_made == 2
 

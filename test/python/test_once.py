@@ -2,14 +2,14 @@ import asyncio
 import enum
 import random
 import time
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 import pytest
 
 import mufakat
 from support import DEADLINE, eventually, holders
 
-NOON = datetime(2026, 12, 26, 12, tzinfo=timezone.utc)
+NOON = datetime(2026, 12, 26, 12, tzinfo=UTC)
 
 
 @pytest.fixture
@@ -53,6 +53,14 @@ def test_a_failed_claim_is_given_back(connect, relay, other, name, background):
     assert claiming.exception(DEADLINE).code == "outcome_unknown"
     relay.flowing.set()
     eventually(lambda: holders(other, name) == [])
+
+
+def test_a_job_may_name_a_type_that_only_the_type_checker_imports(other, name):
+    @other.once(name, every=3600)
+    def report(amount: Decimal = 1):  # noqa: F821
+        return amount
+
+    assert report() == 1
 
 
 def test_a_job_runs_once_in_each_period(other, name, clock):

@@ -8,7 +8,7 @@ import pytest
 
 from support import Program, eventually, holders, stats, waiters
 
-# From Python 3.12 on, a fork beside threads prints a warning.
+# A fork beside threads prints a warning.
 QUIET = "import warnings; warnings.simplefilter('ignore', DeprecationWarning)"
 FORKS = {"os": "os.fork()", "without the client's hook, as in uWSGI": "mufakat._client._keepers.clear() or os.fork()"}
 

@@ -2,7 +2,7 @@ import asyncio
 import functools
 import json
 import threading
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 
 import pytest
@@ -40,7 +40,7 @@ def drain(listener, seen):
     try:
         while True:
             seen.append(next(listener).data)
-    except (StopIteration, StopAsyncIteration):
+    except StopIteration, StopAsyncIteration:
         return seen
 
 
@@ -52,7 +52,7 @@ def test_a_listener_gets_the_events_after_its_start(topic):
     assert event.data == {"order": 7}
     assert event.key == "paid"
     assert event.position == position
-    assert abs(event.published_at - datetime.now(timezone.utc)) < timedelta(hours=1)
+    assert abs(event.published_at - datetime.now(UTC)) < timedelta(hours=1)
 
 
 def test_none_is_an_event_like_any_other(topic):

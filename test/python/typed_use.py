@@ -1,8 +1,6 @@
 """An application's view of the types. mypy checks it, and refuses an `ignore` that is not needed."""
 
-from typing import Any
-
-from typing_extensions import assert_type
+from typing import Any, assert_type
 
 import mufakat
 

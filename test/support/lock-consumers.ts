@@ -10,9 +10,6 @@ import { WHEEL_CONSTRAINTS } from "./python/environments.ts";
 import { projectRoot } from "./source-files.ts";
 import { temporaryDirectory } from "./temporary-directory.ts";
 
-/** The oldest supported Python needs this to build a wheel, so a newer one would leave it out. */
-const FOR_OLDEST_PYTHON = "tomli";
-
 for (const manifest of [...new Bun.Glob("*/package.json").scanSync(LOCKED_PROJECTS)].toSorted()) {
   await lockProject(join(LOCKED_PROJECTS, dirname(manifest)));
   console.log(`locked ${dirname(manifest)}`);
@@ -40,7 +37,7 @@ async function lockWheel(): Promise<void> {
     "build-system": { requires: string[] };
     project: { dependencies: string[] };
   };
-  const wanted = [...settings["build-system"].requires, ...settings.project.dependencies, FOR_OLDEST_PYTHON];
+  const wanted = [...settings["build-system"].requires, ...settings.project.dependencies];
   await runIn(folder.path, "python3", "-m", "venv", "venv");
   const dryRun = ["install", "--disable-pip-version-check", "--dry-run", "--ignore-installed", "--report=report.json"];
   await runIn(folder.path, "venv/bin/pip", ...dryRun, ...wanted);

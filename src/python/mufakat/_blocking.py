@@ -9,7 +9,7 @@ from __future__ import annotations
 import functools
 import os
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping
-from typing import TYPE_CHECKING, Any, Generic, Literal, ParamSpec, TypeVar, cast, overload
+from typing import Any, Literal, Unpack, cast, overload
 
 from . import aio
 from ._client import Client
@@ -39,13 +39,6 @@ from ._topic import Keys, NewEvent, TopicSettings, TopicStats
 from ._values import Duration, Name
 from ._waiting import BLOCKING, run
 
-if TYPE_CHECKING:
-    from typing_extensions import Unpack
-
-P = ParamSpec("P")
-T = TypeVar("T")
-Twin = TypeVar("Twin")
-
 
 def connect(
     urls: str | Iterable[str] | None = None,
@@ -73,12 +66,12 @@ def connect(
     return Cluster(aio.Cluster(Client(Settings(urls, token, ca, name, timeout, discover, dumps, loads), BLOCKING)))
 
 
-class _Facade(Generic[Twin]):
+class _Facade[Twin]:
     def __init__(self, twin: Twin) -> None:
         self._twin = twin
 
 
-def _iterate(items: AsyncIterator[T]) -> Iterator[T]:
+def _iterate[T](items: AsyncIterator[T]) -> Iterator[T]:
     while True:
         try:
             yield run(anext(items))
@@ -146,7 +139,7 @@ class Cache(_Facade[aio.Cache]):
         """Returns whether there was a value. It never fails open, and a running loader's value will not be stored."""
         return run(self._twin.delete(key))
 
-    def get_or_load(
+    def get_or_load[T](
         self, key: Name, loader: Callable[[], T], *, ttl: Duration | None = None, wait: Duration | None = 60
     ) -> T:
         """On a miss, one caller in the cluster runs its loader, and the others wait for up to `wait`."""
@@ -174,7 +167,7 @@ class CacheNamespace(_Facade[aio.CacheNamespace]):
         """Invalidates all entries, with the promise of `invalidate`."""
         run(self._twin.clear())
 
-    def get_or_load(
+    def get_or_load[T](
         self,
         key: Name,
         loader: Callable[[], T],
@@ -511,7 +504,7 @@ class Cluster(_Facade[aio.Cluster]):
     def ledger(self) -> Ledger:
         return Ledger(self._twin.ledger)
 
-    def once(self, name: str, *, every: Duration) -> Callable[[Callable[P, T]], Callable[P, T | None]]:
+    def once[**P, T](self, name: str, *, every: Duration) -> Callable[[Callable[P, T]], Callable[P, T | None]]:
         """Decorates a scheduled job, so that it runs at most once in each period. The other calls return None.
 
         The name may have the job's parameters in braces, as in `"sync:{tenant}"`.

@@ -5,7 +5,7 @@ from __future__ import annotations
 import functools
 import weakref
 from collections.abc import Awaitable, Callable, Hashable
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from . import _limits as limits
 from ._caller import MAX_WAIT, Call, Caller
@@ -18,8 +18,6 @@ from ._outage import Outage
 from ._routes import BEGIN_FILL, CANCEL_FILL, COMPLETE_FILL, DELETE, EXTEND_FILL, READ, WRITE, Fields, Route
 from ._values import Duration, Name, flag, seconds, text, wait_seconds
 from ._waiting import Waiter
-
-T = TypeVar("T")
 
 FILL_LEASE = 10.0
 MISSES = ("absent", "lost")
@@ -173,7 +171,7 @@ class Cache:
             return False
         return True
 
-    async def get_or_load(
+    async def get_or_load[T](
         self,
         key: Name,
         loader: Callable[[], Awaitable[T]],

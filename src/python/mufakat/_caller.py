@@ -296,7 +296,7 @@ class Caller:
     ) -> None:
         try:
             reply = await connection.advance(waiter, monotonic() + OPEN_TIMEOUT)
-        except (OSError, h11.ProtocolError):
+        except OSError, h11.ProtocolError:
             return
         finally:
             self.nodes.discard(connection)

@@ -13,7 +13,7 @@ import os
 import socket
 import ssl
 from collections.abc import Callable
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 from urllib.parse import urlsplit
 
 import h11
@@ -22,8 +22,6 @@ from . import _limits as limits
 from ._clock import monotonic, time
 from ._errors import is_from_signal
 from ._waiting import Waiter
-
-T = TypeVar("T")
 
 MAX_IDLE = limits.CONNECTION_IDLE_MS / 1000 - 6
 """A node closes an idle connection, and its timer is coarse. A write that met the closing would be unanswered."""
@@ -120,7 +118,7 @@ class Connection:
             return False
         try:
             self._socket.recv(1)
-        except (BlockingIOError, ssl.SSLWantReadError):
+        except BlockingIOError, ssl.SSLWantReadError:
             return True
         except OSError as error:
             if not is_network_failure(error):
@@ -163,7 +161,7 @@ class Connection:
                 raise
             raise SilenceError("no connection in time") from None
 
-    async def _retry(self, waiter: Waiter, operation: Callable[[], T], is_writing: bool, until: float) -> T:
+    async def _retry[T](self, waiter: Waiter, operation: Callable[[], T], is_writing: bool, until: float) -> T:
         """Gives up only after a wait in vain, so that a busy or paused process does not blame the node."""
         is_over = False
         while True:

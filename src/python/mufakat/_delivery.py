@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from typing import Any
 
 from . import _limits as limits
@@ -70,7 +70,7 @@ class Job:
         """If this delivery fails, the message becomes a dead letter."""
         self.group: str | None = message.get("group")
         self.priority: int = message["priority"]
-        self.published_at = datetime.fromtimestamp(message["published_at_ms"] / 1000, timezone.utc)
+        self.published_at = datetime.fromtimestamp(message["published_at_ms"] / 1000, UTC)
 
     @property
     def held(self) -> bool:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Callable, Iterable
-from typing import TYPE_CHECKING, Any
+from typing import Any, Unpack
 
 from . import _routes as routes
 from ._caller import Call
@@ -29,9 +29,6 @@ from ._job_worker import JobWorker
 from ._routes import Fields, Route
 from ._values import Duration, Name, text, wait_seconds
 from ._worker import Worker
-
-if TYPE_CHECKING:
-    from typing_extensions import Unpack
 
 RESULT_POLL = 30.0
 """The longest wait of one request. Each reply moves `after` on, before the queue drops the events that follow it."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from typing import Any, Literal, TypedDict
 from uuid import UUID
 from zoneinfo import ZoneInfo
@@ -196,4 +196,4 @@ def to_job_info(job: Fields, serializer: Serializer) -> JobInfo:
 
 
 def to_datetime(wall_ms: int) -> datetime:
-    return datetime.fromtimestamp(wall_ms / 1000, timezone.utc)
+    return datetime.fromtimestamp(wall_ms / 1000, UTC)

@@ -11,7 +11,7 @@ import reprlib
 from collections import deque
 from collections.abc import AsyncIterator, Callable, Coroutine, Generator
 from dataclasses import dataclass
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import Any, Literal
 
 from . import _limits as limits
@@ -153,7 +153,7 @@ class Listener:
         except MufakatError as error:
             message = f"The listener of topic {self._topic!r} has passed an unreadable event. {error.message}"
             raise MufakatError("bad_reply", message, details={"position": position}) from error
-        published_at = datetime.fromtimestamp(event["published_at_ms"] / 1000, timezone.utc)
+        published_at = datetime.fromtimestamp(event["published_at_ms"] / 1000, UTC)
         return Event(data, event.get("key"), position, published_at)
 
     def _warn_of_gap(self, gap: Gap) -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from enum import Flag
-from typing import Any, TypeVar
+from typing import Any
 
 from . import _limits as limits
 from ._cache import Cell, Load, Store, read_ttl
@@ -16,8 +16,6 @@ from ._routes import DELETE_STEP, WRITE, Fields, format_request
 from ._stamps import VOID_MARK, Mark, Stamps
 from ._values import Duration, Name, integer, text, wait_seconds
 from ._waiting import BLOCKING
-
-T = TypeVar("T")
 
 Tags = Name | Iterable[Name]
 
@@ -65,7 +63,7 @@ class CacheNamespace:
             return False
         return standing.admits(mark)
 
-    async def get_or_load(
+    async def get_or_load[T](
         self,
         key: Name,
         loader: Callable[[], Awaitable[T]],
@@ -173,7 +171,7 @@ class _TaggedLoad(Load):
 
 
 def _with_members(tag: object) -> list[object]:
-    """A flag stands for its own value and for each of its members. Python 3.10 cannot iterate over a flag."""
+    """A flag stands for its own value and for each of its members."""
     if not isinstance(tag, Flag):
         return [tag]
     return [tag, *(member for member in type(tag) if member.value.bit_count() == 1 and member in tag)]

@@ -192,7 +192,7 @@ class Nodes:
             try:
                 with self._mutex:
                     self._admit(node, view)
-            except (LookupError, TypeError, AttributeError):
+            except LookupError, TypeError, AttributeError:
                 raise foreign_reply(node.url, reply.status) from None
         if not connection.is_reusable():
             # A proxy without keep-alive closes each connection after one reply.

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import annotationlib
 import functools
 import inspect
 import math
@@ -9,7 +10,7 @@ import re
 import string
 from collections.abc import Callable
 from contextvars import ContextVar
-from datetime import date, datetime, timezone
+from datetime import UTC, date, datetime
 from enum import Enum
 from time import time
 from typing import Any
@@ -77,7 +78,8 @@ class Once:
             raise bad_request(
                 "Put Celery's decorator above `once`. Otherwise the worker runs the task without a claim."
             )
-        signature = inspect.signature(job)
+        # Evaluating the annotations would fail on a type that only the type checker imports.
+        signature = inspect.signature(job, annotation_format=annotationlib.Format.FORWARDREF)
         self._check_fields(signature)
 
         @functools.wraps(job)
@@ -108,7 +110,7 @@ class Once:
         """Follows the application's clock, as the scheduler does, so that a test can choose the period."""
         every = self._every
         start = math.floor((time() + min(every / 10, MAX_EARLY)) / every) * every
-        period = datetime.fromtimestamp(start, timezone.utc)
+        period = datetime.fromtimestamp(start, UTC)
         label = f"{name}@{period.isoformat().replace('+00:00', 'Z')}"
         keep = min(every + 2 * MAX_SKEW, MAX_KEEP)
         if not await claim(self._client, label, keep):

@@ -14,12 +14,10 @@ import select
 import socket
 import threading
 from collections.abc import Awaitable, Callable, Coroutine, Iterator
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from ._clock import is_faked
 from ._errors import bad_request, is_from_signal, log
-
-T = TypeVar("T")
 
 
 class Signal:
@@ -81,7 +79,7 @@ class Waiter:
             raise bad_request("The function has not run: it must not be a generator, and async needs mufakat.aio.")
         return result
 
-    async def isolate(self, work: Coroutine[Any, Any, T]) -> T:
+    async def isolate[T](self, work: Coroutine[Any, Any, T]) -> T:
         """Runs the work so that it cannot cancel its caller later."""
         return await work
 
@@ -94,12 +92,12 @@ class Waiter:
         threading.Thread(target=contextvars.copy_context().run, args=(run, work), name="mufakat", daemon=True).start()
         return lambda: None
 
-    def bind(self, callback: Callable[[T], object]) -> Callable[[T], object]:
+    def bind[T](self, callback: Callable[[T], object]) -> Callable[[T], object]:
         """Returns a function with which any thread starts the application's callback, without waiting for it."""
         context = contextvars.copy_context()
         return lambda value: spawn(lambda: context.run(run, self._call_back(callback, value)))
 
-    async def _call_back(self, callback: Callable[[T], object], value: T) -> None:
+    async def _call_back[T](self, callback: Callable[[T], object], value: T) -> None:
         try:
             await self.invoke(callback, value)
         except Exception:
@@ -158,7 +156,7 @@ class AsyncioWaiter(Waiter):
             result = await result
         return result if inspect.isawaitable(result) else await super().invoke(lambda: result)
 
-    async def isolate(self, work: Coroutine[Any, Any, T]) -> T:
+    async def isolate[T](self, work: Coroutine[Any, Any, T]) -> T:
         async def catch_exit() -> tuple[T] | SystemExit:
             # A task that raises it ends the event loop, before its caller can react.
             try:
@@ -184,7 +182,7 @@ class AsyncioWaiter(Waiter):
         task.add_done_callback(self._tasks.discard)
         return task.cancel
 
-    def bind(self, callback: Callable[[T], object]) -> Callable[[T], object]:
+    def bind[T](self, callback: Callable[[T], object]) -> Callable[[T], object]:
         loop = asyncio.get_running_loop()
         context = contextvars.copy_context()
 
@@ -201,7 +199,7 @@ BACKGROUND = Waiter()
 """The waiter of the client's own threads. Their number is bounded, so their requests wait for no turn."""
 
 
-class PerLoop(Generic[T]):
+class PerLoop[T]:
     """One value for the blocking client's threads, and one for each event loop.
 
     A task never waits for a task of another loop, because that loop may be blocked or stopped.
@@ -222,7 +220,7 @@ class PerLoop(Generic[T]):
         return value
 
 
-def run(work: Awaitable[T]) -> T:
+def run[T](work: Awaitable[T]) -> T:
     """Finishes work that waits only through `BLOCKING`."""
     try:
         next(work.__await__())
@@ -233,7 +231,7 @@ def run(work: Awaitable[T]) -> T:
 
 
 def spawn(work: Callable[[], object]) -> bool:
-    """Starts a thread that does not keep the interpreter alive. Python 3.12 starts none once it shuts down."""
+    """Starts a thread that does not keep the interpreter alive. Returns False if Python cannot start one."""
     try:
         threading.Thread(target=work, name="mufakat", daemon=True).start()
     except RuntimeError as error:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import re
 from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping
-from typing import Any, ParamSpec, TypeVar
+from typing import Any
 
 from . import _limits as limits
 from ._cache import Cache
@@ -46,9 +46,6 @@ __all__ = [
     "Worker",
     "connect",
 ]
-
-P = ParamSpec("P")
-T = TypeVar("T")
 
 
 def connect(
@@ -114,7 +111,7 @@ class Cluster:
         """Returns True for the first call with this name, and False for all others until `keep` has passed."""
         return await claim(self._client, name, keep)
 
-    def once(
+    def once[**P, T](
         self, name: str, *, every: Duration
     ) -> Callable[[Callable[P, Awaitable[T]]], Callable[P, Coroutine[Any, Any, T | None]]]:
         """Decorates a scheduled job, so that it runs at most once in each period. The other calls return None.

@@ -13,9 +13,6 @@ import { expectPytest, PYTEST_MS, SLOW_PYTEST_FILES } from "../../support/python
 import { projectRoot } from "../../support/source-files.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
 
-/** .ci/full supplies the oldest version that the package supports. */
-const OLDEST_PYTHON = process.env["MUFAKAT_TEST_OLDEST_PYTHON"] || "python3";
-
 async function run(cwd: string, ...command: string[]): Promise<string> {
   const child = Bun.spawn([...PINNED_PIP, ...command], { cwd, stdout: "pipe", stderr: "pipe" });
   const [code, output, errors] = await Promise.all([
@@ -56,7 +53,7 @@ describe.if(has("python tools", "git"))("the Python client", () => {
       const port = nodes.node("node1").clientPort;
       const [example] = codeBlocks(readPage("docs/guides/python.md"), "python");
       const python = (...words: string[]) => run(folder.path, join(folder.path, "venv/bin/python"), ...words);
-      await run(folder.path, OLDEST_PYTHON, "-m", "venv", "venv");
+      await run(folder.path, "python3", "-m", "venv", "venv");
       // Like `uv build`, this builds the wheel from the source archive.
       await run(folder.path, pythonTools.program("python"), "-m", "build", "-o", ".", join(projectRoot, "src/python"));
       const wheel = `mufakat-${version}-py3-none-any.whl`;

@@ -56,8 +56,8 @@ class VirtualEnvironment {
     if (Bun.which("python3") === null || !succeeds("python3", "-m", "venv", folder)) {
       return "Python cannot create a virtual environment. Install it (on Debian: python3-venv).";
     }
-    if (!succeeds("python3", "-c", "import sys; sys.exit(sys.version_info < (3, 11))")) {
-      return "Python is too old. Install 3.11 or later.";
+    if (!succeeds("python3", "-c", "import sys; sys.exit(sys.version_info < (3, 15))")) {
+      return "Python is too old. Install 3.15 or later.";
     }
     const pip = [join(folder, "bin/pip"), "--disable-pip-version-check"];
     const installation = Bun.spawnSync([...pip, "install", "--no-deps", "-r", this.requirements], { cwd: projectRoot });

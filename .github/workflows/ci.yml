@@ -44,4 +44,5 @@ jobs:
             --volume /tmp \
             --volume "$PWD:/checkout:ro" \
             --volume "$RUNNER_TEMP/bin/micromamba:/usr/local/bin/micromamba:ro" \
-            node:20-bookworm sh -c 'cp -R /checkout /mufakat && exec "/mufakat/$SCRIPT"'
+            node:26-bookworm sh -c 'micromamba create -y -q -p /opt/python -c conda-forge "python=$(cat /checkout/.python-version)" &&
+              ln -s /opt/python/bin/python3 /usr/local/bin/ && cp -R /checkout /mufakat && exec "/mufakat/$SCRIPT"'

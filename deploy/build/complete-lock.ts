@@ -1,7 +1,7 @@
 /**
  * Adds missing entries for other platforms' optional packages to package-lock.json. If the registry lacks some of them,
  * `npm install` writes a lock file that `npm ci` rejects. The entries need no checksum, since only their own platform
- * installs them. Also removes the Node versions that packages ask for if Bun runs them.
+ * installs them.
  *
  * `npm run lock` runs this after npm.
  */
@@ -13,7 +13,6 @@ interface LockedPackage {
   readonly os?: readonly string[];
   readonly cpu?: readonly string[];
   readonly libc?: readonly string[];
-  engines?: object;
   readonly optional?: boolean;
   readonly dev?: boolean;
   readonly optionalDependencies?: Readonly<Record<string, string>>;
@@ -21,12 +20,6 @@ interface LockedPackage {
 
 const SYSTEMS = ["android", "darwin", "freebsd", "linux", "openharmony", "win32"];
 const PROCESSORS = ["arm64", "arm", "ia32", "ppc64", "riscv64", "s390x", "x64"];
-/**
- * These development packages ask for a newer Node than the project does, but the build and `npm test` run them on Bun.
- * npm reads `engines` from the lock file: it would warn of each, and leave out the optional ones. Any other package
- * keeps its warning.
- */
-const RUN_BY_BUN = /^node_modules\/(@keyv\/redis|@nats-io\/nuid|@rolldown\/binding-.+|hashery|hookified|keyv|undici)$/;
 
 const path = join(import.meta.dir, "../..", "package-lock.json");
 const lock = JSON.parse(readFileSync(path, "utf8")) as { packages: Record<string, LockedPackage> };
@@ -43,9 +36,6 @@ for (const parent of Object.values(lock.packages)) {
     };
     added += 1;
   }
-}
-for (const [key, locked] of Object.entries(lock.packages)) {
-  if (RUN_BY_BUN.test(key)) delete locked.engines;
 }
 const sorted = Object.entries(lock.packages).sort(([a], [b]) => a.localeCompare(b, "en"));
 writeFileSync(path, `${JSON.stringify({ ...lock, packages: Object.fromEntries(sorted) }, null, 2)}\n`);

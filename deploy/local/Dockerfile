@@ -1,7 +1,7 @@
 # The image of compose.yaml, for development. It builds the executable from the sources, and keeps a shell and Node.
 #
 # These stages are not in ../Dockerfile, because the legacy builder would then run them for the production image too.
-ARG NODE_IMAGE=node:24-trixie-slim
+ARG NODE_IMAGE=node:26-trixie-slim
 
 FROM ${NODE_IMAGE} AS build
 WORKDIR /build

@@ -1,6 +1,5 @@
 import { nodeLimits } from "../../src/node/limits.ts";
 import { type Stalls, WAITED_MS } from "../../src/node/server/plumbing/dispatch/stalls.ts";
-import { type Resolvers, withResolvers } from "../../src/node/server/plumbing/base/promises.ts";
 import type { ClientSocket } from "../../src/node/server/plumbing/http/request-controls.ts";
 
 /**
@@ -14,7 +13,7 @@ interface HeldCall {
 }
 
 /** A round of pings that the node sends after it has left the socket unread. Writes wait until the round ends. */
-interface Probe extends Resolvers<void> {
+interface Probe extends PromiseWithResolvers<void> {
   /** When each of its pings was sent. */
   readonly pingedAtMs: number[];
   readonly calls: HeldCall[];
@@ -115,7 +114,7 @@ export class OldFrameDetector {
       this.unreadMs = WAITED_MS;
     };
     this.probe = {
-      ...withResolvers<void>(),
+      ...Promise.withResolvers<void>(),
       pingedAtMs: [],
       calls: [],
       timer: setTimeout(giveUp, nodeLimits.maxPauseMs),

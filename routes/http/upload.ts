@@ -2,7 +2,6 @@ import { ApiError } from "../../src/api/errors.ts";
 import type { Operation } from "../../src/api/operation.ts";
 import { nodeLimits } from "../../src/node/limits.ts";
 import { type Intake, MAX_INSPECTED_BYTES } from "../../src/node/server/plumbing/memory/intake.ts";
-import { withResolvers } from "../../src/node/server/plumbing/base/promises.ts";
 import { bodyBytes } from "./input.ts";
 
 /**
@@ -72,7 +71,7 @@ export class Upload {
 
   private async receiveBody(request: Request, maxBytes: number): Promise<Uint8Array> {
     const { intake } = this;
-    const { promise, resolve, reject } = withResolvers<Uint8Array>();
+    const { promise, resolve, reject } = Promise.withResolvers<Uint8Array>();
     let isAborted = false;
     const abort = (): void => {
       isAborted = true;

@@ -1,6 +1,5 @@
 import { messageOf } from "../core/kernel/thrown.ts";
 import { onAbort } from "../library/client/abort.ts";
-import { withResolvers } from "../node/server/plumbing/base/promises.ts";
 import type { Endpoints, PushReply, PushRequest } from "../node/server/features/push/endpoints.ts";
 import type { MemoryClock } from "./memory-clock.ts";
 import type { RunningHandlers } from "./running-handlers.ts";
@@ -35,7 +34,7 @@ export function memoryEndpoints(
   return {
     refusalOf: async () => (fetch === undefined ? NO_FETCH : undefined),
     async post(request) {
-      const { promise, resolve } = withResolvers<PushReply>();
+      const { promise, resolve } = Promise.withResolvers<PushReply>();
       const connection = new AbortController();
       const cut = (): void => {
         resolve({ status: "late", why: `The endpoint did not answer within ${request.timeoutMs} ms.` });

@@ -1,11 +1,10 @@
-import { createHash } from "node:crypto";
+import { hash } from "node:crypto";
 import type { Engine } from "../node/engine/engine.ts";
 import { LedgerHost, type LedgerHostDependencies } from "../node/engine/ledger/ledger-host.ts";
 import { ledgerTiming } from "../node/engine/ledger/ledger-settings.ts";
 import type { KeptBatch, LedgerStore } from "../node/engine/ledger/ledger-store.ts";
 import type { Clock } from "../node/engine/ports.ts";
 import { Ed25519Checks, ed25519Signer, publicKeyOf } from "../node/io/crypto/ed25519.ts";
-import { toHex } from "../core/kernel/portable.ts";
 import { formatHostPort } from "../api/text/addresses.ts";
 import type { Sha256 } from "../core/kernel/digest.ts";
 import { limits } from "../core/kernel/limits.ts";
@@ -14,8 +13,7 @@ import type { ExecutedCertificate } from "../core/pbft/types.ts";
 import type { NodeFacts } from "../core/raft/types.ts";
 import { LedgerService } from "../node/server/features/ledger/ledger-service.ts";
 
-/** `crypto.hash` is faster, but needs Node 20.12. */
-const sha256: Sha256 = (bytes) => createHash("sha256").update(bytes).digest();
+const sha256: Sha256 = (bytes) => hash("sha256", bytes, "buffer");
 
 /** Attaches a ledger to the engine. Its only validator is this node, with a new key. */
 export function openMemoryLedger(
@@ -27,9 +25,9 @@ export function openMemoryLedger(
 ): { readonly ledger: LedgerService; readonly genesis: string } {
   const seed = crypto.getRandomValues(new Uint8Array(32));
   const publicKey = publicKeyOf(seed);
-  const key = toHex(publicKey);
+  const key = publicKey.toHex();
   const hashed = JSON.stringify(["mufakat genesis 1", cluster, [[node, key]], key]);
-  const clusterId = toHex(sha256(new TextEncoder().encode(hashed)));
+  const clusterId = sha256(new TextEncoder().encode(hashed)).toHex();
   const validators = [{ node, public_key: key, address: formatHostPort(peerAddress) }];
   const genesis = JSON.stringify({ format: 1, cluster, cluster_id: clusterId, validators, operator_key: key });
 

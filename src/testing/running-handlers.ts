@@ -3,7 +3,6 @@ import type { Queue } from "../library/client/queue.ts";
 import type { Job } from "../library/client/queue/delivery.ts";
 import type { Topic } from "../library/client/topic.ts";
 import { refuseGenerator } from "../library/client/values.ts";
-import { withResolvers } from "../node/server/plumbing/base/promises.ts";
 
 interface Running {
   readonly queue: string;
@@ -45,7 +44,7 @@ export class RunningHandlers {
 
   /** Counts a handler of the queue as running. @returns the function that ends it */
   begin(queue: string): () => void {
-    const { promise: ended, resolve } = withResolvers<void>();
+    const { promise: ended, resolve } = Promise.withResolvers<void>();
     const running = { queue, ended, isSlow: false };
     this.all.add(running);
     return () => {

@@ -1,5 +1,5 @@
 /* Generates valid and invalid HTTP requests from an operation of the OpenAPI document. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Prng } from "../../src/core/kernel/prng.ts";
 import { mutateValue } from "./mutate.ts";
 

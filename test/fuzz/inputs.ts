@@ -1,6 +1,6 @@
 /* Building blocks for samples, and for turning a mutated sample into a decoder's input. */
 import { closeSync, constants, ftruncateSync, openSync, writeSync } from "node:fs";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { crc32c } from "../../src/core/kernel/crc32c.ts";
 import { writeU32 } from "../../src/core/kernel/integers.ts";
 import { joined } from "../support/cluster/backup-file.ts";
@@ -13,7 +13,7 @@ export const textOf = (bytes: Uint8Array): string => decoder.decode(bytes);
 export const jsonOf = (value: unknown): Uint8Array => bytesOf(JSON.stringify(value));
 
 /** The seed is fixed, so that all runs start from the same samples. */
-export function drawn<Value>(arbitrary: fc.Arbitrary<Value>, count: number): Value[] {
+export function drawn<Value>(arbitrary: fc.Arbitrary<Value>, count: number): Promise<Value[]> {
   return fc.sample(arbitrary, { seed: 1, numRuns: count });
 }
 

@@ -126,6 +126,8 @@ const LONG_FILES = [
   "test/unit/node/server/redis-queues.test.ts",
   "test/unit/node/server/renewable-port.test.ts",
   "test/unit/node/server/redis-versions.test.ts",
+  "test/unit/node/server/sqs/error-codes.test.ts",
+  "test/unit/node/server/sqs/released-messages.test.ts",
   "test/unit/node/server/worker-snapshot-maker.test.ts",
 ];
 

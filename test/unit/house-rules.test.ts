@@ -333,7 +333,7 @@ describe("package.json", () => {
     // An application shares its Hono with the package, so only the lock file pins that.
     expect(
       Object.entries(all).filter(([, version]) => !/^(npm:[@\w/-]+@)?\d+\.\d+\.\d+(-[\w.]+)?$/.test(version)),
-    ).toEqual([["hono", "^4"]]);
+    ).toEqual([["hono", "^4 || ^5"]]);
     const documented = readFileSync(join(projectRoot, "docs", "internals", "dependencies.md"), "utf8");
     expect(Object.keys(all).filter((name) => !documented.includes(`| \`${name}\` |`))).toEqual([]);
   });
@@ -346,12 +346,5 @@ describe("package.json", () => {
     };
     const optional = Object.values(packages).flatMap((locked) => Object.keys(locked.optionalDependencies ?? {}));
     expect(optional.filter((name) => packages[`node_modules/${name}`] === undefined)).toEqual([]);
-  });
-
-  test("has a lock file that installs the bundler under every version of Node, because `npm ci` builds the library", () => {
-    const { packages } = JSON.parse(readFileSync(join(projectRoot, "package-lock.json"), "utf8"));
-    const bindings = Object.keys(packages).filter((path) => path.includes("@rolldown/binding-"));
-    expect(bindings).not.toBeEmpty();
-    expect(bindings.filter((path) => packages[path].engines !== undefined)).toEqual([]);
   });
 });

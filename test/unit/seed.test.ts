@@ -6,10 +6,10 @@ import { temporaryDirectory } from "../support/temporary-directory.ts";
 
 const DRAWING_TEST = `
   import { test } from "bun:test";
-  import fc from ${JSON.stringify(Bun.resolveSync("fast-check", projectRoot))};
+  import * as fc from ${JSON.stringify(Bun.resolveSync("fast-check", projectRoot))};
   import { fixedAndVariedSeeds, variedSeeds } from ${JSON.stringify(join(projectRoot, "test/support/seed.ts"))};
-  test("draws", () => {
-    console.log("fast-check", fc.sample(fc.uuid(), 3).join());
+  test("draws", async () => {
+    console.log("fast-check", (await fc.sample(fc.uuid(), { numRuns: 3 })).join());
     console.log("seeds", variedSeeds(1, 3).join(), "and", fixedAndVariedSeeds(1, 3).join());
   });`;
 

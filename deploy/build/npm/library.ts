@@ -70,7 +70,8 @@ function optionsFor(format: "esm" | "cjs", dir: string, entries: readonly Entry[
     // This leaves out the server of `ws`.
     treeshake: { moduleSideEffects: [{ test: /node_modules.ws./, sideEffects: false }] },
     transform: {
-      target: "node20",
+      // Browsers and edge runtimes load the library too.
+      target: "es2025",
       define: {
         // Of the optional native modules of `ws`, one is replaced by `MASK` and the other is left out.
         "process.env.WS_NO_BUFFER_UTIL": "false",

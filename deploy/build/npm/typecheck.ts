@@ -1,5 +1,5 @@
 /**
- * Compiles the code that ships in the library with the built-ins of Node 20, and without those of Bun.
+ * Compiles the code that ships in the library with the built-ins of Node, and without those of Bun.
  *
  * The compiler also follows `import type`, which leads into files that only the executable runs. The bundler knows
  * which files ship, so errors in the others are left out.
@@ -30,10 +30,7 @@ if (import.meta.main) {
   const errors = await shippedErrors("src/tsconfig.library.json", Object.values(sourcesOf(allEntries)));
   if (errors.length > 0) {
     console.error(errors.join("\n"));
-    console.error("This code ships in the library, so it must run on Node 20.");
-    console.error(
-      "src/core/kernel/portable.ts and src/node/server/plumbing/base/promises.ts have replacements for newer built-ins.",
-    );
+    console.error("This code ships in the library, so it must run on Node.");
     process.exitCode = 1;
   }
 }

@@ -19,7 +19,7 @@ export function bytesOfField(value: string | Uint8Array): Uint8Array {
   return typeof value === "string" ? Buffer.from(value, "base64") : value;
 }
 
-/** Encodes for URLs, without padding. `toBase64` saves creating a `Buffer`, but Node lacks it before version 25. */
-export function base64UrlOf(bytes: Uint8Array & { toBase64?(options: typeof FOR_URLS): string }): string {
-  return bytes.toBase64?.(FOR_URLS) ?? Buffer.from(bytes).toString("base64url");
+/** Encodes for URLs, without padding. */
+export function base64UrlOf(bytes: Uint8Array): string {
+  return bytes.toBase64(FOR_URLS);
 }

@@ -18,8 +18,7 @@ const RISKY = /[\d.]{16}|\d[eE]/;
  * @throws {SyntaxError}
  */
 export function parseExactly(text: string): unknown {
-  // Gateways may run on Node 20, which lacks `rawJSON` and rounds such numbers.
-  if (!RISKY.test(text) || !("rawJSON" in JSON)) return JSON.parse(text) as unknown;
+  if (!RISKY.test(text)) return JSON.parse(text) as unknown;
   return exact.parse(text, (_key, value, { source }) => {
     if (typeof value !== "number" || source === undefined) return value;
     return decimalOf(source) === decimalOf(String(value)) ? value : exact.rawJSON(source);

@@ -210,8 +210,8 @@ export class LogMemory {
     this.freeNumbers.push(segment.number);
     this.allocatedBytes -= segment.bytes.length;
     // Free the buffer now. The garbage collector tolerates as much garbage as live memory, so a full cache would use
-    // twice its limit. Node 20, where the in-memory cluster may run, lacks `transfer`.
-    (segment.bytes.buffer as { transfer?(length: number): unknown }).transfer?.(0);
+    // twice its limit.
+    (segment.bytes.buffer as ArrayBuffer).transfer(0);
   }
 }
 

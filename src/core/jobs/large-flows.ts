@@ -1,5 +1,4 @@
 import { assert } from "../kernel/assert.ts";
-import { groupBy } from "../kernel/portable.ts";
 import { list } from "../machine/fields.ts";
 import { decode, encode } from "../machine/variants.ts";
 import { addOne, countChildren, countRecords, payloadBytes } from "./add.ts";
@@ -91,7 +90,7 @@ function noteQueuesAndParents(queue: Queue, { scope }: Flow, jobs: readonly NewJ
   const missing = flowNotes.count({ scope, list: "queue" });
   if (missing > 0 && queues.size + missing > queue.limits.maxJobQueues) return beyond("maxJobQueues");
   const parents = jobs.flatMap(({ parent }): JobKey[] => (parent === undefined ? [] : [parent]));
-  for (const [id, { length }] of groupBy(parents, linkId)) {
+  for (const [id, { length }] of Map.groupBy(parents, linkId)) {
     const known = flowNotes.get(scope, id);
     const count = (known?.head ?? 0) + length;
     if (count + countChildren(queue, keyOfLink(id)) > queue.limits.maxJobChildren) return beyond("maxJobChildren");

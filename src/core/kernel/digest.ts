@@ -1,5 +1,4 @@
 import type { ByteReader, ByteWriter } from "./bytes.ts";
-import { fromHex, toHex } from "./portable.ts";
 
 /** Computes a 32-byte SHA-256 digest. It is injected, because pure code has no access to cryptography. */
 export type Sha256 = (bytes: Uint8Array) => Uint8Array;
@@ -10,9 +9,9 @@ export type Digest = string;
 export const DIGEST_BYTES = 32;
 
 export function writeDigest(writer: ByteWriter, digest: Digest): void {
-  writer.raw(fromHex(digest));
+  writer.raw(Uint8Array.fromHex(digest));
 }
 
 export function readDigest(reader: ByteReader): Digest {
-  return toHex(reader.raw(DIGEST_BYTES));
+  return reader.raw(DIGEST_BYTES).toHex();
 }

@@ -1,6 +1,5 @@
 import { type ByteReader, type ByteWriter, demand } from "../kernel/bytes.ts";
 import { limits } from "../kernel/limits.ts";
-import { toHex } from "../kernel/portable.ts";
 import type { Client, ReplicaId } from "../pbft/types.ts";
 import { ClientWindow, type Remembered } from "./client-window.ts";
 
@@ -157,5 +156,5 @@ function areEqual(one: Uint8Array, other: Uint8Array): boolean {
 
 /** @param node the node's index among all nodes that were ever validators */
 export function windowKey(node: ReplicaId, client: Client): string {
-  return client.type === "signed" ? toHex(client.publicKey) : `${node}/${client.name}`;
+  return client.type === "signed" ? client.publicKey.toHex() : `${node}/${client.name}`;
 }

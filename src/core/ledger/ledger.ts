@@ -1,7 +1,6 @@
 import { assert } from "../kernel/assert.ts";
 import { ByteReader, ByteWriter, demand } from "../kernel/bytes.ts";
 import type { Digest, Sha256 } from "../kernel/digest.ts";
-import { toHex } from "../kernel/portable.ts";
 import { merkleRoot } from "../pbft/merkle.ts";
 import { requestLeaf } from "../pbft/content.ts";
 import type { Application } from "../pbft/options.ts";
@@ -241,11 +240,11 @@ export class Ledger implements Application {
       const ends = bundle.requests.map((request, i) => this.executeRequest(body, request, place, i, results, leaves));
       executed.push({ node, number, ends });
     }
-    const resultRoot = toHex(merkleRoot(sha256, leaves));
+    const resultRoot = merkleRoot(sha256, leaves).toHex();
     const summary = { batch: this.executed + 1, digest, resultRoot, firstSequence, entries: results.length };
     const historyPath = this.history.append(batchLeaf(sha256, summary));
     onExecuted({ ...summary, body, timeMs: this.lastTimeMs, results, bundles: executed, historyPath });
-    return { resultRoot, chainHash: toHex(this.history.root) };
+    return { resultRoot, chainHash: this.history.root.toHex() };
   }
 
   private executeRequest(

@@ -1,6 +1,5 @@
 /** The chain of validator sets, and the entry that leads from one set to the next (rule P6). */
 import { limits } from "../kernel/limits.ts";
-import { fromHex, toHex } from "../kernel/portable.ts";
 import { utf8Length, writeUtf8 } from "../kernel/utf8.ts";
 import type { PbftRequest } from "../pbft/types.ts";
 
@@ -42,7 +41,7 @@ export function firstSet({ nodes, keys }: Members): ValidatorSet {
 
 /** Encodes a change of validators as the ledger operation that the operator signs. */
 export function changeBytes({ replaces, nodes, keys }: Change): Uint8Array {
-  const validators = nodes.map((node, place) => ({ node, public_key: toHex(keys[place]) }));
+  const validators = nodes.map((node, place) => ({ node, public_key: keys[place]?.toHex() }));
   return bytesOf(JSON.stringify({ replaces_validator_set: replaces, validators }));
 }
 
@@ -66,7 +65,7 @@ export function readChange(operation: Uint8Array): Change | undefined {
   if (length === 0 || length > limits.maxValidators || members.map(([text]) => text).join(",") !== list)
     return undefined;
   if (new Set(nodes).size < length || new Set(keys).size < length) return undefined;
-  return { replaces: Number(replaces), nodes, keys: keys.map((key) => fromHex(key)) };
+  return { replaces: Number(replaces), nodes, keys: keys.map((key) => Uint8Array.fromHex(key)) };
 }
 
 /** The change that a request contains, if its client is the operator's key. The caller verifies the signature. */
@@ -83,9 +82,9 @@ export function refusalOfChange(sets: readonly ValidatorSet[], change: Change): 
   const present = sets.at(-1);
   if (present?.number !== change.replaces) return "other_set";
   if (sets.length >= limits.maxValidatorSets) return "too_many_sets";
-  const used = new Set(sets.flatMap(({ keys }) => keys.map((key) => toHex(key))));
+  const used = new Set(sets.flatMap(({ keys }) => keys.map((key) => key.toHex())));
   const fresh = change.nodes.filter((node) => !keepsKey(present, change, node));
-  if (fresh.some((node) => used.has(toHex(keyOf(change, node)) ?? ""))) return "used_key";
+  if (fresh.some((node) => used.has(keyOf(change, node)?.toHex() ?? ""))) return "used_key";
   return fresh.length === 0 && change.nodes.length === present.nodes.length ? "same_set" : undefined;
 }
 
@@ -95,8 +94,8 @@ export function keyOf({ nodes, keys }: Members, node: string): Uint8Array | unde
 
 /** Whether the node is in both sets, with the same key. */
 export function keepsKey(before: Members, after: Members, node: string): boolean {
-  const key = toHex(keyOf(before, node));
-  return key !== undefined && key === toHex(keyOf(after, node));
+  const key = keyOf(before, node)?.toHex();
+  return key !== undefined && key === keyOf(after, node)?.toHex();
 }
 
 /** The set that orders the batch. */

@@ -99,7 +99,7 @@ function releaseVariants<const Type extends string, Named extends Fields>(
   return [
     variant({ type, code, when, fields: { fencingToken: varint, ...fields } }),
     variant({ type, code: legacyCode, fields: { fencingToken: constant(undefined), ...fields } }),
-  ];
+  ] as const;
 }
 
 export const fenceAccepted = variant({ type: "fenceAccepted", code: 11, fields: { highest: varint } });

@@ -1,6 +1,5 @@
 import { assert } from "../kernel/assert.ts";
 import { ByteReader, ByteWriter, demand } from "../kernel/bytes.ts";
-import { groupBy } from "../kernel/portable.ts";
 import { checked, constant, type Field, type Fields, storedForm, struct, type Values } from "./fields.ts";
 
 /** One case of a union: a command, a result, or a kind of nested value. */
@@ -55,7 +54,7 @@ export interface Union<V extends Variant> extends Field<VariantValue<V>> {
 
 /** The code of the value's variant, then its fields. */
 export function union<V extends Variant>(variants: readonly V[], tag = "type"): Union<V> {
-  const byType = groupBy(variants, ({ type }) => type as unknown);
+  const byType = Map.groupBy(variants, ({ type }) => type as unknown);
   const byCode: (V | undefined)[] = [];
   for (const each of variants) {
     assert(byCode[each.code] === undefined, `the code of ${each.type} is taken`);

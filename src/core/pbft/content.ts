@@ -1,6 +1,5 @@
 import { ByteWriter } from "../kernel/bytes.ts";
 import { type Digest, type Sha256, writeDigest } from "../kernel/digest.ts";
-import { fromHex, toHex } from "../kernel/portable.ts";
 import { merkleLeaf, merkleRoot } from "./merkle.ts";
 import type { Batch, BatchHeader, Bundle, Outcome, PbftRequest } from "./types.ts";
 
@@ -38,7 +37,7 @@ export function requestLeaf(sha256: Sha256, request: PbftRequest): Uint8Array {
 
 /** A bundle's leaf in its batch's tree. */
 export function bundleLeaf(sha256: Sha256, digest: Digest): Uint8Array {
-  return merkleLeaf(sha256, fromHex(digest));
+  return merkleLeaf(sha256, Uint8Array.fromHex(digest));
 }
 
 /** @param root the Merkle root of the `count` requests */
@@ -54,7 +53,7 @@ export function bundleDigest(
   scratch.varint(number);
   scratch.varint(count);
   scratch.raw(root);
-  return toHex(sha256(scratch.written()));
+  return sha256(scratch.written()).toHex();
 }
 
 /** @param root the Merkle root of the `count` bundles */
@@ -64,7 +63,7 @@ export function batchDigest(sha256: Sha256, timeMs: number, count: number, root:
   scratch.varint(timeMs);
   scratch.varint(count);
   scratch.raw(root);
-  return toHex(sha256(scratch.written()));
+  return sha256(scratch.written()).toHex();
 }
 
 export function headerDigest(sha256: Sha256, { timeMs, bundles }: BatchHeader): Digest {
@@ -77,7 +76,7 @@ export function outcomeDigest(sha256: Sha256, { digest, resultRoot, chainHash }:
   scratch.reset();
   scratch.u8(OUTCOME);
   for (const part of [digest, resultRoot, chainHash]) writeDigest(scratch, part);
-  return toHex(sha256(scratch.written()));
+  return sha256(scratch.written()).toHex();
 }
 
 export function equalOutcomes(a: Outcome, b: Outcome): boolean {

@@ -1,7 +1,6 @@
 import { type ByteReader, ByteWriter, readFlag, readPositive } from "../kernel/bytes.ts";
 import { type Digest, readDigest, type Sha256, writeDigest } from "../kernel/digest.ts";
 import { limits } from "../kernel/limits.ts";
-import { toHex } from "../kernel/portable.ts";
 import { readList, readReplica, readSignature } from "./batch-codec.ts";
 import { readExecuted, readPrepared, writeExecuted, writePrepared } from "./certificate-codec.ts";
 import type { Chosen, NewView, ViewChange } from "./types.ts";
@@ -70,12 +69,12 @@ export function viewChangeDigest(sha256: Sha256, viewChange: ViewChangeContent):
   scratch.reset();
   scratch.u8(VIEW_CHANGE);
   writeViewChangeContent(scratch, viewChange);
-  return toHex(sha256(scratch.written()));
+  return sha256(scratch.written()).toHex();
 }
 
 export function newViewDigest(sha256: Sha256, newView: NewViewContent): Digest {
   scratch.reset();
   scratch.u8(NEW_VIEW);
   writeNewViewContent(scratch, newView);
-  return toHex(sha256(scratch.written()));
+  return sha256(scratch.written()).toHex();
 }

@@ -9,7 +9,7 @@ export function bindContext<Handler extends ((...args: never[]) => unknown) | un
   const hooks = runtime.asyncHooks;
   if (typeof handler !== "function" || hooks === undefined) return handler;
   const home = capture(hooks);
-  // Before Node 24, `enterWith` changes the captured context itself, so each call gets a copy.
+  // In some runtimes, `enterWith` changes the captured context itself, so each call gets a copy.
   return ((...args: never[]) => home(() => capture(hooks)(() => handler(...args)))) as Handler;
 }
 

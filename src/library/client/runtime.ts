@@ -41,10 +41,7 @@ export const isWorkerd: boolean = "WebSocketPair" in globalThis;
 export const isServerRuntime: boolean =
   !isWorkerd && !("EdgeRuntime" in globalThis) && ("Deno" in globalThis || process?.versions?.node !== undefined);
 
-/**
- * The features of this runtime. `node.ts` sets them from imports, because early releases of Node 20 lack
- * `getBuiltinModule`.
- */
+/** The features of this runtime. `node.ts` sets them from imports. */
 export const runtime: Runtime = {
   asyncHooks: AsyncLocalStorage ? { AsyncLocalStorage } : builtin("node:async_hooks"),
   os: undefined,

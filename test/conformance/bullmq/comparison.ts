@@ -1,6 +1,7 @@
 import { setSystemTime } from "bun:test";
 import * as newest from "bullmq";
-import fc from "fast-check";
+import * as fc from "fast-check";
+import { runProperty } from "../../support/run-property.ts";
 import { Application, type Store, type WorkerSettings } from "./application.ts";
 import { type Step, steps, workerSettings } from "./steps.ts";
 import type { Bullmq } from "./versions.ts";
@@ -73,12 +74,15 @@ export async function compare(
 ): Promise<string | undefined> {
   const sequences = fc.array(steps, { maxLength: MAX_STEPS, size: "max" });
   const startMs = performance.now();
-  const property = fc.asyncProperty(workerSettings, sequences, async (...inputs) => {
-    if (performance.now() - startMs < MAX_SHRINK_MS) await runOnBoth(bullmq, stores, ...inputs);
+  const property = fc.property(workerSettings, sequences, async (settings, sequence) => {
+    if (performance.now() - startMs < MAX_SHRINK_MS) await runOnBoth(bullmq, stores, settings, sequence);
   });
-  const report = await fc
-    .check(property, { seed, numRuns: 1, unbiased: true, endOnFailure: !shrinks })
-    .finally(() => setSystemTime());
+  const report = await runProperty(property, {
+    seed,
+    numRuns: 1,
+    plugins: [fc.unbiased()],
+    endOnFailure: !shrinks,
+  }).finally(() => setSystemTime());
   if (report.counterexample === null) return undefined;
   const [settings, sequence] = report.counterexample;
   return `Worker of a: ${JSON.stringify(settings)}${sequence.join("")}\n${(report.errorInstance as Error).message}`;

@@ -1,6 +1,6 @@
 /** What an application can do with BullMQ's classes, as random steps that print as their name and inputs. */
 import { type FlowJob, type Job, type JobsOptions, type JobState, type Queue, UnrecoverableError } from "bullmq";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { type Application, type QueueName, STATES, type WorkerSettings } from "./application.ts";
 
 export interface Step {

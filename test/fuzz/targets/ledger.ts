@@ -51,10 +51,10 @@ function orderBatches() {
 let ordered: ReturnType<typeof orderBatches> | undefined;
 const batches = () => structuredClone((ordered ??= orderBatches()));
 
-function messages(): Subject {
+async function messages(): Promise<Subject> {
   const required = new RequiredSignatures(testRealm, validators, sha256);
   return roundTrip<readonly Message[]>({
-    values: drawn(anyMessage, 80).map((message) => [message]),
+    values: (await drawn(anyMessage, 80)).map((message) => [message]),
     encode: frameOf,
     decode(input) {
       const read = messagesIn(input, sha256);
@@ -65,9 +65,9 @@ function messages(): Subject {
   });
 }
 
-function records(): Subject {
+async function records(): Promise<Subject> {
   return roundTrip({
-    values: drawn(anyLedgerRecord, 60),
+    values: await drawn(anyLedgerRecord, 60),
     encode: encoderOf(writeLedgerRecord),
     decode: (input) => readLedgerRecord(input, sha256),
   });

@@ -138,12 +138,12 @@ export const peerTargets: readonly Target[] = [
   {
     name: "peer-messages",
     weight: 200,
-    open: () => messages([...drawn(peerMessage, 100), { type: "ledger", payload }]),
+    open: async () => messages([...(await drawn(peerMessage, 100)), { type: "ledger", payload }]),
   },
   {
     name: "raft-messages",
     weight: 200,
-    open: () => messages(drawn(messageArbitrary, 100).map((message) => ({ type: "raft", message }))),
+    open: async () => messages((await drawn(messageArbitrary, 100)).map((message) => ({ type: "raft", message }))),
   },
   { name: "shard-messages", weight: 100, open: () => messages(shardMessages) },
   { name: "cache-messages", weight: 100, open: () => messages(cacheMessages) },

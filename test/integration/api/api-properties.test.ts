@@ -1,6 +1,7 @@
 import { Validator } from "@seriousme/openapi-schema-validator";
 import { expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
+import { runProperty } from "../../support/run-property.ts";
 import { z } from "zod";
 import { type DescribedOperation, type GeneratedRequest, requestsOf } from "../../fuzz/api-requests.ts";
 import { success } from "../../support/cluster/node-client.ts";
@@ -142,23 +143,18 @@ test.each(
       const numRuns = operation.operationId === "cluster.backup" ? Math.ceil(RUNS / 8) : RUNS;
       await api.prepare(operation, cluster.adminToken);
       for (const isValid of [true, false]) {
-        const property = fc.asyncProperty(
-          requestsOf(operation, context, isValid),
-          fc.nat(),
-          async (request, choice) => {
-            await api.send(operation, request, cluster.adminToken);
-            if (others === undefined) return;
-            const token = others.all[choice % others.all.length];
-            const status = await api.send(operation, request, token);
-            // A fast machine exceeds `maxAddressLookups`, the limit of unknown tokens per second.
-            const refusals = token === UNKNOWN_TOKEN ? [401, 429] : [401];
-            if (role !== undefined && others.refused.includes(token)) expect(refusals).toContain(status);
-            if (role !== undefined && role !== "reader" && token === others.reader)
-              expect([400, 403]).toContain(status);
-          },
-        );
+        const property = fc.property(requestsOf(operation, context, isValid), fc.nat(), async (request, choice) => {
+          await api.send(operation, request, cluster.adminToken);
+          if (others === undefined) return;
+          const token = others.all[choice % others.all.length];
+          const status = await api.send(operation, request, token);
+          // A fast machine exceeds `maxAddressLookups`, the limit of unknown tokens per second.
+          const refusals = token === UNKNOWN_TOKEN ? [401, 429] : [401];
+          if (role !== undefined && others.refused.includes(token)) expect(refusals).toContain(status);
+          if (role !== undefined && role !== "reader" && token === others.reader) expect([400, 403]).toContain(status);
+        });
         // Shrinking would repeat requests against a state that they have changed.
-        const { failed, counterexample, errorInstance } = await fc.check(property, {
+        const { failed, counterexample, errorInstance } = await runProperty(property, {
           seed: seed++,
           numRuns,
           endOnFailure: true,

@@ -131,7 +131,7 @@ describe("the in-memory cluster", () => {
   beforeAll(async () => {
     const program = join(folder.path, "docstrings.ts");
     writeFileSync(program, await programOf(examples));
-    // Node 20 has neither types nor `await using`.
+    // The tour imports helpers of the tests, so both programs are bundled.
     const entrypoints = [program, join(projectRoot, "test/support/programs/memory-tour.ts")];
     await Bun.build({
       entrypoints,

@@ -24,7 +24,7 @@ afterAll(() => {
   if (available) removeImage(IMAGE);
 });
 
-function docker(...inputs: readonly string[]): { code: number; output: string } {
+function docker(...inputs: readonly string[]): { code: number | null; output: string } {
   const { exitCode, stdout, stderr } = Bun.spawnSync(["docker", ...inputs], { timeout: 60_000 });
   return { code: exitCode, output: `${stdout.toString()}${stderr.toString()}`.trim() };
 }

@@ -21,7 +21,7 @@ afterEach(() => {
   rmSync(folder, { recursive: true, force: true });
 });
 
-function run(...inputs: readonly string[]): { code: number; stdout: string; stderr: string } {
+function run(...inputs: readonly string[]): { code: number | null; stdout: string; stderr: string } {
   const { exitCode, stdout, stderr } = Bun.spawnSync([executable, ...inputs], { cwd: folder, env: environment() });
   return { code: exitCode, stdout: stdout.toString(), stderr: stderr.toString() };
 }

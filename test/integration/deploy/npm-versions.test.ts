@@ -1,25 +1,15 @@
 /** Installs and packs a download without git, under each supported major version of npm. */
 import { expect, test } from "bun:test";
-import { existsSync, symlinkSync } from "node:fs";
-import { delimiter, join } from "node:path";
+import { symlinkSync } from "node:fs";
+import { join } from "node:path";
 import packageJson from "../../../package.json" with { type: "json" };
 import { copyWorkingTree, runIn, writeJson } from "../../support/consumer-projects.ts";
 import { has } from "../../support/needs.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
 
-const VERSIONS = ["10.9.11", "11.19.1", "12.2.3"];
+const VERSIONS = ["11.21.3", "12.2.3"];
 const MAX_PACK_LINES = 10;
 const PACK_CLIENT = 'await require("./deploy/build/npm/packages.ts").packClient(process.cwd())';
-
-/** npm 12 needs Node 22 or later, which the full run installs. */
-function newestNode(): string {
-  const folders = [process.env["MUFAKAT_TEST_NODE_PATH"] ?? "", process.env["PATH"] ?? ""]
-    .join(delimiter)
-    .split(delimiter);
-  const versionOf = (node: string): string => Bun.spawnSync([node, "--version"]).stdout.toString().trim();
-  const nodes = folders.map((folder) => join(folder, "node")).filter((path) => existsSync(path));
-  return nodes.toSorted((a, b) => Bun.semver.order(versionOf(b), versionOf(a)))[0]!;
-}
 
 test.if(has("linux", "registry")).each(VERSIONS)(
   "npm %s installs the project, and packs packages that work",
@@ -29,8 +19,7 @@ test.if(has("linux", "registry")).each(VERSIONS)(
     writeJson(tools, "package.json", {});
     await runIn(tools, "npm", "install", "--prefer-offline", `npm@${version}`);
     const bin = join(tools, "node_modules/.bin");
-    symlinkSync(newestNode(), join(bin, "node"));
-    for (const name of ["sh", "ls", "readlink", "uname"]) symlinkSync(Bun.which(name)!, join(bin, name));
+    for (const name of ["node", "sh", "ls", "readlink", "uname"]) symlinkSync(Bun.which(name)!, join(bin, name));
     const run = (at: string, ...command: string[]): Promise<string> =>
       runIn(at, "env", "-u", "npm_config_loglevel", `PATH=${bin}`, ...command);
 

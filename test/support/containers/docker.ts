@@ -70,7 +70,7 @@ export function redisImage(): string {
 
 /** The base of deploy/local/Dockerfile, or its stand-in. */
 export function nodeImage(): string {
-  return imageOr("mufakat-test/node-base", "node:24-trixie-slim", "containers/node-image.sh");
+  return imageOr("mufakat-test/node-base", "node:26-trixie-slim", "containers/node-image.sh");
 }
 
 /** The base of deploy/Dockerfile, or its stand-in. */

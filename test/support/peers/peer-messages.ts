@@ -1,5 +1,5 @@
 /* A generator for the messages that engines exchange. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { type PeerMessage } from "../../../src/node/engine/peer-messages.ts";
 import { standings } from "../../../src/node/engine/health/health-rule.ts";
 import { diskStates, reserveStates } from "../../../src/node/engine/disk-report.ts";

@@ -1,6 +1,6 @@
 /** bunfig.toml loads this before the tests. Without it, fast-check would take its seed from the clock. */
 import { afterAll } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { testSeed, variedSeed } from "../seed.ts";
 
 fc.configureGlobal({ seed: variedSeed(1) });

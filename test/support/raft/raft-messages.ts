@@ -1,5 +1,5 @@
 /* Generators for Raft entries and messages. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { Entry, Message } from "../../../src/core/raft/types.ts";
 
 const whole = fc.maxSafeNat();

@@ -1,6 +1,7 @@
 /** The releases that this version stays compatible with, and their programs, built from the git history. */
 import { existsSync, mkdirSync, symlinkSync } from "node:fs";
 import { basename, join } from "node:path";
+import { npmCommand } from "../../../deploy/build/npm/tools.ts";
 import { projectRoot } from "../source-files.ts";
 
 export interface Release {
@@ -44,10 +45,12 @@ export function hasHistory(): boolean {
   return releases.every(({ commit }) => git("cat-file", "-e", `${commit}^{commit}`).exitCode === 0);
 }
 
-/** Unpacks a release into dist/, once, and links this checkout's packages into it. */
-export function sourceOf({ commit }: Release): string {
+/** Unpacks a release into dist/, once, and installs its packages. Those before 0.6.0 work with the packages of 0.6.0. */
+export function sourceOf(release: Release): string {
+  const { commit } = release;
   const folder = join(projectRoot, "dist/earlier", `source-${commit}`);
-  if (existsSync(join(folder, "node_modules"))) return folder;
+  // npm writes this file last.
+  if (existsSync(join(folder, "node_modules/.package-lock.json"))) return folder;
   mkdirSync(folder, { recursive: true });
   // This is a symbolic link in 0.4.0, which Windows creates only with a privilege.
   const links = process.platform === "win32" ? ["--exclude=src/python/LICENSE"] : [];
@@ -57,8 +60,14 @@ export function sourceOf({ commit }: Release): string {
     stdin: git("archive", "--format=tar", commit).stdout,
   });
   if (!unpacked.success) throw new Error(`cannot unpack ${commit}: ${unpacked.stderr.toString()}`);
-  // On Windows, only a junction needs no privilege.
-  symlinkSync(join(projectRoot, "node_modules"), join(folder, "node_modules"), "junction");
+  if (isAtLeast(release, "0.6.0")) {
+    const installed = Bun.spawnSync([...npmCommand(), "ci", "--prefer-offline"], { cwd: folder });
+    if (!installed.success) throw new Error(`cannot install the packages of ${commit}: ${installed.stderr.toString()}`);
+  } else {
+    const lender = sourceOf(releases.find(({ version }) => version === "0.6.0")!);
+    // On Windows, only a junction needs no privilege.
+    symlinkSync(join(lender, "node_modules"), join(folder, "node_modules"), "junction");
+  }
   return folder;
 }
 
@@ -95,7 +104,7 @@ function buildOnce(release: Release, script: string, output: string): string {
   const source = sourceOf(release);
   const path = join(source, output);
   if (existsSync(path)) return path;
-  const built = Bun.spawnSync([process.execPath, "run", script], { cwd: source });
+  const built = Bun.spawnSync([join(source, "node_modules/bun/bin/bun.exe"), "run", script], { cwd: source });
   if (built.exitCode !== 0) throw new Error(`cannot build ${release.commit}: ${built.stderr.toString()}`);
   return path;
 }

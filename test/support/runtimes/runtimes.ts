@@ -10,7 +10,7 @@ import { projectRoot } from "../source-files.ts";
 export const DENO: string = join(projectRoot, "node_modules/.bin/deno");
 const WORKERD = join(projectRoot, "node_modules/.bin/workerd");
 
-/** One `node` of each major version from 20 on, among those on the PATH and in the folders of MUFAKAT_TEST_NODE_PATH. */
+/** One `node` of each major version from 26 on, among those on the PATH and in the folders of MUFAKAT_TEST_NODE_PATH. */
 export function installedNodes(): Map<string, string> {
   const folders = [process.env["PATH"], process.env["MUFAKAT_TEST_NODE_PATH"]].flatMap(
     (list) => list?.split(delimiter) ?? [],
@@ -23,7 +23,7 @@ export function installedNodes(): Map<string, string> {
       .filter((file) => existsSync(file)),
   )) {
     const major = Number(/^v(\d+)/.exec(Bun.spawnSync([path, "--version"]).stdout.toString())?.[1]);
-    if (major >= 20 && !nodes.has(`Node ${major}`)) nodes.set(`Node ${major}`, path);
+    if (major >= 26 && !nodes.has(`Node ${major}`)) nodes.set(`Node ${major}`, path);
   }
   return nodes;
 }

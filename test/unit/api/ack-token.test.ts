@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { decodeAckToken, encodeAckToken, type ReceiptFields } from "../../../src/api/ack-token.ts";
 
 const receipts: fc.Arbitrary<ReceiptFields> = fc.record({
@@ -12,8 +12,8 @@ const receipts: fc.Arbitrary<ReceiptFields> = fc.record({
 const one: ReceiptFields = { shard: 3, queue: "orders/eu", message: 70_000, attempt: 2, nonce: 2 ** 47 + 1 };
 
 describe("an ack_token (rule U1)", () => {
-  test("is URL-safe and decodes to its receipt", () => {
-    fc.assert(
+  test("is URL-safe and decodes to its receipt", async () => {
+    await fc.assert(
       fc.property(receipts, (receipt) => {
         const token = encodeAckToken(receipt);
         expect(token).toMatch(/^[A-Za-z0-9_-]+$/);
@@ -53,8 +53,8 @@ describe("an ack_token (rule U1)", () => {
     }
   });
 
-  test("of arbitrary bytes is rejected without throwing", () => {
-    fc.assert(
+  test("of arbitrary bytes is rejected without throwing", async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 64 }), (bytes) => {
         expect(decodeAckToken(Buffer.from(bytes).toString("base64url"))).toBeUndefined();
       }),

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { BinaryFrame, FrameBuilder } from "../../../src/api/binary-frame.ts";
 import { printJsonParts, printJsonText, toJsonText } from "../../../src/api/json-text.ts";
 import { JsonSplit } from "../../../src/api/text/json-split.ts";
@@ -18,12 +18,12 @@ test("a frame has the JSON, the attachments, the bounds of the bodies, their num
   expect(builder.encode()).toEqual(binaryFrame('["é",123]', [0xff, 0], [6, 9]));
 });
 
-test("a client reads a binary reply as it reads the same reply as text", () => {
+test("a client reads a binary reply as it reads the same reply as text", async () => {
   const body = fc.tuple(fc.jsonValue(), fc.integer({ min: 0, max: 400 }), fc.string({ unit: "grapheme" }));
   const replyOf = (bodies: unknown[]) => [
     [1, 200, { note: "ü", messages: bodies.map((each) => ({ data: toJsonText(each!), other: toJsonText(each!) })) }],
   ];
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(body), (parts) => {
       const reply = replyOf(parts.map(([value, padding, text]) => [value, "x".repeat(padding), text]));
       const { json, bodies } = new BinaryFrame(printJsonParts(reply).encode());

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { AnyJson, jsonText, printJson } from "../../../src/api/json-text.ts";
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
@@ -32,8 +32,8 @@ describe("printJson", () => {
     );
   });
 
-  test("matches JSON.stringify for values without JsonText", () => {
-    fc.assert(fc.property(fc.jsonValue(), (value) => expect(printed(value)).toBe(JSON.stringify(value))));
+  test("matches JSON.stringify for values without JsonText", async () => {
+    await fc.assert(fc.property(fc.jsonValue(), (value) => expect(printed(value)).toBe(JSON.stringify(value))));
   });
 });
 

@@ -33,8 +33,8 @@ test("the npm scripts use only what both sh and cmd.exe understand", () => {
   );
 });
 
-test("no locked package makes npm warn on Node 20", () => {
-  const newer = locked.filter(([, { engines }]) => !Bun.semver.satisfies("20.20.0", engines?.node ?? "*"));
+test("no locked package makes npm warn on Node 26", () => {
+  const newer = locked.filter(([, { engines }]) => !Bun.semver.satisfies("26.0.0", engines?.node ?? "*"));
   expect(newer.map(([path]) => path)).toEqual([]);
 });
 

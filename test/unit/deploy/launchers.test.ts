@@ -28,7 +28,7 @@ function applicationWith(...runtimes: readonly string[]): string {
 }
 
 interface Run {
-  readonly code: number;
+  readonly code: number | null;
   readonly lines: readonly string[];
   readonly errors: string;
 }

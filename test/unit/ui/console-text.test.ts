@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { RawJson } from "../../../src/library/client/json.ts";
 import { unwrap } from "../../../src/ui/data/items/messages.ts";
 import { parseQuery } from "../../../src/ui/data/items/query.ts";
@@ -49,12 +49,12 @@ describe("the search box", () => {
 });
 
 describe("the layout of JSON", () => {
-  test("is that of JSON.stringify", () => {
+  test("is that of JSON.stringify", async () => {
     const property = fc.property(fc.jsonValue({ maxDepth: 5 }), (value) => {
       expect(indentJson(JSON.stringify(value))).toBe(JSON.stringify(value, null, 2));
       expect(compactJson(JSON.stringify(value, null, "\t"))).toBe(JSON.stringify(value));
     });
-    fc.assert(property, SEEDED);
+    await fc.assert(property, SEEDED);
   });
 
   test("keeps large integers, escapes and repeated names", () => {
@@ -67,10 +67,10 @@ describe("the layout of JSON", () => {
   });
 });
 
-test("a link keeps any queue, id, search and error", () => {
+test("a link keeps any queue, id, search and error", async () => {
   const text = fc.string({ unit: "grapheme" });
   const places = fc.record({ page: fc.constant("jobs"), name: text, id: text, state: text, q: text, error: text });
-  fc.assert(
+  await fc.assert(
     fc.property(places, (place) => {
       expect(placeOf(new URL(linkTo(place), "http://localhost").hash)).toEqual(place);
     }),

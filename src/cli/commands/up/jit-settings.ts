@@ -4,7 +4,7 @@ import type { Environment } from "../../../node/settings/settings.ts";
  * The option below is set only on this version of Bun. Another version may lack it, and Bun refuses to start with an
  * option that it does not know.
  */
-const TESTED_BUN = "1.4.5";
+const TESTED_BUN = "1.5.0";
 /**
  * How much a function must run before JavaScriptCore's top tier compiles it. At the default of 64,000, many functions
  * qualify in the first seconds of load, and the compiler competes with the requests for the CPU.

@@ -1,4 +1,3 @@
-import { toHex } from "../../../core/kernel/portable.ts";
 import { messageOf } from "../../../core/kernel/thrown.ts";
 import { MufakatError } from "../errors.ts";
 import { type FileContents, isFileContents, readFileText } from "../file-contents.ts";
@@ -60,7 +59,7 @@ async function checkGenesis(genesis: Genesis): Promise<void> {
   const keys = validators.map(({ node, public_key: key }) => [node, key]);
   const link = predecessor ? [genesis.runs_in, predecessor.cluster_id, cut?.sequence, cut?.batch, cut?.chain_hash] : [];
   const id = await sha256(utf8(JSON.stringify([`mufakat genesis ${format}`, cluster, keys, operator, ...link])));
-  demand(toHex(id) === genesis.cluster_id, "its cluster_id does not match its contents");
+  demand(id.toHex() === genesis.cluster_id, "its cluster_id does not match its contents");
   await (predecessor ? checkGenesis(predecessor) : importKey(operator));
 }
 
@@ -114,12 +113,12 @@ async function checkEntry(entry: Omit<Certificate, "changes">, genesis: Genesis,
   const leaf = await requestLeaf(request, genesis);
   const bundled = await sha256(BUNDLE, replicaOf(set, node), bundle, inBundle.size, await rootOf(leaf, inBundle));
   const batch = await sha256(BATCH, timeMs, inBatch.size, await rootOf(await sha256(LEAF, bundled), inBatch));
-  demand(toHex(batch) === commit.digest, "the validators signed another request");
+  demand(batch.toHex() === commit.digest, "the validators signed another request");
 
   const results = await rootOf(await sha256(LEAF, sequence, leaf, sized(bytesOf(result))), inResults);
   const summary = await sha256(LEAF, commit.batch, digest, results, sequence - inResults.index, inResults.size);
   const isPlaced = inHistory.index === commit.batch - 1 && inHistory.size === executed.batch;
-  const history = toHex(await rootOf(summary, inHistory));
+  const history = (await rootOf(summary, inHistory)).toHex();
   demand(isPlaced && history === executed.chain_hash, "the validators signed another position or result");
 }
 
@@ -129,7 +128,7 @@ export function bytesOf(given: Certificate["operation"]): Bytes {
   if ("text" in given) return utf8(given.text);
   const bytes = fromHex(given.hex, given.hex.length >> 1);
   const decoded = new TextDecoder("utf-8", { ignoreBOM: true }).decode(bytes);
-  demand(toHex(utf8(decoded)) !== given.hex, "a text was re-encoded");
+  demand(utf8(decoded).toHex() !== given.hex, "a text was re-encoded");
   return bytes;
 }
 

@@ -1,4 +1,3 @@
-import { toHex } from "../../../core/kernel/portable.ts";
 import { messageOf } from "../../../core/kernel/thrown.ts";
 import { MufakatError } from "../errors.ts";
 import { type FileContents, isFileContents, readFileText } from "../file-contents.ts";
@@ -122,7 +121,7 @@ export function jsonOf(bytes: Certificate["operation"]): RawJson {
   try {
     return checkedJson("text" in bytes ? bytes.text : "");
   } catch {
-    return new RawJson(`"${toHex(bytesOf(bytes))}"`);
+    return new RawJson(`"${bytesOf(bytes).toHex()}"`);
   }
 }
 

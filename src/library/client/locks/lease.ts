@@ -352,7 +352,7 @@ export class Lease {
       if (this.isOrphan) throw this.reason();
       this.unanswered++;
     };
-    // The options are spelled out, because an object spread would cost a fifth of the time per lock on Node 20.
+    // The options are spelled out, because an object spread is slow, and this runs for every lock.
     const attemptMs = this.caller.isClosing ? CLOSING_ATTEMPT_MS : undefined;
     return this.target.release(name, this.owner, {
       attemptMs,

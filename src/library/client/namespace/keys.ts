@@ -1,4 +1,3 @@
-import { toHex } from "../../../core/kernel/portable.ts";
 import { utf8Length } from "../../../core/kernel/utf8.ts";
 import { limits } from "../api/limits.ts";
 import { inRange, MufakatError } from "../errors.ts";
@@ -39,7 +38,7 @@ export class NamespaceKeys {
     if (fits(key)) return key;
     return crypto.subtle
       .digest("SHA-256", encoder.encode(text))
-      .then((digest) => `${this.prefix}${kind}-sha256:${toHex(new Uint8Array(digest))}`);
+      .then((digest) => `${this.prefix}${kind}-sha256:${new Uint8Array(digest).toHex()}`);
   }
 }
 

@@ -5,7 +5,7 @@ import { buffer } from "node:stream/consumers";
 import { WebSocket } from "ws";
 import type { Fetch, Network } from "../runtime.ts";
 
-/** Uses `ws`: Node 20 has no WebSocket, and those of later versions and of Deno cannot be destroyed. */
+/** Uses `ws`: the WebSockets of Node and Deno cannot be destroyed. */
 export function nodeNetwork(ca: string | undefined): Network {
   // `maxPayload: 0` removes the size limit, because release 0.2.0 sends frames of any size.
   const options = { perMessageDeflate: false, maxPayload: 0, generateMask, ...(ca !== undefined && { ca }) };

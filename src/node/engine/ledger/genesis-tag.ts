@@ -3,7 +3,6 @@
  * honest peers sign under different geneses, and their signatures would look forged to each other. Frames of a
  * successor therefore begin with a tag that identifies it. The frames of a ledger's first genesis have no tag.
  */
-import { fromHex } from "../../../core/kernel/portable.ts";
 import type { LedgerSettings } from "./ledger-settings.ts";
 
 /** A tag begins with this many zero bytes. No untagged frame does, because there is no validator set 0. */
@@ -16,7 +15,7 @@ export class GenesisTag {
 
   constructor({ clusterId, sequenceBefore }: LedgerSettings["genesis"]) {
     const hex = "00".repeat(MARK_BYTES) + clusterId.slice(0, 2 * ID_BYTES);
-    this.tag = sequenceBefore === undefined ? undefined : fromHex(hex);
+    this.tag = sequenceBefore === undefined ? undefined : Uint8Array.fromHex(hex);
   }
 
   /** @param usesTags whether the releases of both this node and the peer support genesis tags */

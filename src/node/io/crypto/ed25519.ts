@@ -1,7 +1,6 @@
 import { createPrivateKey, createPublicKey, generateKeyPairSync, type KeyObject, sign, verify } from "node:crypto";
 import { base64UrlOf } from "../../../api/text/base64.ts";
 import type { SignatureChecks } from "../../engine/ledger/signature-verifier.ts";
-import { toHex } from "../../../core/kernel/portable.ts";
 import type { Claim } from "../../../core/pbft/required-signatures.ts";
 
 /** Raw keys of 32 bytes each, as stored in the genesis file and a node's secrets. */
@@ -52,7 +51,7 @@ export class Ed25519Checker {
 
   /** @returns undefined if the bytes are not a valid key */
   private import(publicKey: Uint8Array): KeyObject | undefined {
-    const name = toHex(publicKey);
+    const name = publicKey.toHex();
     if (this.imported.has(name)) return this.imported.get(name);
     if (this.imported.size >= MAX_IMPORTED) this.imported.clear();
     const key = importKey(publicKey);
@@ -78,7 +77,7 @@ const SMALL_ORDER_KEYS: ReadonlySet<string> = new Set([
 function hasSmallOrder(publicKey: Uint8Array): boolean {
   const unsigned = publicKey.slice();
   unsigned[31] = (unsigned[31] ?? 0) & 0x7f;
-  return SMALL_ORDER_KEYS.has(toHex(unsigned));
+  return SMALL_ORDER_KEYS.has(unsigned.toHex());
 }
 
 function importKey(publicKey: Uint8Array): KeyObject | undefined {

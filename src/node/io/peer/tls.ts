@@ -4,8 +4,6 @@ import { certifiedNode, issuerAmong, remoteRenewal, validityFault } from "../cry
 import type { PeerCredentials } from "./options.ts";
 import type { PeerFault } from "./refusals.ts";
 
-const TLS_1_3 = 0x0304;
-
 /**
  * Bun checks a host name whenever it dials. Peers are identified by node id instead, so that their addresses can
  * change, and a dial asks for the one name that every node certificate has.
@@ -16,8 +14,8 @@ export const PEER_SERVER_NAME = "localhost";
  * `ca` replaces the system's trust store. `rejectUnauthorized` is off because {@link verifyPeer} rejects bad
  * certificates itself, so that it can name the cause.
  */
-function tlsOptions({ pem }: PeerCredentials): TLSOptions & { readonly minVersion: number } {
-  return { ...pem, minVersion: TLS_1_3, requestCert: true, rejectUnauthorized: false };
+function tlsOptions({ pem }: PeerCredentials): TLSOptions {
+  return { ...pem, minVersion: "TLSv1.3", requestCert: true, rejectUnauthorized: false };
 }
 
 export function dialOptions(credentials: PeerCredentials): TLSOptions {
@@ -28,7 +26,7 @@ export function dialOptions(credentials: PeerCredentials): TLSOptions {
  * Starts TLS on an accepted socket that has received `initialData`. The handlers may run before this returns, and the
  * socket's former `data` handler keeps receiving the ciphertext.
  *
- * Bun's types omit `isServer`, `initialData` and `minVersion`, on which its `node:tls` relies. Tests cover all three.
+ * Bun's types omit `isServer` and `initialData`, on which its `node:tls` relies. Tests cover both.
  */
 export function acceptTls(
   socket: Socket<unknown>,

@@ -4,7 +4,7 @@
  */
 import { expect } from "bun:test";
 import type { Worker } from "bullmq";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { Program } from "./program.ts";
 
 export interface Scene {

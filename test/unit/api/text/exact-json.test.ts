@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { isSameJson, parseExactly } from "../../../../src/api/text/exact-json.ts";
 
 describe("parseExactly", () => {
@@ -19,8 +19,8 @@ describe("parseExactly", () => {
     ).toEqual([...[1, 100, 0.1, -0, 1e21, Number.MAX_VALUE, 5e-324, 0, 12345678901234567000]]);
   });
 
-  test("matches JSON.parse on any output of JSON.stringify", () => {
-    fc.assert(
+  test("matches JSON.parse on any output of JSON.stringify", async () => {
+    await fc.assert(
       fc.property(fc.jsonValue(), (value) =>
         expect(parseExactly(JSON.stringify(value))).toEqual(JSON.parse(JSON.stringify(value))),
       ),

@@ -1,6 +1,6 @@
 /** The scanner and its users, with `JSON.parse` as the reference. */
 import { expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { checkJson } from "../../../../src/api/json-text.ts";
 import { memberSlices } from "../../../../src/api/text/json-slices.ts";
 import { type JsonPlaces, JsonSplit } from "../../../../src/api/text/json-split.ts";
@@ -90,8 +90,8 @@ function damaged(texts: fc.Arbitrary<string>): fc.Arbitrary<Uint8Array> {
   });
 }
 
-test("a document has the parser's value or the parser's error", () => {
-  fc.assert(fc.property(damaged(fc.oneof(objects, values)), expectSameAsParser), RUNS);
+test("a document has the parser's value or the parser's error", async () => {
+  await fc.assert(fc.property(damaged(fc.oneof(objects, values)), expectSameAsParser), RUNS);
 });
 
 test("every byte at every position, and every truncation, is judged as the parser judges it", () => {
@@ -102,7 +102,7 @@ test("every byte at every position, and every truncation, is judged as the parse
   }
 });
 
-test("a frame has bodies only in the calls that have places", () => {
+test("a frame has bodies only in the calls that have places", async () => {
   const name = spaced(fc.constantFrom('"put"', '"p\\u0075t"', '"get"', "200"));
   const call = fc
     .tuple(fc.nat(), name, spaced(objects), fc.array(values, { maxLength: 1 }))
@@ -111,7 +111,7 @@ test("a frame has bodies only in the calls that have places", () => {
   const inCall = (each: unknown) =>
     Array.isArray(each) && each.length > 2 ? each.with(2, wrapped(each[2], placesOf(each[0], each[1]))) : each;
   const inFrame = (frame: unknown) => (Array.isArray(frame) ? frame.map(inCall) : frame);
-  fc.assert(
+  await fc.assert(
     fc.property(damaged(listOf(fc.oneof(call, values)).map((text) => `[${text}]`)).map(textOf), (text) => {
       expect(outcome(() => JsonSplit.frame(bytes(text), placesOf).parse(wrap), "name")).toBe(
         outcome(() => inFrame(JSON.parse(text)), "name"),
@@ -139,8 +139,8 @@ test("the bounds apply to the whole document, and come before other errors", () 
   }
 });
 
-test("the slices of an object parse to its members", () => {
-  fc.assert(
+test("the slices of an object parse to its members", async () => {
+  await fc.assert(
     fc.property(spaced(objects), (text) => {
       const members = [...memberSlices(bytes(text))].map(([name, slice]) => [name, wrap(slice).body]);
       expect(JSON.stringify(Object.fromEntries(members))).toBe(JSON.stringify(JSON.parse(text)));
@@ -160,14 +160,14 @@ test("a scan gives up at the limit on nesting, however long the document is", ()
   expect(() => scanJson(nested(limits.maxJsonDepth + 1))).toThrow("has more than 1000 levels of nesting");
 });
 
-test("the bounds count no bracket inside a string, and every one after it", () => {
+test("the bounds count no bracket inside a string, and every one after it", async () => {
   const parts = fc.array(
     fc.oneof(
       fc.constantFrom('"', "\\", "[["),
       fc.nat(70).map((length) => "x".repeat(length)),
     ),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(parts, (all) => {
       const check = (rest: string) => () =>
         checkBounds(bytes(`[${JSON.stringify(all.join(""))}${rest}]`), { maxDepth: 1, maxFields: 1 });

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { jsonDocuments } from "../../../../src/api/text/json-stream.ts";
 
 const encode = (text: string) => new TextEncoder().encode(text);
@@ -18,7 +18,7 @@ async function documentsOf(chunks: readonly Uint8Array[], maxBytes = 1_000) {
 test("documents are split correctly for any layout and chunk boundaries", async () => {
   const values = fc.array(fc.oneof(fc.object(), fc.array(fc.json())), { maxLength: 4 });
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       values,
       fc.constantFrom("", "\n", "\r\n \n"),
       fc.boolean(),

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { limits } from "../../../../src/core/kernel/limits.ts";
 import { findJsonFault } from "../../../../src/api/text/json-fault.ts";
 import { readJson } from "../../../../src/api/text/json.ts";
@@ -99,7 +99,7 @@ describe("readJson", () => {
   });
 });
 
-test("findJsonFault rejects exactly the texts that JSON.parse rejects", () => {
+test("findJsonFault rejects exactly the texts that JSON.parse rejects", async () => {
   const documents = fc.tuple(
     fc.json(),
     fc.nat(),
@@ -114,7 +114,7 @@ test("findJsonFault rejects exactly the texts that JSON.parse rejects", () => {
       return false;
     }
   };
-  fc.assert(
+  await fc.assert(
     fc.property(documents, ([json, place, removed, added]) => {
       const at = place % (json.length + 1);
       const text = json.slice(0, at) + added + json.slice(at + removed);

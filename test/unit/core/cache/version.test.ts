@@ -1,12 +1,12 @@
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { versionOf } from "../../../../src/core/cache/version.ts";
 
 const numbers = fc.tuple(fc.maxSafeNat(), fc.maxSafeNat(), fc.maxSafeNat());
 
 describe("version strings", () => {
-  test("sort like their triples (rule C6)", () => {
-    fc.assert(
+  test("sort like their triples (rule C6)", async () => {
+    await fc.assert(
       fc.property(numbers, numbers, (a, b) => {
         const [one, other] = [a, b].map(([epoch, number, write]) => versionOf({ epoch, number }, write)) as [
           string,

@@ -1,12 +1,12 @@
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { ByteReader, ByteWriter, DecodeError } from "../../../../src/core/kernel/bytes.ts";
 
 describe("ByteWriter and ByteReader", () => {
-  test("round-trip numbers and text", () => {
+  test("round-trip numbers and text", async () => {
     const u32 = fc.integer({ min: 0, max: 0xffff_ffff });
     const varint = fc.integer({ min: 0, max: Number.MAX_SAFE_INTEGER });
-    fc.assert(
+    await fc.assert(
       fc.property(u32, varint, fc.string({ unit: "grapheme" }), fc.uint8Array(), (a, b, text, blob) => {
         const writer = new ByteWriter(1);
         writer.u32(a);

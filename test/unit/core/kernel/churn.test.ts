@@ -1,10 +1,10 @@
 import { expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { ChurnMap, ChurnSet } from "../../../../src/core/kernel/churn.ts";
 
-test("a ChurnMap keeps the contents and order of a Map over many renewals", () => {
+test("a ChurnMap keeps the contents and order of a Map over many renewals", async () => {
   const [ours, model] = [new ChurnMap<number, number>(), new Map<number, number>()];
-  const steps = fc.sample(fc.tuple(fc.boolean(), fc.nat(100)), { numRuns: 20_000 });
+  const steps = await fc.sample(fc.tuple(fc.boolean(), fc.nat(100)), { numRuns: 20_000 });
   for (const [step, [isSet, key]] of steps.entries()) {
     expect([ours.has(key), ours.get(key), ours.size]).toEqual([model.has(key), model.get(key), model.size]);
     if (isSet) for (const map of [ours, model]) map.set(key, step);

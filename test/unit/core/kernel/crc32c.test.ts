@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { combineCrc32c, crc32c } from "../../../../src/core/kernel/crc32c.ts";
 import { utf8 } from "../../../support/storage/wal.ts";
 
@@ -54,8 +54,8 @@ describe("crc32c", () => {
 });
 
 describe("combineCrc32c", () => {
-  test("equals the CRC of the concatenation for any split", () => {
-    fc.assert(
+  test("equals the CRC of the concatenation for any split", async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 3_000 }), fc.nat(), (bytes, at) => {
         const cut = at % (bytes.length + 1);
         const [first, second] = [crc32c(bytes, 0, cut), crc32c(bytes, cut)];

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { HashTable, hashText } from "../../../../src/core/kernel/hash-table.ts";
 
 class Item {
@@ -11,9 +11,9 @@ class Item {
 }
 
 describe("HashTable", () => {
-  test("matches a Map under random additions and removals", () => {
+  test("matches a Map under random additions and removals", async () => {
     const step = fc.record({ add: fc.boolean(), key: fc.nat(60) });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 300, size: "max" }), (steps) => {
         const table = new HashTable<Item>();
         const map = new Map<string, Item>();
@@ -57,10 +57,10 @@ describe("HashTable", () => {
   });
 
   // Rule R7.
-  test("iterates in an order independent of insertion history", () => {
+  test("iterates in an order independent of insertion history", async () => {
     const keys = fc.uniqueArray(fc.string({ maxLength: 6 }), { minLength: 1, maxLength: 300 });
-    fc.assert(
-      fc.property(keys, fc.nat(5_000), fc.infiniteStream(fc.nat()), (names, passing, draws) => {
+    await fc.assert(
+      fc.property(keys, fc.nat(5_000), fc.iterator(fc.nat()), (names, passing, draws) => {
         const inOrder = new HashTable<Item>();
         for (const name of names) inOrder.add(new Item(name));
         // Use a different bucket count and chain order.

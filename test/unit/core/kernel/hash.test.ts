@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Hash } from "../../../../src/core/kernel/hash.ts";
 
 const of = (value: unknown) => new Hash().value(value).finish();
@@ -27,8 +27,8 @@ describe("Hash", () => {
     expect(of(a)).not.toBe(of(b));
   });
 
-  test("fits in 53 bits and has no collisions among many integers", () => {
-    fc.assert(fc.property(fc.string(), (text) => Number.isSafeInteger(of(text)) && of(text) >= 0));
+  test("fits in 53 bits and has no collisions among many integers", async () => {
+    await fc.assert(fc.property(fc.string(), (text) => Number.isSafeInteger(of(text)) && of(text) >= 0));
     const seen = new Set<number>();
     for (let i = 0; i < 100_000; i++) seen.add(new Hash().integer(i).finish());
     expect(seen.size).toBe(100_000);

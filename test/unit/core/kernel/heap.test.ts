@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Heap } from "../../../../src/core/kernel/heap.ts";
 
 interface Item {
@@ -30,13 +30,13 @@ describe("Heap", () => {
     expect(first.heapIndex).toBe(-1);
   });
 
-  test("stays in order under any pushes, removals and changes of keys", () => {
+  test("stays in order under any pushes, removals and changes of keys", async () => {
     const step = fc.record({
       what: fc.constantFrom("push", "pop", "remove", "update"),
       key: fc.nat(20),
       at: fc.nat(100),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 80, size: "max" }), (steps) => {
         const heap = new Heap<Item>(before);
         let members: Item[] = [];

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { LinkedList } from "../../../../src/core/kernel/linked-list.ts";
 
 class Node {
@@ -19,8 +19,8 @@ function ids(list: LinkedList<Node>): number[] {
 }
 
 describe("LinkedList", () => {
-  test("keeps its order under insertions at both ends and removals anywhere", () => {
-    fc.assert(
+  test("keeps its order under insertions at both ends and removals anywhere", async () => {
+    await fc.assert(
       fc.property(fc.array(fc.option(fc.nat(50)), { maxLength: 50 }), fc.boolean(), (steps, isBackward) => {
         const list = new LinkedList<Node>();
         let members: Node[] = [];

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { PackedMap } from "../../../../src/core/cache/packed-map.ts";
 import { Prng } from "../../../../src/core/kernel/prng.ts";
 import { variedSeed } from "../../../support/seed.ts";
@@ -25,10 +25,10 @@ function remove(map: PackedMap, key: string): void {
 }
 
 describe("PackedMap", () => {
-  test("matches a Map under random changes with keys and values of any size", () => {
+  test("matches a Map under random changes with keys and values of any size", async () => {
     const key = fc.oneof(fc.nat(40).map(String), fc.constantFrom("é", "Ã©", "中文", "😀", "a".repeat(512)));
     const step = fc.record({ key, size: fc.oneof(fc.constant(-1), fc.nat(100), fc.nat(50_000)) });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 200, size: "max" }), (steps) => {
         const map = new PackedMap();
         const model = new Map<string, string>();

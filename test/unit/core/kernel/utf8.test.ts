@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { readUtf8, utf8Length, writeUtf8 } from "../../../../src/core/kernel/utf8.ts";
 
 /** Decodes with the platform's decoder. Undefined for invalid UTF-8. */
@@ -12,8 +12,8 @@ function decoded(bytes: Uint8Array): string | undefined {
 }
 
 describe("UTF-8", () => {
-  test("matches the platform's codec for text of any length", () => {
-    fc.assert(
+  test("matches the platform's codec for text of any length", async () => {
+    await fc.assert(
       fc.property(fc.string({ unit: "binary", maxLength: 400, size: "max" }), (text) => {
         const bytes = new TextEncoder().encode(text);
         expect(utf8Length(text)).toBe(bytes.length);
@@ -25,12 +25,12 @@ describe("UTF-8", () => {
     );
   });
 
-  test("rejects the same input as the platform: overlong, surrogate, truncated and stray bytes", () => {
+  test("rejects the same input as the platform: overlong, surrogate, truncated and stray bytes", async () => {
     const piece = fc.oneof(
       fc.uint8Array({ minLength: 1, maxLength: 4 }),
       fc.string({ unit: "binary", maxLength: 40 }).map((text) => new TextEncoder().encode(text)),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(piece, { maxLength: 6 }), (pieces) => {
         const bytes = Uint8Array.from(pieces.flatMap((each) => [...each]));
         expect(readUtf8(bytes, 0, bytes.length)).toBe(decoded(bytes) as string);

@@ -91,10 +91,10 @@ describe("a proof of an entry", () => {
   });
 
   // Rule P7.
-  test("fails if any byte changes", () => {
+  test("fails if any byte changes", async () => {
     const text = JSON.stringify(right, (_key, value: unknown) => (value instanceof Uint8Array ? value.toHex() : value));
     const bytes = [...text.matchAll(/"([0-9a-f]{2,})"/g)];
-    fc.assert(
+    await fc.assert(
       fc.property(fc.nat(bytes.length - 1), fc.nat(), (which, place) => {
         const found = bytes[which]!;
         const at = found.index + 1 + (place % found[1]!.length);

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { DecodeError } from "../../../../src/core/kernel/bytes.ts";
 import { limits } from "../../../../src/core/kernel/limits.ts";
 import { decodeCommand, encodeCommand } from "../../../../src/core/control/commands.ts";
@@ -84,8 +84,8 @@ function encodedBody(bytes: Uint8Array): Uint8Array {
 }
 
 describe("the lock command codec", () => {
-  test("round-trips commands", () => {
-    fc.assert(
+  test("round-trips commands", async () => {
+    await fc.assert(
       fc.property(envelope, (original) => {
         expect(decodeCommand(encodeCommand(original))).toEqual(original);
       }),
@@ -93,8 +93,8 @@ describe("the lock command codec", () => {
     );
   });
 
-  test("rejects truncated input and trailing bytes", () => {
-    fc.assert(
+  test("rejects truncated input and trailing bytes", async () => {
+    await fc.assert(
       fc.property(envelope, (original) => {
         const bytes = encodeCommand(original);
         for (let length = 0; length < bytes.length; length++) {
@@ -106,7 +106,7 @@ describe("the lock command codec", () => {
     );
   });
 
-  test("throws only DecodeError on random bytes, and can re-encode what it accepts", () => {
+  test("throws only DecodeError on random bytes, and can re-encode what it accepts", async () => {
     const check = (bytes: Uint8Array) => {
       try {
         encodeCommand(decodeCommand(bytes));
@@ -114,9 +114,9 @@ describe("the lock command codec", () => {
         expect(error).toBeInstanceOf(DecodeError);
       }
     };
-    fc.assert(fc.property(fc.uint8Array({ maxLength: 200 }), check), { numRuns: 2_000 });
+    await fc.assert(fc.property(fc.uint8Array({ maxLength: 200 }), check), { numRuns: 2_000 });
     const damage = fc.tuple(envelope, fc.nat(), fc.integer({ min: 0, max: 255 }));
-    fc.assert(
+    await fc.assert(
       fc.property(damage, ([original, at, value]) => {
         const bytes = encodeCommand(original);
         bytes[at % bytes.length] = value;

@@ -1,5 +1,5 @@
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { ControlMachine } from "../../../../src/core/control/control-machine.ts";
 import type { ControlResult } from "../../../../src/core/control/types.ts";
 import type { LockGrant } from "../../../../src/core/locks/results.ts";
@@ -120,8 +120,8 @@ function contendedRun(count: number, corrected: boolean, all: readonly Step[]): 
 
 describe("the lock machine (L1–L8, Q1, T2)", () => {
   // Rule L4.
-  test("matches the reference model at every step", () => {
-    fc.assert(
+  test("matches the reference model at every step", async () => {
+    await fc.assert(
       fc.property(steps(step, 70), principals, level, (all, count, corrected) =>
         checkAll(all, new Run(count, corrected)),
       ),
@@ -129,8 +129,8 @@ describe("the lock machine (L1–L8, Q1, T2)", () => {
     );
   });
 
-  test("matches the model under heavy contention", () => {
-    fc.assert(
+  test("matches the model under heavy contention", async () => {
+    await fc.assert(
       fc.property(steps(acquireStep, 40), principals, level, (all, count, corrected) =>
         checkAll(...contendedRun(count, corrected, all)),
       ),
@@ -138,9 +138,9 @@ describe("the lock machine (L1–L8, Q1, T2)", () => {
     );
   });
 
-  test("matches the model under heavy contention with releases and retries", () => {
+  test("matches the model under heavy contention with releases and retries", async () => {
     const letGo = fc.oneof({ weight: 3, arbitrary: acquireStep }, { weight: 2, arbitrary: step });
-    fc.assert(
+    await fc.assert(
       fc.property(steps(letGo, 70), principals, level, (all, count, corrected) =>
         checkAll(...contendedRun(count, corrected, all)),
       ),
@@ -148,7 +148,7 @@ describe("the lock machine (L1–L8, Q1, T2)", () => {
     );
   });
 
-  test("reports a deadlock as a cycle of stuck claimants, each waiting for the next (L4)", () => {
+  test("reports a deadlock as a cycle of stuck claimants, each waiting for the next (L4)", async () => {
     const found = { locks: 0, semaphores: 0 };
     const property = fc.property(steps(acquireStep, 40), (asked) => {
       const [all, run] = contendedRun(7, true, asked);
@@ -163,13 +163,13 @@ describe("the lock machine (L1–L8, Q1, T2)", () => {
         found[cycle.some((edge) => edge.mode === "semaphore") ? "semaphores" : "locks"] += 1;
       }
     });
-    for (const seed of fixedAndVariedSeeds(1, 1)) fc.assert(property, { seed, numRuns: 100 });
+    for (const seed of fixedAndVariedSeeds(1, 1)) await fc.assert(property, { seed, numRuns: 100 });
     expect(found.locks).toBeGreaterThan(10);
     expect(found.semaphores).toBeGreaterThan(10);
   });
 
-  test("gives conflicting grants of a lock, and all grants of a slot, strictly rising tokens (L2)", () => {
-    fc.assert(
+  test("gives conflicting grants of a lock, and all grants of a slot, strictly rising tokens (L2)", async () => {
+    await fc.assert(
       fc.property(steps(step, 80), (all) => {
         const run = new Run(7, true);
         const highest = new Map<string, { token: number; mode: string; claimant: string }>();

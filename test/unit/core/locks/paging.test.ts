@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Harness, owner } from "./harness.ts";
 
 const names = (h: Harness, prefix = "", after = "", limit = 1_000) =>
@@ -77,12 +77,12 @@ describe("pages of locks", () => {
     expect(h.machine.locks.counts.waiters).toBe(10_005);
   });
 
-  test("list every lock once under random changes", () => {
+  test("list every lock once under random changes", async () => {
     const step = fc.record({
       lock: fc.constantFrom("a", "ab", "b", "ba", "c"),
       what: fc.constantFrom("take", "free", "page"),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 30 }), (steps) => {
         const h = new Harness();
         const held = new Set<string>();

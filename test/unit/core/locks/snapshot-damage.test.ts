@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { ByteWriter, DecodeError } from "../../../../src/core/kernel/bytes.ts";
 import { limits } from "../../../../src/core/kernel/limits.ts";
 import { ControlMachine } from "../../../../src/core/control/control-machine.ts";
@@ -52,9 +52,9 @@ describe("a damaged snapshot", () => {
   });
 
   // Rule R7.
-  test("is rejected or yields a usable state when bytes are changed", () => {
+  test("is rejected or yields a usable state when bytes are changed", async () => {
     const change = fc.record({ at: fc.nat(), to: fc.nat(255), cut: fc.nat(3), put: fc.uint8Array({ maxLength: 3 }) });
-    fc.assert(
+    await fc.assert(
       fc.property(aContent, fc.array(change, { minLength: 1, maxLength: 3 }), (content, changed) => {
         let bytes = [...content];
         for (const { at, to, cut, put } of changed) {
@@ -69,8 +69,8 @@ describe("a damaged snapshot", () => {
     );
   });
 
-  test("is rejected or yields a usable state when a bit is flipped", () => {
-    fc.assert(
+  test("is rejected or yields a usable state when a bit is flipped", async () => {
+    await fc.assert(
       fc.property(aContent, fc.nat(), fc.nat(7), (content, at, bit) => {
         const bytes = content.slice();
         const place = 16 + (at % (bytes.length - 16));
@@ -102,8 +102,8 @@ describe("a forged snapshot", () => {
   }
 
   // Rule R7.
-  test("is rejected when it contains random bytes", () => {
-    fc.assert(
+  test("is rejected when it contains random bytes", async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ minLength: 1, maxLength: 200 }), (bytes) => {
         expect(tryRestore(bytes)).toBeUndefined();
         expect(tryRestore(forge((writer) => writer.raw(bytes)))).toBeUndefined();

@@ -22,8 +22,8 @@ function encode(message: Message): Uint8Array {
 }
 
 describe("a message", () => {
-  test("round-trips with any content", () => {
-    fc.assert(
+  test("round-trips with any content", async () => {
+    await fc.assert(
       fc.property(anyMessage, (message) => {
         expect(decodeMessage(encode(message), simSha256)).toEqual(message);
       }),
@@ -31,9 +31,9 @@ describe("a message", () => {
     );
   });
 
-  test("that is truncated, extended or corrupted crashes neither decoder nor replica", () => {
+  test("that is truncated, extended or corrupted crashes neither decoder nor replica", async () => {
     const { replica } = new PbftCluster(4).node(1);
-    fc.assert(
+    await fc.assert(
       fc.property(anyMessage, fc.nat(), fc.integer({ min: 0, max: 255 }), fc.nat(9), (message, place, byte, from) => {
         const bytes = encode(message);
         const at = place % bytes.length;
@@ -51,8 +51,8 @@ describe("a message", () => {
     expect(replica.kept.slots).toBeLessThanOrEqual(32);
   });
 
-  test("of random bytes is rejected or can be re-encoded", () => {
-    fc.assert(
+  test("of random bytes is rejected or can be re-encoded", async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 400 }), (bytes) => {
         const message = decodeMessage(bytes, simSha256);
         if (message !== undefined) expect(decodeMessage(encode(message), simSha256)).toEqual(message);
@@ -71,8 +71,8 @@ describe("a message", () => {
 });
 
 describe("a record", () => {
-  test("round-trips, and is refused if truncated", () => {
-    fc.assert(
+  test("round-trips, and is refused if truncated", async () => {
+    await fc.assert(
       fc.property(anyLedgerRecord, (record) => {
         const writer = new ByteWriter();
         writeLedgerRecord(writer, record);

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { InvariantError } from "../../../../src/core/kernel/assert.ts";
 import { DecodeError } from "../../../../src/core/kernel/bytes.ts";
 import { limits } from "../../../../src/core/kernel/limits.ts";
@@ -61,9 +61,9 @@ describe("a command", () => {
     }
   });
 
-  test("with corrupt bytes is decoded or skipped, and the machine continues (R7)", () => {
+  test("with corrupt bytes is decoded or skipped, and the machine continues (R7)", async () => {
     const damaged = fc.tuple(fc.integer({ min: 0, max: COMMANDS.length - 1 }), fc.nat(), fc.nat(255));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.oneof(fc.uint8Array({ maxLength: 80 }), damaged), (drawn) => {
         const bytes = drawn instanceof Uint8Array ? drawn : encoded(COMMANDS[drawn[0]]!);
         if (!(drawn instanceof Uint8Array)) bytes[drawn[1] % bytes.length]! ^= drawn[2];

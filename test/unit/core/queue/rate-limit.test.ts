@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { encodeFeatureLevel } from "../../../../src/core/kernel/feature-level.ts";
 import { CORRECTIONS_LEVEL } from "../../../support/levels.ts";
 import { limits } from "../../../../src/core/kernel/limits.ts";
@@ -40,9 +40,9 @@ const times = fc.array(fc.nat({ max: 400 }), { minLength: 1, maxLength: 200 }).m
 );
 
 describe("a rate limit", () => {
-  test("matches an exact sliding window for small limits", () => {
+  test("matches an exact sliding window for small limits", async () => {
     const limit = fc.integer({ min: 1, max: limits.maxRateSteps });
-    fc.assert(
+    await fc.assert(
       fc.property(limit, fc.integer({ min: 1, max: 5_000 }), times, (rateLimit, rateIntervalMs, timesMs) => {
         const plain: number[] = [];
         for (const nowMs of timesMs) {
@@ -55,9 +55,9 @@ describe("a rate limit", () => {
   });
 
   // Rule U3.
-  test("is never exceeded in any interval, and delays a delivery by at most 1 % of the interval", () => {
+  test("is never exceeded in any interval, and delays a delivery by at most 1 % of the interval", async () => {
     const limit = fc.integer({ min: limits.maxRateSteps, max: 2_000 });
-    fc.assert(
+    await fc.assert(
       fc.property(limit, fc.integer({ min: 1, max: 20_000 }), times, (rateLimit, rateIntervalMs, timesMs) => {
         const rate = { rateLimit, rateIntervalMs };
         const given = deliveries(rate, timesMs);

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { ByteReader, ByteWriter, DecodeError } from "../../../../src/core/kernel/bytes.ts";
 import { limits } from "../../../../src/core/kernel/limits.ts";
 import { readEntry, readMessage, writeEntry, writeMessage } from "../../../../src/core/raft/codec.ts";
@@ -34,12 +34,12 @@ const append = (entries: Entry[]): Message => {
 };
 
 describe("a message", () => {
-  test("round-trips", () => {
-    fc.assert(fc.property(messageArbitrary, (message) => expect(decode(encode(message))).toEqual(message)));
+  test("round-trips", async () => {
+    await fc.assert(fc.property(messageArbitrary, (message) => expect(decode(encode(message))).toEqual(message)));
   });
 
-  test("of any type is rejected when truncated", () => {
-    fc.assert(
+  test("of any type is rejected when truncated", async () => {
+    await fc.assert(
       fc.property(messageArbitrary, fc.nat(), (message, cut) => {
         const bytes = encode(message);
         expect(decode(bytes.subarray(0, cut % bytes.length))).toBe("refused");
@@ -47,8 +47,8 @@ describe("a message", () => {
     );
   });
 
-  test("of random bytes either decodes or throws DecodeError", () => {
-    fc.assert(
+  test("of random bytes either decodes or throws DecodeError", async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
         decode(bytes);
       }),
@@ -56,8 +56,8 @@ describe("a message", () => {
     );
   });
 
-  test("with a changed byte either decodes or throws DecodeError", () => {
-    fc.assert(
+  test("with a changed byte either decodes or throws DecodeError", async () => {
+    await fc.assert(
       fc.property(messageArbitrary, fc.nat(), fc.integer({ min: 1, max: 255 }), (message, position, change) => {
         const bytes = encode(message);
         const place = position % bytes.length;
@@ -156,8 +156,8 @@ describe("message type codes", () => {
 });
 
 describe("an entry", () => {
-  test("round-trips", () => {
-    fc.assert(
+  test("round-trips", async () => {
+    await fc.assert(
       fc.property(entryArbitrary, (written) => {
         const writer = new ByteWriter();
         writeEntry(writer, written);

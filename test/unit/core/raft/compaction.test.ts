@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { RaftLog } from "../../../../src/core/raft/log.ts";
 import { Outbox } from "../../../../src/core/raft/outbox.ts";
 import type { EntryReader } from "../../../../src/core/raft/storage.ts";
@@ -38,9 +38,9 @@ function clusterWith(payloads: readonly string[], options: ConstructorParameters
 }
 
 describe("a compacted log", () => {
-  test("reports the same terms as an uncompacted one from the compaction point on", () => {
+  test("reports the same terms as an uncompacted one from the compaction point on", async () => {
     const steps = fc.array(fc.nat(2), { minLength: 1, maxLength: 30 });
-    fc.assert(
+    await fc.assert(
       fc.property(steps, fc.nat(), fc.nat(), fc.nat(32), fc.nat(20), (raises, seed, seed2, index, askedTerm) => {
         let term = 1;
         const terms = raises.map((raise) => (term += raise));

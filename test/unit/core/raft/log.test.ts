@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { RaftLog } from "../../../../src/core/raft/log.ts";
 import { majority, majorityReached } from "../../../../src/core/raft/quorum.ts";
 import type { EntryReader, TermRun } from "../../../../src/core/raft/storage.ts";
@@ -30,8 +30,8 @@ describe("a majority", () => {
     expect(majority(voters)).toBe(needed);
   });
 
-  test("determines the largest value that enough voters have reached", () => {
-    fc.assert(
+  test("determines the largest value that enough voters have reached", async () => {
+    await fc.assert(
       fc.property(fc.array(fc.nat(9), { minLength: 1, maxLength: 7 }), (values) => {
         const reached = majorityReached([...values]);
         const holding = (least: number): number => values.filter((value) => value >= least).length;
@@ -43,8 +43,8 @@ describe("a majority", () => {
 });
 
 describe("a log", () => {
-  test("returns terms only for indexes within it", () => {
-    fc.assert(
+  test("returns terms only for indexes within it", async () => {
+    await fc.assert(
       fc.property(fc.array(fc.nat(2), { maxLength: 40 }), (steps) => {
         let term = 1;
         const terms = steps.map((step) => (term += step));

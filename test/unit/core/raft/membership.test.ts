@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   decodeConfiguration,
   encodeConfiguration,
@@ -59,8 +59,8 @@ describe("a configuration", () => {
     .chain((replicas) => fc.tuple(fc.constant(replicas), fc.integer({ min: 1, max: replicas.length })))
     .map(([replicas, voters]) => of(replicas.slice(0, voters), replicas.slice(voters)));
 
-  test("round-trips", () => {
-    fc.assert(fc.property(sound, (each) => expect(decodeConfiguration(encodeConfiguration(each))).toEqual(each)));
+  test("round-trips", async () => {
+    await fc.assert(fc.property(sound, (each) => expect(decodeConfiguration(encodeConfiguration(each))).toEqual(each)));
   });
 
   test.each([
@@ -107,8 +107,8 @@ describe("a configuration", () => {
     expect(withoutNode({ ...after, facts: withNode(after, 5, node(5)) }, 5)).toMatchObject({ nextReplica: 6 });
   });
 
-  test("one step away has majorities that overlap all previous ones", () => {
-    fc.assert(
+  test("one step away has majorities that overlap all previous ones", async () => {
+    await fc.assert(
       fc.property(sound, sound, (before, after) => {
         if (!isOneStep(before, after)) return;
         const all = new Set([...before.voters, ...after.voters]);

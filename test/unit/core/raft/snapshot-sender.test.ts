@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { SnapshotSender } from "../../../../src/core/raft/snapshot-sender.ts";
 
 const snapshot = {
@@ -67,9 +67,9 @@ describe("SnapshotSender", () => {
     expect(drain(sending, 300)).toHaveLength(1);
   });
 
-  test("completes despite lost chunks and late replies, and never exceeds the window", () => {
+  test("completes despite lost chunks and late replies, and never exceeds the window", async () => {
     const events = fc.array(fc.tuple(fc.constantFrom("deliver", "lose", "late", "ask"), fc.nat()), { maxLength: 60 });
-    fc.assert(
+    await fc.assert(
       fc.property(events, (list) => {
         const sending = sender();
         let held = 0;

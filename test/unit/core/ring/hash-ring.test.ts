@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { limits } from "../../../../src/core/kernel/limits.ts";
 import { HashRing, VIRTUAL_NODES } from "../../../../src/core/ring/hash-ring.ts";
 
@@ -31,8 +31,8 @@ describe("the shares of a ring", () => {
     expect(strays.filter((stray) => stray < 0.1).length).toBeGreaterThanOrEqual(95);
   });
 
-  test("stay within six standard deviations for any names", () => {
-    fc.assert(
+  test("stay within six standard deviations for any names", async () => {
+    await fc.assert(
       fc.property(idsOf(limits.maxNodes), (ids) => {
         expect(maxDeviation(ringOf(ids))).toBeLessThan(6 / Math.sqrt(VIRTUAL_NODES));
       }),
@@ -50,7 +50,7 @@ describe("the shares of a ring", () => {
       expect(Math.abs((found.get(id) ?? 0) / keys - share)).toBeLessThan(0.01);
   });
 
-  test("follow the weights", () => {
+  test("follow the weights", async () => {
     const weights = fc.uniqueArray(
       fc.record({ id: fc.string({ minLength: 1 }), weight: fc.integer({ min: 1, max: 8 }) }),
       {
@@ -59,7 +59,7 @@ describe("the shares of a ring", () => {
         selector: ({ id }) => id,
       },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(weights, (members) => {
         const total = members.reduce((sum, { weight }) => sum + weight, 0);
         const fractions = new HashRing(members).fractions();
@@ -74,8 +74,8 @@ describe("the shares of a ring", () => {
 
 describe("a joining (or, in reverse, leaving) member", () => {
   // Rule R6.
-  test("takes about K/n keys, and no key moves between other members", () => {
-    fc.assert(
+  test("takes about K/n keys, and no key moves between other members", async () => {
+    await fc.assert(
       fc.property(idsOf(limits.maxNodes, 2), (ids) => {
         const [joins = "", ...stay] = ids;
         const before = ringOf(stay);
@@ -90,8 +90,8 @@ describe("a joining (or, in reverse, leaving) member", () => {
     );
   });
 
-  test("leaves the other members' walk order unchanged", () => {
-    fc.assert(
+  test("leaves the other members' walk order unchanged", async () => {
+    await fc.assert(
       fc.property(idsOf(limits.maxNodes, 2), fc.string(), (ids, key) => {
         const [joins = "", ...stay] = ids;
         const others = ringOf(ids)
@@ -105,11 +105,11 @@ describe("a joining (or, in reverse, leaving) member", () => {
 });
 
 describe("a ring", () => {
-  test("does not depend on the order of its members", () => {
+  test("does not depend on the order of its members", async () => {
     const shuffled = idsOf(limits.maxNodes).chain((ids) =>
       fc.tuple(fc.constant(ids), fc.shuffledSubarray(ids, { minLength: ids.length })),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(shuffled, ([ids, others]) => {
         const [ring, other] = [ringOf(ids), ringOf(others)];
         for (const key of KEYS.slice(0, 100)) expect(other.walk(key)).toEqual(ring.walk(key));
@@ -118,8 +118,8 @@ describe("a ring", () => {
     );
   });
 
-  test("is walked from the owner, visiting each member once", () => {
-    fc.assert(
+  test("is walked from the owner, visiting each member once", async () => {
+    await fc.assert(
       fc.property(idsOf(limits.maxNodes), fc.string(), (ids, key) => {
         const ring = ringOf(ids);
         const walk = ring.walk(key);

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { hash64, murmur3 } from "../../../../src/core/ring/hash64.ts";
 
 /** Pads the key with zeros, as `murmur3` requires, and hashes it. */
@@ -29,8 +29,8 @@ describe("murmur3", () => {
 });
 
 describe("hash64", () => {
-  test("is a safe integer built from the first two lanes", () => {
-    fc.assert(
+  test("is a safe integer built from the first two lanes", async () => {
+    await fc.assert(
       fc.property(fc.string({ unit: "binary", maxLength: 2_000 }), (text) => {
         const [first, second] = murmur3Of(text);
         expect(hash64(text)).toBe((second & 0x1f_ffff) * 2 ** 32 + first);

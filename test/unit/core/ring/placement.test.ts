@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { limits } from "../../../../src/core/kernel/limits.ts";
 import { placeShards, type Placement } from "../../../../src/core/ring/placement.ts";
 
@@ -20,8 +20,8 @@ function offersOf(placement: Placement, shard: number, verdict: string): string[
 }
 
 describe("the placement of shards", () => {
-  test("gives each shard its replicas on different nodes, and no node more than its share", () => {
-    fc.assert(
+  test("gives each shard its replicas on different nodes, and no node more than its share", async () => {
+    await fc.assert(
       fc.property(requests, (request) => {
         const each = Math.min(request.replicas, request.nodes.length);
         const placement = placeShards(request);
@@ -41,8 +41,8 @@ describe("the placement of shards", () => {
   });
 
   // Rule R6.
-  test("prefers the first replica below the leader cap, and never exceeds that cap", () => {
-    fc.assert(
+  test("prefers the first replica below the leader cap, and never exceeds that cap", async () => {
+    await fc.assert(
       fc.property(requests, (request) => {
         const placement = placeShards(request);
         const cap = Math.ceil(request.shards / request.nodes.length);
@@ -57,11 +57,11 @@ describe("the placement of shards", () => {
     );
   });
 
-  test("does not depend on the order of the nodes", () => {
+  test("does not depend on the order of the nodes", async () => {
     const shuffled = requests.chain((request) =>
       fc.tuple(fc.constant(request), fc.shuffledSubarray(request.nodes, { minLength: request.nodes.length })),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(shuffled, ([request, others]) => {
         expect(placeShards({ ...request, nodes: others })).toEqual(placeShards(request));
       }),
@@ -69,8 +69,8 @@ describe("the placement of shards", () => {
     );
   });
 
-  test("records a verdict for each candidate node", () => {
-    fc.assert(
+  test("records a verdict for each candidate node", async () => {
+    await fc.assert(
       fc.property(requests, (request) => {
         const placement = placeShards(request);
         const room = new Map(request.nodes.map((node) => [node, placement.replicaCap]));

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { errorGroupOf } from "../../../../src/core/search/error-groups.ts";
 import type { ContentFilter } from "../../../../src/core/search/fields.ts";
 import { Matcher } from "../../../../src/core/search/matcher.ts";
@@ -30,7 +30,7 @@ describe("a text", () => {
     expect(matcher({ text }).matchesData(bytes(json))).toBe(expected);
   });
 
-  test.each(variedSeeds(0, 1))("is found however JSON escapes it (seed %d)", (seed) => {
+  test.each(variedSeeds(0, 1))("is found however JSON escapes it (seed %d)", async (seed) => {
     const escaped = (text: string) =>
       text.replaceAll(/[^]/g, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`);
     const texts = fc.string({ unit: "grapheme", minLength: 1 });
@@ -38,7 +38,7 @@ describe("a text", () => {
       const whole = around + text + around;
       return matcher({ text }).matchesData(bytes(isEscaped ? `"${escaped(whole)}"` : JSON.stringify(whole)));
     });
-    fc.assert(property, { seed, numRuns: 2_000 });
+    await fc.assert(property, { seed, numRuns: 2_000 });
   });
 });
 

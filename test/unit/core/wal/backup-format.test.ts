@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { BackupError } from "../../../../src/core/wal/backup-error.ts";
 import { crc32c } from "../../../../src/core/kernel/crc32c.ts";
 import type { GroupId, Snapshot } from "../../../../src/core/raft/types.ts";
@@ -69,8 +69,8 @@ function resealed(file: Uint8Array): Uint8Array {
 }
 
 describe("a backup", () => {
-  test("round-trips with any chunking", () => {
-    fc.assert(
+  test("round-trips with any chunking", async () => {
+    await fc.assert(
       fc.property(contents, cutting, (states, cuts) => {
         const found = read(backupFile(states), cuts);
         expect(found.head).toEqual({ ...backupHead, groups: states.length });
@@ -100,10 +100,10 @@ describe("a backup", () => {
     }
   });
 
-  test("with replaced bytes is refused unless it is unchanged", () => {
+  test("with replaced bytes is refused unless it is unchanged", async () => {
     const file = backupFile([content(500), content(40)]);
     const change = fc.record({ at: fc.nat(file.length - 1), bytes: fc.uint8Array({ minLength: 1, maxLength: 64 }) });
-    fc.assert(
+    await fc.assert(
       fc.property(change, cutting, ({ at, bytes }, cuts) => {
         const changed = file.slice();
         changed.set(bytes.subarray(0, file.length - at), at);
@@ -154,8 +154,8 @@ describe("a backup", () => {
     expect(refusal(two).message).toContain("invalid group header");
   });
 
-  test("is distinguished from unrelated files", () => {
-    fc.assert(
+  test("is distinguished from unrelated files", async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 2_000 }), (bytes) => {
         expect(refusal(bytes)).toMatchObject({ code: "not_a_backup", message: "is not a mufakat backup" });
       }),

@@ -1,8 +1,8 @@
 import { expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { mask, unmask } from "../../../../src/library/client/node/mask.ts";
 
-test("masking by words gives the bytes of RFC 6455 at any length and alignment", () => {
+test("masking by words gives the bytes of RFC 6455 at any length and alignment", async () => {
   const keys = fc.uint8Array({ minLength: 4, maxLength: 4 });
   const check = (bytes: Uint8Array, key: Uint8Array, start: number, offset: number): void => {
     const source = bytes.subarray(start);
@@ -12,5 +12,5 @@ test("masking by words gives the bytes of RFC 6455 at any length and alignment",
     unmask(output.subarray(offset), key);
     expect([...output.subarray(offset)]).toEqual([...source]);
   };
-  fc.assert(fc.property(fc.uint8Array({ size: "medium" }), keys, fc.nat(3), fc.nat(14), check), { seed: 89 });
+  await fc.assert(fc.property(fc.uint8Array({ size: "medium" }), keys, fc.nat(3), fc.nat(14), check), { seed: 89 });
 });

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { type PeerMessage, readPeerMessages, writePeerMessage } from "../../../../src/node/engine/peer-messages.ts";
 import { ByteWriter } from "../../../../src/core/kernel/bytes.ts";
 import { peerMessage } from "../../../support/peers/peer-messages.ts";
@@ -11,16 +11,16 @@ function encode(messages: readonly PeerMessage[]): Uint8Array {
 }
 
 describe("a frame of peer messages", () => {
-  test("round-trips", () => {
-    fc.assert(
+  test("round-trips", async () => {
+    await fc.assert(
       fc.property(fc.array(peerMessage, { maxLength: 6 }), (messages) => {
         expect(readPeerMessages(encode(messages))).toEqual(messages);
       }),
     );
   });
 
-  test("of arbitrary bytes is decoded or refused, and never throws", () => {
-    fc.assert(
+  test("of arbitrary bytes is decoded or refused, and never throws", async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 300 }), (bytes) => {
         readPeerMessages(bytes);
       }),
@@ -28,8 +28,8 @@ describe("a frame of peer messages", () => {
     );
   });
 
-  test("with any byte changed is decoded or refused, and never throws", () => {
-    fc.assert(
+  test("with any byte changed is decoded or refused, and never throws", async () => {
+    await fc.assert(
       fc.property(peerMessage, fc.nat(), fc.integer({ min: 1, max: 255 }), (message, position, change) => {
         const bytes = encode([message]);
         const place = position % bytes.length;
@@ -40,8 +40,8 @@ describe("a frame of peer messages", () => {
     );
   });
 
-  test("that is truncated is refused", () => {
-    fc.assert(
+  test("that is truncated is refused", async () => {
+    await fc.assert(
       fc.property(peerMessage, fc.nat(), (message, cut) => {
         const bytes = encode([message]);
         fc.pre(bytes.length > 1);

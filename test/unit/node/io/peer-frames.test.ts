@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { FrameDecoder, frameTypes } from "../../../../src/node/io/peer/frames.ts";
 import { frameOf } from "../../../support/peers/peer-nodes.ts";
 
@@ -88,7 +88,7 @@ describe("FrameDecoder", () => {
     expect(Reflect.get(decoder, "store").length).toBeLessThan(1 << 20);
   });
 
-  test("decodes random frames split at random positions", () => {
+  test("decodes random frames split at random positions", async () => {
     const property = fc.property(
       fc.array(fc.uint8Array({ maxLength: 200 }), { maxLength: 8 }),
       fc.array(fc.integer({ min: 1, max: 90 }), { minLength: 1, maxLength: 40 }),
@@ -103,22 +103,22 @@ describe("FrameDecoder", () => {
         expect(decodeAll(chunks).bodies).toEqual(given.map((body) => Uint8Array.from(body)));
       },
     );
-    fc.assert(property, { numRuns: 300 });
+    await fc.assert(property, { numRuns: 300 });
   });
 
-  test("never throws on random input", () => {
+  test("never throws on random input", async () => {
     const property = fc.property(fc.array(fc.uint8Array({ maxLength: 60 }), { maxLength: 12 }), (chunks) => {
       decodeAll(chunks, 1000);
     });
-    fc.assert(property, { numRuns: 500 });
+    await fc.assert(property, { numRuns: 500 });
   });
 
-  test("never throws on a corrupted stream", () => {
+  test("never throws on a corrupted stream", async () => {
     const property = fc.property(fc.nat(stream.length - 1), fc.nat(255), fc.nat(stream.length), (at, value, cut) => {
       const damaged = stream.slice();
       damaged[at] = value;
       decodeAll([damaged.subarray(0, cut), damaged.subarray(cut)]);
     });
-    fc.assert(property, { numRuns: 500 });
+    await fc.assert(property, { numRuns: 500 });
   });
 });

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   checkGreeting,
   decodeGreeting,
@@ -143,12 +143,12 @@ describe("a refusal", () => {
   });
 });
 
-test("handshake decoders never throw on random input", () => {
+test("handshake decoders never throw on random input", async () => {
   const bytes = encodeGreeting(greetingOf());
   const damaged = fc.tuple(fc.nat(bytes.length - 1), fc.nat(255)).map(([at, value]) => bytes.with(at, value));
   const property = fc.property(fc.oneof(fc.uint8Array({ maxLength: 80 }), damaged), (input) => {
     decodeGreeting(input, self);
     decodeRefusal(input);
   });
-  fc.assert(property, { numRuns: 1000 });
+  await fc.assert(property, { numRuns: 1000 });
 });

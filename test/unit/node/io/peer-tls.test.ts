@@ -141,7 +141,7 @@ const unfit: [what: string, reason: RefusalReason, tls: object][] = [
     tlsOf(await certifyNode(ca, "node3", ["localhost", "node2"], days(-1, 1))),
   ],
   ["a certificate without a node id", "bad_certificate", tlsOf(await certify(ca, "no node"))],
-  ["TLS 1.2", "tls_failed", { ...tlsOf(two), minVersion: 0x0303, maxVersion: 0x0303 }],
+  ["TLS 1.2", "tls_failed", { ...tlsOf(two), minVersion: "TLSv1.2", maxVersion: "TLSv1.2" }],
 ];
 
 describe("a node that requires TLS", () => {

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { FrameDecoder, frameTypes } from "../../../../src/node/io/peer/frames.ts";
 import { type ByteSink, FrameWriter } from "../../../../src/node/io/peer/writer.ts";
 
@@ -75,7 +75,7 @@ describe("FrameWriter", () => {
     expect(new FrameWriter(kernel, 1000).send(frameTypes.payload, new Uint8Array(1))).toBe(false);
   });
 
-  test("keeps order and content under any pattern of partial writes", () => {
+  test("keeps order and content under any pattern of partial writes", async () => {
     const step = fc.oneof(
       fc.record({ size: fc.integer({ min: 0, max: 300_000 }) }),
       fc.record({ room: fc.integer({ min: 0, max: 400_000 }) }),
@@ -97,6 +97,6 @@ describe("FrameWriter", () => {
       writer.drain();
       expect(kernel.bodies.map((body) => [body.length, body.at(-1) ?? -1])).toEqual(expected);
     });
-    fc.assert(property, { numRuns: 40 });
+    await fc.assert(property, { numRuns: 40 });
   });
 });

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { checkJson } from "../../../../src/api/json-text.ts";
 import { limits } from "../../../../src/core/kernel/limits.ts";
 import { decodeEnvelope, encodeEnvelope, type Envelope } from "../../../../src/node/server/features/queues/envelope.ts";
@@ -18,14 +18,14 @@ describe("the stored form of an SQS message", () => {
     (body) => expect(stored({ body })).toBe(JSON.stringify({ $sqs: 1, body })),
   );
 
-  test("is always JSON, and gives back the message", () => {
+  test("is always JSON, and gives back the message", async () => {
     const body = fc.string({ unit: fc.constantFrom(...'1-.e"\\[]{}: \né😀\uFEFF'.split(/(?:)/u)), maxLength: 4 });
     const attributes = fc.dictionary(
       fc.constantFrom("a", "__proto__"),
       fc.constant({ DataType: "String", StringValue: "" }),
     );
     const envelopes = fc.record({ body, attributes, group: fc.string() }, { requiredKeys: ["body"] });
-    fc.assert(
+    await fc.assert(
       fc.property(envelopes, (envelope) => {
         expect(JSON.stringify(decodeEnvelope(checkJson(encodeEnvelope(envelope))))).toBe(JSON.stringify(envelope));
       }),

@@ -51,7 +51,7 @@ describe("every operation", () => {
   });
 });
 
-test("an operation without a handler fails an assertion", () => {
+test("an operation without a handler fails an assertion", async () => {
   const run = runOver({ group: new ScriptedControlGroup() });
   const unknown = operation({
     name: "no.such",
@@ -63,5 +63,5 @@ test("an operation without a handler fails an assertion", () => {
     retry: "read",
     audit: false,
   });
-  expect(run(unknown, {}, {})).rejects.toThrow("no handler for no.such");
+  await expect(run(unknown, {}, {})).rejects.toThrow("no handler for no.such");
 });

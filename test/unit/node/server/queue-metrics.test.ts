@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { QueueStatistics } from "../../../../src/core/queue/types.ts";
 import { NO_BOUNDS } from "../../../../src/core/queue/bounds.ts";
 import { viewOf } from "../../../../src/core/queue/views.ts";
@@ -68,12 +68,12 @@ test("a failed survey withdraws the figures until the next success", async () =>
   }
 });
 
-test("any queue name stays one label value", () => {
+test("any queue name stays one label value", async () => {
   const unit = fc.constantFrom('"', "\\", "\n", "n", "} 1", "# EOF", ",a=", "😀", "\u001b[2J", "<b>", "$&");
   const property = fc.property(fc.string({ unit }), (name) => {
     const page = new Exposition("openmetrics");
     addQueues(page, { queues: [queue(name, { ready: 7 })], omitted: 0, ageMs: 0 }, () => true);
     expect(valuesOf(samplesOf(page.finish()), "mufakat_queue_ready_messages", { queue: name })).toEqual([7]);
   });
-  fc.assert(property);
+  await fc.assert(property);
 });

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { MessageView } from "../../../../src/core/queue/types.ts";
 import { deadLetterCursor, type MessageSource, readPage } from "../../../../src/node/server/features/queues/paging.ts";
 
@@ -50,7 +50,7 @@ async function listAll(source: MessageSource, limit: number): Promise<string[]> 
 test("every dead letter that stays is listed, whichever others go between or during the pages", async () => {
   const change = fc.record({ id: fc.constantFrom(...ids), failsAgain: fc.boolean() });
   const script = fc.array(fc.array(change, { maxLength: 2 }), { maxLength: 12 });
-  const property = fc.asyncProperty(script, fc.integer({ min: 1, max: 7 }), async (changes, limit) => {
+  const property = fc.property(script, fc.integer({ min: 1, max: 7 }), async (changes, limit) => {
     const touched = new Set(changes.flat().map(({ id }) => id));
     const listed = await listAll(changingSource([...changes]), limit);
     expect(listed).toEqual(expect.arrayContaining(ids.filter((id) => !touched.has(id))));

@@ -1,5 +1,5 @@
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { linearize } from "../../../../src/sim/checks/linearizability/search.ts";
 import { fixedAndVariedSeeds } from "../../../support/seed.ts";
 import { isLinearizable } from "./brute-force.ts";
@@ -92,22 +92,22 @@ describe("the search, with random histories,", () => {
       return kind.endsWith("write") ? write(one, from, until) : swap(one, other, swapped, from, until);
     });
 
-  test("agrees with brute force on short histories", () => {
+  test("agrees with brute force on short histories", async () => {
     let violations = 0;
     const property = fc.property(fc.array(operation, { maxLength: 7 }), (history) => {
       const expected = isLinearizable(registerModel, history) ? "linearizable" : "violation";
       if (expected === "violation") violations++;
       expect(verdictOf(...history)).toBe(expected);
     });
-    for (const seed of fixedAndVariedSeeds(1, 1)) fc.assert(property, { seed, numRuns: 6_000 });
+    for (const seed of fixedAndVariedSeeds(1, 1)) await fc.assert(property, { seed, numRuns: 6_000 });
     expect(violations).toBeGreaterThan(500);
   });
 
-  test("accepts every history of a real register, with any overlap", () => {
+  test("accepts every history of a real register, with any overlap", async () => {
     const steps = fc.array(fc.tuple(operation, fc.integer({ min: 0, max: 40 }), fc.integer({ min: 0, max: 40 })), {
       maxLength: 60,
     });
-    fc.assert(
+    await fc.assert(
       fc.property(steps, (executed) => {
         let state = registerModel.initial;
         const history = executed.map(([{ input, returnedUs }, before, after], i): RegisterOperation => {

@@ -5,7 +5,6 @@ import { CacheError } from "../../../engine/cache/cache-backend.ts";
 import type { Backing } from "../../../engine/cache/cache-host.ts";
 import type { CacheStore } from "../../../engine/cache/cache-store.ts";
 import { keptReply } from "../../../engine/cache/origin-replies.ts";
-import { withResolvers } from "../../plumbing/base/promises.ts";
 import { isPlaceholder } from "./placeholders.ts";
 
 /** Shorter than a read's 3 s timeout, so that the reader learns why the load failed. */
@@ -20,7 +19,7 @@ export function cacheBacking(store: CacheStore, knowsReplies: () => boolean = ()
   return {
     kind: store.servedBy,
     load: (key, fence, done) => {
-      const silence = withResolvers<Loaded>();
+      const silence = Promise.withResolvers<Loaded>();
       const timer = setTimeout(() => silence.resolve({ type: "unavailable" }), LOAD_MS);
       const answer = async (): Promise<void> => {
         done(await Promise.race([loadFrom(store, key, fence, knowsReplies()), silence.promise]));

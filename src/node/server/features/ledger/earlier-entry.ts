@@ -3,7 +3,6 @@
  * decides, before anything is ordered. All nodes decide from the same entries, which the genesis fixes by their hash.
  */
 import { ApiError } from "../../../../api/errors.ts";
-import { toHex } from "../../../../core/kernel/portable.ts";
 import type { EntryProof } from "../../../../core/ledger/proof.ts";
 import type { Client } from "../../../../core/pbft/types.ts";
 import { nodeLimits } from "../../../limits.ts";
@@ -67,5 +66,5 @@ async function awaitPastLedgers(past: PastLedgers): Promise<void> {
 }
 
 function signatureOf(client: Client): string | undefined {
-  return client.type === "signed" ? toHex(client.signature) : undefined;
+  return client.type === "signed" ? client.signature.toHex() : undefined;
 }

@@ -1,5 +1,4 @@
 import { unreachable } from "../../../../core/kernel/assert.ts";
-import { toHex } from "../../../../core/kernel/portable.ts";
 import type { RequestResult } from "../../../../core/ledger/ledger.ts";
 import type { MakeAdversary } from "../../../../core/pbft/adversary.ts";
 import { ApiError, throwIfRefused } from "../../../../api/errors.ts";
@@ -19,7 +18,7 @@ import {
 import { requestBytes } from "../../../../core/pbft/statement.ts";
 import type { Client, PbftRequest } from "../../../../core/pbft/types.ts";
 import { Validators } from "../../../../core/pbft/validators.ts";
-import { sleep, withResolvers } from "../../plumbing/base/promises.ts";
+import { sleep } from "../../plumbing/base/promises.ts";
 import { earlierEntry } from "./earlier-entry.ts";
 import type { OwnKeyClaim } from "./key-claim.ts";
 import type { OwnKeys } from "./own-keys.ts";
@@ -110,7 +109,7 @@ export class LedgerService {
     if (this.isClosed) return this.silence.reason;
     if (!term.isMember) return `${settings.node} is not a validator: it follows the ledger and signs nothing.`;
     if (replica.isSilenced) return this.silence.reason;
-    return `${settings.node} signs nothing until its secrets file has its new key, ${toHex(term.set.keys[term.self])}.`;
+    return `${settings.node} signs nothing until its secrets file has its new key, ${term.set.keys[term.self]?.toHex()}.`;
   }
 
   /**
@@ -146,7 +145,7 @@ export class LedgerService {
    */
   private isLedgersOwn({ client }: WantedEntry): boolean {
     if (client?.type !== "signed") return false;
-    return [this.operatorKey, this.keys?.publicKey].some((key) => toHex(key) === toHex(client.publicKey));
+    return [this.operatorKey, this.keys?.publicKey].some((key) => key?.toHex() === client.publicKey.toHex());
   }
 
   /**
@@ -156,7 +155,7 @@ export class LedgerService {
    */
   async changeValidators(wanted: WantedEntry): Promise<EntryProof> {
     const { client, timestamp = 0, operation } = wanted;
-    if (client?.type !== "signed" || toHex(client.publicKey) !== toHex(this.operatorKey)) {
+    if (client?.type !== "signed" || client.publicKey.toHex() !== this.operatorKey?.toHex()) {
       throw new ApiError("bad_signature", {
         message: "Only the operator key of the genesis file can change the validators.",
       });
@@ -207,7 +206,7 @@ export class LedgerService {
     if (client?.type !== "signed") return;
     const { publicKey: signer, signature } = client;
     const bytes = requestBytes(this.host.settings.realm.clusterId, timestamp, operation);
-    const { promise, resolve } = withResolvers<boolean>();
+    const { promise, resolve } = Promise.withResolvers<boolean>();
     this.checks.check([{ signer, bytes, signature }], resolve);
     if (!(await promise)) throw new ApiError("bad_signature");
   }
@@ -247,7 +246,7 @@ export class LedgerService {
   }
 
   private async order(request: PbftRequest): Promise<Answer> {
-    const { promise, resolve, reject } = withResolvers<Answer>();
+    const { promise, resolve, reject } = Promise.withResolvers<Answer>();
     const timer = setTimeout(() => {
       const { reachable } = this.host;
       reject(new ApiError("outcome_unknown", { details: { needed: this.validators.quorum, reachable } }));

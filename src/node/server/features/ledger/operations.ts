@@ -14,7 +14,6 @@ import type { OperationInput, OperationOutput } from "../../../../api/operation.
 import { messageOf } from "../../../../core/kernel/thrown.ts";
 import type { Archive } from "../../../engine/ledger/archive.ts";
 import { limits } from "../../../../core/kernel/limits.ts";
-import { fromHex, toHex } from "../../../../core/kernel/portable.ts";
 import type { EntryProof } from "../../../../core/ledger/proof.ts";
 import type { Client, ExecutedCertificate } from "../../../../core/pbft/types.ts";
 import type { ControlGroup, MemberStatus } from "../../plumbing/groups/control-group.ts";
@@ -215,7 +214,7 @@ function clientOf(
   signature: string | undefined,
 ): Client | undefined {
   if (key !== undefined && signature !== undefined) {
-    return { type: "signed", publicKey: fromHex(key), signature: fromHex(signature) };
+    return { type: "signed", publicKey: Uint8Array.fromHex(key), signature: Uint8Array.fromHex(signature) };
   }
   return name === undefined ? undefined : { type: "vouched", name };
 }
@@ -303,5 +302,5 @@ function batchesFrom({ archive, texts }: Readable, from: number, limit: number) 
 
 /** Validators may have committed arbitrary bytes. Bytes that are not JSON are shown as a hex string. */
 function toJsonOrHex(bytes: Uint8Array): JsonText {
-  return jsonText(bytes) ?? toJsonText(toHex(bytes));
+  return jsonText(bytes) ?? toJsonText(bytes.toHex());
 }

@@ -10,7 +10,6 @@ import type {
 } from "../../../../api/ledger/certificate.ts";
 import type { KeptBatch } from "../../../engine/ledger/ledger-store.ts";
 import type { Sha256 } from "../../../../core/kernel/digest.ts";
-import { fromHex, toHex } from "../../../../core/kernel/portable.ts";
 import type { LoggedBatch } from "../../../../core/ledger/log-verifier.ts";
 import type { EntryProof, InclusionProof } from "../../../../core/ledger/proof.ts";
 import { readChange, type ValidatorSet } from "../../../../core/ledger/validator-sets.ts";
@@ -112,7 +111,7 @@ export class LedgerTexts {
       bundles: body.bundles.map(({ replica, number, signature, requests }) => ({
         node: this.nameOf(replica, batch),
         number,
-        signature: toHex(signature),
+        signature: signature.toHex(),
         requests: requests.map((request) => ({ ...clientText(request), operation: toTextOrHex(request.operation) })),
       })),
       results: results.map(({ sequence, bundle, request, result }) => {
@@ -124,7 +123,7 @@ export class LedgerTexts {
 
   readBatch(text: z.output<typeof BatchText>, sha256: Sha256): LoggedBatch {
     const bundles = text.bundles.map(({ node, number, signature, requests }) => {
-      const signed = { replica: this.placeOf(node, text.batch), number, signature: fromHex(signature) };
+      const signed = { replica: this.placeOf(node, text.batch), number, signature: Uint8Array.fromHex(signature) };
       return makeBundle(sha256, { ...signed, requests: requests.map(readRequest) });
     });
     return {
@@ -147,7 +146,7 @@ export class LedgerTexts {
     const read = (vote: typeof first): SignedVote => ({
       ...vote,
       replica,
-      signature: fromHex(vote.signature),
+      signature: Uint8Array.fromHex(vote.signature),
     });
     return { first: read(first), second: read(second) };
   }
@@ -188,13 +187,13 @@ export class LedgerTexts {
   private signatures(signatures: readonly Signature[], batch: number) {
     return signatures.map(({ replica, signature }) => ({
       node: this.nameOf(replica, batch),
-      signature: toHex(signature),
+      signature: signature.toHex(),
     }));
   }
 
   private readSignatures(texts: z.output<typeof CommitText>["signatures"], batch: number): Signature[] {
     return texts.map(({ node, signature }) => {
-      return { replica: this.placeOf(node, batch), signature: fromHex(signature) };
+      return { replica: this.placeOf(node, batch), signature: Uint8Array.fromHex(signature) };
     });
   }
 
@@ -212,7 +211,7 @@ function setAfter({ request, commit }: EntryProof): NamedSet {
 
 export function clientText({ client, timestamp }: PbftRequest): z.input<z.ZodObject<typeof clientFields>> {
   if (client.type === "signed") {
-    return { public_key: toHex(client.publicKey), signature: toHex(client.signature), timestamp };
+    return { public_key: client.publicKey.toHex(), signature: client.signature.toHex(), timestamp };
   }
   return client.name === "" ? { timestamp } : { client: client.name, timestamp };
 }
@@ -225,20 +224,20 @@ function readRequest(
   const client: Client =
     key === undefined || signature === undefined
       ? { type: "vouched", name: name.toWellFormed() }
-      : { type: "signed", publicKey: fromHex(key), signature: fromHex(signature) };
+      : { type: "signed", publicKey: Uint8Array.fromHex(key), signature: Uint8Array.fromHex(signature) };
   return { client, timestamp, operation: readBytes(text.operation) };
 }
 
 function voteText({ type, view, batch, digest, signature }: SignedVote) {
-  return { type, view, batch, digest, signature: toHex(signature) };
+  return { type, view, batch, digest, signature: signature.toHex() };
 }
 
 function placeText({ index, size, path }: InclusionProof) {
-  return { index, size, path: path.map((hash) => toHex(hash)) };
+  return { index, size, path: path.map((hash) => hash.toHex()) };
 }
 
 function readPlace({ index, size, path }: { index: number; size: number; path: readonly string[] }): InclusionProof {
-  return { index, size, path: path.map((hash) => fromHex(hash)) };
+  return { index, size, path: path.map((hash) => Uint8Array.fromHex(hash)) };
 }
 
 const utf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
@@ -247,10 +246,10 @@ function toTextOrHex(bytes: Uint8Array): { text: string } | { hex: string } {
   try {
     return { text: utf8.decode(bytes) };
   } catch {
-    return { hex: toHex(bytes) };
+    return { hex: bytes.toHex() };
   }
 }
 
 function readBytes(text: { readonly text: string } | { readonly hex: string }): Uint8Array {
-  return "text" in text ? new TextEncoder().encode(text.text) : fromHex(text.hex);
+  return "text" in text ? new TextEncoder().encode(text.text) : Uint8Array.fromHex(text.hex);
 }

@@ -3,7 +3,6 @@ import type { z } from "zod";
 import { ApiError } from "../../../../api/errors.ts";
 import { toJsonText } from "../../../../api/json-text.ts";
 import { changeValidators, listValidators, type submitEntry } from "../../../../api/ledger/operations.ts";
-import { fromHex, toHex } from "../../../../core/kernel/portable.ts";
 import { changeBytes, readChange } from "../../../../core/ledger/validator-sets.ts";
 import type { Register } from "../../plumbing/handlers/handler.ts";
 import type { LedgerService } from "./ledger-service.ts";
@@ -20,7 +19,7 @@ export function validatorOperations(register: Register, served: () => LedgerServ
     const service = served();
     const { realm } = service.host.settings;
     const { number, nodes, keys } = service.host.term.set;
-    const validators = nodes.map((node, place) => ({ node, public_key: toHex(keys[place]) ?? "" }));
+    const validators = nodes.map((node, place) => ({ node, public_key: keys[place]?.toHex() ?? "" }));
     return { cluster_id: realm.clusterId, validator_set: number, validators, ...changesText(service) };
   });
 
@@ -28,9 +27,9 @@ export function validatorOperations(register: Register, served: () => LedgerServ
     const { replaces_validator_set: replaces, validators, timestamp, signature } = input;
     const service = served();
     const { operatorKey: publicKey = new Uint8Array(32) } = service;
-    const keys = validators.map(({ public_key: key }) => fromHex(key));
+    const keys = validators.map(({ public_key: key }) => Uint8Array.fromHex(key));
     const operation = changeBytes({ replaces, nodes: validators.map(({ node }) => node), keys });
-    const client = { type: "signed", publicKey, signature: fromHex(signature) } as const;
+    const client = { type: "signed", publicKey, signature: Uint8Array.fromHex(signature) } as const;
     const wanted = { operation, client, timestamp };
     // Validate before forwarding: another validator would append a malformed change as an ordinary entry.
     if (readChange(operation) === undefined) {
@@ -38,7 +37,7 @@ export function validatorOperations(register: Register, served: () => LedgerServ
     }
     const forwarded = {
       operation: toJsonText({ replaces_validator_set: replaces, validators }),
-      public_key: toHex(publicKey),
+      public_key: publicKey.toHex(),
       signature,
       timestamp,
     };

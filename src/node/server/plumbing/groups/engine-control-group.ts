@@ -10,7 +10,6 @@ import type { TransferResult } from "../../../engine/consensus/transfers.ts";
 import type { ControlMachine } from "../../../../core/control/control-machine.ts";
 import type { ControlCommand, ControlResult } from "../../../../core/control/types.ts";
 import type { ReplicaId } from "../../../../core/raft/types.ts";
-import { withResolvers } from "../base/promises.ts";
 import {
   type ControlGroup,
   GroupError,
@@ -114,7 +113,7 @@ export class EngineControlGroup implements ControlGroup {
   }
 
   keepalive(session: string): Promise<number | undefined> {
-    const { promise, resolve, reject } = withResolvers<number | undefined>();
+    const { promise, resolve, reject } = Promise.withResolvers<number | undefined>();
     // The first keepalive of a turn schedules the send for the whole batch.
     if (this.keepalives.size === 0) this.clock.defer(() => this.sendKeepalives());
     const waiting = this.keepalives.get(session);

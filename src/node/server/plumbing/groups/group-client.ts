@@ -5,7 +5,6 @@ import type { Engine } from "../../../engine/engine.ts";
 import type { CancelSignal } from "../../../../core/kernel/interrupt.ts";
 import type { GroupId } from "../../../../core/raft/types.ts";
 import { checkGroup } from "../../../admission.ts";
-import { withResolvers } from "../base/promises.ts";
 import { GroupError, type SubmitOptions } from "./control-group.ts";
 import { CommandTimer } from "../telemetry/tracing/command-timer.ts";
 import { asStep } from "../telemetry/tracing/trace.ts";
@@ -54,7 +53,7 @@ export class GroupClient<Command, Result> {
    */
   submit(command: Command, options: SubmitOptions = {}): Promise<Result> {
     const { idempotencyKey, signal, sender, onWaiting, onGranted } = options;
-    const { promise, resolve, reject } = withResolvers<Result>();
+    const { promise, resolve, reject } = Promise.withResolvers<Result>();
     const declared = this.deps.optionsOf(command, idempotencyKey);
     const ingressOptions = sender === undefined ? declared : { ...declared, sender };
     const { reserved = false } = ingressOptions;
@@ -131,7 +130,7 @@ export class GroupClient<Command, Result> {
    * @throws {GroupError} immediately if the group accepts no requests
    */
   request<Value>(start: (resolve: (value: Value) => void, reject: (error: unknown) => void) => void): Promise<Value> {
-    const { promise, resolve, reject } = withResolvers<Value>();
+    const { promise, resolve, reject } = Promise.withResolvers<Value>();
     const refusal = this.refusal(undefined, true);
     if (refusal !== undefined) {
       reject(refusal);

@@ -12,7 +12,7 @@ import type { ControlCommand, ControlResult } from "../../../../core/control/typ
 import { roleIn } from "../../../../core/raft/configuration.ts";
 import { CONTROL_GROUP, type Configuration, type GroupId, type ReplicaId } from "../../../../core/raft/types.ts";
 import type { SnapshotMade } from "../../../engine/snapshots/snapshot-maker.ts";
-import { sleep, withResolvers } from "../base/promises.ts";
+import { sleep } from "../base/promises.ts";
 import { type ControlGroup, GroupError } from "./control-group.ts";
 import { lostShard } from "./group-client.ts";
 import { groupsOf, kindOf } from "./group-kinds.ts";
@@ -178,7 +178,7 @@ export class HostedGroups {
   private readBarrier(host: AnyHost): Promise<number> {
     const { engine } = this.deps;
     if (engine.shards.remnantsOf(host.group) !== undefined) return Promise.reject(lostShard(host.group));
-    const { promise, resolve, reject } = withResolvers<number>();
+    const { promise, resolve, reject } = Promise.withResolvers<number>();
     host.readBarrier(engine.nowMs(), (index) =>
       index === undefined ? reject(new GroupError("no_leader")) : resolve(index),
     );
@@ -207,7 +207,7 @@ export async function handOver<Command, Result>(
   const deadlineMs = engine.nowMs() + HAND_OVER_MS;
   const hasPeer = (): boolean => raft.configuration.voters.some((voter) => voter !== raft.self && isConnected(voter));
   while (raft.role === "leader" && engine.nowMs() < deadlineMs && hasPeer()) {
-    const { promise, resolve } = withResolvers<TransferResult | "deadline">();
+    const { promise, resolve } = Promise.withResolvers<TransferResult | "deadline">();
     const timer = setTimeout(() => resolve("deadline"), deadlineMs - engine.nowMs());
     host.transferLeadership(0, engine.nowMs(), resolve);
     engine.wake();

@@ -1,7 +1,6 @@
 import { ApiError } from "../../../../api/errors.ts";
 import { checkFeature } from "../../../admission.ts";
 import { type NodeClock, systemClock } from "../../../io/clocks.ts";
-import { withResolvers } from "../base/promises.ts";
 import { GroupError, type ObserveOptions } from "./control-group.ts";
 
 interface Observer {
@@ -58,7 +57,7 @@ export class Observers {
    * @throws {GroupError} `aborted`, or `no_leader` after {@link break}
    */
   wait(name: string, { after, waitMs, signal }: ObserveOptions): Promise<void> {
-    const { promise, resolve, reject } = withResolvers<void>();
+    const { promise, resolve, reject } = Promise.withResolvers<void>();
     const refusal = checkFeature("maxObservers", this.observerCount);
     if (signal?.aborted === true) reject(new GroupError("aborted"));
     else if (this.broken) reject(new GroupError("no_leader"));

@@ -11,7 +11,6 @@ import { isIP, type LookupFunction } from "node:net";
 import { concernsTls, openingFailure } from "../../../../library/client/fetch-once.ts";
 import { parseExactly } from "../../../../api/text/exact-json.ts";
 import { nodeLimits } from "../../../limits.ts";
-import { withResolvers } from "../base/promises.ts";
 import type { Credentials } from "./credentials.ts";
 import { version } from "../base/version.ts";
 
@@ -104,7 +103,7 @@ export async function directFetch(url: string, init: RequestInit, dialing: Diali
   const length = body === undefined ? {} : { "content-length": String(body.length) };
   const headers = { accept: "application/json", ...length, ...(init.headers as Record<string, string>) };
   const request = startRequest(url, { ...dialing, method }, headers);
-  const { promise, resolve, reject } = withResolvers<IncomingMessage>();
+  const { promise, resolve, reject } = Promise.withResolvers<IncomingMessage>();
   // Reject explicitly: destroying a request that has not connected yet may emit no error.
   const cut = (error: unknown): void => {
     reject(error);
@@ -204,7 +203,7 @@ export async function* httpDownload(
   // meanwhile.
   request.setSocketKeepAlive(true, nodeLimits.tcpKeepAliveMs);
   const soon = <Value>(awaited: Promise<Value>): Promise<Value> => {
-    const { promise, resolve, reject } = withResolvers<Value>();
+    const { promise, resolve, reject } = Promise.withResolvers<Value>();
     const timer = setTimeout(() => reject(new Error(`no data received for ${silenceMs / 1000} s`)), silenceMs);
     awaited.then(resolve, reject);
     return promise.finally(() => clearTimeout(timer));

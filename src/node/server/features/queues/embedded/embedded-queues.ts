@@ -1,4 +1,3 @@
-import { groupBy } from "../../../../../core/kernel/portable.ts";
 import {
   type BrowseRequest,
   type ChangeOptions,
@@ -179,7 +178,7 @@ export class EmbeddedQueues implements QueueBackend {
 
   async giveBack(receipts: readonly Receipt[]): Promise<readonly Receipt[]> {
     const dead: Receipt[] = [];
-    for (const [queue, ofQueue] of groupBy(receipts, (receipt) => receipt.queue)) {
+    for (const [queue, ofQueue] of Map.groupBy(receipts, (receipt) => receipt.queue)) {
       const shard = this.shard(queue);
       const own = ofQueue.filter((receipt) => receipt.shard === shard.group);
       if (own.length === 0) continue;

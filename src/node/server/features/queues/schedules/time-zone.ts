@@ -3,68 +3,14 @@ export interface TimeZone {
   /** Local time minus UTC, in ms. */
   offsetAt(ms: number): number;
   /** The nearest transition strictly after or before `ms`. The offsets on its two sides may be equal. */
-  transition(ms: number, direction: Direction): number | undefined;
+  transition(ms: number, direction: "next" | "previous"): number | undefined;
 }
 
-type Direction = "next" | "previous";
-
-/** The part of `Temporal.Instant` that this file uses. */
-interface Instants {
-  fromEpochMilliseconds(ms: number): { toZonedDateTimeISO(zone: string): ZonedTime };
-}
-
-interface ZonedTime {
-  readonly offsetNanoseconds: number;
-  getTimeZoneTransition(direction: Direction): { readonly epochMilliseconds: number } | null;
-}
-
-/**
- * How far one search for a zone's next or previous transition looks. It is short enough that the offset changes at most
- * once within it.
- */
-const HORIZON_MS = 3 * 86_400_000;
-
-/** Uses `Temporal` where it exists. The in-memory cluster also runs on Node 20, which lacks it. */
 export function timeZoneOf(name: string): TimeZone {
-  const { Temporal } = globalThis as { Temporal?: { Instant: Instants } };
-  if (Temporal === undefined) return searchedZone(offsetsOf(name));
-  const at = (ms: number) => Temporal.Instant.fromEpochMilliseconds(ms).toZonedDateTimeISO(name);
+  const at = (ms: number): Temporal.ZonedDateTime =>
+    Temporal.Instant.fromEpochMilliseconds(ms).toZonedDateTimeISO(name);
   return {
     offsetAt: (ms) => at(ms).offsetNanoseconds / 1e6,
     transition: (ms, direction) => at(ms).getTimeZoneTransition(direction)?.epochMilliseconds,
   };
-}
-
-/**
- * `Intl` does not list transitions, so this finds the nearest one by bisection. If there is none within `HORIZON_MS`,
- * it reports the end of that span.
- */
-function searchedZone(offsetAt: TimeZone["offsetAt"]): TimeZone {
-  return {
-    offsetAt,
-    transition(ms, direction) {
-      let low = direction === "next" ? ms : ms - 1 - HORIZON_MS;
-      let high = low + HORIZON_MS;
-      const before = offsetAt(low);
-      if (offsetAt(high) === before) return direction === "next" ? high : low + 1;
-      while (high - low > 1) {
-        const middle = Math.floor((low + high) / 2);
-        if (offsetAt(middle) === before) low = middle;
-        else high = middle;
-      }
-      return high;
-    },
-  };
-}
-
-function offsetsOf(timeZone: string): TimeZone["offsetAt"] {
-  // Node 20 does not accept an offset as a zone.
-  if (/^[+-]([01]\d|2[0-3])(:?[0-5]\d)?$/.test(timeZone)) return () => parseOffsetMs(timeZone);
-  const format = new Intl.DateTimeFormat("en-US", { timeZone, timeZoneName: "longOffset" });
-  return (ms) => parseOffsetMs(format.format(ms));
-}
-
-function parseOffsetMs(text: string): number {
-  const [, sign, hours = 0, minutes = 0, seconds = 0] = /([+-])(\d\d):?(\d\d)?:?(\d\d)?$/.exec(text) ?? [];
-  return (sign === "-" ? -1_000 : 1_000) * (Number(hours) * 3600 + Number(minutes) * 60 + Number(seconds));
 }

@@ -1,4 +1,4 @@
-/** The library, with the server code of its in-memory cluster, must run on Node 20. */
+/** The library, with the server code of its in-memory cluster, must run on Node. */
 import { expect, test } from "bun:test";
 import { cpSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -34,31 +34,20 @@ test.if(has("history"))("a job reaches an idle Worker in 0.3.0", async () => {
   await expectJobsToRun(sourceOf(release));
 });
 
-test("a newer API is a compile error in a file that ships, but not in one that only lends a type", async () => {
-  const newer = [
-    "new Set().values().take(1);",
-    "new Set().union(new Set());",
-    "Promise.withResolvers();",
-    "Object.groupBy([], String);",
-    "Array.fromAsync([]);",
-    "new Uint8Array().toHex();",
-    "new ArrayBuffer(0).transfer();",
-    "Temporal.Now.instant();",
-    "Bun.sleep(1);",
-    'export { globSync } from "node:fs";',
-  ];
+test("an API of Bun is a compile error in a file that ships, but not in one that only lends a type", async () => {
+  const onlyInBun = ["Bun.sleep(1);", "import.meta.dir.length;", 'export { heapSize } from "bun:jsc";'];
   using folder = temporaryDirectory();
   const entry = join(folder.path, "entry.ts");
   symlinkSync(join(projectRoot, "node_modules"), join(folder.path, "node_modules"));
   writeFileSync(entry, 'import "./shipped.ts"; export type { Lent } from "./lender.ts";');
-  writeFileSync(join(folder.path, "shipped.ts"), newer.join("\n"));
+  writeFileSync(join(folder.path, "shipped.ts"), onlyInBun.join("\n"));
   writeFileSync(join(folder.path, "lender.ts"), "export type Lent = 1; Bun.sleep(1);");
-  // The library's own files stay in the program, because a package that they import could bring newer types.
+  // The library's own files stay in the program, because a package that they import could bring Bun's types.
   writeJson(folder.path, "tsconfig.json", {
     extends: join(projectRoot, "src/tsconfig.library.json"),
     compilerOptions: { tsBuildInfoFile: "cache.json" },
     files: [entry],
   });
-  const expected = newer.map((_, at) => expect.stringContaining(`shipped.ts(${at + 1},`));
+  const expected = onlyInBun.map((_, at) => expect.stringContaining(`shipped.ts(${at + 1},`));
   expect(await shippedErrors(folder.path, [entry])).toEqual(expected);
 });

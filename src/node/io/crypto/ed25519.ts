@@ -1,4 +1,14 @@
-import { createPrivateKey, createPublicKey, generateKeyPairSync, type KeyObject, sign, verify } from "node:crypto";
+import {
+  createPrivateKey,
+  createPublicKey,
+  generateKeyPairSync,
+  hash,
+  type KeyObject,
+  sign,
+  verify,
+} from "node:crypto";
+import { ed25519 } from "@noble/curves/ed25519.js";
+import { bytesToNumberLE } from "@noble/curves/utils.js";
 import { base64UrlOf } from "../../../api/text/base64.ts";
 import type { SignatureChecks } from "../../engine/ledger/signature-verifier.ts";
 import type { Claim } from "../../../core/pbft/required-signatures.ts";
@@ -39,14 +49,18 @@ export class Ed25519Checker {
 
   readonly isSigned = (publicKey: Uint8Array, bytes: Uint8Array, signature: Uint8Array): boolean => {
     const key = this.import(publicKey);
-    return key !== undefined && verify(null, bytes, key, signature);
+    return key !== undefined && (verify(null, bytes, key, signature) || holdsWithSmallR(publicKey, bytes, signature));
   };
 
   /** Like {@link isSigned}, but runs on the thread pool. */
   check(publicKey: Uint8Array, bytes: Uint8Array, signature: Uint8Array, done: (isSigned: boolean) => void): void {
     const key = this.import(publicKey);
     if (key === undefined) done(false);
-    else verify(null, bytes, key, signature, (error, isSigned) => done(error === null && isSigned));
+    else {
+      verify(null, bytes, key, signature, (error, isSigned) => {
+        done((error === null && isSigned) || holdsWithSmallR(publicKey, bytes, signature));
+      });
+    }
   }
 
   /** @returns undefined if the bytes are not a valid key */
@@ -62,7 +76,7 @@ export class Ed25519Checker {
 
 /**
  * Points of small order, without the sign of x. Signatures for these keys can be forged without a secret, but
- * node:crypto accepts them (RFC 8032 does not require rejection). The list is from libsodium.
+ * some runtimes accept them (RFC 8032 does not require rejection). The list is from libsodium.
  */
 const SMALL_ORDER_KEYS: ReadonlySet<string> = new Set([
   "00".repeat(32),
@@ -74,10 +88,29 @@ const SMALL_ORDER_KEYS: ReadonlySet<string> = new Set([
   `ee${"ff".repeat(30)}7f`,
 ]);
 
-function hasSmallOrder(publicKey: Uint8Array): boolean {
-  const unsigned = publicKey.slice();
+function hasSmallOrder(point: Uint8Array): boolean {
+  const unsigned = Uint8Array.from(point);
   unsigned[31] = (unsigned[31] ?? 0) & 0x7f;
   return SMALL_ORDER_KEYS.has(unsigned.toHex());
+}
+
+/**
+ * Checks a signature whose first half, R, has small order, by RFC 8032 §5.1.7 without the cofactor. The runtime refuses
+ * all of these, but releases up to 0.6.0 accept the valid ones, and all replicas must give the same verdict.
+ */
+function holdsWithSmallR(publicKey: Uint8Array, bytes: Uint8Array, signature: Uint8Array): boolean {
+  const r = signature.subarray(0, 32);
+  if (signature.length !== 64 || !hasSmallOrder(r)) return false;
+  const { Point } = ed25519;
+  const s = bytesToNumberLE(signature.subarray(32));
+  const k = Point.Fn.create(bytesToNumberLE(hash("sha512", Buffer.concat([r, publicKey, bytes]), "buffer")));
+  try {
+    const expected = Point.BASE.multiplyUnsafe(s).subtract(Point.fromBytes(publicKey, true).multiplyUnsafe(k));
+    return expected.toHex() === r.toHex();
+  } catch {
+    // The key is not on the curve, or S is out of range.
+    return false;
+  }
 }
 
 function importKey(publicKey: Uint8Array): KeyObject | undefined {

@@ -1,5 +1,7 @@
-import { createPublicKey, verify } from "node:crypto";
 import { describe, expect, test } from "bun:test";
+import { hash } from "node:crypto";
+import { ed25519 } from "@noble/curves/ed25519.js";
+import { bytesToNumberLE, numberToBytesLE } from "@noble/curves/utils.js";
 import { Ed25519Checker, ed25519Signer, newEd25519KeyPair } from "../../../../src/node/io/crypto/ed25519.ts";
 import { proveEntry } from "../../../../src/core/ledger/proof.ts";
 import { Verifier } from "../../../../src/core/ledger/verify.ts";
@@ -36,17 +38,29 @@ describe("a key of small order", () => {
   const signature = new Uint8Array(64);
   signature[0] = 1;
 
-  test("is rejected even if node:crypto accepts it", () => {
+  test("is rejected", () => {
     for (const publicKey of keys) {
-      const key = createPublicKey({
-        format: "jwk",
-        key: { kty: "OKP", crv: "Ed25519", x: Buffer.from(publicKey).toString("base64url") },
-      });
       const statements = Array.from({ length: 200 }, (_, i) => Uint8Array.of(i));
-      expect(statements.some((bytes) => verify(null, bytes, key, signature))).toBe(true);
       expect(statements.some((bytes) => checker.isSigned(publicKey, bytes, signature))).toBe(false);
     }
   });
+});
+
+test("a signature whose R has small order gets the verdict of 0.6.0, so stored entries still verify", async () => {
+  const { seed, publicKey } = newEd25519KeyPair();
+  const { Point, utils } = ed25519;
+  const bytes = Uint8Array.of(1);
+  const r = Point.ZERO.toBytes();
+  const k = bytesToNumberLE(hash("sha512", Buffer.concat([r, publicKey, bytes]), "buffer"));
+  const s = Point.Fn.create(k * utils.getExtendedPublicKey(seed).scalar);
+  const verdicts = async (signed: Uint8Array, scalar: bigint) => {
+    const signature = Buffer.concat([r, numberToBytesLE(scalar, 32)]);
+    const later = await new Promise((resolve) => checker.check(publicKey, signed, signature, resolve));
+    return [checker.isSigned(publicKey, signed, signature), later];
+  };
+  expect(await verdicts(bytes, s)).toEqual([true, true]);
+  expect(await verdicts(Uint8Array.of(2), s)).toEqual([false, false]);
+  for (const wrong of [0n, s + 1n, s + Point.Fn.ORDER]) expect(await verdicts(bytes, wrong)).toEqual([false, false]);
 });
 
 describe("a ledger whose replicas have real keys", () => {

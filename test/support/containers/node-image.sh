@@ -17,6 +17,8 @@ for program in node sh env chown flock mkdir rm touch; do
   for file in "$path" $(ldd "$path" | grep -o '/[^ ]*'); do cp -L --parents "$(realpath -s "$file")" "$tree"; done
   [ -e "$tree/usr/bin/$program" ] || ln -s "$path" "$tree/usr/bin/$program"
 done
+# The loader finds a library outside its default folders only through this cache.
+cp /etc/ld.so.cache "$tree/etc/"
 cp -RL "$(dirname "$(readlink -f "$(command -v npm)")")/.." "$tree/usr/lib/npm"
 ln -s ../lib/npm/bin/npm-cli.js "$tree/usr/bin/npm"
 

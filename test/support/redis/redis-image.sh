@@ -20,6 +20,8 @@ for program in "$tree"/usr/bin/*; do ldd "$program" | grep -o '/[^ ]*'; done | s
   mkdir -p "$tree$(dirname "$library")"
   cp -L "$library" "$tree$library"
 done
+# The loader finds a library outside its default folders only through this cache.
+cp /etc/ld.so.cache "$tree/etc/"
 for applet in $("$tree/bin/busybox" --list); do
   [ -e "$tree/bin/$applet" ] || ln -s busybox "$tree/bin/$applet"
 done

@@ -1,8 +1,11 @@
 /** Tests the cron spellings of BullMQ (cron-parser) and Kubernetes (robfig/cron). */
 import { describe, expect, test } from "bun:test";
 import { defaultRepeatStrategy } from "bullmq";
+import bullmqPackage from "bullmq/package.json" with { type: "json" };
 import { Cron } from "croner";
+import packageJson from "../../../package.json" with { type: "json" };
 import { Prng } from "../../../src/core/kernel/prng.ts";
+import { nextInstantOf } from "../../../src/node/server/features/queues/schedules/next-instant.ts";
 import { QueueSurface } from "../../support/queues/queue-surface.ts";
 import { variedSeed } from "../../support/seed.ts";
 
@@ -17,6 +20,21 @@ async function outcomeOf(cron: string, fields: object = {}, name = "s", surface 
 function releasedParser(cron: string): Cron {
   return new Cron(cron, { timezone: "UTC", paused: true, mode: "5-or-6-parts" });
 }
+
+// A new version of croner must not change these.
+test.each([
+  ["1-60/2 * * * *", "2027-01-05T00:01Z"],
+  ["0 1-24/2 * * *", "2027-01-05T01:00Z"],
+  ["0 0 *,15 * MON", "2027-01-06T00:00Z"],
+  ["0 0 1 * *,1", "2027-01-06T00:00Z"],
+  ["0 0 * * SUN-SUN", "2027-01-06T00:00Z"],
+])("the stored expression %s keeps its meaning", (cron, next) => {
+  expect(nextInstantOf(cron, "UTC")(Date.parse("2027-01-05T00:00Z"))).toBe(Date.parse(next));
+});
+
+test("job schedulers use BullMQ's version of cron-parser", () => {
+  expect(packageJson.devDependencies["cron-parser"]).toBe(bullmqPackage.dependencies["cron-parser"]);
+});
 
 describe("a cron expression", () => {
   test.each([

@@ -167,6 +167,8 @@ export class RedisConnection {
       disconnectTimeout: 200,
       // The ready check reconnects in a loop if INFO is forbidden. `examine` replaces it.
       enableReadyCheck: false,
+      // Otherwise ioredis could switch to a server that has not been examined.
+      maintNotifications: "disabled" as const,
       // A command in flight may have run when the connection breaks. Only its caller knows whether a retry is safe.
       enableOfflineQueue: false,
       autoResendUnfulfilledCommands: false,

@@ -89,6 +89,7 @@ export class ProbeConnections {
       lazyConnect: true,
       disconnectTimeout: 200,
       enableReadyCheck: false,
+      maintNotifications: "disabled",
       enableOfflineQueue: false,
       retryStrategy: () => null,
     });

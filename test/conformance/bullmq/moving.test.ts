@@ -703,6 +703,9 @@ describeMoves("odd data", [["redis", "mufakat"]], () => {
 
 describeMoves("a job", [["mufakat", "redis"]], () => {
   test("stays if its id names one of the queue's keys", async () => {
+    // The newest BullMQ refuses these ids itself, but an older one may have added the jobs.
+    const { Job } = source.a as unknown as { Job: { prototype: { validateOptions(): void } } };
+    using _unchecked = spyOn(Job.prototype, "validateOptions").mockImplementation(() => {});
     for (const jobId of ["wait", "meta", "fine"]) await source.a.add(jobId, {}, { jobId });
     expect(await move()).toMatchObject({ moved: 1, left: [{ reason: "refused" }, { reason: "refused" }] });
   });

@@ -202,6 +202,11 @@ async function mayReleaseSeveral(queue: Queue): Promise<boolean> {
   return new Set(children.map(({ parentKey }) => parentKey)).size > 1;
 }
 
+/** The newest BullMQ keeps the priorities of these jobs. Earlier ones and mufakat put them in `waiting`. */
+async function hasPriorities(queue: Queue, state: JobState): Promise<boolean> {
+  return (await queue.getJobs([state])).some(({ priority }) => priority > 0);
+}
+
 const managing = [
   onQueue(1, "pause", [], (queue) => queue.pause()),
   onQueue(3, "resume", [], (queue) => queue.resume()),
@@ -221,10 +226,12 @@ const managing = [
       return (await queue.clean(graceMs, state === "completed" || state === "failed" ? limit : 0, state)).toSorted();
     },
   ),
-  onQueue(2, "retryJobs", [one("failed", "completed"), one(1, 1_000)], (queue, state, count) =>
-    queue.retryJobs({ state, count }),
-  ),
-  onQueue(1, "promoteJobs", [one(1, 1_000)], (queue, count) => queue.promoteJobs({ count })),
+  onQueue(2, "retryJobs", [one("failed", "completed"), one(1, 1_000)], async (queue, state, count) => {
+    if (!(await hasPriorities(queue, state))) await queue.retryJobs({ state, count });
+  }),
+  onQueue(1, "promoteJobs", [one(1, 1_000)], async (queue, count) => {
+    if (!(await hasPriorities(queue, "delayed"))) await queue.promoteJobs({ count });
+  }),
   onQueue(1, "setGlobalConcurrency", [one(0, 1, 3)], async (queue, max) => {
     await (max === 0 ? queue.removeGlobalConcurrency() : queue.setGlobalConcurrency(max));
   }),

@@ -48,7 +48,7 @@ export function hasHistory(): boolean {
 /** Unpacks a release into dist/, once, and installs its packages. Those before 0.6.0 work with the packages of 0.6.0. */
 export function sourceOf(release: Release): string {
   const { commit } = release;
-  const folder = join(projectRoot, "dist/earlier", `source-${commit}`);
+  const folder = join(projectRoot, "dist/earlier", `release-${commit}`);
   // npm writes this file last.
   if (existsSync(join(folder, "node_modules/.package-lock.json"))) return folder;
   mkdirSync(folder, { recursive: true });

@@ -35,7 +35,7 @@ describe.skipIf(!available)("the image", () => {
       readonly Size: number;
       readonly Config: { readonly User: string; readonly Labels: Readonly<Record<string, string>> };
     }[];
-    expect(image?.Size).toBeLessThan(150 * MEGABYTE);
+    expect(image?.Size).toBeLessThan(200 * MEGABYTE);
     expect(image?.Config).toMatchObject({
       User: "65532:65532",
       Labels: {

@@ -104,7 +104,7 @@ export class Shop implements AsyncDisposable {
     const isCleaned = async (): Promise<boolean> => {
       await open("mails?status=completed");
       if ((await page.getByRole("link", { name: /^COMPLETED/ }).textContent())?.match(/\d/) === null) return true;
-      await Promise.all([page.waitForResponse(/clean/), confirm(page, "Clean all")]);
+      await Promise.all([page.waitForResponse(/clean/), confirm(page, "Clean all", "Clean all")]);
       return false;
     };
     await eventually(isCleaned, { deadlineMs: 60_000, intervalMs: 1_000, what: "no completed mail" });
@@ -160,7 +160,7 @@ export class Shop implements AsyncDisposable {
   }
 }
 
-async function confirm(page: Page, action: string): Promise<void> {
+async function confirm(page: Page, action: string, answer = "Confirm"): Promise<void> {
   await page.getByRole("button", { name: action }).click();
-  await page.getByRole("button", { name: "Confirm" }).click();
+  await page.locator("[role$=dialog]").getByRole("button", { name: answer }).click();
 }

@@ -53,7 +53,7 @@ export async function storeJobs(bullmq: Bullmq, name: string): Promise<SampleJob
   const { main, paused, worker } = queues;
   await main.setGlobalConcurrency(5);
   await main.setGlobalRateLimit(1_000, 1_000);
-  for (const state of ["completed", "failed", "active"]) await main.add(state, { state }, { jobId: state });
+  for (const state of ["completed", "failed", "active"]) await main.add(state, { state }, { jobId: `${state}-job` });
   const completed = await claim(worker);
   await completed.updateProgress({ pages: 3 });
   await completed.log("a row");
@@ -84,7 +84,7 @@ async function read({ main, parents, paused }: Queues): Promise<unknown> {
   });
   const seen = {
     queues: await Promise.all([main, parents, paused].map(readQueue)),
-    logs: await main.getJobLogs("completed"),
+    logs: await main.getJobLogs((await main.getCompleted())[0]!.id!),
     schedulers: await main.getJobSchedulers(),
     limits: [await main.getGlobalConcurrency(), await main.getGlobalRateLimit()],
     deduplicated: await main.getDeduplicationJobId("d"),
@@ -107,7 +107,7 @@ export async function expectJobs(bullmq: Bullmq, { name, seen }: SampleJobs): Pr
 export async function finishJobs(bullmq: Bullmq, { name }: SampleJobs): Promise<void> {
   await using queues = open(bullmq, name);
   const { main, parents, worker } = queues;
-  await (await main.getJob("active"))!.moveToCompleted("late", TOKEN, false);
+  await (await main.getActive())[0]!.moveToCompleted("late", TOKEN, false);
   const once = await main.getDeduplicationJobId("d");
   expect((await main.add("twice", {}, { deduplication: { id: "d" } })).id).toBe(once!);
   expect(Number((await main.add("new", {})).id)).toBeGreaterThan(Number(once));

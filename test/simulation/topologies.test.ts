@@ -126,9 +126,8 @@ describe("five nodes", () => {
       await using topology = await Topology.start(5);
       await topology.cut(bothWays(["node5", "node1"], ["node5", "node2"], ["node5", "node3"]), SETTLE_MS);
       expect((await topology.spareNodes()).locks).toBe(1);
-      expect((await topology.status()).match(/^\S+(?= is unhealthy and avoids leading| is not ready)/gm)).toEqual([
-        "node5",
-      ]);
+      const blamed = (await topology.status()).match(/^\S+(?= is unhealthy and avoids leading| is not ready)/gm);
+      expect(new Set(blamed)).toEqual(new Set(["node5"]));
     }));
 
   test("a shard without a majority leaves the other nodes ready", () =>

@@ -43,5 +43,5 @@ const context: CliContext = {
 };
 
 const code = await runCli(process.argv.slice(2), context);
-const deadline = signals.asked ? AbortSignal.timeout(LAST_OUTPUT_MS) : undefined;
+const deadline = signals.isStopRequested ? AbortSignal.timeout(LAST_OUTPUT_MS) : undefined;
 process.exit(await outputWritten(code, { stdout, stderr }, deadline));

@@ -179,7 +179,7 @@ const statsCommand = clientCommand({
   ],
   async run(context) {
     const { members, answering } = await surveyCluster(context.target());
-    const asked = members.map(async ({ member }) => {
+    const queries = members.map(async ({ member }) => {
       const at = answering.find(({ status }) => status.node_id === member.node_id)?.node;
       const onFailure = (error: unknown): undefined => {
         context.warn(`${member.node_id} gave no statistics: ${messageOf(error)}`);
@@ -188,7 +188,7 @@ const statsCommand = clientCommand({
       // Behind a load balancer, the reply may come from another node. It is then discarded.
       return { node: member.node_id, statistics: statistics?.node === member.node_id ? statistics : undefined };
     });
-    const nodes = await Promise.all(asked);
+    const nodes = await Promise.all(queries);
     const shown = nodes.map(({ node, statistics }) => statistics ?? { node, reachable: false });
     const head = [
       "node",

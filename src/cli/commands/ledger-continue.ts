@@ -60,7 +60,7 @@ export const continueCommand = clientCommand({
       throw new CliError("configuration", `${operatorFile} is not the operator's key of ${join(dir, GENESIS_FILE)}.`);
     }
     const survey = await surveyCluster(context.target(), STATUS_MS);
-    const cluster = survey.asked;
+    const cluster = survey.firstStatus;
     if (!supports(cluster.feature_level?.current ?? 0, capability.ledgerSuccession)) {
       throw new CliError(
         "refused",

@@ -85,7 +85,7 @@ async function lockRun(context: ClientContext<FlagValues<typeof lockRunFlags>>, 
       graceMs,
       deadlineMs: flags.wait === undefined ? Number.POSITIVE_INFINITY : performance.now() + flags.wait,
       stepMs: limits.maxWaitMs,
-      signal: signals.asked,
+      signal: signals.stopRequested,
     });
     switch (taken.type) {
       case "granted": {
@@ -132,7 +132,7 @@ async function runHolding(
   let child: Child;
   try {
     // A signal arrived after the grant. The command has not started, so only the lock needs releasing.
-    if (signals.asked.aborted) {
+    if (signals.stopRequested.aborted) {
       await keeper.close();
       return signals.exitCode;
     }
@@ -206,7 +206,7 @@ class Signals {
     }, forwarded);
   }
 
-  get asked(): AbortSignal {
+  get stopRequested(): AbortSignal {
     return this.controller.signal;
   }
 

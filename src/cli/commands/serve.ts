@@ -86,13 +86,13 @@ async function serve(context: CommandContext<ServeFlags>, checked: CheckedConfig
   const reloader = new Reloader(checked, () => loadSettings("serve", flags, context.environment).settings, log);
   let node: RunningNode | undefined;
   // Subscribe first, so that a signal during startup is not lost.
-  const asked = stopAsked(context, flags.supervised, () => reloader.reload(node));
+  const stopRequests = watchStopRequests(context, flags.supervised, () => reloader.reload(node));
   const starting = new AbortController();
-  void asked.reason.then(() => starting.abort(asked));
+  void stopRequests.reason.then(() => starting.abort(stopRequests));
   try {
     node = await context.startNode(configuration, log, starting.signal);
     log.info({ address: formatHostPort(node.address), peers: formatHostPort(node.peerAddress) }, "listening");
-    const failure = await runUntilStop(node, asked, stopWaitMs);
+    const failure = await runUntilStop(node, stopRequests, stopWaitMs);
     if (failure instanceof Error) {
       await stopWithin(node);
       throw failure instanceof StartError ? failure : nodeFailure(failure);
@@ -103,11 +103,11 @@ async function serve(context: CommandContext<ServeFlags>, checked: CheckedConfig
     context.process.exitCode = exitCode.ok;
   } catch (error) {
     // The node was stopped while waiting to join a cluster.
-    if (error !== asked) throw error;
+    if (error !== stopRequests) throw error;
     log.info({}, "stopped");
     context.process.exitCode = exitCode.ok;
   } finally {
-    asked.end();
+    stopRequests.end();
   }
 }
 
@@ -123,7 +123,7 @@ interface StopRequests {
   end(): void;
 }
 
-function stopAsked(context: CliContext, supervised: boolean, reload: () => void): StopRequests {
+function watchStopRequests(context: CliContext, supervised: boolean, reload: () => void): StopRequests {
   const first = Promise.withResolvers<string>();
   const urgent = Promise.withResolvers<string>();
   const requestStop = (reason: string): void => {
@@ -139,10 +139,14 @@ function stopAsked(context: CliContext, supervised: boolean, reload: () => void)
 }
 
 /** @returns the node's failure, or the reason to stop it now */
-async function runUntilStop(node: RunningNode, asked: StopRequests, stopWaitMs: number): Promise<Error | string> {
-  const reason = await Promise.race([node.failed, asked.reason]);
+async function runUntilStop(
+  node: RunningNode,
+  stopRequests: StopRequests,
+  stopWaitMs: number,
+): Promise<Error | string> {
+  const reason = await Promise.race([node.failed, stopRequests.reason]);
   if (reason !== "SIGTERM" || stopWaitMs === 0) return reason;
-  return Promise.race([node.failed, asked.urgentReason, node.waitToStop(stopWaitMs).then(() => reason)]);
+  return Promise.race([node.failed, stopRequests.urgentReason, node.waitToStop(stopWaitMs).then(() => reason)]);
 }
 
 /** @returns false if the node had not stopped by the deadline */

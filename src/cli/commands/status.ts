@@ -124,8 +124,8 @@ export const statusCommand = clientCommand({
     const survey = await (waitFor === undefined
       ? surveyCluster(context.target())
       : waitForCluster(context.target(), waitFor, timeout ?? DEFAULT_WAIT_MS, onProgress));
-    const { asked } = survey;
-    const leader = asked.groups[0]?.leader ?? null;
+    const { firstStatus } = survey;
+    const leader = firstStatus.groups[0]?.leader ?? null;
     const nodes = survey.members.map((member) => row(member, survey));
     const statuses = survey.answering.map(({ status }) => status);
     const reporting = nodes.filter(({ version }) => version !== null);
@@ -142,19 +142,19 @@ export const statusCommand = clientCommand({
     const colour = usesColour(context.process.stdout, context.environment);
     context.process.stdout.write(
       context.json
-        ? statusJson(asked, leader, nodes, shards, spare, largest, full)
-        : statusText(asked, leader, nodes, colour) +
+        ? statusJson(firstStatus, leader, nodes, shards, spare, largest, full)
+        : statusText(firstStatus, leader, nodes, colour) +
             cutLinksText(connectivity, members) +
             largestText(largest) +
             (isShort && first !== undefined ? await largestTopicsText(first) : "") +
             fullText(full) +
             spareNodesText(spare, ledgers) +
-            weakQueuesOf(asked) +
+            weakQueuesOf(firstStatus) +
             modesText(reporting) +
             (await validatorsText(ledgerNodes.map(({ node }) => node))) +
             tlsText(reporting, Date.now()) +
             redisText(nodes) +
-            backupText(asked.last_backup_at_ms, Date.now()) +
+            backupText(firstStatus.last_backup_at_ms, Date.now()) +
             shards.map((shard) => shardText(shard, statuses)).join(""),
     );
     const isServed = leader !== null && reporting.some((node) => node.stopped === null);
@@ -173,7 +173,7 @@ function row({ member, node, answer, relayed }: MemberAnswer, survey: Survey): N
   const reachable = !(answer instanceof CliError);
   const status = answer instanceof CliError ? relayed?.status : answer;
   const group = status?.groups[0];
-  const witnesses = reachable ? [] : relayed === undefined ? witnessesOf(survey, nodeId) : [survey.asked.node_id];
+  const witnesses = reachable ? [] : relayed === undefined ? witnessesOf(survey, nodeId) : [survey.firstStatus.node_id];
   const isSeen = witnesses.length > 0;
   const seenRole = member.is_leader ? "leader" : membership === "learner" ? "learner" : "follower";
   const notices = noticesAbout(
@@ -219,7 +219,7 @@ function row({ member, node, answer, relayed }: MemberAnswer, survey: Survey): N
 }
 
 function statusJson(
-  asked: ClusterStatus,
+  firstStatus: ClusterStatus,
   leader: string | null,
   nodes: readonly NodeRow[],
   shards: readonly ShardRow[],
@@ -227,14 +227,14 @@ function statusJson(
   largest: LargestQueues | null | undefined,
   full: LargestQueues | null,
 ): string {
-  const { cluster_name, cluster_id, last_backup_at_ms = null } = asked;
+  const { cluster_name, cluster_id, last_backup_at_ms = null } = firstStatus;
   return jsonText({
     cluster_name,
     cluster_id,
     leader,
     feature_level: featureLevelOf(nodes),
     last_backup_at_ms,
-    queue_replicas: countOf(asked),
+    queue_replicas: countOf(firstStatus),
     spare_nodes: spare,
     largest_queues: largest,
     ...(full?.length !== 0 && { full_job_queues: full }),
@@ -243,7 +243,12 @@ function statusJson(
   });
 }
 
-function statusText(asked: ClusterStatus, leader: string | null, nodes: readonly NodeRow[], colour: boolean): string {
+function statusText(
+  firstStatus: ClusterStatus,
+  leader: string | null,
+  nodes: readonly NodeRow[],
+  colour: boolean,
+): string {
   const table = new Table({
     head: ["node", "clients", "peers", "role", "term", "commit", "applied", "disk", "version"],
     style: colour ? { head: ["cyan"], compact: true } : { head: [], border: [], compact: true },
@@ -285,7 +290,7 @@ function statusText(asked: ClusterStatus, leader: string | null, nodes: readonly
     .map(({ node_id: id }) => plain`${id} was told to stop, and does so as soon as no majority needs it\n`)
     .join("");
   const verb = nodes.some((node) => node.up && !node.reachable) ? "are up" : "answer";
-  const answering = plain`cluster ${asked.cluster_name}: ${up} of ${nodes.length} nodes ${verb}, ${led}\n`;
+  const answering = plain`cluster ${firstStatus.cluster_name}: ${up} of ${nodes.length} nodes ${verb}, ${led}\n`;
   return `${table.toString()}\n${answering}${nodes.map(noAnswerText).join("")}${behind}${repair}${damaged}${nodes.map(missingSpaceText).join("")}${short}${nodes.map(descriptorsText).join("")}${nodes.map(healthText).join("")}${stopping}${why}`;
 }
 
@@ -402,8 +407,8 @@ function joined(one: ShardRow, other: ShardRow): ShardRow {
 
 /** The line of `mufakat status` about the validators. It is empty if no node reports a validator set. */
 async function validatorsText(nodes: readonly NodeTarget[]): Promise<string> {
-  const asked = nodes.map((node) => callNode(node, "ledger.validators", {}, { timeoutMs: VALIDATORS_TIMEOUT_MS }));
-  const replies = (await Promise.allSettled(asked)).flatMap((result) =>
+  const queries = nodes.map((node) => callNode(node, "ledger.validators", {}, { timeoutMs: VALIDATORS_TIMEOUT_MS }));
+  const replies = (await Promise.allSettled(queries)).flatMap((result) =>
     result.status === "fulfilled" ? [result.value] : [],
   );
   const [newest] = replies

@@ -81,17 +81,17 @@ async function runCluster(
   output: UpConsole,
 ): Promise<void> {
   const cluster = new Cluster(plan, context.selfCommand, environment, output);
-  let askedMs: number | undefined;
-  const asked = Promise.withResolvers<void>();
+  let stopRequestedAtMs: number | undefined;
+  const stopRequested = Promise.withResolvers<void>();
   const stop = (cause: string): void => {
-    if (askedMs !== undefined) return;
-    askedMs = performance.now();
+    if (stopRequestedAtMs !== undefined) return;
+    stopRequestedAtMs = performance.now();
     output.own(cause);
-    asked.resolve();
+    stopRequested.resolve();
   };
   const unsubscribe = context.signals.subscribe((signal) => {
-    if (askedMs === undefined) stop(`${signal}: stopping all nodes; repeat to kill them`);
-    else if (performance.now() - askedMs > SAME_SIGNAL_MS) {
+    if (stopRequestedAtMs === undefined) stop(`${signal}: stopping all nodes; repeat to kill them`);
+    else if (performance.now() - stopRequestedAtMs > SAME_SIGNAL_MS) {
       output.own("killing all nodes");
       cluster.kill();
     }
@@ -105,7 +105,7 @@ async function runCluster(
   const ended = new AbortController();
   try {
     cluster.start();
-    const stopped = Promise.race([asked.promise, cluster.refused]);
+    const stopped = Promise.race([stopRequested.promise, cluster.refused]);
     void announceWhenReady(context, plan, cluster, output, { ended: ended.signal, seed });
     const refusal = await stopped;
     ended.abort();

@@ -31,7 +31,7 @@ const HANGUP_POLLS = 8;
 export class ProcessSignals implements StopSignals {
   private readonly parent: number;
   private readonly npm: number | undefined;
-  private isAsked = false;
+  private hasStopSignal = false;
 
   /** @param parentOf returns the parent of a process, if that process is `sh -c` */
   constructor(
@@ -43,13 +43,13 @@ export class ProcessSignals implements StopSignals {
   }
 
   /** Whether a stop signal arrived while a command was subscribed. */
-  get asked(): boolean {
-    return this.isAsked;
+  get isStopRequested(): boolean {
+    return this.hasStopSignal;
   }
 
   subscribe(listener: (signal: StopSignal) => void, names: readonly StopSignal[] = ["SIGINT", "SIGTERM"]): () => void {
     const told = (signal: StopSignal): void => {
-      this.isAsked = true;
+      this.hasStopSignal = true;
       listener(signal);
     };
     for (const name of names) this.source.on(name, told);
@@ -91,7 +91,7 @@ export class ProcessSignals implements StopSignals {
 
   private watchParent(told: (signal: StopSignal) => void): void {
     // Do not treat npm's exit as another stop signal, because a second signal would force the stop.
-    if (this.isAsked) return;
+    if (this.hasStopSignal) return;
     // A failed lookup, for example when file descriptors run out, does not mean that npm has exited.
     const npm = this.npm === undefined ? undefined : this.parentOf(this.parent);
     if (this.source.ppid !== this.parent || (npm !== undefined && npm !== this.npm)) told("SIGTERM");

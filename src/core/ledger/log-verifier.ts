@@ -54,7 +54,7 @@ export class LogVerifier {
     const batch = this.history.size + 1;
     if (commit.batch !== batch || commit.digest !== body.digest) return "other_batch";
     if (!this.verifier.isCommitted(commit)) return "not_committed";
-    if (!body.bundles.every((bundle) => this.verifier.isAskedFor(bundle))) return "not_asked";
+    if (!body.bundles.every((bundle) => this.verifier.isRequested(bundle))) return "not_asked";
     const leaves: Uint8Array[] = [];
     let next: Verifier | undefined;
     for (const { sequence, bundle, request: place, result } of results) {

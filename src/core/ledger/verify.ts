@@ -104,7 +104,7 @@ export class Verifier {
     if (!this.isCommitted(commit)) return "not_committed";
     if (certifying !== this && executed.batch <= certifying.set.start) return "other_validators";
     if (!certifying.isExecuted(executed)) return "not_executed";
-    if (!this.isAsked(proof)) return "not_asked";
+    if (!this.isSignedOrVouched(proof)) return "not_asked";
     const leaf = requestLeaf(sha256, request);
     const requests = rootOf(sha256, leaf, inBundle);
     if (requests === undefined) return "other_request";
@@ -139,7 +139,7 @@ export class Verifier {
   }
 
   /** Whether the bundle has valid signatures from its node and from each of its clients that has a key. */
-  isAskedFor(bundle: Bundle): boolean {
+  isRequested(bundle: Bundle): boolean {
     return this.areValid(this.required.ofBundle(bundle));
   }
 
@@ -149,7 +149,7 @@ export class Verifier {
     return isEvidence(evidence) && this.areValid([this.required.ofVote(first), this.required.ofVote(second)]);
   }
 
-  private isAsked({ request }: EntryProof): boolean {
+  private isSignedOrVouched({ request }: EntryProof): boolean {
     const { client, timestamp, operation } = request;
     if (client.type === "vouched") return true;
     const bytes = requestBytes(this.genesis.clusterId, timestamp, operation);

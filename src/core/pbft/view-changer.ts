@@ -9,7 +9,7 @@ const MAX_DOUBLINGS = 10;
 /** Replaces a faulty or slow primary (OSDI 1999 §4.4, §4.5.2). */
 export class ViewChanger {
   /** Each replica's latest view-change message. */
-  private readonly asked = new Map<ReplicaId, ViewChange>();
+  private readonly latestViewChanges = new Map<ReplicaId, ViewChange>();
   /** The number of view changes since a request was last executed within the timeout. Each doubles the timeout. */
   private attempts = 0;
   /** The time at which this replica first saw a quorum request its target view or a later view. */
@@ -31,12 +31,12 @@ export class ViewChanger {
 
   /** This replica's latest view-change message. */
   get own(): ViewChange | undefined {
-    return this.asked.get(this.core.options.self);
+    return this.latestViewChanges.get(this.core.options.self);
   }
 
   /** Resumes a view change after a restart. */
   restore(viewChange: ViewChange): void {
-    this.asked.set(viewChange.replica, viewChange);
+    this.latestViewChanges.set(viewChange.replica, viewChange);
     this.core.views.leaveFor(viewChange.view);
   }
 
@@ -99,7 +99,7 @@ export class ViewChanger {
    */
   private await(): void {
     const { views, validators, clock } = this.core;
-    const wanting = [...this.asked.values()].filter(({ view }) => view >= views.view);
+    const wanting = [...this.latestViewChanges.values()].filter(({ view }) => view >= views.view);
     if (wanting.length < validators.quorum) return;
     this.awaitedSinceMs ??= clock.monotonicMs;
     if (clock.monotonicMs - this.awaitedSinceMs >= this.timeoutMs) this.leaveFor(views.view + 1);
@@ -108,12 +108,12 @@ export class ViewChanger {
   receive(viewChange: ViewChange): void {
     const { certificates, suspicions } = this.core;
     const { replica, view } = viewChange;
-    if (view <= (this.asked.get(replica)?.view ?? 0)) return;
+    if (view <= (this.latestViewChanges.get(replica)?.view ?? 0)) return;
     if (!certificates.isViewChange(viewChange)) {
       suspicions.add(replica, "badCertificate");
       return;
     }
-    this.asked.set(replica, viewChange);
+    this.latestViewChanges.set(replica, viewChange);
     this.join();
     this.lead();
   }
@@ -121,7 +121,7 @@ export class ViewChanger {
   /** Joins a view change once f+1 replicas request a later view, because one of them is honest (OSDI 1999 §4.5.2). */
   private join(): void {
     const { views, validators } = this.core;
-    const later = [...this.asked.values()].map(({ view }) => view).filter((view) => view > views.view);
+    const later = [...this.latestViewChanges.values()].map(({ view }) => view).filter((view) => view > views.view);
     if (later.length >= validators.oneHonest) this.leaveFor(Math.min(...later));
   }
 
@@ -129,7 +129,7 @@ export class ViewChanger {
   private lead(): void {
     const { views, validators, options, signer } = this.core;
     if (!views.isChanging || validators.primary(views.view) !== options.self || signer.isSilent) return;
-    const supporting = [...this.asked.values()].filter(({ view }) => view === views.view);
+    const supporting = [...this.latestViewChanges.values()].filter(({ view }) => view === views.view);
     if (supporting.length < validators.quorum || this.led === views.view) return;
     this.led = views.view;
     const viewChanges = supporting.slice(0, validators.quorum);

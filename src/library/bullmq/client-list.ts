@@ -50,10 +50,10 @@ export class ClientEntry {
   private async isMissing(): Promise<boolean> {
     const { session, prefix, queue, id } = this;
     if (this.isForbidden || session.signal.aborted) return false;
-    const askedMs = performance.now();
+    const queriedAtMs = performance.now();
     const answer = await session.wait(prefix, { type: "clientEntries", queue, id }, 0, session.signal).catch(() => {});
     // A slow answer means that an outage has delayed the renewal, so the entry may be about to expire.
-    return answer?.clients.length === 0 || performance.now() - askedMs > CHECK_MS;
+    return answer?.clients.length === 0 || performance.now() - queriedAtMs > CHECK_MS;
   }
 
   private async announce(forMs: number): Promise<void> {

@@ -132,16 +132,16 @@ export class ClusterStore implements Store {
     return isCurrent === true && !this.invalidations.affects(all);
   }
 
-  private async find(key: string, asked: readonly string[]): Promise<Hit | undefined> {
+  private async find(key: string, requestTags: readonly string[]): Promise<Hit | undefined> {
     await this.pending.settled(key);
     const head = (await this.namespace.get(key, this.open)) as Head | undefined;
     if (head === undefined || head.first === WITHDRAWN) return undefined;
     const { markOfTags: mark = head.mark, tags } = head;
     const origin = head.markOfTags && head.mark;
-    const lazy = lazyTags([...tags, ...asked]);
+    const lazy = lazyTags([...tags, ...requestTags]);
     const [text, checked, isFresh] = await Promise.all([
       this.parts.read(head, this.open),
-      this.check({ mark, origin, tags: [] }, asked),
+      this.check({ mark, origin, tags: [] }, requestTags),
       this.isCurrent(mark, lazy),
     ]);
     if (text === undefined || checked === undefined || this.invalidations.affects(tags)) return undefined;
@@ -154,13 +154,13 @@ export class ClusterStore implements Store {
     return { value: unpack(text), isStale, mark, tags, ...checked };
   }
 
-  /** @returns undefined unless the entry is still valid for a request that has the `asked` tags */
+  /** @returns undefined unless the entry is still valid for a request with the tags `requestTags` */
   private async check(
     { mark, origin, tags }: Pick<Hit, "mark" | "origin" | "tags">,
-    asked: readonly string[],
+    requestTags: readonly string[],
   ): Promise<Pick<Hit, "origin"> | undefined> {
-    const paths = asked.filter(isPathTag);
-    const others = [...tags, ...asked.filter((tag) => !isPathTag(tag))];
+    const paths = requestTags.filter(isPathTag);
+    const others = [...tags, ...requestTags.filter((tag) => !isPathTag(tag))];
     const holds = async (since: string, list: readonly string[]): Promise<boolean> =>
       (await this.paths.isCurrent(since, list)) && !this.invalidations.affects(list);
     const isOld = origin !== undefined || this.oldMarks.has(mark);
@@ -171,7 +171,7 @@ export class ClusterStore implements Store {
         : (await Promise.all([holds(mark, others), holds(origin, paths)])).every(Boolean);
     // A tag without a stamp (its invalidation record) fails the check. `this.mark` creates the missing stamps, and the
     // entry may then pass.
-    if (!(await holdsForPath()) && !((await this.mark(asked)) && (await holdsForPath()))) return undefined;
+    if (!(await holdsForPath()) && !((await this.mark(requestTags)) && (await holdsForPath()))) return undefined;
     if (this.oldMarks.size === libraryLimits.maxRememberedMarks) this.oldMarks.clear();
     this.oldMarks.add(origin ?? mark);
     return { origin: origin ?? mark };

@@ -158,7 +158,7 @@ export const ledgerPlants: Plants = {
     patches: [
       patch(ViewChanger.prototype, ViewChanger.prototype.receive, (original) => {
         return function receive(viewChange) {
-          this["asked"].set(UNUSED_REPLICA_ID + this["asked"].size, viewChange);
+          this["latestViewChanges"].set(UNUSED_REPLICA_ID + this["latestViewChanges"].size, viewChange);
           original.call(this, viewChange);
         };
       }),
@@ -251,7 +251,7 @@ export const ledgerPlants: Plants = {
     breaks: "a verifier follows a change of validators without checking the operator's signature",
     check: "P6 validators cannot change themselves",
     ledger: { changes: true },
-    patches: [patch(Verifier.prototype, Verifier.prototype["isAsked"], () => () => true)],
+    patches: [patch(Verifier.prototype, Verifier.prototype["isSignedOrVouched"], () => () => true)],
   },
   "numbers-for-nothing": {
     rules: ["P9"],

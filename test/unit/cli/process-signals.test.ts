@@ -37,11 +37,11 @@ describe("signals of the process", () => {
     const signals = new ProcessSignals(source);
     const heard: string[] = [];
     const end = signals.subscribe((signal) => heard.push(signal));
-    expect(signals.asked).toBe(false);
+    expect(signals.isStopRequested).toBe(false);
     source.emit("SIGTERM", "SIGTERM");
     end();
     source.emit("SIGTERM", "SIGTERM");
-    expect([heard, signals.asked, source.eventNames()]).toEqual([["SIGTERM"], true, []]);
+    expect([heard, signals.isStopRequested, source.eventNames()]).toEqual([["SIGTERM"], true, []]);
   });
 
   test("include one SIGTERM when npm's shell exits, unless a real signal came first", async () => {
@@ -55,7 +55,7 @@ describe("signals of the process", () => {
     ends.push(late.subscribe((signal) => heard.push(signal)));
     source.ppid = 1;
     await eventually(() => heard.length > 0, { what: "a signal" });
-    expect([heard, late.asked]).toEqual([["SIGTERM"], true]);
+    expect([heard, late.isStopRequested]).toEqual([["SIGTERM"], true]);
     for (const end of ends) end();
   });
 

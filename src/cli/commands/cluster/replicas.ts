@@ -75,13 +75,13 @@ function parseCount(text: string): ReplicaCount {
 }
 
 async function change(target: ClusterTarget, count: ReplicaCount) {
-  const { asked, answering } = await surveyCluster(target);
-  if (asked.current_queue_replicas === undefined) {
-    const message = plain`${asked.node_id} runs release ${asked.version}: upgrade all nodes to 0.6.0 first.`;
+  const { firstStatus, answering } = await surveyCluster(target);
+  if (firstStatus.current_queue_replicas === undefined) {
+    const message = plain`${firstStatus.node_id} runs release ${firstStatus.version}: upgrade all nodes to 0.6.0 first.`;
     throw new CliError("feature_level", message);
   }
   const statuses = answering.map(({ status }) => status);
-  if (countOf(asked) !== count) refuseSmallDisks(asked, statuses, count);
+  if (countOf(firstStatus) !== count) refuseSmallDisks(firstStatus, statuses, count);
   const choice = count as 3 | 5 | "all";
   return submitChange(await chooseNode(target), "cluster.setReplicas", { queue_replicas: choice });
 }
@@ -90,9 +90,9 @@ async function change(target: ClusterTarget, count: ReplicaCount) {
  * Refuses the change if the new replicas would fill a node's disk. The cluster itself checks only whether a disk is
  * already full.
  */
-function refuseSmallDisks(asked: ClusterStatus, statuses: readonly ClusterStatus[], count: ReplicaCount): void {
-  const nodes = asked.members.map(({ node_id: id }) => id);
-  const holders = asked.groups.slice(1).map(({ voters = [] }) => voters);
+function refuseSmallDisks(firstStatus: ClusterStatus, statuses: readonly ClusterStatus[], count: ReplicaCount): void {
+  const nodes = firstStatus.members.map(({ node_id: id }) => id);
+  const holders = firstStatus.groups.slice(1).map(({ voters = [] }) => voters);
   const gained = gainedShards(nodes, holders, replicasAmong(nodes.length, count));
   const bytesOf = (shard: number): number =>
     Math.max(...statuses.map(({ space }) => space?.shard_bytes[shard - 1] ?? 0));

@@ -53,12 +53,12 @@ export function historyLines(history: SimHistory, seed: number): string[] {
 
 function operationOf(record: ClientRecord): Fields {
   const { client, node, fromMs, toMs } = record;
-  const asked = { type: "operation", client: `client-${client}`, node };
+  const common = { type: "operation", client: `client-${client}`, node };
   const times = { from_us: us(fromMs), to_us: us(toMs) };
-  if (record.type === "read") return { ...asked, ...readOf(record), ...times, outcome: "ok", status: 200 };
+  if (record.type === "read") return { ...common, ...readOf(record), ...times, outcome: "ok", status: 200 };
   const { idempotencyKey: key } = record;
   const keyed = key === undefined ? {} : { key };
-  return { ...asked, ...requestOf(record.command), ...keyed, ...times, ...endOf(record, record.end) };
+  return { ...common, ...requestOf(record.command), ...keyed, ...times, ...endOf(record, record.end) };
 }
 
 function readOf({ view, leaseTimeMs, index }: ReadRecord): Fields {

@@ -52,7 +52,7 @@ export async function waitForCluster(
         if (steady?.replicas !== replicasOf(status)) steady = undefined;
         if (steady !== undefined && performance.now() - steady.sinceMs < STEADY_MS) continue;
         const survey = await surveyCluster(target);
-        const views = [survey.asked, ...survey.answering.map((each) => each.status)];
+        const views = [survey.firstStatus, ...survey.answering.map((each) => each.status)];
         const committed: readonly number[] = steady?.committed ?? [];
         const faults = views.flatMap((view) => [...listMissing(view, size), ...listLagging(view, committed)]);
         missing = [...new Set([...listSilent(survey), ...faults])];
@@ -94,10 +94,10 @@ function highestCommits(views: readonly ClusterStatus[]): number[] {
   return highest;
 }
 
-function listSilent({ asked, members }: Survey): string[] {
+function listSilent({ firstStatus, members }: Survey): string[] {
   return members
     .filter(isSilent)
-    .map(({ member }) => `${member.node_id} answers neither directly nor through ${asked.node_id}`);
+    .map(({ member }) => `${member.node_id} answers neither directly nor through ${firstStatus.node_id}`);
 }
 
 /**

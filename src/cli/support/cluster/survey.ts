@@ -23,7 +23,7 @@ export interface MemberAnswer {
 
 export interface Survey extends Pick<ClusterTarget, "warn"> {
   /** The status of the node that listed the members. */
-  readonly asked: ClusterStatus;
+  readonly firstStatus: ClusterStatus;
   readonly members: readonly MemberAnswer[];
   /** The members that answered, directly or through a relay. */
   readonly answering: readonly AnsweringNode[];
@@ -47,25 +47,25 @@ export async function surveyCluster(target: ClusterTarget, timeoutMs: number = A
   const given = await Promise.all(
     nodesOf(target).map(async (node) => ({ node, answer: await queryOnce(node).catch(expectedFailure) })),
   );
-  const { node: first, status: asked } = await firstNode(target, undefined, queryOnce);
+  const { node: first, status: firstStatus } = await firstNode(target, undefined, queryOnce);
   const isForeign = (status: ClusterStatus): boolean =>
-    status.cluster_id !== asked.cluster_id || isUnrelated(asked.incarnations, status.incarnations);
+    status.cluster_id !== firstStatus.cluster_id || isUnrelated(firstStatus.incarnations, status.incarnations);
   for (const { node, answer } of given) {
     if (answer instanceof CliError || !isForeign(answer)) continue;
     target.warn?.(`${node.url} belongs to another cluster than ${first.url}, and is left out.`);
   }
   const members = await Promise.all(
-    asked.members.map(async (member): Promise<MemberAnswer> => {
+    firstStatus.members.map(async (member): Promise<MemberAnswer> => {
       const identify = ({ url }: NodeTarget, answer: MemberAnswer["answer"]): MemberAnswer["answer"] => {
         if (answer instanceof CliError) return answer;
         if (isForeign(answer)) return new CliError("wrong_cluster", `${url} belongs to another cluster.`);
         if (answer.node_id === member.node_id) return answer;
         return new CliError("unreachable", `${answer.node_id} answers at ${url}: check --advertise.`);
       };
-      if (member.node_id === asked.node_id) return { member, node: first, answer: asked };
+      if (member.node_id === firstStatus.node_id) return { member, node: first, answer: firstStatus };
       const found = given.find(({ node, answer }) => !(identify(node, answer) instanceof CliError));
       if (found !== undefined) return { member, ...found };
-      const node = memberTarget(first, asked, member);
+      const node = memberTarget(first, firstStatus, member);
       if (node === undefined)
         return { member, node, answer: new CliError("unreachable", "Its client address is not known yet.") };
       const answer = identify(node, await queryOnce(node).catch(expectedFailure));
@@ -74,13 +74,18 @@ export async function surveyCluster(target: ClusterTarget, timeoutMs: number = A
       const reply = await queryStatus(relay, slowMs).catch(expectedFailure);
       const status = identify(relay, reply);
       if (!(status instanceof CliError)) return { member, node, answer, relayed: { node: relay, status } };
-      return { member, node, answer, lacksRelay: !(reply instanceof CliError) && reply.node_id === asked.node_id };
+      return {
+        member,
+        node,
+        answer,
+        lacksRelay: !(reply instanceof CliError) && reply.node_id === firstStatus.node_id,
+      };
     }),
   );
   const answering = members.flatMap(({ node, answer, relayed }) =>
     node === undefined || answer instanceof CliError ? (relayed ?? []) : [{ node, status: answer }],
   );
-  return { asked, members, answering, warn: target.warn };
+  return { firstStatus, members, answering, warn: target.warn };
 }
 
 /** Whether a member answered neither directly nor through a node that is able to relay requests. */

@@ -134,10 +134,10 @@ export async function* readJobs(
   ids: readonly string[],
 ): AsyncGenerator<{ jobs: StoredJob[]; missing: string[] }> {
   for (let start = 0; start < ids.length;) {
-    const asked = ids.slice(start, start + libraryLimits.maxMovedJobs);
-    const found = await store.read(asked);
+    const batchIds = ids.slice(start, start + libraryLimits.maxMovedJobs);
+    const found = await store.read(batchIds);
     start += found.length;
-    const missing = asked.filter((_, at) => at < found.length && found[at] === undefined);
+    const missing = batchIds.filter((_, at) => at < found.length && found[at] === undefined);
     yield { jobs: found.filter((job) => job !== undefined), missing };
   }
 }

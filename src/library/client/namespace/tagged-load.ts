@@ -58,7 +58,7 @@ export class TaggedLoad implements LoadSteps {
    * A mark (a reading of the namespace's clock) taken after this call began. Any entry loaded at or after it is new
    * enough for this call, even if it has been invalidated since.
    */
-  private asked: NamespaceMark | undefined;
+  private markAfterCall: NamespaceMark | undefined;
   /**
    * The namespace's clock before this call's own load. It stays `VOID_MARK` if the loader runs without a fill token or
    * the clock cannot be read. The result is then not stored.
@@ -88,7 +88,7 @@ export class TaggedLoad implements LoadSteps {
         if (cell && isUsable) return valueOf(caller, entry, cell.text);
         if (round === MAX_OUTDATED) break;
         this.expected = entry?.tags ?? [];
-        if (waitedFor) this.asked ??= await this.deps.stamps.mark([], budget);
+        if (waitedFor) this.markAfterCall ??= await this.deps.stamps.mark([], budget);
         // Delete only this version. A plain delete would cancel the right to load (fill token) of a caller that got
         // here first.
         if (cell) await cells.removeVersion(key, cell.version, budget);
@@ -130,9 +130,9 @@ export class TaggedLoad implements LoadSteps {
    * may have stored the entry without them.
    */
   private isUsable(entry: Entry, budget: Budget): boolean | Promise<boolean> {
-    const { asked } = this;
-    if (asked !== undefined && asked !== VOID_MARK && entry.generation === asked.generation) {
-      if (entry.since >= asked.since) return true;
+    const { markAfterCall } = this;
+    if (markAfterCall !== undefined && markAfterCall !== VOID_MARK && entry.generation === markAfterCall.generation) {
+      if (entry.since >= markAfterCall.since) return true;
     }
     const more = this.request.tags.filter((tag) => !entry.tags.includes(tag));
     return this.deps.stamps.isCurrent(entry, more.length === 0 ? entry.tags : [...entry.tags, ...more], budget);

@@ -258,7 +258,7 @@ export class GroupHost<Command, Result> {
         this.transferFor(peer, message.id, message.to);
         return;
       case "membershipRequest":
-        this.membership.asked(peer, message, this.deps.nowMs());
+        this.membership.handleQuery(peer, message, this.deps.nowMs());
         return;
       case "membershipReply":
         this.membership.answered(message, this.deps.nowMs());

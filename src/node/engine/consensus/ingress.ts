@@ -325,9 +325,9 @@ export class Ingress<Command, Result> {
       this.queued.delete(operation.sequence);
       this.unsent.add(operation);
     }
-    const asked = waiting.map((operation) => [operation.sequence, operation] as const);
+    const resumedEntries = waiting.map((operation) => [operation.sequence, operation] as const);
     this.outstanding = new ChurnMap(
-      [...asked, ...this.outstanding.entries()].toSorted(([one], [other]) => one - other),
+      [...resumedEntries, ...this.outstanding.entries()].toSorted(([one], [other]) => one - other),
     );
   }
 

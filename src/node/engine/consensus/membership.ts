@@ -129,7 +129,7 @@ export class Membership {
   }
 
   /** Handles a request addressed to this replica as the leader. */
-  asked(peer: ReplicaId, query: MembershipQuery, nowMs: number): void {
+  handleQuery(peer: ReplicaId, query: MembershipQuery, nowMs: number): void {
     const { raft } = this;
     if (this.work.some((work) => work.peer === peer && work.query.id === query.id)) return;
     // Refuse a request of another term. Otherwise a delayed request could add a node that was since added and removed.
@@ -190,7 +190,7 @@ export class Membership {
         ? request.change
         : withoutLostFlag(request.change);
       const query = { id, term, triedFrom, change };
-      if (leader === deps.self) this.asked(leader, query, nowMs);
+      if (leader === deps.self) this.handleQuery(leader, query, nowMs);
       else deps.send(leader, { type: "membershipRequest", group: deps.group, ...query });
     }
   }

@@ -93,7 +93,7 @@ export class UrlOrigin implements CacheStore {
         agent,
         headers: HEADERS,
       }));
-      let state: "asked" | "answered" | "done" = "asked";
+      let state: "requested" | "answered" | "done" = "requested";
       const brokenOff = (): void => {
         if (state !== "done") cut("closed the connection mid-reply");
       };
@@ -118,7 +118,7 @@ export class UrlOrigin implements CacheStore {
       sent.on("error", ({ message, code }: NodeJS.ErrnoException) => {
         // The origin may close an idle connection while a request is in flight. Retry outside the pool, which may hold
         // more dead connections.
-        if (state === "asked" && sent.reusedSocket && CLOSED.has(code)) send(false);
+        if (state === "requested" && sent.reusedSocket && CLOSED.has(code)) send(false);
         else cut(`does not answer (${message})`);
       });
       sent.end();

@@ -63,7 +63,7 @@ export function withGuesses(member: PeerMember, resolved: readonly PeerEndpoint[
 /** Resolves one peer's candidate addresses to endpoints. Names are looked up again in every round. */
 export class PeerResolver {
   /** The DNS lookups in flight. A slow lookup also serves the next round of dials. */
-  private readonly asked = new Map<string, Promise<readonly string[]>>();
+  private readonly pendingLookups = new Map<string, Promise<readonly string[]>>();
   /** The last result for each name, because DNS may be down while the peers are up. */
   private readonly known = new Map<string, readonly string[]>();
 
@@ -99,7 +99,7 @@ export class PeerResolver {
   }
 
   private query(host: string): Promise<readonly string[]> {
-    const open = this.asked.get(host);
+    const open = this.pendingLookups.get(host);
     if (open !== undefined) return open;
     const answer = this.resolve(host).then(
       (addresses) => {
@@ -108,8 +108,8 @@ export class PeerResolver {
       },
       () => this.known.get(host) ?? [],
     );
-    this.asked.set(host, answer);
-    void answer.finally(() => this.asked.delete(host));
+    this.pendingLookups.set(host, answer);
+    void answer.finally(() => this.pendingLookups.delete(host));
     return answer;
   }
 }

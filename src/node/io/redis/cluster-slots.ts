@@ -34,10 +34,10 @@ export interface SlotsReply {
 }
 
 /** @param asked the address of the server behind `redis` */
-export async function readSlots(redis: Redis, asked: HostPort): Promise<SlotsReply> {
+export async function readSlots(redis: Redis, queried: HostPort): Promise<SlotsReply> {
   const ranges = (await redis.call("CLUSTER", "SLOTS")) as readonly Range[];
   const placesOf = ([endpoint, port, nodeId, metadata = []]: Server): ServerPlace[] => {
-    const host = endpoint === UNKNOWN_ENDPOINT ? factsOfPairs(metadata)["ip"] : endpoint || asked.host;
+    const host = endpoint === UNKNOWN_ENDPOINT ? factsOfPairs(metadata)["ip"] : endpoint || queried.host;
     return host ? [{ host, port, nodeId }] : [];
   };
   const placed = ranges.flatMap(([first, last, primary, ...replicas]) =>

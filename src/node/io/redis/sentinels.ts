@@ -34,7 +34,7 @@ export class Sentinels implements Locator {
     const atStart = this.followed;
     const answers: Answer[] = [];
     const serverProblems: ServerProblem[] = [];
-    const asked = this.topology.seeds.map(async (sentinel) => {
+    const queries = this.topology.seeds.map(async (sentinel) => {
       try {
         const answer = await this.query(sentinel);
         answers.push(answer);
@@ -44,7 +44,7 @@ export class Sentinels implements Locator {
         serverProblems.push(this.toServerProblem(formatHostPort(sentinel), messageOf(error)));
       }
     });
-    await Promise.all(asked);
+    await Promise.all(queries);
     const accepted = (await this.isLoneStray(answers)) ? [] : this.recognizer.accepted(answers);
     const decision = await this.decide(atStart, accepted);
     // Calls overlap, so these answers may be older than a failover that has been followed meanwhile.

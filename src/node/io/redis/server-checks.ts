@@ -199,9 +199,9 @@ function factsOfGreeting(fields: readonly unknown[]): RedisFacts {
 const NOT_NOW = /^(LOADING|BUSY|NOAUTH|MASTERDOWN|CLUSTERDOWN|MISCONF|NOREPLICAS|READONLY)\b/;
 
 /** @returns undefined if the command is forbidden or unknown */
-export async function ifAllowed<T>(asked: Promise<T>): Promise<T | undefined> {
+export async function ifAllowed<T>(pendingReply: Promise<T>): Promise<T | undefined> {
   try {
-    return await asked;
+    return await pendingReply;
   } catch (error) {
     if (error instanceof Error && error.name === "ReplyError" && !NOT_NOW.test(error.message)) return undefined;
     throw error;

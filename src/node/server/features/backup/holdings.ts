@@ -58,10 +58,10 @@ export class HoldingsExchange {
     const id = crypto.randomUUID();
     const answers = new Map<ReplicaId, Holdings>();
     this.surveys.set(id, answers);
-    const asked = peers.filter((peer) => this.send(peer, { id }));
+    const queried = peers.filter((peer) => this.send(peer, { id }));
     const untilMs = performance.now() + nodeLimits.backupLedgerMs;
     const isAwaited = (peer: ReplicaId): boolean => !answers.has(peer) && engine.isConnected(peer);
-    while (asked.some(isAwaited) && performance.now() < untilMs) await Bun.sleep(POLL_MS);
+    while (queried.some(isAwaited) && performance.now() < untilMs) await Bun.sleep(POLL_MS);
     this.surveys.delete(id);
     return answers;
   }

@@ -54,8 +54,8 @@ export function openPartSources(context: LedgerContext, { service, past }: Ledge
     ledgerPeers: [...peers.all],
   });
   const exchange = new HoldingsExchange(engine, own);
-  const query: PartSources["query"] = async (asked) => {
-    const answers = await exchange.query(asked);
+  const query: PartSources["query"] = async (peersToQuery) => {
+    const answers = await exchange.query(peersToQuery);
     for (const [peer, { ledger }] of answers) {
       if (mayExceed(ledger, own().ledger)) peers.all.add(peer);
       else peers.all.delete(peer);

@@ -95,9 +95,9 @@ export class CacheApi {
   }
 
   /** Awaits a backend call and rethrows a `CacheError` as an {@link ApiError}. */
-  async explained<Result>(asked: Result | Promise<Result>): Promise<Result> {
+  async explained<Result>(pending: Result | Promise<Result>): Promise<Result> {
     try {
-      return await asked;
+      return await pending;
     } catch (error) {
       throw error instanceof CacheError ? cacheApiError(error) : error;
     }

@@ -29,21 +29,21 @@ export function spaceOperations(register: Register, shards: readonly QueueShard[
   });
 
   register(largestQueues, async () => {
-    const asked = shards.map(async (shard) => {
+    const replies = shards.map(async (shard) => {
       if (!(await hasLevel(shard, capability.jobBounds))) throw new ApiError("feature_level");
       return (await queryShard(shard, { type: "largest" }, "largest")).queues;
     });
-    const largest = largestOf((await Promise.all(asked)).flat());
+    const largest = largestOf((await Promise.all(replies)).flat());
     return { queues: largest.map(({ isFull, ...queue }) => ({ ...queue, ...(isFull && { full: true }) })) };
   });
 }
 
 async function readBound(shards: readonly QueueShard[]): Promise<OperationOutput<typeof readJobBound>> {
-  const asked = shards.map(async (shard) =>
+  const replies = shards.map(async (shard) =>
     (await hasLevel(shard, capability.jobBounds))
       ? (await queryShard(shard, { type: "jobBound" }, "jobBound")).maxBytes
       : 0,
   );
-  const [first = 0, ...others] = await Promise.all(asked);
+  const [first = 0, ...others] = await Promise.all(replies);
   return { max_bytes: first, ...(others.some((other) => other !== first) && { partial: true }) };
 }

@@ -81,7 +81,7 @@ export class PastLedgers {
   /** The fetch in progress. It begins when the first batch arrives. */
   private fetch: Fetch | undefined;
   private lastPieceAtMs = 0;
-  private asked = { peer: 0, atMs: Number.NEGATIVE_INFINITY };
+  private lastQuery = { peer: 0, atMs: Number.NEGATIVE_INFINITY };
   private lastFailure = "";
 
   constructor(
@@ -149,12 +149,12 @@ export class PastLedgers {
 
   tick(): void {
     const { engine, monotonicMs } = this.deps;
-    if (this.wanted === undefined || monotonicMs() - this.asked.atMs < ANSWER_MS) return;
+    if (this.wanted === undefined || monotonicMs() - this.lastQuery.atMs < ANSWER_MS) return;
     this.noteLoss(this.wanted);
     const peers = [...this.deps.validators.keys()]
       .filter((peer) => engine.isConnected(peer) && engine.features.knows(peer, capability.ledgerSuccession))
       .toSorted((a, b) => a - b);
-    const next = peers.find((peer) => peer > this.asked.peer) ?? peers[0];
+    const next = peers.find((peer) => peer > this.lastQuery.peer) ?? peers[0];
     if (next !== undefined) this.request(next);
   }
 
@@ -204,7 +204,7 @@ export class PastLedgers {
   private request(peer: ReplicaId): void {
     const { wanted } = this;
     if (wanted === undefined) return;
-    this.asked = { peer, atMs: this.deps.monotonicMs() };
+    this.lastQuery = { peer, atMs: this.deps.monotonicMs() };
     this.send(peer, messageAbout(wanted, this.nextBatch));
   }
 

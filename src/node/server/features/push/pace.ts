@@ -9,13 +9,13 @@ const FIRST_PROBE_MS = 250;
  */
 const THROTTLED_PROBES_TO_DOUBLE = 32;
 /**
- * Tunes the minimum gap between two requests. It widens when the endpoint sends `Retry-After` (`asked`) or a 503
+ * Tunes the minimum gap between two requests. It widens when the endpoint sends `Retry-After` (`retryAfter`) or a 503
  * without it (`refused`), and narrows with each answer. Without a gap, an endpoint that allows only small bursts would
  * accept just one burst per pause.
  */
 const GAP = {
   maxMs: 250,
-  asked: { factor: 2, minMs: 20 },
+  retryAfter: { factor: 2, minMs: 20 },
   /**
    * A 503 without `Retry-After` may be unrelated to the rate. Ten ordinary answers undo this factor, so occasional 503s
    * do not add up.
@@ -141,7 +141,7 @@ export class Pace {
       if ((type === "late" || type === "cut") && this.answered > request) return;
       this.pause = { after: this.begun, probes: 0, untried: 0, jitter: 1 - random() / 4, isUnreachable: false };
       this.lastAtMs = nowMs;
-      const widening = waitMs > 0 ? GAP.asked : type === "refused" ? GAP.refused : undefined;
+      const widening = waitMs > 0 ? GAP.retryAfter : type === "refused" ? GAP.refused : undefined;
       if (widening) this.gapMs = Math.min(Math.max(widening.factor * this.gapMs, widening.minMs), GAP.maxMs);
     }
     this.state = type === "throttled" || type === "refused" ? "throttled" : "down";

@@ -56,7 +56,7 @@ function isBase64(text: unknown): text is string {
 }
 
 /** @param filters names, `All`, `.*` or `PREFIX.*` */
-export function isAskedFor(name: string, filters: readonly string[]): boolean {
+export function isRequested(name: string, filters: readonly string[]): boolean {
   return filters.some((filter) => {
     if (filter === name || filter === "All" || filter === "*") return true;
     return filter.endsWith(".*") && name.startsWith(filter.slice(0, -".*".length));

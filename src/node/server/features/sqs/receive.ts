@@ -8,7 +8,7 @@ import type { Register, RunContext } from "../../plumbing/handlers/handler.ts";
 import { decodeEnvelope, type Envelope } from "../queues/envelope.ts";
 import { delivered } from "../queues/operations/messages.ts";
 import { arnOf } from "./addresses.ts";
-import { digestOf, isAskedFor } from "./message-attributes.ts";
+import { digestOf, isRequested } from "./message-attributes.ts";
 import { messageIdOf, sequenceNumberOf } from "./message-ids.ts";
 import { mapOf } from "./queue-views.ts";
 import { NO_VISIBILITY_MS, type SqsQueue, type SqsQueues, visibilityMsOf } from "./records.ts";
@@ -25,7 +25,7 @@ export function receiveAction(register: Register, queues: SqsQueues, clusterId: 
     const Messages = deliveries.map((delivery) => {
       const envelope = decodeEnvelope(delivery.body);
       const { body, attributes = {}, moved } = envelope;
-      const asked = Object.entries(attributes).filter(([name]) => isAskedFor(name, input.MessageAttributeNames));
+      const requested = Object.entries(attributes).filter(([name]) => isRequested(name, input.MessageAttributeNames));
       const MessageId = messageIdOf(queue.firstClusterId ?? clusterId, moved?.id ?? delivery.id);
       const system =
         systemNames.length === 0 ? [] : systemAttributes(delivery, envelope, MessageId, store.wallMs(), context);
@@ -34,9 +34,9 @@ export function receiveAction(register: Register, queues: SqsQueues, clusterId: 
         ReceiptHandle: encodeAckToken(delivery.receipt),
         MD5OfBody: hash("md5", body, "hex"),
         Body: body,
-        Attributes: mapOf(system.filter(([name]) => isAskedFor(name, systemNames))),
-        MD5OfMessageAttributes: digestOf(asked),
-        MessageAttributes: mapOf(asked),
+        Attributes: mapOf(system.filter(([name]) => isRequested(name, systemNames))),
+        MD5OfMessageAttributes: digestOf(requested),
+        MessageAttributes: mapOf(requested),
       };
     });
     return { Messages };

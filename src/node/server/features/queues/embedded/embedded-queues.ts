@@ -103,11 +103,11 @@ export class EmbeddedQueues implements QueueBackend {
     setRecord: async (queue, version, record, changes, options) =>
       (await this.commands.execute(setRecord, { queue, version, record, changes }, options)).count > 0,
     names: async ({ prefix, after, limit, deadLetterQueue }) => {
-      const asked = this.deps.shards.map(async (shard) => {
+      const replies = this.deps.shards.map(async (shard) => {
         await reachLevel(shard, capability.sqs);
         return (await queryShard(shard, { type: "recorded", prefix, after, limit, deadLetterQueue }, "names")).names;
       });
-      return (await Promise.all(asked)).flat().sort().slice(0, limit);
+      return (await Promise.all(replies)).flat().sort().slice(0, limit);
     },
     send: (queue, messages) => this.put(send, queue, messages),
     startMoveTask: async (queue, terms, options) => {
@@ -246,11 +246,11 @@ export class EmbeddedQueues implements QueueBackend {
   }
 
   defaultBounds(): Promise<readonly QueueBounds[]> {
-    const asked = this.deps.shards.map(async (shard) => {
+    const replies = this.deps.shards.map(async (shard) => {
       if (!(await hasLevel(shard, capability.queueBounds))) return NO_BOUNDS;
       return (await queryShard(shard, { type: "defaultBounds" }, "defaultBounds")).bounds;
     });
-    return Promise.all(asked);
+    return Promise.all(replies);
   }
 
   async setDefaultBounds({ maxMessages, maxBytes }: Partial<QueueBounds>, options?: ChangeOptions): Promise<void> {

@@ -66,17 +66,17 @@ export class Reception {
   ) {}
 
   /** @throws {QueueError} */
-  async take(queue: string, asked: ReceiveTerms): Promise<Taken> {
+  async take(queue: string, terms: ReceiveTerms): Promise<Taken> {
     const nonce = markedNonce(this.nonce(), queue);
-    const lost = { queue, nonce, requestedAtMs: performance.now(), visibilityMs: asked.visibilityMs };
+    const lost = { queue, nonce, requestedAtMs: performance.now(), visibilityMs: terms.visibilityMs };
     // Do not retry a request that ends deliveries: the second attempt would report its successful acks as stale. The
     // worker resumes its subscription instead.
-    const attempts = asked.worker !== undefined && endsDeliveries(asked.worker) ? 1 : MAX_ATTEMPTS;
+    const attempts = terms.worker !== undefined && endsDeliveries(terms.worker) ? 1 : MAX_ATTEMPTS;
     for (let attempt = 1; ; attempt++) {
       try {
         const before = attempt === 1 ? [] : await this.takenBefore(lost);
         const taken =
-          before.length > 0 ? { deliveries: before, nextInMs: 0 } : await this.takeOnce(queue, asked, nonce);
+          before.length > 0 ? { deliveries: before, nextInMs: 0 } : await this.takeOnce(queue, terms, nonce);
         if (attempt > 1) this.lostDeliveries.recoverLater(lost, taken.deliveries);
         return taken;
       } catch (error) {

@@ -155,8 +155,8 @@ export class RedisParts {
   private receiverStore() {
     return {
       isUsable: (queue: string) => this.calls.isUsable(queue),
-      take: async (...asked: Parameters<Reception["take"]>) => {
-        const taken = await this.reception.take(...asked);
+      take: async (...args: Parameters<Reception["take"]>) => {
+        const taken = await this.reception.take(...args);
         if (this.isHearing) return taken;
         return { ...taken, nextInMs: Math.min(taken.nextInMs ?? POLL_MS, POLL_MS) };
       },

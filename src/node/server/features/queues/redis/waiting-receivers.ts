@@ -34,7 +34,7 @@ interface Waiting extends WaitRequest {
 
 export interface ReceiverStore {
   isUsable(queue: string): boolean;
-  take(queue: string, asked: ReceiveTerms): Promise<Taken>;
+  take(queue: string, terms: ReceiveTerms): Promise<Taken>;
   /** Requeues deliveries whose receiver has left. */
   giveBack(deliveries: readonly Delivery[]): void;
   /** Unregisters a receiver that got no message. */
@@ -72,8 +72,8 @@ export class WaitingReceivers {
   private heard = 0;
   private isLooking = false;
   /** The receivers that the current call to Redis is serving. */
-  private asking: readonly Waiting[] = [];
-  /** Members of `asking` that timed out during the call. */
+  private beingServed: readonly Waiting[] = [];
+  /** Members of `beingServed` that timed out during the call. */
   private readonly late = new Set<Waiting>();
   /**
    * Requests whose first call to Redis is in flight. A worker that resumes under a new epoch removes its older requests
@@ -173,8 +173,8 @@ export class WaitingReceivers {
   }
 
   private async take({ name, max, visibilityMs }: WaitRequest, worker: WorkerRequest | undefined): Promise<Taken> {
-    const asked = { max, visibilityMs, receivers: { type: "enter", name }, worker } as const;
-    const taken = await this.store.take(this.queue, asked);
+    const terms = { max, visibilityMs, receivers: { type: "enter", name }, worker } as const;
+    const taken = await this.store.take(this.queue, terms);
     if (taken.deliveries.length === 0) this.lookIn(taken.nextInMs);
     return taken;
   }
@@ -212,7 +212,7 @@ export class WaitingReceivers {
    * would have to be requeued with an attempt used up.
    */
   private giveUp(one: Waiting): void {
-    if (this.asking.includes(one)) this.late.add(one);
+    if (this.beingServed.includes(one)) this.late.add(one);
     else if (this.store.isUsable(this.queue)) one.end([]);
     else one.fail(new QueueError("store_unavailable"));
   }
@@ -226,10 +226,10 @@ export class WaitingReceivers {
       for (let heard = -1; heard !== this.heard && this.waiting.size > 0;) {
         ({ heard } = this);
         const { max, visibilityMs, waiters } = this.wanted();
-        this.asking = waiters;
+        this.beingServed = waiters;
         const receivers = { type: "serve", waiters } as const;
-        const asked = { max, visibilityMs, receivers, worker: waiters[0]?.worker };
-        const taken = await this.store.take(this.queue, asked);
+        const terms = { max, visibilityMs, receivers, worker: waiters[0]?.worker };
+        const taken = await this.store.take(this.queue, terms);
         this.spread(taken.deliveries, waiters);
         if (endsWaits(taken)) for (const one of waiters) this.dismiss(one);
         this.answered();
@@ -247,7 +247,7 @@ export class WaitingReceivers {
   }
 
   private answered(): void {
-    this.asking = [];
+    this.beingServed = [];
     // This has no effect on a receiver that was just served, because its promise is settled.
     for (const one of this.late) this.giveUp(one);
     this.late.clear();

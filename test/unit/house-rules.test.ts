@@ -89,6 +89,7 @@ const shared: Record<string, readonly string[]> = {
   "src/api/job-options/stored.ts": ["bullmq"],
   "src/core/control/roles.ts": ["api", "cli"],
   "src/core/control/roster.ts": ["cache"],
+  "src/core/ledger/small-order.ts": ["client"],
   "src/core/queue/message-attributes.ts": ["api", "cli"],
   "src/core/queue/queue-settings.ts": ["api", "cli"],
   "src/core/raft/group-generation.ts": ["cli", "queue"],

@@ -25,7 +25,6 @@ interface LockedPackage {
  */
 export const IMPORTED_LIBRARIES: readonly string[] = [
   "@hono/zod-validator",
-  "@noble/curves",
   "@opentelemetry/api",
   "@opentelemetry/exporter-trace-otlp-proto",
   "@opentelemetry/resources",

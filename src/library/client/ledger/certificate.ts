@@ -1,4 +1,5 @@
 import { messageOf } from "../../../core/kernel/thrown.ts";
+import { hasSmallOrder, holdsWithSmallR } from "../../../core/ledger/small-order.ts";
 import { MufakatError } from "../errors.ts";
 import { type FileContents, isFileContents, readFileText } from "../file-contents.ts";
 import type { Output } from "../operations.ts";
@@ -193,8 +194,18 @@ function importKey(key: string | undefined): ReturnType<typeof crypto.subtle.imp
 }
 
 async function checkSignature(key: string | undefined, signature: string | undefined, signed: Bytes): Promise<void> {
-  const isValid = await crypto.subtle.verify("Ed25519", await importKey(key), fromHex(signature, 64), signed);
+  const imported = await importKey(key);
+  const bytes = fromHex(signature, 64);
+  const isValid = hasSmallOrder(bytes)
+    ? await isSignedWithSmallR(fromHex(key), bytes, signed)
+    : await crypto.subtle.verify("Ed25519", imported, bytes, signed);
   demand(isValid, "a signature is wrong, or belongs to another ledger");
+}
+
+/** WebCrypto may refuse a signature whose R has small order, although the validators accept it. */
+async function isSignedWithSmallR(key: Bytes, signature: Bytes, signed: Bytes): Promise<boolean> {
+  const digest = await crypto.subtle.digest("SHA-512", join(signature.subarray(0, 32), key, signed));
+  return holdsWithSmallR(key, signature, new Uint8Array(digest));
 }
 
 /** Follows an inclusion path to its root (RFC 9162 §2.1.3.2). */

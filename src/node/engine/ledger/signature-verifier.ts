@@ -6,7 +6,9 @@ import { nodeLimits } from "../../limits.ts";
 export interface SignatureChecks {
   /** Whether all signatures are valid. Runs on this thread, at about 0.1 ms each. */
   hold(claims: readonly Claim[]): boolean;
-  /** Verifies on other threads and calls `done` asynchronously. */
+  /** Whether `hold` would take many times as long as usual, which a faulty sender can bring about. */
+  isSlow?(claims: readonly Claim[]): boolean;
+  /** Verifies without blocking this thread, and calls `done` asynchronously. */
   check(claims: readonly Claim[], done: (hold: boolean) => void): void;
 }
 
@@ -75,7 +77,7 @@ export class SignatureVerifier {
         lane.waiting.shift();
         continue;
       }
-      if (next.claims.length > left) {
+      if (next.claims.length > left || this.checks.isSlow?.(next.claims) === true) {
         this.offload(lane);
         continue;
       }

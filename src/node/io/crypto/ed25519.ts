@@ -7,10 +7,9 @@ import {
   sign,
   verify,
 } from "node:crypto";
-import { ed25519 } from "@noble/curves/ed25519.js";
-import { bytesToNumberLE } from "@noble/curves/utils.js";
 import { base64UrlOf } from "../../../api/text/base64.ts";
 import type { SignatureChecks } from "../../engine/ledger/signature-verifier.ts";
+import { hasSmallOrder, holdsWithSmallR } from "../../../core/ledger/small-order.ts";
 import type { Claim } from "../../../core/pbft/required-signatures.ts";
 
 /** Raw keys of 32 bytes each, as stored in the genesis file and a node's secrets. */
@@ -46,21 +45,32 @@ export function ed25519Signer({ publicKey, seed }: Ed25519KeyPair): (bytes: Uint
 /** Checks signatures of replicas and clients by their public keys. */
 export class Ed25519Checker {
   private readonly imported = new Map<string, KeyObject | undefined>();
+  private readonly slowChecks: (() => void)[] = [];
 
   readonly isSigned = (publicKey: Uint8Array, bytes: Uint8Array, signature: Uint8Array): boolean => {
     const key = this.import(publicKey);
-    return key !== undefined && (verify(null, bytes, key, signature) || holdsWithSmallR(publicKey, bytes, signature));
+    if (key === undefined) return false;
+    return hasSmallOrder(signature)
+      ? isSignedWithSmallR(publicKey, bytes, signature)
+      : verify(null, bytes, key, signature);
   };
 
-  /** Like {@link isSigned}, but runs on the thread pool. */
+  /** Like {@link isSigned}, but does not block the event loop. */
   check(publicKey: Uint8Array, bytes: Uint8Array, signature: Uint8Array, done: (isSigned: boolean) => void): void {
     const key = this.import(publicKey);
     if (key === undefined) done(false);
-    else {
-      verify(null, bytes, key, signature, (error, isSigned) => {
-        done((error === null && isSigned) || holdsWithSmallR(publicKey, bytes, signature));
-      });
-    }
+    else if (hasSmallOrder(signature)) this.runInOwnTurn(() => done(isSignedWithSmallR(publicKey, bytes, signature)));
+    else verify(null, bytes, key, signature, (error, isSigned) => done(error === null && isSigned));
+  }
+
+  /** The thread pool cannot run JavaScript. So slow checks run on this thread, one in each turn (rule D10). */
+  private runInOwnTurn(check: () => void): void {
+    const runNext = (): void => {
+      const next = this.slowChecks.shift();
+      if (this.slowChecks.length > 0) setImmediate(runNext);
+      next?.();
+    };
+    if (this.slowChecks.push(check) === 1) setImmediate(runNext);
   }
 
   /** @returns undefined if the bytes are not a valid key */
@@ -74,46 +84,14 @@ export class Ed25519Checker {
   }
 }
 
-/**
- * Points of small order, without the sign of x. Signatures for these keys can be forged without a secret, but
- * some runtimes accept them (RFC 8032 does not require rejection). The list is from libsodium.
- */
-const SMALL_ORDER_KEYS: ReadonlySet<string> = new Set([
-  "00".repeat(32),
-  `01${"00".repeat(31)}`,
-  "26e8958fc2b227b045c3f489f2ef98f0d5dfac05d3c63339b13802886d53fc05",
-  "c7176a703d4dd84fba3c0b760d10670f2a2053fa2c39ccc64ec7fd7792ac037a",
-  `ec${"ff".repeat(30)}7f`,
-  `ed${"ff".repeat(30)}7f`,
-  `ee${"ff".repeat(30)}7f`,
-]);
-
-function hasSmallOrder(point: Uint8Array): boolean {
-  const unsigned = Uint8Array.from(point);
-  unsigned[31] = (unsigned[31] ?? 0) & 0x7f;
-  return SMALL_ORDER_KEYS.has(unsigned.toHex());
-}
-
-/**
- * Checks a signature whose first half, R, has small order, by RFC 8032 §5.1.7 without the cofactor. The runtime refuses
- * all of these, but releases up to 0.6.0 accept the valid ones, and all replicas must give the same verdict.
- */
-function holdsWithSmallR(publicKey: Uint8Array, bytes: Uint8Array, signature: Uint8Array): boolean {
-  const r = signature.subarray(0, 32);
-  if (signature.length !== 64 || !hasSmallOrder(r)) return false;
-  const { Point } = ed25519;
-  const s = bytesToNumberLE(signature.subarray(32));
-  const k = Point.Fn.create(bytesToNumberLE(hash("sha512", Buffer.concat([r, publicKey, bytes]), "buffer")));
-  try {
-    const expected = Point.BASE.multiplyUnsafe(s).subtract(Point.fromBytes(publicKey, true).multiplyUnsafe(k));
-    return expected.toHex() === r.toHex();
-  } catch {
-    // The key is not on the curve, or S is out of range.
-    return false;
-  }
+/** The slow check of a signature that the runtime refuses because its R has small order. */
+function isSignedWithSmallR(publicKey: Uint8Array, bytes: Uint8Array, signature: Uint8Array): boolean {
+  const digest = hash("sha512", Buffer.concat([signature.subarray(0, 32), publicKey, bytes]), "buffer");
+  return holdsWithSmallR(publicKey, signature, digest);
 }
 
 function importKey(publicKey: Uint8Array): KeyObject | undefined {
+  // Anyone can sign for such a key. RFC 8032 does not require refusing it, and some runtimes do not.
   if (hasSmallOrder(publicKey)) return undefined;
   try {
     return createPublicKey({ format: "jwk", key: { ...CURVE, x: base64UrlOf(publicKey) } });
@@ -129,6 +107,10 @@ function fromBase64Url(text: string): Uint8Array {
 /** Verifies the signatures of a message or request together. */
 export class Ed25519Checks implements SignatureChecks {
   private readonly checker = new Ed25519Checker();
+
+  isSlow(claims: readonly Claim[]): boolean {
+    return claims.some(({ signature }) => hasSmallOrder(signature));
+  }
 
   hold(claims: readonly Claim[]): boolean {
     return claims.every(({ signer, bytes, signature }) => this.checker.isSigned(signer, bytes, signature));

@@ -8,6 +8,7 @@ import { requestBytes } from "../../../../src/core/pbft/statement.ts";
 import type { Client } from "../../../../src/core/pbft/types.ts";
 import { NotProvenError, TextVerifier } from "../../../../src/node/server/features/ledger/verify-text.ts";
 import { LedgerHosts } from "../../../support/ledger/ledger-hosts.ts";
+import { signWithSmallR } from "../../../support/ledger/small-r-signer.ts";
 import { fixedAndVariedSeeds, fixedSeeds } from "../../../support/seed.ts";
 
 // With five validators the quorum is 4, not 2f+1 (rule P1).
@@ -125,4 +126,15 @@ test("a foreign genesis, a changed genesis and a missing certificate are each na
   const shortened = { ...genesisFile, validators: genesisFile.validators.slice(0, 1) };
   expect(await failure(receipts[0]!, shortened)).toContain("cluster_id does not match");
   for (const text of ["null", "7", "{}"]) expect(await failure(text, genesisFile)).toContain("no complete certificate");
+});
+
+test("client and node agree on a signature whose R has small order, which WebCrypto refuses", async () => {
+  const operation = Buffer.from("{}");
+  const signature = signWithSmallR(keys, requestBytes(hosts.genesis.clusterId, 2 ** 52 + 1_000, operation));
+  const client: Client = { type: "signed", publicKey: keys.publicKey, signature };
+  const service = hosts.service(0);
+  const certificate = service.texts.certificate(
+    await service.submit({ operation, client, timestamp: 2 ** 52 + 1_000 }),
+  );
+  expect(await verdicts(certificate)).toEqual([true, true]);
 });

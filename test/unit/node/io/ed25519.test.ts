@@ -1,12 +1,20 @@
 import { describe, expect, test } from "bun:test";
 import { hash } from "node:crypto";
-import { ed25519 } from "@noble/curves/ed25519.js";
+import { ed25519, ED25519_TORSION_SUBGROUP } from "@noble/curves/ed25519.js";
 import { bytesToNumberLE, numberToBytesLE } from "@noble/curves/utils.js";
-import { Ed25519Checker, ed25519Signer, newEd25519KeyPair } from "../../../../src/node/io/crypto/ed25519.ts";
+import {
+  Ed25519Checker,
+  Ed25519Checks,
+  ed25519Signer,
+  newEd25519KeyPair,
+} from "../../../../src/node/io/crypto/ed25519.ts";
 import { proveEntry } from "../../../../src/core/ledger/proof.ts";
 import { Verifier } from "../../../../src/core/ledger/verify.ts";
+import type { Message } from "../../../../src/core/pbft/types.ts";
+import { SignatureVerifier } from "../../../../src/node/engine/ledger/signature-verifier.ts";
 import { simSha256 as sha256 } from "../../../../src/sim/ledger/sim-keys.ts";
 import { PbftCluster, testRealm } from "../../../support/ledger/pbft-cluster.ts";
+import { signWithSmallR } from "../../../support/ledger/small-r-signer.ts";
 
 const checker = new Ed25519Checker();
 
@@ -46,21 +54,63 @@ describe("a key of small order", () => {
   });
 });
 
-test("a signature whose R has small order gets the verdict of 0.6.0, so stored entries still verify", async () => {
-  const { seed, publicKey } = newEd25519KeyPair();
-  const { Point, utils } = ed25519;
+describe("a signature whose R has small order", () => {
+  const { Point } = ed25519;
+  const keys = newEd25519KeyPair();
   const bytes = Uint8Array.of(1);
-  const r = Point.ZERO.toBytes();
-  const k = bytesToNumberLE(hash("sha512", Buffer.concat([r, publicKey, bytes]), "buffer"));
-  const s = Point.Fn.create(k * utils.getExtendedPublicKey(seed).scalar);
-  const verdicts = async (signed: Uint8Array, scalar: bigint) => {
-    const signature = Buffer.concat([r, numberToBytesLE(scalar, 32)]);
-    const later = await new Promise((resolve) => checker.check(publicKey, signed, signature, resolve));
-    return [checker.isSigned(publicKey, signed, signature), later];
-  };
-  expect(await verdicts(bytes, s)).toEqual([true, true]);
-  expect(await verdicts(Uint8Array.of(2), s)).toEqual([false, false]);
-  for (const wrong of [0n, s + 1n, s + Point.Fn.ORDER]) expect(await verdicts(bytes, wrong)).toEqual([false, false]);
+  const valid = signWithSmallR(keys, bytes);
+
+  test("gets the verdict of 0.6.0, so stored entries still verify", async () => {
+    const s = bytesToNumberLE(valid.subarray(32));
+    const verdicts = async (signed: Uint8Array, scalar: bigint) => {
+      const signature = Buffer.concat([valid.subarray(0, 32), numberToBytesLE(scalar, 32)]);
+      const later = await new Promise((resolve) => checker.check(keys.publicKey, signed, signature, resolve));
+      return [checker.isSigned(keys.publicKey, signed, signature), later];
+    };
+    expect(await verdicts(bytes, s)).toEqual([true, true]);
+    expect(await verdicts(Uint8Array.of(2), s)).toEqual([false, false]);
+    for (const wrong of [0n, s + 1n, s + Point.Fn.ORDER]) expect(await verdicts(bytes, wrong)).toEqual([false, false]);
+  });
+
+  test("is valid exactly if the equation without the cofactor holds, also for keys of mixed order", () => {
+    const torsion = ED25519_TORSION_SUBGROUP.map((hex) => Point.fromHex(hex));
+    const { scalar, point } = ed25519.utils.getExtendedPublicKey(new Uint8Array(32).fill(7));
+    const seen = new Set<boolean>();
+    for (const key of torsion.map((offset) => point.add(offset))) {
+      for (const r of torsion) {
+        const digest = hash("sha512", Buffer.concat([r.toBytes(), key.toBytes(), bytes]), "buffer");
+        const challenge = Point.Fn.create(bytesToNumberLE(digest));
+        const s = Point.Fn.create(challenge * scalar);
+        const expected = Point.BASE.multiplyUnsafe(s).equals(r.add(key.multiplyUnsafe(challenge)));
+        const signature = Buffer.concat([r.toBytes(), numberToBytesLE(s, 32)]);
+        expect(checker.isSigned(key.toBytes(), bytes, signature)).toBe(expected);
+        seen.add(expected);
+      }
+    }
+    expect(seen.size).toBe(2);
+  });
+
+  test("is refused under a key that is not on the curve", () => {
+    const key = numberToBytesLE(2n, 32);
+    expect(() => Point.fromBytes(key)).toThrow();
+    expect(checker.isSigned(key, bytes, valid)).toBe(false);
+  });
+
+  test("is never verified in the turn in which it arrives, and many take one turn each", async () => {
+    const claims = Array.from({ length: 20 }, () => ({ signer: keys.publicKey, bytes, signature: valid }));
+    const verdicts: boolean[] = [];
+    const judge = {
+      spares: () => false,
+      judged: (_from: number, _message: unknown, hold: boolean) => verdicts.push(hold),
+    };
+    const verifier = new SignatureVerifier(1, new Ed25519Checks(), judge, () => {});
+    verifier.receive(0, {} as Message, claims);
+    verifier.work();
+    let turns = 0;
+    for (; verdicts.length === 0; turns++) await new Promise(setImmediate);
+    expect(turns).toBeGreaterThanOrEqual(claims.length);
+    expect(verdicts).toEqual([true]);
+  });
 });
 
 describe("a ledger whose replicas have real keys", () => {

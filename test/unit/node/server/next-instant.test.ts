@@ -131,3 +131,26 @@ describe("the instants of a cron expression", () => {
 function shownUtc(ms: number): string {
   return new Date(ms).toISOString().slice(5, 16);
 }
+
+test.each([
+  ["Europe/Berlin", "2026-03-28"],
+  ["Europe/Berlin", "2026-10-24"],
+  ["America/St_Johns", "2026-03-07"],
+  ["Australia/Lord_Howe", "2026-04-03"],
+  ["Pacific/Apia", "2011-12-29"],
+  ["UTC", "2026-01-01"],
+  ["-05:30", "2026-01-01"],
+])("a schedule in %s from %s fires at the same instants without Temporal", (zone, from) => {
+  const instants = (): number[][] =>
+    ["30 2 * * *", "45 * * * *", "0,30 1,2 * * 0", "0 0 1 * *"].map((cron) => {
+      const next = nextInstantOf(cron, zone);
+      let atMs = Date.parse(from);
+      return Array.from({ length: 50 }, () => (atMs = next(atMs)!));
+    });
+  const expected = instants();
+  const builtIn = Temporal;
+  using restoration = new DisposableStack();
+  restoration.defer(() => void Object.assign(globalThis, { Temporal: builtIn }));
+  Reflect.deleteProperty(globalThis, "Temporal");
+  expect(instants()).toEqual(expected);
+});

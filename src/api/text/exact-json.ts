@@ -1,14 +1,3 @@
-/** Types for `JSON.rawJSON` and the reviver's third argument, which TypeScript's library lacks. */
-interface RawJson {
-  readonly rawJSON: string;
-}
-type Reviver = (this: unknown, key: string, value: unknown, context: { readonly source?: string }) => unknown;
-const exact = JSON as unknown as {
-  rawJSON(text: string): RawJson;
-  isRawJSON(value: unknown): value is RawJson;
-  parse(text: string, reviver: Reviver): unknown;
-};
-
 /** Matches numbers that may not fit a double. Text without them skips the slow reviver. */
 const RISKY = /[\d.]{16}|\d[eE]/;
 
@@ -19,10 +8,10 @@ const RISKY = /[\d.]{16}|\d[eE]/;
  */
 export function parseExactly(text: string): unknown {
   if (!RISKY.test(text)) return JSON.parse(text) as unknown;
-  return exact.parse(text, (_key, value, { source }) => {
+  return JSON.parse(text, (_key, value: unknown, { source }) => {
     if (typeof value !== "number" || source === undefined) return value;
-    return decimalOf(source) === decimalOf(String(value)) ? value : exact.rawJSON(source);
-  });
+    return decimalOf(source) === decimalOf(String(value)) ? value : JSON.rawJSON(source);
+  }) as unknown;
 }
 
 /** Returns the canonical form of a number: `1.50e3` becomes `15e2`. */
@@ -42,8 +31,8 @@ function decimalOf(source: string): string {
  * doubles.
  */
 export function isSameJson(copy: unknown, original: unknown): boolean {
-  if (isRaw(original)) {
-    if (isRaw(copy)) return decimalOf(copy.rawJSON) === decimalOf(original.rawJSON);
+  if (JSON.isRawJSON(original)) {
+    if (JSON.isRawJSON(copy)) return decimalOf(copy.rawJSON) === decimalOf(original.rawJSON);
     const rounded = Number(original.rawJSON);
     // On overflow, some programs print null and others the largest double.
     if (!Number.isFinite(rounded)) return copy === null || copy === Math.sign(rounded) * Number.MAX_VALUE;
@@ -56,10 +45,6 @@ export function isSameJson(copy: unknown, original: unknown): boolean {
     names.length === Object.keys(copy).length &&
     names.every((name) => Object.hasOwn(copy, name) && isSameJson(memberOf(copy, name), memberOf(original, name)))
   );
-}
-
-function isRaw(value: unknown): value is RawJson {
-  return "isRawJSON" in JSON && exact.isRawJSON(value);
 }
 
 function memberOf(value: object, name: string): unknown {

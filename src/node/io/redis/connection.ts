@@ -9,7 +9,6 @@ import { isForbidden, RedisError, type RedisFailure, toRedisError, unreachable, 
 import { barredBy, certificateRefusal, examine, type ServerHealth, type RedisDurability } from "./server-checks.ts";
 import { Heartbeat } from "./heartbeat.ts";
 import { permitted, type RedisUse } from "./permissions.ts";
-import { answerHasSubscribers } from "./quiet-tracing.ts";
 import type { Recognizer } from "./recognizer.ts";
 
 export interface RedisOptions {
@@ -130,7 +129,6 @@ export class RedisConnection {
     private readonly recognizer: Recognizer,
     private readonly onChange: (isBack: boolean) => void,
   ) {
-    answerHasSubscribers();
     const { shown, topology } = options.address;
     this.shown = topology === undefined ? shown : `Redis at ${formatHostPort(server)}`;
     this.timings = { ...TIMINGS, ...options.timings };

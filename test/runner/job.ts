@@ -79,7 +79,21 @@ export async function runJob({ name, files, flags, deadlineMs, isBackground, env
 
 /** Kills all running jobs. They are outside the terminal's session, so Ctrl-C does not reach them. */
 export function killJobs(): void {
-  for (const group of groups) killGroup(group);
+  for (const group of withDescendants(groups)) killGroup(group);
+}
+
+/** Adds the process groups that members of these have started, as tests do for servers such as Next.js. */
+function withDescendants(roots: ReadonlySet<number>): Set<number> {
+  const found = new Set(roots);
+  if (found.size === 0 || !platform.hasSignals || Bun.which("ps") === null) return found;
+  const table = Bun.spawnSync(["ps", "-A", "-o", "pid=", "-o", "ppid=", "-o", "pgid="]).stdout.toString();
+  const rows = [...table.matchAll(/(\d+) +(\d+) +(\d+)/g)];
+  const groupOf = new Map(rows.map(([, pid, , group]) => [pid, Number(group)]));
+  // The loop also visits the groups that it adds.
+  for (const known of found) {
+    for (const [, , parent, group] of rows) if (groupOf.get(parent) === known) found.add(Number(group));
+  }
+  return found;
 }
 
 function killGroup(group: number): void {

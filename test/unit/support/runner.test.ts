@@ -1,11 +1,14 @@
 import { describe, expect, test } from "bun:test";
+import { existsSync, readFileSync } from "node:fs";
 import { join, relative } from "node:path";
 import { choose } from "../../runner/choice.ts";
-import { runJob } from "../../runner/job.ts";
+import { killJobs, runJob } from "../../runner/job.ts";
 import { OpenFiles } from "../../runner/open-files.ts";
 import { jobsOf } from "../../runner/plan.ts";
 import { explainSkips, readReport, unexpectedSkips } from "../../runner/report.ts";
 import { isInSuite, staleNames, type Suite, testFiles, tierOf } from "../../runner/tiers.ts";
+import { eventually } from "../../support/eventually.ts";
+import { has } from "../../support/needs.ts";
 import { projectRoot, sourceFiles } from "../../support/source-files.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
 
@@ -142,6 +145,24 @@ describe("a job", () => {
   test("fails if its process exits before the last test has ended, also with the code 0", async () => {
     const failures = await failuresOf(`test("leaves", () => process.exit(0));`);
     expect(failures).toEqual([expect.stringContaining("own: ended early with exit code 0")]);
+  });
+
+  test.if(has("posix"))("that is stopped also ends a server that it started in another process group", async () => {
+    using folder = temporaryDirectory();
+    const portFile = join(folder.path, "port");
+    const server = `const { port } = Bun.serve({ hostname: "127.0.0.1", port: 0, fetch: () => new Response() });
+      require("node:fs").writeFileSync(${JSON.stringify(portFile)}, String(port));
+      setTimeout(() => process.exit(), 100_000);`;
+    const command = JSON.stringify([process.execPath, "-e", server]);
+    const ended = failuresOf(`await Bun.spawn(${command}, { detached: true }).exited;`);
+    const isServing = async () => {
+      const port = existsSync(portFile) ? readFileSync(portFile, "utf8") : "";
+      return port !== "" && (await fetch(`http://127.0.0.1:${port}`).then(Boolean, () => false));
+    };
+    await eventually(isServing, { deadlineMs: 60_000, what: "the server's start" });
+    killJobs();
+    await ended;
+    await eventually(async () => !(await isServing()), { deadlineMs: 10_000, what: "the server's end" });
   });
 
   test("may have no tests, as when a program that they need is missing", async () => {

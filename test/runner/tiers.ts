@@ -34,7 +34,7 @@ const QUICK_FILES = [
   "test/simulation/short.test.ts",
 ];
 
-/** Too slow for `npm test`. Each must give the same result on a busy machine, and need nothing from a registry. */
+/** Too slow for `npm test`. Each must give the same result on a busy machine, and need no packages but those of the releases. */
 const GATE_FILES = [
   // Real processes: the executable, kills, recorded data and the examples.
   "test/integration/client/client-examples.test.ts",
@@ -95,6 +95,8 @@ const GATE_FILES = [
   "test/unit/node/server/move-steps.test.ts",
   "test/unit/node/server/past-ledgers.test.ts",
   "test/unit/node/server/restore-backup.test.ts",
+  "test/unit/node/server/sqs/error-codes.test.ts",
+  "test/unit/node/server/sqs/released-messages.test.ts",
   "test/unit/sim/linearizability/machine-histories.test.ts",
   "test/unit/sim/linearizability/permit-histories.test.ts",
   "test/unit/core/wal/checkpoint-crashes.test.ts",
@@ -126,8 +128,6 @@ const LONG_FILES = [
   "test/unit/node/server/redis-queues.test.ts",
   "test/unit/node/server/renewable-port.test.ts",
   "test/unit/node/server/redis-versions.test.ts",
-  "test/unit/node/server/sqs/error-codes.test.ts",
-  "test/unit/node/server/sqs/released-messages.test.ts",
   "test/unit/node/server/worker-snapshot-maker.test.ts",
 ];
 

@@ -66,6 +66,19 @@ test("takes fractions, negative delays and numeric ids, as Redis does", async ()
   expect(await queue.getJob("x".repeat(2_000))).toBeUndefined();
 });
 
+test("retryJobs and promoteJobs put a job with a priority in waiting", async () => {
+  await using app = new BullmqApp(memoryCluster());
+  const queue = app.queue();
+  const retried = await queue.add("retried", {}, { priority: 5 });
+  const promoted = await queue.add("promoted", {}, { priority: 5, delay: 60_000 });
+  const claimed = await app.worker(null).getNextJob("token");
+  await claimed!.moveToFailed(new Error("failed"), "token", false);
+  await queue.retryJobs();
+  await queue.promoteJobs();
+  expect(await retried.getState()).toBe("waiting");
+  expect(await promoted.getState()).toBe("waiting");
+});
+
 describe("an error names its remedy, and nothing is added, for", () => {
   test("an oversized job or id", async () => {
     await using app = new BullmqApp(memoryCluster());

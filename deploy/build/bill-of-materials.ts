@@ -26,7 +26,7 @@ export function billOfMaterials(): string {
   // npm marks development dependencies as optional, although the executable contains them.
   const components = bill.components
     .filter((library) => refs.has(library["bom-ref"]))
-    // npm 10 lists a package again under each of its aliases.
+    // npm also lists a package under each of its aliases.
     .filter((library) => library["bom-ref"].startsWith(`${library.name}@`))
     .map((library) => ({ ...library, scope: "required", properties: [] }));
   const direct = [...refs].filter((ref) => IMPORTED_LIBRARIES.includes(ref.slice(0, ref.lastIndexOf("@"))));

@@ -25,7 +25,7 @@ export function buildExecutable({ entry, outfile, target }: ExecutableOptions): 
   // Keep identifiers: they make stack traces readable and cost less than a source map.
   const flags = ["--compile", "--minify-syntax", "--minify-whitespace", "--bytecode", "--format=esm"];
   const hermetic = ["--no-compile-autoload-dotenv", "--no-compile-autoload-bunfig"];
-  // A Bun 1.4 executable without embedded flags fails to start in a deleted directory. This flag has no other effect.
+  // A Bun 1.5 executable without embedded flags fails to start in a deleted directory. This flag has no other effect.
   const runtime = "--compile-exec-argv=--no-install";
   const defines = {
     "process.env.NODE_ENV": JSON.stringify("production"),

@@ -25,7 +25,7 @@ export interface Collector {
 }
 
 /**
- * Bounds a thread's garbage. On its own, Bun 1.4.5 lets a heap grow to four times its live size. A growing backlog of
+ * Bounds a thread's garbage. On its own, Bun 1.5 lets a heap grow to four times its live size. A growing backlog of
  * messages reaches that factor, because every entry stays in the log's cache for long enough to count as old.
  *
  * To see whether a later Bun still needs this class, remove `limit.check()` from test/support/programs/old-garbage.ts.
@@ -113,7 +113,7 @@ export class BackgroundCollector implements Collector {
   }
 
   /**
-   * Bun 1.4.5 has no call that starts a full collection in the background. So this makes the heap look large enough for
+   * Bun 1.5 has no call that starts a full collection in the background. So this makes the heap look large enough for
    * the runtime to choose one. A resizable buffer takes only addresses until it is written to.
    *
    * The buffers can go once test/unit/node/io/garbage-limit.test.ts passes with only `Bun.gc(false)`, or another call

@@ -19,7 +19,7 @@ export function withPreload(options: object | undefined, file: string): object {
   return { ...options, preload: [file, (options as ThreadOptions | undefined)?.preload ?? []].flat() };
 }
 
-/** Bun 1.4 does not pass `--preload` on to threads. This can go when the tests of `register` pass without it. */
+/** Bun 1.5 does not pass `--preload` on to threads. This can go when the tests of `register` pass without it. */
 export function preloadInBunThreads(file: string): void {
   for (const owner of [globalThis, workerThreads()] as { Worker: new (...parameters: never[]) => object }[]) {
     owner.Worker = new Proxy(owner.Worker, {

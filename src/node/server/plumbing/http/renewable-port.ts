@@ -22,7 +22,7 @@ interface Former {
 }
 
 /**
- * A port whose certificate can change. In Bun 1.4.5, `server.reload()` ignores TLS options. So a new listener takes the
+ * A port whose certificate can change. In Bun 1.5, `server.reload()` ignores TLS options. So a new listener takes the
  * new connections, and the former listener serves its open connections until they end.
  *
  * To see whether a later Bun still needs this, call `reload({ fetch, tls })` with a second certificate on a server from

@@ -3,8 +3,8 @@ import { type Intake, MAX_INSPECTED_BYTES } from "../../src/node/server/plumbing
 import type { ClientSocket, WireFrame } from "../../src/node/server/plumbing/http/request-controls.ts";
 
 /**
- * The total length of the queued frames that a connection may dispatch each time the `Intake` has memory for it. It is
- * about as much as one read of the socket delivers.
+ * Connections take turns while the node is short of memory for requests. In a turn with free memory, a connection
+ * dispatches queued frames until their total length reaches this value, which is about one read of its socket.
  */
 const TURN_LENGTH = 512 * 1024;
 /** A connection with fewer bytes than this in progress may send small frames without waiting behind heavy producers. */

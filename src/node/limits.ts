@@ -171,7 +171,7 @@ export const nodeLimits = {
   /** A body that has been arriving for this long is refused if another request needs its memory, in ms. */
   slowUploadMs: 5_000,
 
-  /** Operations that one node has proposed and not yet seen applied. */
+  /** Operations that one node has proposed to one Raft group and not yet seen applied. */
   maxOutstandingOperations: 16_384,
   /**
    * Requests on one node that wait for a lock to change. The same limit applies separately to idle job workers and to

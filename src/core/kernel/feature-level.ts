@@ -18,7 +18,10 @@ export const capability = {
   // Release 0.1.0
   /** A Raft group's configuration can change, and it records facts about the group's nodes. */
   membership: 2,
-  /** Shards move to the nodes that the hash ring assigns them, and their configurations carry `asOf`. */
+  /**
+   * Shards move to the nodes that the hash ring assigns them. A shard's Raft configuration records in `asOf` which
+   * version of the cluster's membership it is based on.
+   */
   shardPlacement: 3,
   /** The log may contain `roster` entries, which list the cache's members. */
   cacheRoster: 4,

@@ -118,9 +118,9 @@ export class Execution {
   }
 
   /**
-   * Handles a complete certificate from another replica. A stable checkpoint is always adopted. A certificate with only
-   * f+1 signatures matters only to a replica that cannot sign, because replicas that can sign exchange their outcomes
-   * again.
+   * Handles a set of signatures on a batch's result. If it proves a stable checkpoint, that is always adopted. A set of
+   * only f+1 signatures matters only to a replica that cannot sign, because the others collect the signatures one by one
+   * and resend their own.
    */
   receiveCertificate(certificate: ExecutedCertificate): void {
     const { certificates, signer, window } = this.core;

@@ -44,7 +44,10 @@ export const beginMove = command({
     wallMs: varint,
     target: name,
     task: varint,
-    /** The task has skipped the messages up to this number, because it has no target for them. */
+    /**
+     * An SQS move task skips a message if it finds no queue to return it to. This is the number of the last such
+     * message. Those up to it do not hold back later messages of their group.
+     */
     after: varint,
     messages: movedNumbers,
   },

@@ -54,7 +54,8 @@ export class MembershipChecks {
     // A commit may let the leader append the next configuration in the same turn.
     const inTurn = log.configurations.since(this.newest[node] ?? 0);
     if (inTurn.some(({ configuration }) => isMajority(configuration))) return true;
-    // A leader that steps down in the turn that commits its removal still counts as a leader here.
+    // Only a follower may rely on any configuration. A node that led this term at the previous check does not count as
+    // one, because it may have just committed its own removal and stepped down.
     return role !== "leader" && this.led[node] !== term && [...this.written.values()].some(isMajority);
   }
 

@@ -625,8 +625,8 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
       this.pastHomes.enter(roster.epoch, homesOf(roster));
     }
     this.links.follow(this.self, roster, nowMs);
-    // A key's new home decides no rate limit until all members have announced the epoch. Announce it now, so that the
-    // announcement does not queue behind the lines that move to new homes.
+    // A node cannot check rate limits for its newly assigned keys until all members have announced the new member list.
+    // Announce it now, so that the announcement does not queue behind the cached keys that move to other nodes.
     this.greet();
     // Send the next lease request at once. A new member needs its first lease, and a non-member may be able to join
     // now, if this roster has removed the membership of its previous process.

@@ -52,7 +52,7 @@ export class HoldingsExchange {
     private readonly own: () => Holdings,
   ) {}
 
-  /** @returns the holdings of the peers that have answered in time */
+  /** Asks the peers what ledger and audit log they could add to a backup. Those that answer too late are left out. */
   async query(peers: readonly ReplicaId[]): Promise<Map<ReplicaId, Holdings>> {
     const { engine } = this;
     const id = crypto.randomUUID();

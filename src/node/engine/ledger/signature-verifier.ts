@@ -8,7 +8,7 @@ export interface SignatureChecks {
   hold(claims: readonly Claim[]): boolean;
   /** Whether `hold` would take many times as long as usual, which a faulty sender can bring about. */
   isSlow?(claims: readonly Claim[]): boolean;
-  /** Verifies without blocking this thread, and calls `done` asynchronously. */
+  /** Verifies on other threads. A slow check runs on this thread instead, in a later turn of its own. */
   check(claims: readonly Claim[], done: (hold: boolean) => void): void;
 }
 

@@ -44,7 +44,6 @@ export function openValidator(
   const { genesis } = identity;
   const store = new SqliteLedger(ledgerPath(directory, genesis.clusterId), genesis.clusterId, sha256);
   onClose(() => store.close());
-  const checks = new Ed25519Checks();
   const ownKeys = new OwnKeys(identity);
   const settings = { ...SHARED, genesis, node: owner.nodeId, signerOf: ownKeys.signerOf };
   const roomChanged = (refusal: Error | undefined): void => {
@@ -85,7 +84,7 @@ export function openValidator(
     nodes,
     clock: systemClock,
     store,
-    checks,
+    checks: new Ed25519Checks(),
     roomChanged,
     maySign,
     isClosed: () => silence.isClosed,
@@ -96,7 +95,8 @@ export function openValidator(
   });
   if (host.signs) signing();
   engine.addComponent(host);
-  return new LedgerService(host, checks, chaos, silence, ownKeys, claim);
+  // Submits have their own checker, so that their slow checks do not queue ahead of the validators' messages.
+  return new LedgerService(host, new Ed25519Checks(), chaos, silence, ownKeys, claim);
 }
 
 /**

@@ -51,13 +51,16 @@ export async function runJob({ name, files, flags, deadlineMs, isBackground, env
     env: { ...environment, ...process.env },
     stdio: ["ignore", file, file],
     detached: platform.hasSignals,
-    timeout: deadlineMs,
-    killSignal: "SIGKILL",
   });
   closeSync(file);
   groups.add(child.pid);
   if (isBackground) lowerSessionPriority(child.pid);
+  const deadline = setTimeout(() => {
+    for (const group of withDescendants(new Set([child.pid]))) killGroup(group);
+    child.kill("SIGKILL");
+  }, deadlineMs);
   await child.exited;
+  clearTimeout(deadline);
   killGroup(child.pid);
   const seconds = (performance.now() - startMs) / 1000;
   const report = readReport(existsSync(xml) ? readFileSync(xml, "utf8") : "");

@@ -52,6 +52,7 @@ const checks = {
   "docker or redis-server": () =>
     redisServer() !== false && !hasDocker() && "No Redis can be started. Start Docker, or install redis-server.",
   age: program("age"),
+  ps: () => (process.platform === "win32" ? "Windows has no process groups." : program("ps", "procps")()),
   rclone: program("rclone"),
   git: program("git"),
   go: condaProgram("go"),

@@ -147,7 +147,7 @@ describe("a job", () => {
     expect(failures).toEqual([expect.stringContaining("own: ended early with exit code 0")]);
   });
 
-  test.if(has("posix"))("that is stopped also ends a server that it started in another process group", async () => {
+  test.if(has("ps"))("that is stopped also ends a server that it started in another process group", async () => {
     using folder = temporaryDirectory();
     const portFile = join(folder.path, "port");
     const server = `const { port } = Bun.serve({ hostname: "127.0.0.1", port: 0, fetch: () => new Response() });

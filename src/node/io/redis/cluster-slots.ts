@@ -33,7 +33,7 @@ export interface SlotsReply {
   readonly lacksEndpoints: boolean;
 }
 
-/** @param asked the address of the server behind `redis` */
+/** @param queried the address of the server behind `redis` */
 export async function readSlots(redis: Redis, queried: HostPort): Promise<SlotsReply> {
   const ranges = (await redis.call("CLUSTER", "SLOTS")) as readonly Range[];
   const placesOf = ([endpoint, port, nodeId, metadata = []]: Server): ServerPlace[] => {

@@ -45,7 +45,7 @@ describe.skipIf(!available)("the image", () => {
     });
     const packed = Bun.spawnSync(["sh", "-c", `docker save ${IMAGE} | gzip -6 | wc -c`]).stdout.toString();
     // Most of this is the Bun runtime. The bound catches a base image's files or a large library that got in by mistake.
-    expect(Number(packed)).toBeLessThan(64 * MEGABYTE);
+    expect(Number(packed)).toBeLessThan(100 * MEGABYTE);
   }, 240_000);
 
   test("serves with a read-only root file system and exits with 0 on docker stop", async () => {

@@ -30,7 +30,8 @@ describe.if(has("wine", "registry"))("the Windows executable under Wine", () => 
   beforeAll(async () => {
     const target = targetNamed("windows-x64");
     wine = new Wine();
-    [bun, mufakat] = [runtimeOf(target), buildFor(target)];
+    bun = wine.install(runtimeOf(target));
+    mufakat = wine.install(buildFor(target));
     await wine.boot(bun);
   }, 600_000);
   afterAll(() => wine[Symbol.dispose]());

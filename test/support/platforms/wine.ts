@@ -1,6 +1,6 @@
 /** Runs Windows programs under Debian's Wine 8, in a prefix of their own. */
 import { closeSync, existsSync, mkdirSync, openSync, readFileSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { basename, join } from "node:path";
 import type { Launcher } from "../cluster/launcher.ts";
 import { cleanEnvironment } from "../cluster/process-cluster.ts";
 import { freePorts } from "../free-ports.ts";
@@ -24,7 +24,24 @@ export class Wine implements Disposable {
   readonly home = join(this.folder.path, "Dewi Léstari");
   private started = 0;
 
-  /** @param bun the path of Bun's Windows build */
+  /**
+   * Copies a program that contains Bun, so that Wine 8 can run it. Bun imports DiscardVirtualMemory, which Wine 8 lacks.
+   * That call is only a hint, so the copy imports a function that does nothing and returns 0, its code for success.
+   *
+   * @returns the path of the copy
+   */
+  install(program: string): string {
+    const bytes = readFileSync(program);
+    const missing = "DiscardVirtualMemory\0";
+    const at = bytes.indexOf(missing);
+    if (at === -1) throw new Error(`${program} no longer imports DiscardVirtualMemory, so it needs no copy.`);
+    bytes.write("IsDebuggerPresent".padEnd(missing.length, "\0"), at);
+    const copy = join(this.folder.path, basename(program));
+    writeFileSync(copy, bytes, { mode: 0o755 });
+    return copy;
+  }
+
+  /** @param bun the path of Bun's Windows build, from `install` */
   async boot(bun: string): Promise<void> {
     for (const path of [this.prefix, this.home]) mkdirSync(path);
     // Bun imports ProcessPrng, which Wine 8 lacks. An older function takes the same arguments.

@@ -45,7 +45,7 @@ spec:
         - name: files
           args: [backups, wait]
           workingDir: /backups
-          image: "mufakat:0.7.0"
+          image: "mufakat:0.8.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
@@ -104,7 +104,7 @@ spec:
           initContainers:
             - name: download
               args: [backup, /backups/new.backup, --force, --unconfirmed]
-              image: "mufakat:0.7.0"
+              image: "mufakat:0.8.0"
               imagePullPolicy: IfNotPresent
               securityContext:
                 allowPrivilegeEscalation: false
@@ -128,7 +128,7 @@ spec:
                 - { name: keys, mountPath: /etc/mufakat, readOnly: true }
             - name: check
               args: [restore, /backups/new.backup, --check]
-              image: "mufakat:0.7.0"
+              image: "mufakat:0.8.0"
               imagePullPolicy: IfNotPresent
               securityContext:
                 allowPrivilegeEscalation: false
@@ -147,7 +147,7 @@ spec:
           containers:
             - name: confirm
               args: [backup, /backups/new.backup, --confirm, --keep, "14"]
-              image: "mufakat:0.7.0"
+              image: "mufakat:0.8.0"
               imagePullPolicy: IfNotPresent
               securityContext:
                 allowPrivilegeEscalation: false

@@ -116,7 +116,7 @@ spec:
             matchLabels: { app.kubernetes.io/name: mufakat }
       containers:
         - name: mufakat
-          image: "mufakat:0.7.0"
+          image: "mufakat:0.8.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false

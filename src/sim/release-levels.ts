@@ -6,4 +6,5 @@ export const releaseLevels: ReadonlyMap<string, number> = new Map([
   ["0.4.0", 14],
   ["0.5.0", 15],
   ["0.6.0", 16],
+  ["0.7.0", 17],
 ]);

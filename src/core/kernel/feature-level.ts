@@ -7,7 +7,7 @@ import { ByteReader, ByteWriter, DecodeError } from "./bytes.ts";
  * The control group begins at level 1 and shards at level 2. Every release supports at least level 5, so groups rise
  * straight to 5 or higher, and the control group never runs at levels 2–4.
  */
-export const FEATURE_LEVEL = 17;
+export const FEATURE_LEVEL = 18;
 
 /**
  * The feature level from which each capability exists. Level 1 has locks, semaphores, sessions and fences. Other code

@@ -328,7 +328,7 @@ export const nodeSettings = {
     unset: "no hold",
     example: 7,
     brief:
-      "Hold the feature level, to allow rolling back an upgrade (5 for 0.1.0, 7 for 0.2.0, 13 for 0.3.0, 14 for 0.4.0, 15 for 0.5.0, 16 for 0.6.0)",
+      "Hold the feature level, to allow rolling back an upgrade (5 for 0.1.0, 7 for 0.2.0, 13 for 0.3.0, 14 for 0.4.0, 15 for 0.5.0, 16 for 0.6.0, 17 for 0.7.0)",
   },
   chaos: {
     type: "switch",

@@ -25,7 +25,7 @@ export const adversaryNames: readonly string[] = [
 ];
 
 /** Duplicates the versions in `releaseLevels`, so that parsing a command line does not load the simulator. */
-export const releaseVersions: readonly string[] = ["0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0"];
+export const releaseVersions: readonly string[] = ["0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0"];
 
 /** Shared by `mufakat sim` and `npm run sim`. */
 export const simFlags = {

@@ -20,6 +20,7 @@ export const releases: Release[] = [
   { version: "0.4.0", commit: "854ba1b5", level: 14 },
   { version: "0.5.0", commit: "b1927d72", level: 15 },
   { version: "0.6.0", commit: "04f7211c", level: 16 },
+  { version: "0.7.0", commit: "5e27f194", level: 17 },
 ];
 
 /**
@@ -30,6 +31,7 @@ export const releases: Release[] = [
  * - 0.4.0: push, rate limits, SQS's move tasks, large flows and `moveJobs`.
  * - 0.5.0: bounds of queues, the push state `failing`, shares of jobs, and a new order for jobs and released SQS messages.
  * - 0.6.0: the bound of job queues, `jobs purge`, `cluster replicas`, encrypted backups and a frozen near cache.
+ * - 0.7.0: topics, jobs as JSON, batch workers, the history of metrics and the times of dead letters.
  */
 export function isAtLeast(release: Release, version: string): boolean {
   return Bun.semver.order(release.version, version) >= 0;

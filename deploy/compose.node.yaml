@@ -13,8 +13,6 @@ services:
         node4=127.0.0.1:${PORT4:-8004}, node5=127.0.0.1:${PORT5:-8005}
       # A node that is told to stop serves on for up to this many seconds while the majority needs it.
       MUFAKAT_STOP_WAIT: "300"
-      # Otherwise two nodes that have lost their volumes could found a second cluster.
-      MUFAKAT_AWAIT_FOUNDERS: "true"
       # Set these only for a command that names the nodes with empty volumes. Compose recreates every node that they reach.
       MUFAKAT_JOIN: ${REJOIN_URL:-}
       MUFAKAT_TOKEN: ${REJOIN_TOKEN:-}

@@ -66,8 +66,6 @@ spec:
               value: "mufakat,mufakat.$(NAMESPACE),mufakat.$(NAMESPACE).svc.cluster.local,$(MUFAKAT_ID).mufakat-nodes,$(MUFAKAT_ID).mufakat-nodes.$(NAMESPACE),$(MUFAKAT_ID).mufakat-nodes.$(NAMESPACE).svc.cluster.local"
             # Without the namespace, a client would look the name up in its own. Every pod's resolver adds the cluster's domain.
             - { name: MUFAKAT_ADVERTISE, value: "$(MUFAKAT_ID).mufakat-nodes.$(NAMESPACE).svc:8001" }
-            # Otherwise two founders that have lost their volumes could found a second cluster.
-            - { name: MUFAKAT_AWAIT_FOUNDERS, value: "true" }
             # A rollout ignores the disruption budget, so a node itself waits this long for the others to have a majority without it.
             - { name: MUFAKAT_STOP_WAIT, value: "120" }
             - { name: MUFAKAT_TLS, value: "/etc/mufakat/$(MUFAKAT_ID).tls.pem" }

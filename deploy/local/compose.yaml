@@ -37,7 +37,6 @@ x-settings: &settings
   # The usual peer port, 9001, would be a likely value of PORT1.
   MUFAKAT_PEERS: node1=node1:29001,node2=node2:29001,node3=node3:29001
   MUFAKAT_PEER_LISTEN: 0.0.0.0:29001
-  MUFAKAT_AWAIT_FOUNDERS: "true"
   MUFAKAT_HOSTS: node1,node2,node3,host.docker.internal
   MUFAKAT_GENESIS: /keys/genesis.json
   MUFAKAT_SECRETS: /keys

@@ -87,13 +87,9 @@ export const nodeSettings = {
     unset: "the nodes in --genesis, else only this node",
     example: "node1=127.0.0.1:9001,node2=127.0.0.1:9002,node3=127.0.0.1:9003",
     brief: "Initial members of a new cluster: node1=HOST:PEERPORT,…",
+    note: "The cluster starts once all of them run. From then on a majority is enough.",
   },
-  awaitFounders: {
-    type: "switch",
-    field: "awaitsInitialMembers",
-    brief: "Wait for all initial members, not just a majority, before creating a cluster",
-    note: "Nodes that lost their disks then cannot create a second cluster while the others are down. A node with data ignores it.",
-  },
+  awaitFounders: { type: "switch", brief: "Has no effect: a new cluster always waits for all its initial members" },
   join: {
     type: "text",
     placeholder: "URL,URL…",

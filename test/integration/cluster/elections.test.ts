@@ -28,8 +28,10 @@ describe("a cold start", () => {
     expect((await cluster.client("node1").acquire("alone")).status).toBe(200);
   });
 
-  test("of a majority elects a leader, and a late node follows it without an election", async () => {
-    await using cluster = await startCluster({ size: 3, startOnly: ["node1", "node2"] });
+  test("of an existing cluster's majority elects a leader, and a late node follows it without an election", async () => {
+    await using cluster = await startCluster({ size: 3 });
+    for (const id of cluster.ids) await cluster.kill(id);
+    for (const id of ["node1", "node2"]) cluster.startNode(id);
     const before = await cluster.root(await cluster.leader());
     success(await cluster.client("node1").acquire("early", { owner: "a" }));
     cluster.startNode("node3");

@@ -117,7 +117,6 @@ test("a validator loses its volume, and the cluster grows by a validator and by 
 // Rule M1.
 test("empty initial members create no second cluster beside a restored node, whose ledger goes on", async () => {
   await using set = await StatefulSet.install(3, true);
-  set.variables = { MUFAKAT_AWAIT_FOUNDERS: "true" };
   await set.ready(0, 1, 2);
   await settled(set, 3);
   const kept = await append(set, 1);

@@ -60,7 +60,7 @@ export interface ClusterOptions {
   readonly tokens?: "accept" | "require";
   /** Gives every node a certificate in {@link ProcessCluster.keys}, and this value of `--peer-tls`. */
   readonly peerTls?: SecurityConfiguration["peerTls"];
-  /** The nodes to start, by default all initial members. `start` waits for a leader only if they are a majority. */
+  /** The nodes to start, by default all initial members. `start` waits for a leader only if those all start. */
   readonly startOnly?: readonly string[];
   /** The first `initialMembers` nodes create the cluster, and the others join when started. Defaults to all. */
   readonly initialMembers?: number;
@@ -133,8 +133,7 @@ export class ProcessCluster implements AsyncDisposable {
       if (options.secure === true) cluster.ca = readFileSync(cluster.caFile, "utf8");
       const first = options.startOnly ?? cluster.ids.slice(0, options.initialMembers);
       for (const id of first) cluster.startNode(id);
-      if (first.length > (options.initialMembers ?? options.size) / 2)
-        await cluster.leader(cluster.runningIds, START_MS);
+      if (first.length >= (options.initialMembers ?? options.size)) await cluster.leader(cluster.runningIds, START_MS);
       return cluster;
     } catch (error) {
       await cluster[Symbol.asyncDispose]();

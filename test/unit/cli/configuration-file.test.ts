@@ -70,7 +70,6 @@ describe("a configuration file", () => {
       ]),
       dataDirectory: "elsewhere",
       security: { peerTls: "off", clientTls: "off", tokens: "off" },
-      awaitsInitialMembers: false,
       idleSeconds: 240,
       memoryMib: 0,
       metricsQueues: 100,

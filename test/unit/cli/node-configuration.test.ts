@@ -39,7 +39,6 @@ describe("a node's configuration", () => {
       cache: { maxEntries: 1_000_000, maxBytes: 128 * 1024 * 1024 },
       pushTo: AllowedTargets.loopback(),
       security: { peerTls: "off", clientTls: "off", tokens: "off" },
-      awaitsInitialMembers: false,
       idleSeconds: 240,
       memoryMib: 0,
       metricsQueues: 100,

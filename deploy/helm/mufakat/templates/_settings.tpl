@@ -26,8 +26,6 @@
 # Without the namespace, a client would look the name up in its own. Every pod's resolver adds the cluster's domain.
 - { name: MUFAKAT_ADVERTISE, value: "{{ $pod }}.$(NAMESPACE).svc:8001" }
 {{- end }}
-# Otherwise two founders that have lost their volumes could found a second cluster.
-- { name: MUFAKAT_AWAIT_FOUNDERS, value: "true" }
 # A rollout ignores the disruption budget, so a node itself waits this long for the others to have a majority without it.
 - { name: MUFAKAT_STOP_WAIT, value: "{{ int .Values.stopWaitSeconds }}" }
 {{- if .Values.insecure }}

@@ -25,7 +25,6 @@ export interface ConnectionEvents {
   onRefused(member: PeerMember, refusal: Refusal): void;
   onConnected(member: PeerMember, greeting: Greeting): void;
   onDisconnected(member: PeerMember): void;
-  onUnreachable(member: PeerMember): void;
 }
 
 /** If the peer is known to be up, a dial pending for this long is abandoned: its address is probably stale. */
@@ -255,7 +254,6 @@ export class PeerConnection {
     if (isLasting && !this.hasWarned) this.context.logger.warn(fields, "cannot reach peer");
     else this.context.logger.debug(fields, "dialing peer failed");
     this.hasWarned ||= isLasting;
-    this.events.onUnreachable(this.member);
     this.dialLater();
   }
 

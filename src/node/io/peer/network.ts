@@ -432,7 +432,6 @@ export class TcpPeerNetwork implements PeerNetwork {
       this.events?.onConnected(member.replica, nodeFactsOf(greeting));
     },
     onDisconnected: (member) => this.events?.onDisconnected(member.replica),
-    onUnreachable: (member) => this.options.deps.onUnreachable?.(member.replica),
   };
 
   private readonly listenerEvents: ListenerEvents = {

@@ -162,8 +162,6 @@ export interface PeerNetworkDependencies {
    * implementation must call `leaveAsReverted` before it returns.
    */
   checkProgress?(positions: readonly LogPosition[]): void;
-  /** A round of dials through all addresses of the peer has failed. */
-  onUnreachable?(replica: ReplicaId): void;
   /** While this returns true, handshakes go on but no frame is sent. */
   holdsFrames?(): boolean;
   /** Reports the queue store of an admitted peer. */

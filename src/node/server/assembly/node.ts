@@ -38,6 +38,8 @@ import { logInternalError } from "../plumbing/telemetry/logging.ts";
 import { SeriesFiles } from "../features/monitor/time-series/series-files.ts";
 
 const DIRECTORY_CHECK_MS = 1_000;
+/** Long enough that nodes which are started together log no wait for each other. */
+const INITIAL_WAIT_LOG_MS = 2_000;
 
 export interface NodeDependencies {
   readonly createApp: CreateApplication;
@@ -157,6 +159,7 @@ class Node implements RunningNode {
     this.serving = serving;
     const node = await explaining(directory, () => serving.load());
     node.subsystems.add({ tick: () => this.checkDirectory(directory), tickMs: DIRECTORY_CHECK_MS });
+    node.subsystems.add({ tick: () => peers.logInitialWait(), tickMs: INITIAL_WAIT_LOG_MS });
     serving.serve(node);
     peers.start(node.context.engine);
   }
@@ -200,6 +203,7 @@ class Node implements RunningNode {
       clientPort: this.files.clientPort.status(),
       security: this.configuration.security,
       shortDescriptors: this.sockets?.isShort === true ? this.sockets.limit : undefined,
+      initialWait: peers.initialWait,
       peerNotices: peers.network.notices.all,
       queueStore: peers.stores.own,
       queueStoreOf: (replica) => peers.network.queueStoreOf(replica),

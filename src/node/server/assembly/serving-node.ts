@@ -78,7 +78,7 @@ export interface ServingDependencies extends Omit<
 /** The part of the HTTP application that depends on the node's files and sockets. */
 export interface OwnApplication extends Pick<
   ApplicationDependencies,
-  "allowedHosts" | "intake" | "sockets" | "backups" | "assets" | "dashboard"
+  "allowedHosts" | "intake" | "sockets" | "backups" | "assets" | "dashboard" | "initialWait"
 > {
   readonly sqs?: Pick<SqsDependencies, "key" | "keyConflict">;
   readonly wrapRun?: (run: Run) => Run;

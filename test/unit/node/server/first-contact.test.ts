@@ -6,11 +6,10 @@ import { FirstContact } from "../../../../src/node/server/assembly/startup/first
 const NODE = { nodeId: "peer", incarnation: 7, peerAddress: { host: "h", port: 1 }, clientAddress: undefined };
 
 /** An initial member that peer 2 has accepted, and that has not heard from peer 3. */
-function begun(awaitsAll: boolean): { contact: FirstContact; events: string[] } {
+function begun(): { contact: FirstContact; events: string[] } {
   const events: string[] = [];
   const contact = new FirstContact({
     initialMembers: [2, 3],
-    awaitsAll,
     persist: () => events.push("persisted") > 0,
     engine: {
       onFrame: (_peer, frame) => events.push(`frame ${frame[0]}`) > 0,
@@ -25,23 +24,26 @@ function begun(awaitsAll: boolean): { contact: FirstContact; events: string[] } 
   return { contact, events };
 }
 
-test("frames wait until the last initial member is unreachable and the incarnations are durable", () => {
-  const { contact, events } = begun(false);
+test("frames wait until the last initial member has accepted the node and the incarnations are durable", () => {
+  const { contact, events } = begun();
   expect(events).toEqual([]);
-  contact.onUnreachable(3);
-  expect(events).toEqual(["persisted", "connected 2", "frame 1"]);
+  contact.onConnected(3, NODE);
+  expect(events).toEqual(["persisted", "connected 2", "connected 3", "frame 1"]);
+});
+
+test("the missing initial members are those that have not accepted the node", () => {
+  expect(begun().contact.missing).toEqual([3]);
 });
 
 test("no frame passes after a refusal", () => {
-  const { contact, events } = begun(false);
+  const { contact, events } = begun();
   contact.onRefused();
-  contact.onUnreachable(3);
+  contact.onConnected(3, NODE);
   expect(events).toEqual([]);
 });
 
-test("--await-founders waits for an unreachable initial member, and bounds the frames that it holds", () => {
-  const { contact, events } = begun(true);
-  contact.onUnreachable(3);
+test("the held frames are bounded", () => {
+  const { contact, events } = begun();
   expect(contact.onFrame(2, new Uint8Array(limits.maxFrameBytes))).toBe(false);
   contact.onConnected(3, NODE);
   expect(events).toEqual(["persisted", "connected 2", "connected 3"]);

@@ -14,7 +14,7 @@ import { CLUSTER_ID, eventually, nodesOfThisFile, ScriptedPeer, TestNode } from 
 const { stops, stopLater } = nodesOfThisFile();
 const ignore = (): void => {};
 
-/** Starts node1 with --await-founders. The other two initial members listen, but accept nothing until they are started. */
+/** Starts node1 with a new directory. The other two initial members listen, but accept nothing until they are started. */
 function newCluster(featureLevel = 0) {
   const warnings: string[] = [];
   const incarnations = new Map<number, number>();
@@ -41,7 +41,6 @@ function newCluster(featureLevel = 0) {
   const configuration = {
     peerListen: own,
     peerAddress: own,
-    awaitsInitialMembers: true,
   } as unknown as NodeConfiguration;
   const peers = new NodePeers(configuration, directory, owner);
   const { network } = peers;

@@ -5,8 +5,6 @@ import type { NodeFacts, ReplicaId } from "../../../../core/raft/types.ts";
 export interface FirstContactDependencies {
   /** The other initial members. */
   readonly initialMembers: readonly ReplicaId[];
-  /** Whether an unreachable initial member prevents the start. */
-  readonly awaitsAll: boolean;
   readonly engine: PeerEvents;
   /**
    * Durably stores the peers' incarnations (the random ids of their data directories).
@@ -18,10 +16,10 @@ export interface FirstContactDependencies {
 
 /**
  * Keeps an initial member whose data directory is unused out of all Raft groups, until every other initial member has
- * accepted it or is unreachable (rule M1). It does so by holding back the peers' events from the engine.
+ * accepted it (rule M1). It does so by holding back the peers' events from the engine.
  *
  * Such a node cannot tell whether the cluster is new or its own disk was lost. Without the wait, two nodes with lost
- * disks could elect a leader before the third refuses them, and their directories would then hold votes.
+ * disks would form a second cluster while the third, which would refuse them, is down.
  */
 export class FirstContact implements PeerEvents {
   /**
@@ -31,7 +29,6 @@ export class FirstContact implements PeerEvents {
   readonly incarnations = new Map<ReplicaId, number>();
   private state: "waiting" | "accepted" | "refused" = "waiting";
   private readonly connected = new Map<ReplicaId, NodeFacts>();
-  private readonly unreachable = new Set<ReplicaId>();
   /** The peers that have sent a frame. A peer stays in this set when its frames are dropped for exceeding the limit. */
   private readonly senders = new Set<ReplicaId>();
   /** Frames are held and not dropped, because a peer sends some only once for each connection. */
@@ -41,6 +38,12 @@ export class FirstContact implements PeerEvents {
 
   get holdsFrames(): boolean {
     return this.state !== "accepted";
+  }
+
+  /** The initial members that have not accepted this node yet. */
+  get missing(): ReplicaId[] {
+    if (!this.holdsFrames) return [];
+    return this.deps.initialMembers.filter((peer) => !this.connected.has(peer) && !this.held.has(peer));
   }
 
   /**
@@ -86,19 +89,13 @@ export class FirstContact implements PeerEvents {
     else this.deps.engine.onDisconnected(peer);
   }
 
-  onUnreachable(peer: ReplicaId): void {
-    if (!this.deps.awaitsAll) this.unreachable.add(peer);
-    this.decide();
-  }
-
   onRefused(): void {
     if (this.state === "waiting") this.state = "refused";
   }
 
   private decide(): void {
-    const { connected, held, unreachable, deps } = this;
-    if (this.state !== "waiting" || connected.size + held.size === 0) return;
-    if (!deps.initialMembers.every((peer) => connected.has(peer) || held.has(peer) || unreachable.has(peer))) return;
+    const { connected, held, deps } = this;
+    if (this.state !== "waiting" || this.missing.length > 0) return;
     if (!deps.persist(this.incarnations)) return;
     this.state = "accepted";
     for (const [peer, node] of connected) deps.engine.onConnected(peer, node);

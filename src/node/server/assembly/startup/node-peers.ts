@@ -45,6 +45,7 @@ export class NodePeers {
   private readonly settings: SettingAgreement;
   private listensAt: HostPort | undefined;
   private firstContact: FirstContact | undefined;
+  private loggedWait: string | undefined;
 
   constructor(
     private readonly configuration: NodeConfiguration,
@@ -65,7 +66,6 @@ export class NodePeers {
           (directory.knownIncarnation(peer) ?? this.firstContact?.boundIncarnation(peer))?.toString(),
         rememberIncarnation: (peer, incarnation) => this.rememberIncarnation(peer, Number(incarnation)),
         holdsFrames: () => this.firstContact?.holdsFrames === true,
-        onUnreachable: (peer) => this.firstContact?.onUnreachable(peer),
         rememberAlone: (alone) => directory.rememberAlone(alone),
         knownAddress: (peer) => directory.knownAddress(peer),
         rememberAddress: (peer, address) => this.rememberAddress(peer, address),
@@ -103,17 +103,28 @@ export class NodePeers {
     if (this.directory.isUnused) {
       const { membership, replica } = this.directory.identity;
       const initialMembers = membership?.voters.filter((voter) => voter !== replica) ?? [];
-      const awaitsAll = this.configuration.awaitsInitialMembers === true;
-      if (awaitsAll) {
-        this.owner.log.info(
-          {},
-          `the data directory is new: waiting until all ${initialMembers.length + 1} initial members run. ` +
-            "If the cluster has never started and should have fewer, begin again with empty data directories",
-        );
-      }
-      this.firstContact = new FirstContact({ initialMembers, awaitsAll, engine, persist: (met) => this.persist(met) });
+      this.firstContact = new FirstContact({ initialMembers, engine, persist: (met) => this.persist(met) });
     }
     this.network.start(this.firstContact ?? engine);
+  }
+
+  /** Says which initial members this node still waits for, if any. */
+  get initialWait(): string | undefined {
+    const { firstContact } = this;
+    if (firstContact?.holdsFrames !== true) return undefined;
+    const nodes = this.directory.identity.membership?.facts?.nodes;
+    const names = firstContact.missing.flatMap((replica) => nodes?.get(replica)?.nodeId ?? []);
+    if (names.length === 0) return undefined;
+    return `waiting for ${names.join(", ")}, because a new cluster starts only once all its initial members run`;
+  }
+
+  /** Logs {@link initialWait} if it has changed. Call it regularly. */
+  logInitialWait(): void {
+    const wait = this.initialWait;
+    if (wait === undefined || wait === this.loggedWait) return;
+    this.loggedWait = wait;
+    const remedy = "If this node has lost its data, replace it and start it with --join";
+    this.owner.log.info({}, `the data directory is new: ${wait}. ${remedy}`);
   }
 
   /**

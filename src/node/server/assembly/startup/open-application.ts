@@ -51,6 +51,7 @@ export function openApplication(
     sqs: { key: files.sqsKey, keyConflict: () => peers.sqsKeys.conflict() },
     wrapRun: (run) => withRelay(run, group, dial, (host) => peers.network.linkedIp(host)),
     intake,
+    initialWait: () => peers.initialWait,
     backups: new Backups({
       group,
       sources: groups.backupSources(group),

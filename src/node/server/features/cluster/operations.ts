@@ -78,7 +78,8 @@ export function clusterOperations(
   });
 }
 
-function whyNotReady({ leader, repair, shortfall, behind = [] }: NodeStatus): string[] {
+function whyNotReady({ leader, repair, shortfall, initialWait, behind = [] }: NodeStatus): string[] {
+  if (initialWait !== undefined) return [initialWait];
   const reasons: string[] = [];
   if (repair !== undefined) reasons.push("the node is repairing its damaged log from the other nodes");
   if (leader === undefined) reasons.push("no leader is known");

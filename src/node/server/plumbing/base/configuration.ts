@@ -108,8 +108,6 @@ export interface BaseConfiguration {
   readonly members: ReadonlyMap<string, HostPort> | undefined;
   /** The client URLs of nodes of the cluster to join, separated by commas. All must have the same scheme. */
   readonly join?: string | undefined;
-  /** Whether a new cluster waits for all of `members` before it starts, instead of only for a majority. */
-  readonly awaitsInitialMembers?: boolean;
   readonly dataDirectory: string;
   /** The Redis that stores queues. By default they are stored in the cluster's log. */
   readonly redis?: RedisAddress | undefined;

@@ -65,6 +65,8 @@ export interface DispatcherDependencies {
    * Why the node turns requests away, if it does: it was told to stop, or it had a fatal error, such as its removal.
    */
   readonly stopCause?: () => "planned" | "failed" | undefined;
+  /** Says which initial members a new cluster still waits for, if any. */
+  readonly initialWait?: () => string | undefined;
   /** Enables spans. */
   readonly tracer?: Tracer | undefined;
   /** Receives unexpected errors. The client sees only `internal`. */
@@ -179,7 +181,11 @@ export class Dispatcher {
     // cluster has a leader, so the client is told that this node is stopping instead.
     const isTurnedAway =
       thrown.code === "no_leader" && thrown.details === undefined && this.deps.stopCause?.() !== undefined;
-    return isTurnedAway ? stoppingError() : thrown;
+    if (isTurnedAway) return stoppingError();
+    const wait = thrown.status === 503 && thrown.code !== "not_ready" ? this.deps.initialWait?.() : undefined;
+    if (wait === undefined) return thrown;
+    const message = `This node is ${wait}. The request had no effect.`;
+    return new ApiError(thrown.code, { message, ...(thrown.details && { details: thrown.details }) });
   }
 
   /**

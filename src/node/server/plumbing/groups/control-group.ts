@@ -229,6 +229,8 @@ export interface NodeStatus extends GroupStatus {
    * (rule R11).
    */
   readonly shortfall?: string | undefined;
+  /** Set while a new cluster waits for initial members. The text names them (rule M1). */
+  readonly initialWait?: string | undefined;
   /** The peers from which this node receives messages, each with the peers from which it receives messages in turn. */
   readonly hears?: readonly { readonly nodeId: string; readonly peers: readonly string[] }[] | undefined;
   /** How far this node's clock is ahead of the others'. Undefined unless that is worth a warning. */

@@ -59,6 +59,7 @@ export interface ReportSources {
   readonly isWaitingToStop?: boolean;
   readonly behind?: readonly ShardBehind[] | undefined;
   readonly shortfall?: NodeStatus["shortfall"];
+  readonly initialWait?: NodeStatus["initialWait"];
   readonly clockSkewMs?: NodeStatus["clockSkewMs"];
   readonly peerNotices?: NodeStatus["peerNotices"];
   readonly connectivity?: Connectivity<ReplicaId>;
@@ -98,6 +99,7 @@ export function nodeStatus(sources: ReportSources): NodeStatus {
     ready: isReady({ raft, ingress, stopped: control.stopped }, behind) && sources.shortfall === undefined,
     behind,
     shortfall: sources.shortfall,
+    initialWait: sources.initialWait,
     hears: sources.connectivity && hearsOf(sources.connectivity, members),
     clockSkewMs: sources.clockSkewMs,
     peerNotices: sources.peerNotices,

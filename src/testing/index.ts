@@ -4,8 +4,8 @@ import type { Cluster } from "../library/client/cluster.ts";
 import { connect, type ConnectOptions, connectOptions } from "../library/client/connect.ts";
 import { asyncDispose } from "../library/client/dispose.ts";
 import { inRange, MufakatError } from "../library/client/errors.ts";
-import { readOptions, withOwnMembers } from "../library/client/options.ts";
-import { isPromise, readHook, readNumber, wrongValue } from "../library/client/values.ts";
+import { readOptions } from "../library/client/options.ts";
+import { readNumber } from "../library/client/values.ts";
 import { formatHostPort } from "../api/text/addresses.ts";
 import { limits } from "../core/kernel/limits.ts";
 import { libraryLimits } from "../library/limits.ts";
@@ -95,13 +95,10 @@ export interface MemoryCluster extends Cluster {
  * ```
  */
 export function memoryCluster(options?: MemoryClusterOptions): MemoryCluster {
-  const fetch = readHook(
-    options && withOwnMembers(Object(options) as MemoryClusterOptions, connectOptions).fetch,
-    "fetch",
-  );
+  const { fetch, ...firstOptions } = readOptions("memoryCluster", options, connectOptions);
   const clock = new MemoryClock();
   const handlers = new RunningHandlers();
-  const node = startMemoryNode(clock, memoryEndpoints(fetch as PushFetch | undefined, clock, handlers));
+  const node = startMemoryNode(clock, memoryEndpoints(fetch, clock, handlers));
   const network = { transport: "connection", WebSocket: socketsTo(node, clock), token: "", discover: false } as const;
   const closers: Cluster["close"][] = [];
   let closing: Promise<void> | undefined;
@@ -120,19 +117,18 @@ export function memoryCluster(options?: MemoryClusterOptions): MemoryCluster {
   };
   const addClient = (given?: MemoryOptions): Cluster => {
     checkOpen();
-    if (isPromise(given)) throw wrongValue("The options", "an object", given);
-    const own = typeof given === "object" && given !== null ? withOwnMembers(given, connectOptions) : given;
+    const own = readOptions("connect", given, connectOptions);
     const client = connect(formatHostPort(ADDRESS), {
       ...own,
       ...network,
-      clock: own?.clock ?? clock,
+      clock: own.clock ?? clock,
       nearCache: undefined,
     });
     closers.push(client.close.bind(client));
     return handlers.watch(client);
   };
   try {
-    return Object.assign(addClient(options), {
+    return Object.assign(addClient(firstOptions), {
       genesis: node.genesis,
       connect: addClient,
       close,

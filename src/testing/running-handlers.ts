@@ -26,8 +26,8 @@ export class RunningHandlers {
   /** Makes the client's workers and listeners report their handlers here. */
   watch(client: Cluster): Cluster {
     const open = client.queue.bind(client);
-    client.queue = <Data>(name: string): Queue<Data> => {
-      const queue = open<Data>(name);
+    client.queue = <Data>(...args: [name: string]): Queue<Data> => {
+      const queue = open<Data>(...args);
       return {
         ...queue,
         work: (handler, options) => queue.work(this.track(queue.name, handler), options),
@@ -35,8 +35,8 @@ export class RunningHandlers {
       };
     };
     const openTopic = client.topic.bind(client);
-    client.topic = <Data>(name: string): Topic<Data> => {
-      const topic = openTopic<Data>(name);
+    client.topic = <Data>(...args: [name: string]): Topic<Data> => {
+      const topic = openTopic<Data>(...args);
       return { ...topic, listen: async (handler, options) => topic.listen(this.track(topic.name, handler), options) };
     };
     return client;

@@ -1,12 +1,11 @@
-// Suggests the name that a user meant. There are two measures of similarity: a setting gets a suggestion only if a name
-// is close, whereas an option of the client library always gets one.
+// Suggests the name that a user meant, if one is close.
 
 /**
  * Finds the closest candidate within one edit for every `lettersPerEdit` of its letters, ignoring case, `_` and `-`.
  */
 export function closestSpelling(text: string, candidates: readonly string[], lettersPerEdit = 3): string | undefined {
   const plain = plainForm(text);
-  return closestBy(candidates, (candidate) => {
+  const distances = candidates.map((candidate) => {
     const form = plainForm(candidate);
     const maxDistance = Math.max(1, Math.floor(form.length / lettersPerEdit));
     // Without this check, a huge text would be compared letter by letter with every candidate.
@@ -14,6 +13,8 @@ export function closestSpelling(text: string, candidates: readonly string[], let
     const distance = editDistance(plain, form);
     return distance > maxDistance ? Infinity : distance;
   });
+  const smallest = Math.min(...distances);
+  return smallest === Infinity ? undefined : candidates[distances.indexOf(smallest)];
 }
 
 /**
@@ -26,29 +27,18 @@ export function mistypedName(text: string, names: readonly string[]): string | u
   return closestSpelling(text, plausible, 4);
 }
 
-/**
- * Finds the candidate that shares the most pairs of adjacent letters, however few. Unlike {@link closestSpelling}, it
- * finds `ttlMs` for `ttl`.
- */
-export function mostSimilarName(name: string, candidates: readonly string[]): string | undefined {
-  const pairs = Array.from(name, (_, index) => ` ${name}`.slice(index, index + 2).toLowerCase());
-  return closestBy(candidates, (candidate) => {
-    const shared = pairs.filter((pair) => ` ${candidate}`.toLowerCase().includes(pair));
-    return -shared.length / (name.length + candidate.length);
-  });
+/** Like {@link mistypedName}, but it ignores the unit of a duration, and so finds `ttlMs` for `ttl` and `ttlSeconds`. */
+export function closestOption(name: string, options: readonly string[]): string | undefined {
+  const withoutUnit = (text: string): string => text.replace(/(Ms|Secs?|Seconds|_ms|_seconds)$/, "");
+  const stems = options.map(withoutUnit);
+  const meant = mistypedName(withoutUnit(name), stems);
+  return meant === undefined ? undefined : options[stems.indexOf(meant)];
 }
 
 /** Returns ` (did you mean x?)`, or an empty string. */
 export function didYouMean(text: string, candidates: readonly string[]): string {
   const meant = closestSpelling(text, candidates);
   return meant === undefined ? "" : ` (did you mean ${meant}?)`;
-}
-
-/** Returns the first candidate with the smallest finite distance. */
-function closestBy(candidates: readonly string[], distanceOf: (candidate: string) => number): string | undefined {
-  const distances = candidates.map(distanceOf);
-  const smallest = Math.min(...distances);
-  return smallest === Infinity ? undefined : candidates[distances.indexOf(smallest)];
 }
 
 function plainForm(text: string): string {

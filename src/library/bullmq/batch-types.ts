@@ -21,7 +21,10 @@ export interface BatchedJob<Data = unknown, Result = unknown, Name extends strin
   Result,
   Name
 > {
-  /** Fails this job alone when the processor ends. Its own `attempts` and `backoff` apply. */
+  /**
+   * Fails this job alone when the processor ends. Its own `attempts` and `backoff` apply. Like `setResult`, it throws
+   * if the processor has already returned and so completed the job.
+   */
   setAsFailed(error: unknown): void;
   /** Gives this job its own result, in place of the processor's return value. */
   setResult(result: Result): void;

@@ -1,7 +1,7 @@
 // Gathers a Worker's concurrent calls of its processor into batches. BullMQ sees ordinary active jobs, each with a
 // pending promise, so it renews their locks and applies their retries, results and events one by one.
 import type { Job } from "bullmq";
-import { warnOnce } from "../client/warnings.ts";
+import { MufakatError } from "../client/errors.ts";
 import { libraryLimits } from "../limits.ts";
 import type { BatchedJob, BatchJob, BatchProcessor } from "./batch-types.ts";
 import { after } from "./session.ts";
@@ -31,7 +31,7 @@ class Member {
   private result: { readonly value: unknown } | undefined;
   /** Created on first use, because a controller for every job would cost more than the rest of the batching. */
   private controller: AbortController | undefined;
-  private isSettled = false;
+  private isCompleted = false;
 
   constructor(
     job: Job,
@@ -41,11 +41,11 @@ class Member {
   ) {
     this.job = job as BatchedJob;
     this.job.setAsFailed = (error) => {
-      this.warnIfSettled("setAsFailed");
+      this.refuseIfCompleted("setAsFailed", error);
       this.failure ??= toError(error);
     };
     this.job.setResult = (value) => {
-      this.warnIfSettled("setResult");
+      this.refuseIfCompleted("setResult");
       this.result = { value };
     };
     this.job.getSignal = () => {
@@ -63,14 +63,15 @@ class Member {
   /** Settles the job's promise. A failure or result that was set on this job overrides that of the batch. */
   settle(batchFailure: Error | undefined, batchResult?: unknown): void {
     const failure = this.failure ?? batchFailure;
-    this.isSettled = true;
+    this.isCompleted = failure === undefined;
     if (failure !== undefined) this.reject(failure);
     else this.resolve(this.result === undefined ? batchResult : this.result.value);
   }
 
-  private warnIfSettled(method: string): void {
-    if (!this.isSettled) return;
-    warnOnce(`${method} came after its batch processor had ended, so it has no effect. Await the processor's work.`);
+  private refuseIfCompleted(method: string, cause?: unknown): void {
+    if (!this.isCompleted) return;
+    const message = `${method} came after the batch processor had returned, so job ${this.job.id} has completed without it. Await the processor's work.`;
+    throw new MufakatError("bad_request", message, { cause });
   }
 }
 

@@ -4,6 +4,7 @@ import * as bullmq from "bullmq";
 import { backendAccessOf } from "../client/backend-access.ts";
 import type { Cluster } from "../client/cluster.ts";
 import { MufakatError } from "../client/errors.ts";
+import { refuseOptions } from "../client/options.ts";
 import { JobBackend } from "./backend.ts";
 import type { BackendOptions } from "./options.ts";
 import { loadedCopies, OWN_FACTORY } from "./preload/copies.ts";
@@ -49,11 +50,13 @@ const CANCEL_AGAIN_MS = 250;
  * await mails.close();
  * ```
  */
-export function backend(cluster: Cluster): BackendFactory<IQueueBackend, unknown> {
+export function backend(cluster: Cluster): BackendFactory<IQueueBackend, unknown>;
+export function backend(cluster: Cluster, extra?: unknown): BackendFactory<IQueueBackend, unknown> {
   checkBullmqVersion(bullmq.Queue);
   if (typeof (cluster as Partial<Cluster> | undefined)?.call !== "function") {
     throw new MufakatError("bad_request", "backend takes a client, as in `backend(connect(urls))`.");
   }
+  refuseOptions("backend", extra, "connect, or to BullMQ's constructors");
   const factory: BackendFactory<IQueueBackend, unknown> = (
     queue,
     options: BackendOptions,

@@ -1,16 +1,18 @@
 // Checks, stores and reads the options of jobs and schedulers.
-import type { JobsOptions, RepeatableOptions } from "bullmq";
+import type { JobsOptions, RateLimiterOptions, RepeatableOptions } from "bullmq";
 import { toNumber } from "../../api/job-options/numbers.ts";
+import { nestedOptions, type OptionReaders, readOptions } from "../client/options.ts";
+import { readLimit, readText } from "../client/values.ts";
 import { warnOnce } from "../client/warnings.ts";
 import { MAX_MS } from "../../core/jobs/fields.ts";
 import { badValue, warnOfNonNumbers } from "./numbers.ts";
-import type { GroupOptions } from "./options.ts";
+import type { GroupOptions, JobGroup } from "./options.ts";
 import { checkRetention } from "./retention.ts";
 
 /**
  * Only new jobs are checked, so that an existing scheduler keeps running and `moveJobs` can move any stored job.
  *
- * @throws {MufakatError} if the job would never be due
+ * @throws {MufakatError} if the job would never be due, or its group is invalid
  */
 export function checkJobOptions(options: JobsOptions): void {
   const { timestamp = 0, delay, attempts, keepLogs, backoff, deduplication } = options;
@@ -33,20 +35,22 @@ export function checkJobOptions(options: JobsOptions): void {
     warnOnce("BullMQ 6 ignores a job's option repeat, so the job runs once. Use upsertJobScheduler.");
   }
   checkPriority(options.priority);
-  checkGroup(options.group);
+  readOptions("group", options.group, jobGroup);
   checkRetention("job", "removeOnComplete", options.removeOnComplete);
   checkRetention("job", "removeOnFail", options.removeOnFail);
 }
 
-export function checkGroup(group: GroupOptions | undefined): void {
-  if (!group) return;
-  const { concurrency, limit } = group;
-  warnOfNonNumbers("A group's", { concurrency, "limit.duration": limit?.duration });
-  if (Number.isNaN(Number(limit?.max ?? 0)))
-    warnOnce(`A group's limit.max is not a number, so it counts as ${limit?.max ? 1 : "not set"}. Pass a number.`);
-  if (limit?.max && (limit.duration ?? undefined) === undefined)
-    warnOnce("A group's limit has no duration, so its max limits nothing. Set limit.duration in milliseconds.");
-}
+const readRate = nestedOptions({ max: readLimit, duration: readLimit });
+/** The members of a Worker's option `group`. */
+export const groupLimits: OptionReaders<GroupOptions> = {
+  concurrency: readLimit,
+  limit(value, name) {
+    if (!value) return;
+    const { max, duration } = readRate(value, `group.${name}`) as Partial<RateLimiterOptions>;
+    if (max) readLimit(duration, "group.limit.duration");
+  },
+};
+const jobGroup: OptionReaders<JobGroup> = { id: readText, ...groupLimits };
 
 /** Only warns of a negative priority, because BullMQ on Redis and release 0.3.0 accept one. */
 export function checkPriority(priority = 0): void {

@@ -1,10 +1,12 @@
 // Converts a Worker's options to the fields of its commands.
 import { toIntegerIfSet, toNonNegativeInteger, toNumber } from "../../api/job-options/numbers.ts";
 import { toGroupLimits, toRateLimit } from "../../api/job-options/stored.ts";
+import { MufakatError } from "../client/errors.ts";
+import { readOptions } from "../client/options.ts";
 import { warnOnce } from "../client/warnings.ts";
 import type { CommandOf } from "../../core/jobs/commands.ts";
 import { type Claim, type ClaimTerms, MAX_MS } from "../../core/jobs/fields.ts";
-import { checkGroup } from "./job-options.ts";
+import { groupLimits } from "./job-options.ts";
 import { requireAtLeast, warnOfNonNumbers } from "./numbers.ts";
 import type { BackendOptions } from "./options.ts";
 import { checkRetention } from "./retention.ts";
@@ -21,7 +23,10 @@ export function checkWorkerOptions(options: BackendOptions): void {
   if (lockDuration !== undefined) requireAtLeast(1, "A worker's lockDuration", lockDuration);
   correctStalledInterval(options);
   warnOfNonNumbers("A worker's", { "limiter.max": limiter?.max, "metrics.maxDataPoints": metrics?.maxDataPoints });
-  checkGroup(options.group);
+  readOptions("group", options.group, groupLimits);
+  if ((options as { readonly batch?: unknown }).batch) {
+    throw new MufakatError("bad_request", "An ordinary Worker does not take the option batch. Use batchWorker.");
+  }
   checkRetention("worker", "removeOnComplete", options.removeOnComplete);
   checkRetention("worker", "removeOnFail", options.removeOnFail);
   if (Number.isNaN(maxStalledCount))

@@ -3,18 +3,19 @@ import type { Caller, CallOptions, CloseOptions, RequestOptions } from "./caller
 import type { ConnectionState } from "./connection-watch.ts";
 import { bindContext, deferCallback } from "./context.ts";
 import { asyncDispose } from "./dispose.ts";
+import { MufakatError } from "./errors.ts";
 import { readInput } from "./inputs.ts";
 import { type JobQueueMethods, jobQueueMethods } from "./job-queue.ts";
 import { type LedgerMethods, ledgerMethods } from "./ledger.ts";
 import { type LockMethods, lockMethods } from "./locks.ts";
 import type { NearCacheOptions } from "./near-cache.ts";
 import { type Input, type OperationName, type Output, routes } from "./operations.ts";
-import { type OptionReaders, readOptions, requestOptions } from "./options.ts";
+import { type OptionReaders, readClosingOptions, readOptions, requestOptions } from "./options.ts";
 import { type QueueMethods, queueMethods } from "./queue.ts";
 import { type RateLimitMethods, rateLimitMethods } from "./rate-limit.ts";
 import { type TopicMethods, topicMethods } from "./topic.ts";
-import { readFlag, readHook, readLimit, readListener, readNumber, readText, orWarning, unlessNaN } from "./values.ts";
-import { warnOnce } from "./warnings.ts";
+import type { Route } from "./transport.ts";
+import { readFlag, readHook, readLimit, readNumber, readText } from "./values.ts";
 
 /** A client of one cluster. */
 export interface Cluster
@@ -81,10 +82,10 @@ const callOptions: OptionReaders<CallOptions> = {
   ...requestOptions,
   idempotencyKey: readText,
   repeatable: readFlag,
-  attemptMs: unlessNaN(readLimit),
-  retryMs: orWarning(readLimit),
+  attemptMs: readLimit,
+  retryMs: readLimit,
   onSend: readHook,
-  onWaiting: readListener,
+  onWaiting: readHook,
 };
 
 export function clusterOver(caller: Caller, nearCache?: NearCacheOptions): Cluster {
@@ -108,9 +109,7 @@ export function clusterOver(caller: Caller, nearCache?: NearCacheOptions): Clust
       try {
         const name = readText(operation, "The operation") as typeof operation;
         const options = readOptions("call", given, callOptions);
-        if (options.idempotencyKey !== undefined && name.startsWith("cache.") && !routes[name]?.isRead) {
-          warnOnce(`${name} ignores idempotencyKey, so a repeated call takes effect again. Leave the option out.`);
-        }
+        if (options.idempotencyKey !== undefined) refuseIgnoredKey(name);
         const onSend = bindContext(options.onSend);
         const onWaiting = options.onWaiting && deferCallback(options.onWaiting);
         return caller.callUntilClosing(name, readInput(name, input) as typeof input, { ...options, onSend, onWaiting });
@@ -119,11 +118,15 @@ export function clusterOver(caller: Caller, nearCache?: NearCacheOptions): Clust
       }
     },
     // The default makes `close.length` 0. Otherwise `afterAll(cluster.close)` would wait for a `done` callback.
-    async close(given = {}) {
-      // `process.on("SIGTERM", cluster.close)` passes the signal's name.
-      const options = typeof given === "string" ? {} : readOptions("close", given, { timeoutMs: readNumber });
-      return caller.close(options.timeoutMs);
-    },
+    close: async (given = {}) => caller.close(readClosingOptions("close", given, { timeoutMs: readNumber }).timeoutMs),
     [asyncDispose]: () => caller.close(),
   };
+}
+
+/** A read may have a key, because repeating it has no effect either way. */
+function refuseIgnoredKey(name: OperationName): void {
+  const route: Route | undefined = routes[name];
+  if (route === undefined || route.isRead || route.takesId || route.takesKey) return;
+  const message = `${name} does not support idempotencyKey, so a repeated call would take effect again. Leave the option out.`;
+  throw new MufakatError("bad_request", message);
 }

@@ -16,7 +16,7 @@ import { processName } from "./process-name.ts";
 import { type Fetch, isServerRuntime, isWorkerd, networkOf, variable } from "./runtime.ts";
 import { type SocketClass, socketTransport } from "./socket-transport.ts";
 import type { Link, Transport } from "./transport.ts";
-import { isPromise, readFlag, readHook, readListener, readNumber, readText, wrongValue } from "./values.ts";
+import { isPromise, readFlag, readHook, readNumber, readText, wrongValue } from "./values.ts";
 import { warn, warnOnce } from "./warnings.ts";
 
 export interface ConnectOptions {
@@ -72,8 +72,8 @@ export const connectOptions: OptionReaders<ConnectOptions> = {
   ca: readPem,
   timeoutMs: readNumber,
   closeTimeoutMs: readNumber,
-  onConnectionChange: readListener,
-  onClusterReplaced: readListener,
+  onConnectionChange: readHook,
+  onClusterReplaced: readHook,
   transport: (value, name) => (typeof value === "function" ? value : readText(value, name)),
   discover: readFlag,
   followLeaders: readFlag,
@@ -105,15 +105,16 @@ export function connect(options: ConnectOptions): Cluster;
 export function connect(
   first?: string | URL | readonly (string | URL)[] | ConnectOptions,
   second?: ConnectOptions,
+  next?: unknown,
 ): Cluster {
   const isOptions = isOptionsObject(first);
-  const options = readOptions("connect", isOptions ? first : second, connectOptions) as Settings;
+  if (isOptions && second) throw badOption("connect takes its addresses first, and then its options in one object.");
+  const options = readOptions("connect", isOptions ? first : second, connectOptions, next) as Settings;
   const urls = parseUrls(addressText((isOptions ? undefined : first) ?? variable("MUFAKAT_URL") ?? DEFAULT_URL));
   const { clock = systemClock, ca, trace, closeTimeoutMs, onClusterReplaced = warnOfReplacement } = options;
   if (ca !== undefined && urls.some((url) => url.startsWith("http:")))
     throw badOption("`ca` needs https:// addresses.");
   if (closeTimeoutMs !== undefined) inRange("closeTimeoutMs", closeTimeoutMs, 0, limits.maxVisibilityMs);
-  if (isOptions && second) warnOnce("connect ignores its second argument after options. Pass them in one object.");
   if (options.nearCache && !isServerRuntime) warnOnce("the near cache is off, because it needs Node, Bun or Deno.");
   const settings = portableSettings(urls, options);
   if (settings) warnOfAccess({ ...settings, token: options.token ?? settings.token });

@@ -2,7 +2,7 @@ import { isAttachment } from "../../api/binary-frame.ts";
 import { inputShapes } from "./api/input-shapes.ts";
 import { toRawJson } from "./json.ts";
 import { withOwnMembers } from "./options.ts";
-import { readList, readNumber, readNumberIfFinite, readObject, readSwitch, readText } from "./values.ts";
+import { readList, readNumber, readObject, readSwitch, readText } from "./values.ts";
 
 /**
  * The type of a field of an operation's input. A list has the shape of its elements. `json` is the user's own value.
@@ -17,29 +17,6 @@ export type Shape =
   | { readonly [field: string]: Shape };
 
 type Fields<Value> = Readonly<Record<string, Value>>;
-
-/**
- * The numeric fields that are left out, with a warning, if they are NaN or infinite. Any other is refused, because
- * leaving out a fencing token or a TTL could do harm.
- */
-const DISPENSABLE: ReadonlySet<string> = new Set([
-  "limit",
-  "from",
-  "priority",
-  "wait",
-  "timeout",
-  "visibility",
-  "backoff",
-  "max_backoff",
-  "dedupe_window",
-  "max_deliveries",
-  "max_in_flight",
-  "max_stalls",
-  "max_messages",
-  "max_bytes",
-  "rate_limit",
-  "rate_interval",
-]);
 
 /**
  * Converts the input of `cluster.call` to the operation's types. Otherwise the transports would disagree, because HTTP
@@ -57,7 +34,7 @@ function read(value: unknown, name: string, shape: Shape | undefined): unknown {
   if (shape === "json") return toRawJson(value);
   // `mufakat/bullmq` passes its commands as bytes.
   if (shape === "text") return name === "commands" && isAttachment(value) ? value : readText(value, name);
-  if (shape === "number") return (DISPENSABLE.has(name) ? readNumberIfFinite : readNumber)(value, name);
+  if (shape === "number") return readNumber(value, name);
   if (shape === "switch") return readSwitch(value, name);
   if (Array.isArray(shape)) return readList(value, name).map((element) => read(element, name, shape[0] as Shape));
   return readFields(withOwnMembers(readObject(value, name), shape), shape as Fields<Shape>);

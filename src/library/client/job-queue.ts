@@ -2,12 +2,12 @@
 import { limits } from "./api/limits.ts";
 import type { Caller, RequestOptions } from "./caller.ts";
 import { inRange, MufakatError } from "./errors.ts";
-import { type BatchJob, jobInput, type JobOptions, jobOptions, readKnownOptions } from "./job-queue/job-options.ts";
+import { type BatchJob, jobInput, type JobOptions, jobOptions } from "./job-queue/job-options.ts";
 import { explainOldNode } from "./job-queue/old-nodes.ts";
 import { waitForJob } from "./job-queue/wait.ts";
 import { toRawJson } from "./json.ts";
 import type { Output } from "./operations.ts";
-import { type OptionReaders, readIteratorOptions, readOptions, requestOptions, warnOfOptions } from "./options.ts";
+import { type OptionReaders, readIteratorOptions, readOptions, requestOptions, refuseOptions } from "./options.ts";
 import { type Fields, fieldsOf, nameOrGiven } from "./queue.ts";
 import { keepAsGiven, readForHandle, readLimit, readList, readNumber, readObject, readText } from "./values.ts";
 
@@ -159,7 +159,7 @@ const searchOptions: OptionReaders<JobSearchOptions> = {
 export function jobQueueMethods(caller: Caller): JobQueueMethods {
   return {
     jobQueue(name, extra?: unknown) {
-      warnOfOptions("jobQueue", extra);
+      refuseOptions("jobQueue", extra);
       return jobQueueOf(caller, name);
     },
   };
@@ -170,15 +170,15 @@ function jobQueueOf<Data, Result>(caller: Caller, givenName: string): JobQueue<D
   return {
     name: nameOrGiven(queue, givenName),
     async add(name, data, given) {
-      const options = readKnownOptions("jobQueue.add", given, addOptions);
+      const options = readOptions("jobQueue.add", given, addOptions);
       const input = { queue: queue(), ...jobInput(caller, { ...options, name, data }) };
       const { id, after } = await caller
         .closeAfter(caller.call("jobs.add", input, request(options)))
         .catch(explainOldNode);
       return { id, after };
     },
-    async addBatch(batch, given) {
-      const options = request(readOptions("jobQueue.addBatch", given, requestOptions));
+    async addBatch(batch, given, next?: unknown) {
+      const options = readOptions("jobQueue.addBatch", given, requestOptions, next);
       const input = { queue: queue(), jobs: readList(batch, "jobs").map((job) => jobInput(caller, readJob(job))) };
       if (input.jobs.length === 0) return [];
       const { ids, after } = await caller
@@ -186,16 +186,16 @@ function jobQueueOf<Data, Result>(caller: Caller, givenName: string): JobQueue<D
         .catch(explainOldNode);
       return ids.map((id) => ({ id, after }));
     },
-    async get(id, given) {
-      const options = request(readOptions("jobQueue.get", given, requestOptions));
+    async get(id, given, next?: unknown) {
+      const options = readOptions("jobQueue.get", given, requestOptions, next);
       const job = await caller
         .call("jobs.get", { queue: queue(), id: readJobId(id) }, options)
         .catch(explainOldNode)
         .catch((error: MufakatError) => (error.code === "not_found" ? undefined : Promise.reject(error)));
       return job === undefined || "removed" in job ? undefined : infoOf(caller, job);
     },
-    result: async (job, given) =>
-      resultOf(caller, queue(), job, readOptions("jobQueue.result", given, resultOptions)) as Promise<Result>,
+    result: async (job, given, next?: unknown) =>
+      resultOf(caller, queue(), job, readOptions("jobQueue.result", given, resultOptions, next)) as Promise<Result>,
     search(given) {
       const options = readIteratorOptions("jobQueue.search", given, searchOptions);
       return (async function* () {
@@ -205,14 +205,13 @@ function jobQueueOf<Data, Result>(caller: Caller, givenName: string): JobQueue<D
   };
 }
 
-/** Keeps only the request options, so that an unsupported one such as `idempotencyKey` cannot reach the call. */
 function request({ signal, timeoutMs }: RequestOptions): RequestOptions {
   return { signal, timeoutMs };
 }
 
 function readJob(job: unknown): BatchJob<unknown> {
   const name = "A job of addBatch";
-  return readKnownOptions(name, readObject(job, name) as unknown as BatchJob<unknown>, batchJob);
+  return readOptions(name, readObject(job, name) as unknown as BatchJob<unknown>, batchJob);
 }
 
 function readJobId(id: unknown): string {

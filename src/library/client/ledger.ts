@@ -18,7 +18,7 @@ import {
 } from "./ledger/receipt.ts";
 import type { Output } from "./operations.ts";
 import { type OptionReaders, readIteratorOptions, readOptions, requestOptions } from "./options.ts";
-import { keepAsGiven, readFlag, readNumber, readObject, readText, unlessNaN } from "./values.ts";
+import { keepAsGiven, readFlag, readNumber, readObject, readText } from "./values.ts";
 
 export interface ReceiptOptions extends RequestOptions {
   /** The contents of genesis.json. The call then fails with `bad_proof` unless the receipt proves the wanted entry. */
@@ -117,9 +117,9 @@ export function ledgerMethods(caller: Caller): LedgerMethods {
   caller.on("replaced", () => clusters++);
   const reader =
     (name: "ledger.entry" | "ledger.proof"): Ledger["entry"] =>
-    async (givenSequence, given) => {
+    async (givenSequence, given, next?: unknown) => {
       const sequence = readNumber(givenSequence, "The sequence");
-      const options = readOptions(name, given, receiptOptions);
+      const options = readOptions(name, given, receiptOptions, next);
       const genesis = await genesisOf(options);
       const { certificate } = await caller.call(name, { sequence }, options);
       await verify(certificate, genesis, "definite", () => certificate.sequence === sequence);
@@ -141,16 +141,15 @@ export function ledgerMethods(caller: Caller): LedgerMethods {
   }
   const ledger: Ledger = {
     // The cast is safe: only `certificate: false` gives no receipt, and that option selects the first overload.
-    submit: (async (operation: object, given?: AnySubmitOptions) => {
-      const options = readOptions("ledger.submit", given, submitOptions);
+    submit: (async (operation: object, given?: AnySubmitOptions, next?: unknown) => {
+      const options = readOptions("ledger.submit", given, submitOptions, next);
       const json = caller.stringify(operation);
       const reply = await submit(caller, identities, json, options);
       return options.certificate === false ? confirmationOf(reply, parse(json)) : receiptOf(reply.certificate, parse);
     }) as Ledger["submit"],
     entry: reader("ledger.entry"),
     proof: reader("ledger.proof"),
-    entries: (given) =>
-      entries(readIteratorOptions("ledger.entries", given, { ...requestOptions, from: unlessNaN(readNumber) })),
+    entries: (given) => entries(readIteratorOptions("ledger.entries", given, { ...requestOptions, from: readNumber })),
     status: async (options) => caller.call("ledger.status", {}, readOptions("ledger.status", options, requestOptions)),
   };
   return { ledger };
@@ -218,7 +217,10 @@ async function sendUncertified<Reply>(send: (certificate?: false) => Promise<Rep
  * retry.
  */
 function readIdentity(value: unknown, name: string): Identity {
-  const { client, timestamp } = readObject(value, name);
+  const { client, timestamp } = readOptions(name, readObject(value, name), {
+    client: keepAsGiven,
+    timestamp: keepAsGiven,
+  });
   return { client: readText(client, `${name}.client`), timestamp: readNumber(timestamp, `${name}.timestamp`) };
 }
 

@@ -23,7 +23,7 @@ import type {
   PermitOptions,
   Semaphore,
 } from "./locks/types.ts";
-import { readOptions, requestOptions, warnOfOptions } from "./options.ts";
+import { readOptions, requestOptions, refuseOptions } from "./options.ts";
 import { keepAsGiven, readFlag, readForHandle, readList, readNumber, readText } from "./values.ts";
 
 export interface LockMethods {
@@ -124,9 +124,9 @@ export function lockMethods(caller: Caller): LockMethods {
   const lock = (name: unknown, options: LockOptions): Promise<Hold> =>
     holds.lock([{ name: readText(name, "The lock's name"), shared: options.shared }], options);
   return {
-    lock: async (name, options) => lock(name, readOptions("lock", options, lockOptions)),
-    async tryLock(name, given) {
-      const options = readOptions("tryLock", given, lockOptions);
+    lock: async (name, options, next?: unknown) => lock(name, readOptions("lock", options, lockOptions, next)),
+    async tryLock(name, given, next?: unknown) {
+      const options = readOptions("tryLock", given, lockOptions, next);
       try {
         return await lock(name, { ...options, waitMs: options.waitMs ?? 0 });
       } catch (error) {
@@ -136,10 +136,10 @@ export function lockMethods(caller: Caller): LockMethods {
     },
     withLock: (name, handler, options) =>
       holds.run("withLock", (read) => lock(name, read), handler, options, withLockOptions),
-    lockAll: async (locks, options) =>
-      holds.lock(readList(locks, "The locks").map(readLockRequest), readOptions("lockAll", options, holdOptions)),
+    lockAll: async (locks, options, next?: unknown) =>
+      holds.lock(readList(locks, "The locks").map(readLockRequest), readOptions("lockAll", options, holdOptions, next)),
     semaphore(givenName, givenLimit, extra?: unknown) {
-      warnOfOptions("semaphore", extra);
+      refuseOptions("semaphore", extra);
       const name = readForHandle(readText, givenName, "The semaphore's name");
       const limit = readForHandle(readNumber, givenLimit, "The semaphore's limit");
       const acquire = (options: PermitOptions): Promise<Hold> =>
@@ -150,7 +150,7 @@ export function lockMethods(caller: Caller): LockMethods {
       };
     },
     election(name, extra?: unknown) {
-      warnOfOptions("election", extra);
+      refuseOptions("election", extra);
       return election(caller, holds, readForHandle(readText, name, "The election's name"));
     },
     async checkFence(resource, token, given) {

@@ -1,7 +1,17 @@
-import { mostSimilarName } from "../../api/text/spelling.ts";
+import { closestOption } from "../../api/text/spelling.ts";
 import { limits } from "./api/limits.ts";
-import { isPromise, keepAsGiven, type Reader, readForHandle, readNumber, readSignal, wrongValue } from "./values.ts";
-import { warnOnce } from "./warnings.ts";
+import { MufakatError } from "./errors.ts";
+import {
+  describeValue,
+  isPromise,
+  keepAsGiven,
+  type Reader,
+  readForHandle,
+  readNumber,
+  readObject,
+  readSignal,
+  wrongValue,
+} from "./values.ts";
 
 /** Has a reader for every member of an interface of options. A table that lacks one does not compile. */
 export type OptionReaders<Options> = Readonly<Record<keyof Options, Reader>>;
@@ -9,46 +19,79 @@ export type OptionReaders<Options> = Readonly<Record<keyof Options, Reader>>;
 /** The readers of `RequestOptions`. */
 export const requestOptions = { signal: readSignal, timeoutMs: readNumber } as const;
 
+const SIGNAL_NAME = /^SIG[A-Z0-9]+$/;
+
 /**
  * Returns a copy of the options, with the types that their interface declares. The caller may reuse its object at once.
- * `null` counts as absent, and an unknown option gets one warning. Only public methods call `readOptions`. An inner
- * function would warn of the options that its caller passes on.
+ * An unknown option is refused unless it is `undefined`, and a known one that is `null` counts as absent. Only public
+ * methods call `readOptions`. An inner function would refuse the options that its caller passes on.
  *
+ * @param next the argument after the options. A method with one other parameter passes it, so that it can be the
+ * callback of `map` or `forEach`, which pass an index and their collection.
  * @throws {MufakatError} `bad_request`
  */
 export function readOptions<Options extends object>(
   method: string,
   given: Options | undefined,
   known: OptionReaders<NoInfer<Options>>,
+  next?: unknown,
 ): Options {
-  if (given === undefined || given === null) return {} as Options;
-  if (isPromise(given)) throw wrongValue(`The options of ${method}`, "an object", given);
-  if (typeof given !== "object") {
-    warnOnce(`${method} takes its options as an object, not a ${typeof given}.`);
-    return given;
+  if (next !== undefined && next !== null) {
+    if (typeof (next as Partial<unknown[]>).forEach === "function" && !isPlainObject(given)) return {} as Options;
+    throw new MufakatError(
+      "bad_request",
+      `${method} takes no argument after its options, but got ${describeValue(next)}.`,
+    );
   }
-  given = withOwnMembers(given, known);
-  const options = { ...given };
-  for (const name in given) {
+  if (given === undefined || given === null) return {} as Options;
+  const members = isPlainObject(given) ? withOwnMembers(given, known) : (membersOf(method, given, known) as Options);
+  const options = { ...members };
+  for (const name in members) {
+    const value = members[name];
+    if (value === undefined) continue;
     if (!Object.hasOwn(known, name)) {
-      if (Object.hasOwn(given, name)) warnOfUnknown(method, name, Object.keys(known));
+      // Some old libraries add enumerable members to `Object.prototype`.
+      if (Object.hasOwn(members, name)) throw unknownOption(method, name, known);
       continue;
     }
-    const value = given[name];
     const read = known[name];
-    if (value === undefined || read === keepAsGiven) continue;
-    options[name] = (value === null ? undefined : read(value, name)) as typeof value;
+    if (read !== keepAsGiven) options[name] = (value === null ? undefined : read(value, name)) as typeof value;
   }
   return options;
 }
 
+/** Makes the reader of an option that is itself an object of options. */
+export function nestedOptions(members: Readonly<Record<string, Reader>>): Reader {
+  return (value, name) => readOptions(name, readObject(value, name), members);
+}
+
 /**
- * Warns if a method that only makes a handle gets options. `names.map(cluster.queue)` passes an index and a list, which
- * cause no warning.
+ * Reads the options of a method that ends something, such as `close`. Such a method is often a hook, and then gets an
+ * exit code, an error, a test suite or a server, which must not keep it from running.
  */
+export function readClosingOptions<Options extends object>(
+  method: string,
+  given: Options | undefined,
+  known: OptionReaders<NoInfer<Options>>,
+): Options {
+  return readOptions(method, isHookArgument(given, known) ? undefined : given, known);
+}
+
+/**
+ * Refuses options in a call that only makes a handle. A number passes, because `Array.from(names, cluster.queue)` and
+ * `names.map(cluster.queue)` pass an index.
+ */
+export function refuseOptions(method: string, given: unknown, taker = "a method of the handle that it returns"): void {
+  if (given === undefined || given === null || typeof given === "number") return;
+  throw new MufakatError(
+    "bad_request",
+    `${method} takes no options, but got ${describeValue(given)}. Pass them to ${taker}.`,
+  );
+}
+
+/** The former name of {@link refuseOptions}. */
 export function warnOfOptions(method: string, given: unknown): void {
-  if (typeof given !== "object" || given === null || Symbol.iterator in given) return;
-  warnOnce(`${method} takes no options, and ignores them. Pass them to a method of the handle that it returns.`);
+  refuseOptions(method, given);
 }
 
 /**
@@ -88,8 +131,43 @@ export function withOwnMembers<Given extends object>(given: Given, known: object
   return (copy ?? given) as Given;
 }
 
-function warnOfUnknown(method: string, name: string, known: readonly string[]): void {
+function isPlainObject(value: unknown): boolean {
+  return typeof value === "object" && value !== null && Object.getPrototypeOf(value) === Object.prototype;
+}
+
+/** Converts anything but a plain object to one. Its members are the known options, and all fields and getters. */
+function membersOf(method: string, given: unknown, known: object): object {
+  // `condition && options` gives the first two, and the others reach a method that listens to events.
+  if (given === false || given === "" || given instanceof Event) return {};
+  if (typeof given === "string" && SIGNAL_NAME.test(given)) return {};
+  const type = Object.prototype.toString.call(given).slice("[object ".length, -1);
+  if (!/^(Object|Module|Map|URLSearchParams|AbortController)$/.test(type) || isPromise(given)) {
+    throw wrongValue(`The options of ${method}`, `an object { ${Object.keys(known).join(", ")} }`, given);
+  }
+  const members: Record<string, unknown> = { ...withOwnMembers(given as object, known) };
+  if (Symbol.iterator in (given as object)) return members;
+  for (let owner: object | null = given as object; owner !== null; owner = Object.getPrototypeOf(owner)) {
+    for (const [name, member] of Object.entries(Object.getOwnPropertyDescriptors(owner))) {
+      const isField = "get" in member || (member.enumerable === true && typeof member.value !== "function");
+      if (isField && !(name in members) && !(name in known)) members[name] = Reflect.get(given as object, name);
+    }
+  }
+  return members;
+}
+
+function isHookArgument(given: unknown, known: object): boolean {
+  if (typeof given === "string") return !/^\d/.test(given);
+  if (typeof given !== "object" || given === null) return given === 0 || typeof given === "function";
+  if (isPromise(given) || Object.keys(known).some((name) => name in given)) return false;
+  // Jest runs a test in another realm, whose plain objects have another prototype.
+  const isInstance = Object.getPrototypeOf(Object.getPrototypeOf(given) ?? given) !== null;
+  return isInstance || Object.values(given).some((value) => typeof value === "function" || Array.isArray(value));
+}
+
+function unknownOption(method: string, name: string, known: object): MufakatError {
   const shown = name.slice(0, limits.maxShownName);
-  const meant = mostSimilarName(shown, known);
-  warnOnce(`${method} ignores the unknown option ${JSON.stringify(shown)}. The nearest known one is "${meant}".`);
+  const names = Object.keys(known);
+  const meant = closestOption(shown, names);
+  const advice = meant === undefined ? `. It has ${names.join(", ") || "none"}.` : ` (did you mean ${meant}?).`;
+  return new MufakatError("bad_request", `${method} has no option ${JSON.stringify(shown)}${advice}`);
 }

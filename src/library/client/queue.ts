@@ -1,15 +1,8 @@
 import { countSettings, limits } from "./api/limits.ts";
 import type { Caller, RequestOptions } from "./caller.ts";
-import { MufakatError } from "./errors.ts";
+import type { MufakatError } from "./errors.ts";
 import type { Input, Output } from "./operations.ts";
-import {
-  type OptionReaders,
-  readIteratorOptions,
-  readOptions,
-  requestOptions,
-  warnOfOptions,
-  withOwnMembers,
-} from "./options.ts";
+import { type OptionReaders, readIteratorOptions, readOptions, refuseOptions, requestOptions } from "./options.ts";
 import { type BatchDelivery, workBatch, type WorkBatchOptions } from "./queue/batches.ts";
 import type { Job } from "./queue/delivery.ts";
 import { drain, type Drained, type DrainOptions } from "./queue/drain.ts";
@@ -26,18 +19,7 @@ import { Publisher } from "./queue/publisher.ts";
 import { type PushMethods, pushMethods } from "./queue/push.ts";
 import type { Worker, WorkOptions } from "./queue/worker-types.ts";
 import { QueueWorker } from "./queue/worker.ts";
-import {
-  keepAsGiven,
-  orWarning,
-  readForHandle,
-  readLimit,
-  readList,
-  readNumber,
-  readObject,
-  readText,
-  unlessNaN,
-  wrongValue,
-} from "./values.ts";
+import { keepAsGiven, readForHandle, readLimit, readList, readNumber, readObject, readText } from "./values.ts";
 
 type CamelCase<Name> = Name extends `${infer Head}_${infer Rest}` ? `${Head}${Capitalize<CamelCase<Rest>>}` : Name;
 /** A reply's own fields, under the client's names. */
@@ -253,7 +235,7 @@ export function queueMethods(caller: Caller): QueueMethods {
   const publisher = new Publisher(caller, queueDestination(caller));
   return {
     queue(name, extra?: unknown) {
-      warnOfOptions("queue", extra);
+      refuseOptions("queue", extra);
       return queueOf(caller, publisher, name);
     },
   };
@@ -280,31 +262,6 @@ const scheduleOptions: OptionReaders<ScheduleOptions<unknown>> = {
 const purgeOptions = { ...requestOptions, part: readText };
 const redriveOptions = { ...requestOptions, max: readLimit };
 
-/**
- * Whether the options of a purge may ask for the dead letters in a way that would be ignored, such as `{ parts: "dead"
- * }`.
- */
-function misspellsDeadPart(given: unknown): boolean {
-  const namesDead = (word: unknown): boolean => typeof word === "string" && /dead(?!line)|dlq/i.test(word);
-  if (typeof given !== "object" || given === null) return Boolean(given) && given !== "live";
-  if (Symbol.iterator in given && "get" in given) return misspellsDeadPart(withOwnMembers(given, purgeOptions));
-  if (Symbol.iterator in given)
-    return Array.from(given as Iterable<unknown>)
-      .flat()
-      .some(namesDead);
-  const members = given as Readonly<Record<string, unknown>>;
-  const words = memberNames(given)
-    .filter((name) => name !== "part" && members[name] && typeof members[name] !== "function")
-    .flatMap((name) => [name, members[name]]);
-  return words.flat().some(namesDead) && (members["part"] ?? undefined) === undefined;
-}
-
-/** Lists an object's property names, including inherited ones such as the getters of a class. */
-function memberNames(object: object | null): string[] {
-  if (object === null || object === Object.prototype) return [];
-  return [...Object.getOwnPropertyNames(object), ...memberNames(Object.getPrototypeOf(object) as object | null)];
-}
-
 function queueOf<Data>(
   caller: Caller,
   publisher: Pick<Publisher<BatchMessage<unknown>, unknown, Published>, "publish">,
@@ -316,12 +273,16 @@ function queueOf<Data>(
   return {
     name: nameOrGiven(queue, givenName),
     ...pushMethods(caller, queue),
-    async publish(data, given) {
-      const options = readOptions("queue.publish", given, publishOptions);
+    async publish(data, given, next?: unknown) {
+      const options = readOptions("queue.publish", given, publishOptions, next);
       return (await publisher.publish(queue(), [{ ...options, data }], options))[0] as Published;
     },
-    publishBatch: async (messages, options) =>
-      publisher.publish(queue(), readList(messages, "messages").map(readMessage), checked("publishBatch", options)),
+    publishBatch: async (messages, options, next?: unknown) =>
+      publisher.publish(
+        queue(),
+        readList(messages, "messages").map(readMessage),
+        checked("publishBatch", options, next),
+      ),
     work: (handler, options) => new QueueWorker<Data>(caller, queue(), handler, options),
     workBatch: (handler, options) => workBatch(caller, queue(), handler, options),
     drain: async (handler, options) => drain(caller, queue(), handler, options),
@@ -341,14 +302,10 @@ function queueOf<Data>(
     pause: async (options) => void (await callQueue("queues.pause", "pause", options)),
     resume: async (options) => void (await callQueue("queues.resume", "resume", options)),
     async purge(given) {
-      // Throw instead of warning. If the misspelt option were ignored, the purge would delete the live messages.
-      if (misspellsDeadPart(given)) throw wrongValue("The options of queue.purge", '{ part: "dead" }', given);
       const options = readOptions("queue.purge", given, purgeOptions);
       return (await caller.call("queues.purge", { queue: queue(), part: options.part }, options)).purged;
     },
     async redrive(given) {
-      if ((typeof given === "number" && given !== Infinity) || (typeof given === "string" && given !== ""))
-        throw wrongValue("The options of queue.redrive", "an object such as { max: 10 }", given);
       const options = readOptions("queue.redrive", given, redriveOptions);
       const max = options.max === Infinity ? undefined : options.max;
       return (await caller.call("queues.redrive", { queue: queue(), max }, options)).redriven;
@@ -361,9 +318,9 @@ function queueOf<Data>(
     },
     schedule: async (name, options) =>
       setSchedule(caller, queue(), readScheduleName(name), readOptions("queue.schedule", options, scheduleOptions)),
-    async unschedule(name, options) {
+    async unschedule(name, options, next?: unknown) {
       const input = { queue: queue(), schedule: readScheduleName(name) };
-      return caller.call("schedules.remove", input, checked("unschedule", options)).then(
+      return caller.call("schedules.remove", input, checked("unschedule", options, next)).then(
         () => true,
         (error: MufakatError) => (error.code === "not_found" ? false : Promise.reject(error)),
       );
@@ -414,8 +371,8 @@ function adviseUpgrade(code: string, feature: string): (error: MufakatError) => 
   };
 }
 
-function checked(method: string, options: RequestOptions | undefined): RequestOptions {
-  return readOptions(`queue.${method}`, options, requestOptions);
+function checked(method: string, options: RequestOptions | undefined, next?: unknown): RequestOptions {
+  return readOptions(`queue.${method}`, options, requestOptions, next);
 }
 
 const DEAD_LETTERS_PER_PAGE = 50;
@@ -450,18 +407,18 @@ export function fieldsOf<Reply extends object>(reply: Reply): Fields<Reply> {
   return Object.fromEntries(fields) as Fields<Reply>;
 }
 
-const knownSettings: Readonly<Record<keyof QueueSettings, true>> = {
-  visibilityMs: true,
-  maxDeliveries: true,
-  backoffMs: true,
-  maxBackoffMs: true,
-  dedupeWindowMs: true,
-  maxInFlight: true,
-  rateLimit: true,
-  rateIntervalMs: true,
-  expiresMs: true,
-  maxMessages: true,
-  maxBytes: true,
+const settingReaders: OptionReaders<QueueSettings> = {
+  visibilityMs: readNumber,
+  maxDeliveries: readLimit,
+  backoffMs: readNumber,
+  maxBackoffMs: readNumber,
+  dedupeWindowMs: readNumber,
+  maxInFlight: readLimit,
+  rateLimit: readLimit,
+  rateIntervalMs: readNumber,
+  expiresMs: readNumber,
+  maxMessages: readLimit,
+  maxBytes: readLimit,
 };
 
 /** What `Infinity` becomes for these settings. Other counts use 0 for no limit, but here 0 is the cluster's default. */
@@ -470,23 +427,15 @@ const unbounded: Readonly<Record<string, number>> = {
   maxBytes: limits.maxQueuedBytes,
 };
 
-const readSetting = unlessNaN(readNumber);
-
-/** The node checks each setting's own range, and refuses unknown names. */
-function settingsInput(settings: Partial<QueueSettings>): Record<string, number | undefined> {
-  // A caller may write `isProduction && settings`.
-  const isSwitchedOff = !settings && settings !== undefined && settings !== null;
-  const given = (isSwitchedOff ? orWarning(readObject) : readObject)(settings, "The settings") ?? {};
+/** The node checks each setting's own range. */
+function settingsInput(given: Partial<QueueSettings>): Record<string, number | undefined> {
+  const settings = readOptions("queue.configure", given ?? readObject(given, "The settings"), settingReaders);
   return Object.fromEntries(
-    Object.entries(withOwnMembers(given, knownSettings)).map(([name, value]) => {
-      // The node would read BullMQ's `backoff: 1000` as seconds.
-      if (!name.endsWith("Ms") && !countSettings.includes(name)) {
-        throw new MufakatError("bad_request", `There is no setting ${name}. Durations end in Ms.`);
-      }
+    Object.entries(settings).flatMap(([name, value]: [string, number | undefined]) => {
+      if (value === undefined) return [];
       const field = name.replace(/Ms$/, "").replace(/[A-Z]/g, "_$&").toLowerCase();
-      if (value === undefined || value === null) return [field, undefined];
-      if (name.endsWith("Ms")) return [field, seconds(name, readSetting(value, name), 0, limits.maxExpiresMs)];
-      return [field, value === Infinity ? (unbounded[name] ?? 0) : readSetting(value, name)];
+      if (!countSettings.includes(name)) return [[field, seconds(name, value, 0, limits.maxExpiresMs)]];
+      return [[field, value === Infinity ? (unbounded[name] ?? 0) : value]];
     }),
   );
 }

@@ -82,15 +82,19 @@ export function rateLimitMethods(callerOf: () => Caller): RateLimitMethods {
         return { name: name(), key: readText(key, "The key"), limit, window: windowMs / 1000, cost };
       };
       return {
-        async take(key, givenOptions) {
-          const options = readOptions("rateLimit.take", givenOptions, takeOptions);
+        async take(key, givenOptions, next?: unknown) {
+          const options = readOptions("rateLimit.take", givenOptions, takeOptions, next);
           const reply = await callerOf().call("rateLimits.take", inputOf(key, options.cost), options);
           const { allowed, remaining, retry_after_ms: retryAfterMs, reset_ms: resetMs } = reply;
           return { allowed, remaining, retryAfterMs, resetMs };
         },
-        async reset(key, options) {
+        async reset(key, options, next?: unknown) {
           const input = inputOf(key);
-          await callerOf().call("rateLimits.reset", input, readOptions("rateLimit.reset", options, requestOptions));
+          await callerOf().call(
+            "rateLimits.reset",
+            input,
+            readOptions("rateLimit.reset", options, requestOptions, next),
+          );
         },
       };
     },

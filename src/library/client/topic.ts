@@ -2,7 +2,7 @@ import { limits } from "./api/limits.ts";
 import type { Caller, RequestOptions } from "./caller.ts";
 import { MufakatError } from "./errors.ts";
 import type { Input, Output } from "./operations.ts";
-import { type OptionReaders, readOptions, requestOptions, warnOfOptions } from "./options.ts";
+import { type OptionReaders, readOptions, requestOptions, refuseOptions } from "./options.ts";
 import { type Fields, fieldsOf, nameOrGiven } from "./queue.ts";
 import { seconds, split } from "./queue/messages.ts";
 import { type Destination, Publisher } from "./queue/publisher.ts";
@@ -166,7 +166,7 @@ export function topicMethods(caller: Caller): TopicMethods {
   const shared = { caller, publisher: new Publisher(caller, destinationOf(caller)), reads: new SharedReads(caller) };
   return {
     topic(name, extra?: unknown) {
-      warnOfOptions("topic", extra);
+      refuseOptions("topic", extra);
       return topicOf(shared, name);
     },
   };
@@ -190,28 +190,29 @@ function destinationOf(caller: Caller): EventDestination {
 
 function topicOf<Data>({ caller, publisher, reads }: Shared, givenName: string): Topic<Data> {
   const topic = readForHandle(readText, givenName, "The topic's name");
-  const checked = (method: string, options?: RequestOptions) => readOptions(`topic.${method}`, options, requestOptions);
+  const checked = (method: string, options?: RequestOptions, next?: unknown) =>
+    readOptions(`topic.${method}`, options, requestOptions, next);
   return {
     name: nameOrGiven(topic, givenName),
-    async publish(data, given) {
-      const options = readOptions("topic.publish", given, publishOptions);
+    async publish(data, given, next?: unknown) {
+      const options = readOptions("topic.publish", given, publishOptions, next);
       return (await publisher.publish(topic(), [{ data, key: options.key }], options))[0] as { position: number };
     },
-    publishBatch: async (events, options) =>
-      publisher.publish(topic(), readList(events, "events").map(readEvent), checked("publishBatch", options)),
+    publishBatch: async (events, options, next?: unknown) =>
+      publisher.publish(topic(), readList(events, "events").map(readEvent), checked("publishBatch", options, next)),
     async listen(handler, given) {
       refuseGenerator(readFunction(handler, "The handler"), "The handler");
       const { keys, after, ...options } = readOptions("topic.listen", given, listenOptions);
       const start = after as number | "start" | undefined;
       return listen(caller, reads, { ...options, topic: topic(), handler, after: start, key: keys?.join() });
     },
-    async subscribe(queue, given) {
-      const options = readOptions("topic.subscribe", given, subscribeOptions);
+    async subscribe(queue, given, next?: unknown) {
+      const options = readOptions("topic.subscribe", given, subscribeOptions, next);
       const input = { topic: topic(), queue: readText(queue, "The queue's name"), keys: options.keys };
       await caller.call("topics.subscribe", input, options);
     },
-    async unsubscribe(queue, given) {
-      const options = readOptions("topic.unsubscribe", given, unsubscribeOptions);
+    async unsubscribe(queue, given, next?: unknown) {
+      const options = readOptions("topic.unsubscribe", given, unsubscribeOptions, next);
       const input = { topic: topic(), queue: readText(queue, "The queue's name"), drop_backlog: options.dropBacklog };
       return caller.call("topics.unsubscribe", input, options).then(
         () => true,

@@ -39,8 +39,8 @@ export function readLimit(value: unknown, name: string): number {
 }
 
 /**
- * The library's rule for what counts as true. It is JavaScript's truthiness, except that text such as "false" from an
- * environment variable is false.
+ * The rule for BullMQ's own flags, which BullMQ never refuses. It is JavaScript's truthiness, except that text such as
+ * "false" from an environment variable is false.
  */
 export function isOn(value: unknown, name: string): boolean {
   if (typeof value !== "string") return Boolean(value);
@@ -49,20 +49,16 @@ export function isOn(value: unknown, name: string): boolean {
   return truth ?? true;
 }
 
-export function truthOfText(text: string): boolean | undefined {
+function truthOfText(text: string): boolean | undefined {
   return text === "" ? false : truthOfWord(text.trim().toLowerCase());
 }
 
-/** Reads an option with {@link isOn}. It refuses a promise, and empty text counts as absent, like an unset variable. */
+/** Reads a boolean, 0 or 1, or a word such as "off". Empty text counts as absent, like an unset variable. */
 export function readFlag(value: unknown, name: string): boolean | undefined {
-  if (isPromise(value)) throw wrongValue(name, "true or false", value);
-  return value === "" ? undefined : isOn(value, name);
+  return value === "" ? undefined : readSwitch(typeof value === "string" ? (truthOfText(value) ?? value) : value, name);
 }
 
-/**
- * Reads a field of an operation with {@link isOn}. It accepts only the values that the node accepts, because a switch
- * such as `accept_loss` must not be set by accident.
- */
+/** Reads a field of an operation. It accepts only the values that the node accepts. */
 export function readSwitch(value: unknown, name: string): boolean {
   if (!API_SWITCH_VALUES.includes(value)) throw wrongValue(name, "true or false", value);
   return isOn(value, name);
@@ -85,8 +81,8 @@ export function readHook(value: unknown, name: string): unknown {
   return value ? readFunction(value, name) : undefined;
 }
 
-/** Reads an event listener. An invalid one causes only a warning, because the call works without it. */
-export const readListener: Reader = orWarning(readHook);
+/** The former name of {@link readHook}. */
+export const readListener: Reader = (value, name) => readHook(value, name);
 
 export function readSignal(value: unknown, name: string): AbortSignal | undefined {
   if (!value) return undefined;
@@ -116,31 +112,6 @@ export function readList(value: unknown, name: string): readonly unknown[] {
  */
 export function keepAsGiven(value: unknown): unknown {
   return value;
-}
-
-/** Makes a reader warn about a wrong value, and leave it out. */
-export function orWarning<Value>(read: Reader<Value>): Reader<Value | undefined> {
-  return (value, name) => {
-    try {
-      return read(value, name);
-    } catch (error) {
-      warnOnce(`${(error as MufakatError).message} The option is ignored.`);
-      return undefined;
-    }
-  };
-}
-
-/**
- * Makes a reader warn about `NaN`, which `Number` returns for an unset variable, and leave it out. It suits only an
- * option whose absence does no harm.
- */
-export function unlessNaN<Value>(read: Reader<Value>): Reader<Value | undefined> {
-  return (value, name) => (Number.isNaN(value) ? orWarning(read) : read)(value, name);
-}
-
-/** Like {@link unlessNaN} for a number, but it also leaves out an infinite one. */
-export function readNumberIfFinite(value: unknown, name: string): number | undefined {
-  return (typeof value === "number" && !Number.isFinite(value) ? orWarning(readNumber) : readNumber)(value, name);
 }
 
 /**

@@ -35,6 +35,14 @@ export function describeArea(subject: Pick<ClientSubject, "connect">): void {
     expect(batches).toEqual([[0, 1, 2], [3, 4, 5], [6]]);
   });
 
+  queueTest("fail throws if the handler has returned, because its message is acked", async (queue) => {
+    const late: BatchDelivery<number>[] = [];
+    await fill(queue, 1);
+    queue.workBatch((batch) => void late.push(...batch), { size: 1 });
+    await acked(queue, 1);
+    expect(() => late[0]!.fail(new Error("broken"))).toThrow("Await");
+  });
+
   queueTest("one delivery fails alone, and is retried", async (queue) => {
     const batches: number[][] = [];
     const reported: unknown[] = [];

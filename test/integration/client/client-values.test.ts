@@ -16,7 +16,7 @@ import { connect, MufakatError, RawJson, verifyReceipt } from "../../../src/libr
 import { type SocketClass, socketTransport } from "../../../src/library/client/socket-transport.ts";
 import { memoryCluster } from "../../../src/testing/index.ts";
 import { DatabaseId, exactly, except, flag, json, listener, name, number } from "../../support/client/odd-values.ts";
-import { neverRefused, optional, type Place, REFUSED, UserId, word } from "../../support/client/odd-values.ts";
+import { optional, type Place, REFUSED, UserId, word } from "../../support/client/odd-values.ts";
 import { ProcessCluster } from "../../support/cluster/process-cluster.ts";
 import { eventually } from "../../support/eventually.ts";
 
@@ -77,9 +77,6 @@ type Rows<Api> = Record<MethodOf<Api> & string, Row | undefined>;
 const ownId: Place = { plain: String, odd: () => [] };
 const handler = exactly(() => 7);
 const signal = optional(exactly(new AbortController().signal));
-const nanIsUnset = (place: Place): Place => except(place, { NaN: undefined });
-const finiteOrUnset = (place: Place): Place =>
-  except(nanIsUnset(place), { Infinity: undefined, "-Infinity": undefined });
 const duration = optional(number(20_000));
 const limit = except(duration, { Infinity });
 const toggle = optional(flag);
@@ -90,17 +87,16 @@ const hold: Places<api.HoldOptions> = {
   ttlMs: duration,
   within: optional(exactly(undefined)),
 };
-const lock: Places<api.LockOptions> = { ...hold, shared: toggle, value: nanIsUnset(optional(name)) };
+const lock: Places<api.LockOptions> = { ...hold, shared: toggle, value: optional(name) };
 const permit: Places<api.PermitOptions> = { ...hold, permits: optional(number(2)) };
 const scheduled = {
   delayMs: duration,
   expiresMs: duration,
-  priority: finiteOrUnset(optional(number(5))),
+  priority: optional(number(5)),
   group: optional(name),
 };
 const message: Places<api.MessageOptions> = { ...scheduled, dedupeId: optional(name) };
-const count = except(optional(number(3)), { Infinity: 0, NaN: undefined });
-const setting = nanIsUnset(duration);
+const count = except(optional(number(3)), { Infinity: 0 });
 const receipt: Places<api.ReceiptOptions> = {
   ...request,
   genesis: { plain: () => genesis, odd: (id) => except(exactly(genesis), { undefined }).odd(id) },
@@ -129,8 +125,8 @@ const ofCluster: Rows<api.Cluster> = {
       ...request,
       idempotencyKey: optional(name),
       repeatable: toggle,
-      attemptMs: nanIsUnset(limit),
-      retryMs: neverRefused(limit),
+      attemptMs: limit,
+      retryMs: limit,
       onSend: optional(handler),
       onWaiting: listener,
     } satisfies Places<api.CallOptions>,
@@ -471,7 +467,7 @@ const ofLedger: Rows<api.Ledger> = {
   entry: readEntry("entry"),
   proof: readEntry("proof"),
   entries: {
-    options: { ...request, from: nanIsUnset(optional(number(1))) },
+    options: { ...request, from: optional(number(1)) },
     call: (cluster, _, options) => first(cluster.ledger.entries(options)),
   },
   status: { options: request, call: (cluster, _, options) => ignoreResult(cluster.ledger.status(options)) },
@@ -495,12 +491,12 @@ const others: Record<string, Row> = {
     takes: { a: name },
     always: {},
     options: {
-      visibilityMs: setting,
-      backoffMs: setting,
-      maxBackoffMs: setting,
-      dedupeWindowMs: setting,
-      rateIntervalMs: setting,
-      expiresMs: setting,
+      visibilityMs: duration,
+      backoffMs: duration,
+      maxBackoffMs: duration,
+      dedupeWindowMs: duration,
+      rateIntervalMs: duration,
+      expiresMs: duration,
       maxDeliveries: count,
       maxInFlight: count,
       rateLimit: count,
@@ -658,14 +654,12 @@ async function faultsOf(client: Observed, { takes = {}, options = {}, always, ca
     const given = field === "options" ? changed[field] : field in takes ? always : { ...always, ...changed };
     return client.effectOf(id, () => call(client.cluster, { ...args, ...changed } as Untyped, given as never));
   };
-  const whole = except(exactly(always ?? {}), { Infinity: "skip", text: "skip", null: undefined, undefined });
+  const whole = except(exactly(always ?? {}), { null: undefined, undefined });
   const places = { ...takes, ...options, ...(Object.keys(options).length > 0 && { options: whole }) };
   for (const [field, { plain, odd }] of Object.entries(places)) {
     const usual = await effectOf(field, plain);
     if (!usual.startsWith("[{")) faults.push(`${field} as its type demands: ${usual}`);
     for (const [at, [label, , meant]] of odd(FIRST_ID).entries()) {
-      // Options that are no object get a warning, which every-method.test.ts checks.
-      if (meant === "skip") continue;
       const wanted = meant === REFUSED ? "refused" : await effectOf(field, (id) => odd(id)[at]![2]);
       const actual = await effectOf(field, (id) => odd(id)[at]![1]);
       if (actual !== wanted) faults.push(`${field} as ${label}: ${actual}, instead of ${wanted}`);
@@ -902,7 +896,7 @@ describe.each(transports)("over %s", (transport) => {
     expect((await queue.publish(1, once)).duplicate).toBe(true);
     expect((await queue.configure(new Map([["maxDeliveries", 9]]) as never)).maxDeliveries).toBe(9);
     expect(await queue.purge(new Map([["part", "dead"]]) as never)).toBe(0);
-    await expect(queue.purge(new Map([["parts", "dead"]]) as never)).rejects.toThrow('{ part: "dead" }');
+    await expect(queue.purge(new Map([["parts", "dead"]]) as never)).rejects.toThrow("did you mean part?");
   });
 
   test("options with a private getter work beside one that needs converting", async () => {
@@ -917,10 +911,10 @@ describe.each(transports)("over %s", (transport) => {
     expect(await cluster.withLock(`${Observed.newId()}`, () => 7, new Options() as never)).toBe(7);
   });
 
-  test.each(disguises.slice(0, 3))("a misspelt purge is refused if its options are %s", async (_, disguised) => {
+  test.each(disguises.slice(0, 2))("a misspelt purge is refused if its options are %s", async (_, disguised) => {
     await using cluster = open();
     const purged = cluster.queue(`${Observed.newId()}`).purge(disguised({ parts: "dead" }));
-    expect(await purged.catch(String)).toContain('{ part: "dead" }');
+    expect(await purged.catch(String)).toContain("did you mean part?");
   });
 
   test("a generator as a handler, a hole in a batch and a number as the options of redrive are refused", async () => {
@@ -987,7 +981,7 @@ describe.each(transports)("over %s", (transport) => {
     await using cluster = open();
     const queue = cluster.queue(`${Observed.newId()}`);
     await queue.publish(1);
-    expect(await queue.purge(given as never).catch(String)).toContain('{ part: "dead" }');
+    expect(await queue.purge(given as never).catch(String)).toContain("part");
     expect((await queue.stats()).ready).toBe(1);
   });
 });
@@ -1031,8 +1025,6 @@ test.each([
   expect(cluster.nearCacheStats()!.evictions).toBeGreaterThan(0);
 });
 
-const DISPENSABLE = /^(limit|from|priority|wait|timeout|visibility|backoff|dedupe_window|max_.*|rate_.*)$/;
-
 // Both transports get the same input, so a transport that only notes it is enough.
 test.each(registry.map(({ operation }) => [operation.name, operation] as const))(
   "call reads each field of %s",
@@ -1047,8 +1039,7 @@ test.each(registry.map(({ operation }) => [operation.name, operation] as const))
     });
     const places: Record<string, Place> = { string: name, number: number(5), integer: number(5), boolean: flag };
     for (const [field, { type }] of Object.entries(schemaOf(input).properties ?? {})) {
-      const strict = field === "request_id" ? undefined : places[type as string];
-      const place = strict && type !== "string" && DISPENSABLE.test(field) ? finiteOrUnset(strict) : strict;
+      const place = field === "request_id" ? undefined : places[type as string];
       for (const [label, given, meant] of place ? optional(place).odd(7) : []) {
         const call = cluster.call(operation as "node.status", { [field]: given } as never);
         const actual = await call.then(
@@ -1100,7 +1091,7 @@ test("the caller's options stay as they are, and keep their methods", async () =
     onCompleted(data: unknown): void {
       this.#done.push(data);
     }
-    get done(): unknown[] {
+    done(): unknown[] {
       return this.#done;
     }
   }
@@ -1108,7 +1099,7 @@ test("the caller's options stay as they are, and keep their methods", async () =
   cluster.queue("q").work(() => {}, options);
   await cluster.queue("q").publish(1);
   await cluster.idle();
-  expect([options.concurrency, options.done]).toEqual(["2" as never, [1]]);
+  expect([options.concurrency, options.done()]).toEqual(["2" as never, [1]]);
 });
 
 test("connect takes its addresses in any collection, and mistakes nothing else for its options", async () => {

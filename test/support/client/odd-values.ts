@@ -83,7 +83,7 @@ export const flag: Place = place(
   () => [
     ...meaning(true, { '"true"': "true", "1": 1 }),
     ...meaning(false, { '"false"': "false", '"0"': "0", "0": 0 }),
-    ...refused({ ...MISSING, "a promise": Promise.resolve(false) }),
+    ...refused({ ...MISSING, "a promise": Promise.resolve(false), "unclear text": "maybe", "an object": {}, NaN }),
   ],
 );
 
@@ -115,10 +115,4 @@ export function except({ plain, odd }: Place, meanings: Record<string, unknown>)
 
 export const optional = (given: Place): Place => except(given, { null: undefined, undefined });
 
-/** An invalid value causes a warning, and the call goes on without it. */
-export const neverRefused = ({ plain, odd }: Place): Place => ({
-  plain,
-  odd: (id) => odd(id).map(([label, given, meant]) => [label, given, meant === REFUSED ? undefined : meant]),
-});
-
-export const listener: Place = neverRefused(exactly(() => {}));
+export const listener: Place = optional(exactly(() => {}));

@@ -2,6 +2,8 @@
 import { randomUUID } from "node:crypto";
 import type { RedisQueueBackend } from "bullmq";
 import { MufakatError } from "../../client/errors.ts";
+import { type OptionReaders, readOptions } from "../../client/options.ts";
+import { keepAsGiven, readHook } from "../../client/values.ts";
 import { JobBackend } from "../backend.ts";
 import { ClusterStore } from "./cluster-store.ts";
 import { RedisStore } from "./redis-store.ts";
@@ -10,26 +12,30 @@ import type { Store } from "./store.ts";
 import type { MoveOptions, QueuePair } from "./types.ts";
 
 const PROBE = "mufakat.probe";
+const moveOptions: OptionReaders<MoveOptions> = {
+  activeTimeoutMs: keepAsGiven,
+  idPrefix: keepAsGiven,
+  onProgress: readHook,
+};
 
 function demand(condition: unknown, message: string): asserts condition {
   if (!condition) throw new MufakatError("bad_request", message);
 }
 
-export function checkArguments(pairs: unknown, options: MoveOptions): void {
+export function readArguments(pairs: unknown, given: MoveOptions): MoveOptions {
   demand(
     Array.isArray(pairs) && pairs.length > 0,
     "moveJobs takes a list of queues, as in `moveJobs([{ from, to }])`.",
   );
-  demand(typeof options === "object" && options !== null, "The options of moveJobs must be an object.");
-  const { activeTimeoutMs = 0, idPrefix = "a", onProgress, ...others } = options;
-  const [unknown] = Object.keys(others);
-  demand(!unknown, `moveJobs has no option ${unknown}. It has activeTimeoutMs, idPrefix and onProgress.`);
+  for (const pair of pairs as object[]) readOptions("A pair of moveJobs", pair, { from: keepAsGiven, to: keepAsGiven });
+  const options = readOptions("moveJobs", given, moveOptions);
+  const { activeTimeoutMs = 0, idPrefix = "a" } = options;
   demand(Number.isFinite(activeTimeoutMs) && activeTimeoutMs >= 0, "activeTimeoutMs must be a finite number from 0.");
   demand(
     typeof idPrefix === "string" && /^[a-z][\w.-]{0,63}$/i.test(idPrefix),
     "idPrefix must begin with a letter, and have at most 64 letters, digits, dots, hyphens and underscores.",
   );
-  demand(onProgress === undefined || typeof onProgress === "function", "onProgress must be a function.");
+  return options;
 }
 
 export async function openRoutes(pairs: readonly QueuePair[], idPrefix: string | undefined): Promise<Route[]> {

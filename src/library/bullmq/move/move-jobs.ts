@@ -2,7 +2,7 @@ import { setTimeout } from "node:timers/promises";
 import * as bullmq from "bullmq";
 import { libraryLimits } from "../../limits.ts";
 import { checkBullmqVersion } from "../version.ts";
-import { checkArguments, openRoutes } from "./arguments.ts";
+import { readArguments, openRoutes } from "./arguments.ts";
 import { isFinished, moveBatch } from "./copy.ts";
 import { decideFlows, isUndecided, moveOwed } from "./flows.ts";
 import { withWritesChecked } from "./lost-writes.ts";
@@ -45,8 +45,7 @@ type Notify = (route: Route) => Promise<unknown>;
  */
 export async function moveJobs(pairs: readonly QueuePair[], options: MoveOptions = {}): Promise<MoveReport[]> {
   checkBullmqVersion(bullmq.Queue);
-  checkArguments(pairs, options);
-  const { activeTimeoutMs = ACTIVE_TIMEOUT_MS, idPrefix, onProgress } = options;
+  const { activeTimeoutMs = ACTIVE_TIMEOUT_MS, idPrefix, onProgress } = readArguments(pairs, options);
   const notify: Notify = async (route) => onProgress?.(await readProgress(route));
   const routes = await openRoutes(pairs, idPrefix);
 

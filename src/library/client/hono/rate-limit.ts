@@ -7,7 +7,7 @@ import type { Cluster } from "../cluster.ts";
 import { inRange, MufakatError } from "../errors.ts";
 import { type OptionReaders, readOptions } from "../options.ts";
 import { checkRate, type RateDecision, type RateLimitOptions, rateLimitOptions } from "../rate-limit.ts";
-import { integerInRange, readFlag, readFunction, readListener, readNumber, readObject, readText } from "../values.ts";
+import { integerInRange, readFlag, readFunction, readHook, readNumber, readObject, readText } from "../values.ts";
 import { warnOfOutage, warnOnce } from "../warnings.ts";
 import { hashedKey } from "./hashed-key.ts";
 
@@ -35,7 +35,7 @@ const known: OptionReaders<RateLimitMiddlewareOptions> = {
   cost: (value, name) => (typeof value === "function" ? value : readNumber(value, name)),
   failOpen: readFlag,
   timeoutMs: readNumber,
-  onError: readListener,
+  onError: readHook,
 };
 
 const DEFAULT_TIMEOUT_MS = 1_000;

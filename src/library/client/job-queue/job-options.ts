@@ -3,8 +3,8 @@ import { limits } from "../api/limits.ts";
 import type { Caller } from "../caller.ts";
 import { inRange, MufakatError } from "../errors.ts";
 import type { Input } from "../operations.ts";
-import { type OptionReaders, readOptions } from "../options.ts";
-import { isOn, type Reader, readFlag, readNumber, readObject, readText } from "../values.ts";
+import { nestedOptions, type OptionReaders } from "../options.ts";
+import { readFlag, readNumber, readText } from "../values.ts";
 
 /** `true` removes the job when it finishes. A count or an age limits the jobs that the queue keeps in that state. */
 type Retention = boolean | number | { readonly count?: number | undefined; readonly ageMs?: number | undefined };
@@ -60,30 +60,10 @@ export interface BatchJob<Data> extends JobOptions {
 
 type JobInput = Input<"jobs.addBatch">["jobs"][number];
 
-/**
- * Like `readOptions`, but it refuses an unknown option. People bring BullMQ's names, such as `jobId` and `delay`, and a
- * job without them would run twice or too early.
- */
-export function readKnownOptions<Options extends object>(
-  method: string,
-  given: Options | undefined,
-  known: OptionReaders<NoInfer<Options>>,
-): Options {
-  const names = typeof given === "object" && given !== null ? Object.keys(given) : [];
-  const unknown = names.find((name) => !Object.hasOwn(known, name) && given?.[name as keyof Options] !== undefined);
-  if (unknown === undefined) return readOptions(method, given, known);
-  const shown = JSON.stringify(unknown.slice(0, limits.maxShownName));
-  throw new MufakatError("bad_request", `${method} has no option ${shown}. It has ${Object.keys(known).join(", ")}.`);
-}
-
-function objectOf(members: Readonly<Record<string, Reader>>): Reader {
-  return (value, name) => readKnownOptions(name, readObject(value, name), members);
-}
-
 function readRetention(value: unknown, name: string): unknown {
-  if (typeof value === "object") return objectOf({ count: readNumber, ageMs: readNumber })(value, name);
+  if (typeof value === "object") return nestedOptions({ count: readNumber, ageMs: readNumber })(value, name);
   return typeof value === "boolean" || value === "true" || value === "false"
-    ? isOn(value, name)
+    ? readFlag(value, name)
     : readNumber(value, name);
 }
 
@@ -92,12 +72,12 @@ export const jobOptions: OptionReaders<JobOptions> = {
   delayMs: readNumber,
   priority: readNumber,
   attempts: readNumber,
-  backoff: objectOf({ type: readText, delayMs: readNumber, jitter: readNumber }),
-  deduplication: objectOf({ id: readText, ttlMs: readNumber, extend: readFlag, replace: readFlag }),
-  group: objectOf({
+  backoff: nestedOptions({ type: readText, delayMs: readNumber, jitter: readNumber }),
+  deduplication: nestedOptions({ id: readText, ttlMs: readNumber, extend: readFlag, replace: readFlag }),
+  group: nestedOptions({
     id: readText,
     concurrency: readNumber,
-    limit: objectOf({ max: readNumber, durationMs: readNumber }),
+    limit: nestedOptions({ max: readNumber, durationMs: readNumber }),
   }),
   removeOnComplete: readRetention,
   removeOnFail: readRetention,

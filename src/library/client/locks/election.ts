@@ -3,7 +3,7 @@ import type { Caller } from "../caller.ts";
 import { sleep } from "../clock.ts";
 import type { MufakatError } from "../errors.ts";
 import type { Output } from "../operations.ts";
-import { readIteratorOptions, readOptions, requestOptions } from "../options.ts";
+import { readClosingOptions, readIteratorOptions, readOptions, requestOptions } from "../options.ts";
 import { readSignal, readText } from "../values.ts";
 import { warnOfOutage } from "../warnings.ts";
 import type { Holds } from "./holds.ts";
@@ -18,10 +18,10 @@ const RETRY_MS = 500;
 export function election(caller: Caller, holds: Holds, name: () => string): Election {
   const campaigns = new Set<() => Promise<unknown>>();
   return {
-    async campaign(candidate, given) {
+    async campaign(candidate, given, next?: unknown) {
       const requests = [{ name: name() }];
       const value = readText(candidate, "A candidate's value");
-      const options = readOptions("election.campaign", given, holdOptions);
+      const options = readOptions("election.campaign", given, holdOptions, next);
       const { signal, waitMs = Infinity } = options;
       const stop = new Withdrawal();
       const abort = (): void => stop.abort(signal?.reason);
@@ -44,7 +44,10 @@ export function election(caller: Caller, holds: Holds, name: () => string): Elec
         stopListening();
       }
     },
-    resign: async () => void (await Promise.allSettled([...campaigns].map((resign) => resign()))),
+    async resign(given: object = {}) {
+      readClosingOptions("election.resign", given, {});
+      await Promise.allSettled([...campaigns].map((resign) => resign()));
+    },
     async leader(given) {
       const options = readOptions("election.leader", given, requestOptions);
       return leaderOf(await caller.call("locks.inspect", { lock_name: name() }, options));

@@ -207,9 +207,6 @@ export class Holds implements LeaseDependencies {
 
   private outerOf(options: HoldOptions): Hold | undefined {
     if (this.isClosed) throw closedError();
-    if (typeof options !== "object") {
-      throw new MufakatError("bad_request", "The options must be an object, such as { ttlMs: 5000 }.");
-    }
     const { within } = options;
     if (within === undefined) return undefined;
     if (!(within instanceof Hold) || within.lease.deps !== this) {

@@ -1,5 +1,5 @@
 import { type OptionReaders, requestOptions } from "../options.ts";
-import { readFlag, readLimit, readNumber, readText, unlessNaN } from "../values.ts";
+import { readFlag, readLimit, readNumber, readText } from "../values.ts";
 import type { ClaimOptions, HandlerOptions, HoldOptions, LockOptions, PermitOptions } from "./types.ts";
 
 export const holdOptions: OptionReaders<HoldOptions> = {
@@ -11,7 +11,7 @@ export const holdOptions: OptionReaders<HoldOptions> = {
 };
 export const claimOptions: OptionReaders<ClaimOptions> = { ...requestOptions, keepMs: readNumber };
 const handlerOptions: OptionReaders<HandlerOptions> = { backgroundRelease: readFlag };
-export const lockOptions: OptionReaders<LockOptions> = { ...holdOptions, shared: readFlag, value: unlessNaN(readText) };
+export const lockOptions: OptionReaders<LockOptions> = { ...holdOptions, shared: readFlag, value: readText };
 export const permitOptions: OptionReaders<PermitOptions> = { ...holdOptions, permits: readNumber };
 export const withLockOptions: OptionReaders<LockOptions & HandlerOptions> = { ...lockOptions, ...handlerOptions };
 export const withPermitOptions: OptionReaders<PermitOptions & HandlerOptions> = { ...permitOptions, ...handlerOptions };

@@ -7,7 +7,7 @@ import { type FileContents, readFileText } from "../file-contents.ts";
 import { type OptionReaders, readOptions } from "../options.ts";
 import type { Job } from "../queue/delivery.ts";
 import { toHandlerFailure } from "../queue/failures.ts";
-import { readFunction, readHook, readListener, readObject } from "../values.ts";
+import { readFunction, readHook, readObject } from "../values.ts";
 import { pushHeaders as names } from "./headers.ts";
 import { verifiedBody } from "./verify.ts";
 
@@ -31,7 +31,7 @@ export const pushedOptions: OptionReaders<PushedOptions> = {
   secret: readFileText,
   previousSecret: readFileText,
   parse: readHook,
-  onError: readListener,
+  onError: readHook,
 };
 
 /** The handler's time limit ends at most this long before the node's, so that its failure still reaches the node. */

@@ -5,7 +5,6 @@ import type { Clock } from "../clock.ts";
 import { inRange, MufakatError } from "../errors.ts";
 import { type OptionReaders, readOptions } from "../options.ts";
 import { integerInRange, readNumber } from "../values.ts";
-import { warnOnce } from "../warnings.ts";
 import { DeliveredJob, type Delivery, instant, type Job } from "./delivery.ts";
 import type { Worker, WorkOptions } from "./worker-types.ts";
 import { type AnyHandler, type Batching, QueueWorker, workOptions } from "./worker.ts";
@@ -24,7 +23,10 @@ export interface WorkBatchOptions<Data = unknown> extends WorkOptions<Data> {
 /** One message of a batch. */
 export interface BatchDelivery<Data = unknown> extends Job {
   readonly data: Data;
-  /** Fails this message alone when the handler ends, as if a handler of `work` had thrown the error. */
+  /**
+   * Fails this message alone when the handler ends, as if a handler of `work` had thrown the error. It throws if the
+   * handler has already returned and so acked the message.
+   */
   readonly fail: (error: unknown) => void;
 }
 
@@ -139,7 +141,8 @@ class DeliveredItem<Data> extends DeliveredJob implements BatchDelivery<Data> {
     this.fail = (error) => {
       if (delivery.state === "running") delivery.failure ??= { error };
       if (delivery.state !== "succeeded") return;
-      warnOnce("fail() came after its batch handler had returned, so the message is acked. Await the handler's work.");
+      const message = `fail() came after the batch handler had returned, so message ${this.id} is acked. Await the handler's work.`;
+      throw new MufakatError("bad_request", message, { cause: error });
     };
   }
 }

@@ -1,8 +1,8 @@
 import { limits } from "../api/limits.ts";
 import { brand } from "../brand.ts";
+import { inRange } from "../errors.ts";
 import { readOptions } from "../options.ts";
-import { keepAsGiven } from "../values.ts";
-import { warnOnce } from "../warnings.ts";
+import { keepAsGiven, readNumber, wrongValue } from "../values.ts";
 
 /**
  * A handler throws it to make its message a dead letter at once.
@@ -23,7 +23,7 @@ export class DeadLetterError extends Error {
 
 /**
  * A handler throws it to replace the queue's back-off with `delayMs`, up to 30 days. It counts as a failure. If
- * `delayMs` is not a number, as after a missing `Retry-After` header, the back-off applies.
+ * `delayMs` is NaN or absent, as after a missing `Retry-After` header, the back-off applies.
  *
  * @example
  * ```ts
@@ -41,8 +41,16 @@ export class RetryLaterError extends Error {
 
   constructor(message: string, options: { readonly delayMs: number; readonly cause?: unknown }) {
     super(message, options);
-    this.delayMs = readOptions("RetryLaterError", options, { delayMs: keepAsGiven, cause: keepAsGiven }).delayMs;
+    if (options === undefined && (typeof message === "number" || Object.hasOwn(Object(message), "delayMs"))) {
+      throw wrongValue("The first argument of RetryLaterError", "a message, followed by { delayMs }", message);
+    }
+    this.delayMs = readOptions("RetryLaterError", options, { delayMs: readDelay, cause: keepAsGiven }).delayMs ?? NaN;
   }
+}
+
+/** A negative delay counts as 0, because it is the distance to a time that has just passed. */
+function readDelay(value: unknown, name: string): number {
+  return Number.isNaN(value) ? NaN : inRange(name, Math.max(0, readNumber(value, name)), 0, limits.maxDelayMs);
 }
 
 /** What the worker reads from a thrown value. */
@@ -80,14 +88,7 @@ export function toHandlerFailure(thrown: unknown, signal: AbortSignal | undefine
   failure.reason = failure.reason.slice(0, limits.maxReasonBytes) || "The handler threw a value without text.";
   if (thrown instanceof DeadLetterError) return { reason: failure.reason, isFinal: true };
   // A nack with an invalid delay would be refused, and that would end the worker.
-  const given: unknown = thrown instanceof RetryLaterError ? (thrown.delayMs ?? NaN) : NaN;
-  const delayMs = Math.max(0, Number(given));
-  // NaN itself gets no warning, because a missing `Retry-After` header leads to it.
-  if (Number.isNaN(delayMs) && typeof given !== "number") {
-    warnOnce("the delayMs of a RetryLaterError is not a number, so the queue's back-off applies. Pass milliseconds.");
-  } else if (delayMs > limits.maxDelayMs) {
-    warnOnce("the delayMs of a RetryLaterError is cut to 30 days. Pass the milliseconds to wait, not a time.");
-  }
+  const delayMs = thrown instanceof RetryLaterError ? Math.max(0, thrown.delayMs) : NaN;
   if (delayMs >= 0) failure.delay = Math.min(delayMs, limits.maxDelayMs) / 1000;
   return failure;
 }

@@ -4,7 +4,7 @@ import { inRange, MufakatError } from "../errors.ts";
 import { byteLength, type RawJson } from "../json.ts";
 import type { Input } from "../operations.ts";
 import type { OptionReaders } from "../options.ts";
-import { readNumber, readNumberIfFinite, readText } from "../values.ts";
+import { readNumber, readText } from "../values.ts";
 import type { Destination } from "./publisher.ts";
 
 export interface MessageOptions {
@@ -22,7 +22,7 @@ export interface MessageOptions {
 
 export const messageOptions: OptionReaders<MessageOptions> = {
   delayMs: readNumber,
-  priority: readNumberIfFinite,
+  priority: readNumber,
   group: readText,
   dedupeId: readText,
   expiresMs: readNumber,

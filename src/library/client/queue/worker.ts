@@ -6,8 +6,8 @@ import { bindContext } from "../context.ts";
 import { asyncDispose } from "../dispose.ts";
 import { closedError, inRange, MufakatError } from "../errors.ts";
 import type { Input } from "../operations.ts";
-import { type OptionReaders, readOptions } from "../options.ts";
-import { integerInRange, readListener, readNumber, readSignal, refuseGenerator } from "../values.ts";
+import { type OptionReaders, readClosingOptions, readOptions } from "../options.ts";
+import { integerInRange, readHook, readNumber, readSignal, refuseGenerator } from "../values.ts";
 import { warnOnce } from "../warnings.ts";
 import { type Delivery, instant, type Job, type Thrown, tokensOf } from "./delivery.ts";
 import { toHandlerFailure } from "./failures.ts";
@@ -22,9 +22,9 @@ export const workOptions: OptionReaders<WorkOptions> = {
   visibilityMs: readNumber,
   handlerTimeoutMs: readNumber,
   signal: readSignal,
-  onCompleted: readListener,
-  onDeadLetter: readListener,
-  onError: readListener,
+  onCompleted: readHook,
+  onDeadLetter: readHook,
+  onError: readHook,
 };
 
 /**
@@ -160,7 +160,7 @@ export class QueueWorker<Data> implements Worker {
   }
 
   async stop(options: StopOptions = {}): Promise<void> {
-    const { timeoutMs } = readOptions("worker.stop", options, { timeoutMs: readNumber });
+    const { timeoutMs } = readClosingOptions("worker.stop", options, { timeoutMs: readNumber });
     if (timeoutMs !== undefined) {
       this.after(inRange("timeoutMs", timeoutMs, 0, limits.maxVisibilityMs), () => this.cutOff());
     }

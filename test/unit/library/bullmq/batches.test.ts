@@ -70,6 +70,15 @@ describe.each(VERSIONS)("a batch worker of the %s BullMQ", (_, bullmq) => {
     expect(scene.work({ batch: { size: 3 } })).toBeInstanceOf(bullmq.Worker);
   });
 
+  test.each(["setAsFailed", "setResult"] as const)("throws from %s once the job has completed", async (method) => {
+    await using scene = new Scene(bullmq);
+    const batches: BatchJob<number>[] = [];
+    await scene.add(1);
+    scene.work({ batch: { size: 1 } }, (job) => void batches.push(job));
+    await scene.untilCompleted(1);
+    expect(() => batches[0]!.getBatch()[0]![method]("late")).toThrow("Await");
+  });
+
   test("gets a backlog in order, and the rest without a wait", async () => {
     await using scene = new Scene(bullmq);
     await scene.add(7);

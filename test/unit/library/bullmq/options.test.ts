@@ -2,9 +2,10 @@
  * Tests the handling of options that has no counterpart on Redis, and that test/conformance/bullmq/odd-values therefore
  * cannot compare.
  */
-import { expect, spyOn, test } from "bun:test";
+import { describe, expect, spyOn, test } from "bun:test";
 import type { Queue } from "bullmq";
 import { parseOptions, toGroupLimits } from "../../../../src/api/job-options/stored.ts";
+import { backend, moveJobs } from "../../../../src/library/bullmq/index.ts";
 import { forgetWarnings } from "../../../../src/library/client/warnings.ts";
 import { memoryCluster } from "../../../../src/testing/index.ts";
 import { BullmqApp, failure, jobs } from "../../../support/jobs/bullmq-app.ts";
@@ -108,7 +109,6 @@ test.each<[string, (queue: Queue) => Promise<unknown>]>([
   ['"complete" is not a job state', (queue) => queue.clean(0, 0, "complete" as never)],
   ['"faild" is not a job state', (queue) => queue.getJobCounts("faild" as never)],
   ["timestamp of retryJobs", (queue) => queue.retryJobs({ timestamp: NaN })],
-  ["limit has no duration", (queue) => queue.addBulk(jobs(2, { group: { id: 1, limit: { max: 1 } } }))],
   ["option repeat", (queue) => queue.addBulk(jobs(2, { repeat: { every: 1_000 } }))],
   ["force is text", (queue) => queue.obliterate({ force: "n" as never })],
 ])("only the mistaken call gets the warning %p", async (warning, call) => {
@@ -123,4 +123,42 @@ test.each<[string, (queue: Queue) => Promise<unknown>]>([
   expect(warn.mock.calls).toEqual([]);
   await call(queue);
   expect(warn.mock.calls).toEqual([[expect.stringContaining(warning)]]);
+});
+
+describe("an option that mufakat adds to BullMQ", () => {
+  const MISTAKES: [cause: string, group: unknown][] = [
+    ["did you mean concurrency?", { concurency: 1 }],
+    ["did you mean duration?", { limit: { max: 1, durationMs: 1_000 } }],
+    ["duration", { limit: { max: 1 } }],
+    ["concurrency", { concurrency: NaN }],
+    ["max", { limit: { max: "many", duration: 1_000 } }],
+    ["an object", "tenant-7"],
+  ];
+
+  test.each(MISTAKES)("is refused in a job's group, which names %p", async (cause, group) => {
+    await using app = new BullmqApp(memoryCluster());
+    expect((await failure(app.queue().addBulk(jobs(1, { group })))).message).toContain(cause);
+    expect(app.sent("add")).toEqual([]);
+  });
+
+  test.each(MISTAKES)("is refused in a Worker's group, which names %p", async (cause, group) => {
+    await using app = new BullmqApp(memoryCluster());
+    expect(() => app.worker(null, { group } as never)).toThrow(cause);
+  });
+
+  test("is refused as the batch of an ordinary Worker", async () => {
+    await using app = new BullmqApp(memoryCluster());
+    expect(() => app.worker(null, { batch: { size: 2 } } as never)).toThrow("batchWorker");
+  });
+
+  test("is refused by backend, which has none", async () => {
+    await using cluster = memoryCluster();
+    expect(() => Reflect.apply(backend, undefined, [cluster, { prefix: "staging" }])).toThrow("no option");
+  });
+
+  test("is refused in a pair of moveJobs", async () => {
+    await using app = new BullmqApp(memoryCluster());
+    const pair = { from: app.queue(), to: app.queue(), dryRun: true };
+    expect((await failure(moveJobs([pair]))).message).toContain('"dryRun"');
+  });
 });

@@ -6,8 +6,8 @@ import { Caller } from "../../../../src/library/client/caller.ts";
 import { sleep } from "../../../../src/library/client/clock.ts";
 import { clusterOver } from "../../../../src/library/client/cluster.ts";
 import { connectionError, refusalError } from "../../../../src/library/client/errors.ts";
-import { cached, requireFence, withLock } from "../../../../src/library/client/hono.ts";
-import { type MufakatError, RawJson, type Transport, verifyReceipt } from "../../../../src/library/client/index.ts";
+import { cached } from "../../../../src/library/client/hono.ts";
+import { type MufakatError, RawJson, type Transport } from "../../../../src/library/client/index.ts";
 import { Prng } from "../../../../src/core/kernel/prng.ts";
 import { Timeline } from "../../../simulation/client-locks/timeline.ts";
 
@@ -66,11 +66,10 @@ describe("after a lost reply", () => {
     expect(await end(key.delete({ repeatable: true }))).toBe(true);
   });
 
-  test("a write is not retried, whatever its options say", async () => {
-    using _ = spyOn(console, "warn").mockImplementation(() => {});
+  test("a write is not retried", async () => {
     const { key, script, sent, end } = scripted();
     script.lostReplies = 1;
-    expect(await end(key.set(1, { repeatable: true } as never))).toMatchObject({ code: "outcome_unknown" });
+    expect(await end(key.set(1))).toMatchObject({ code: "outcome_unknown" });
     expect(sent).toEqual(["cache.write"]);
   });
 });
@@ -269,31 +268,4 @@ describe("the ledger", () => {
     script.replyMs = 200;
     expect((await timed(cluster.ledger.submit({}, { timeoutMs: 300 })))[1]).toBeLessThanOrEqual(300);
   });
-});
-
-test("every method warns about an unknown option", async () => {
-  using warn = spyOn(console, "warn").mockImplementation(() => {});
-  const { cluster, key, end } = scripted("forbidden");
-  const { ledger } = cluster;
-  const typo = { ttlMs: 1_000, timeOut: 1 } as never;
-  const calls: Record<string, () => unknown> = {
-    "cache.get": () => key.get(typo),
-    "cache.read": () => key.read(typo),
-    "cache.set": () => key.set(1, typo),
-    "cache.delete": () => key.delete(typo),
-    "cache.getOrLoad": () => key.getOrLoad(() => 1, typo),
-    "ledger.submit": () => ledger.submit({}, typo),
-    "ledger.entry": () => ledger.entry(1, typo),
-    "ledger.proof": () => ledger.proof(1, typo),
-    "ledger.entries": () => ledger.entries(typo).next(),
-    "ledger.status": () => ledger.status(typo),
-    verifyReceipt: () => verifyReceipt({}, "", typo),
-    withLock: () => withLock(cluster, "l", typo),
-    requireFence: () => requireFence(cluster, "f", typo),
-    cached: () => cached(cluster, typo),
-  };
-  for (const [method, call] of Object.entries(calls)) {
-    await end(Promise.resolve(call()));
-    expect(warn.mock.lastCall?.[0]).toContain(`${method} ignores the unknown option "timeOut"`);
-  }
 });

@@ -31,9 +31,9 @@ describe("a call", () => {
     expect(links.open).toBe(0);
   });
 
-  test("is not repeated after an unknown outcome, even with a key that the cache would ignore", async () => {
+  test("is not repeated after an unknown outcome", async () => {
     const { cluster, end, route } = scripted({ a: "silent", b: "ok", c: "ok" });
-    const error = await end(cluster.call("cache.write", write, { idempotencyKey: "k" }));
+    const error = await end(cluster.call("cache.write", write));
     expect(error).toMatchObject({ code: "outcome_unknown", outcome: "unknown" });
     expect(route()).toBe("a");
   });

@@ -1,5 +1,5 @@
 /** Tests the guarantees that every public method gives. A new method does not compile until it has a row here. */
-import { afterEach, describe, expect, mock, spyOn, test } from "bun:test";
+import { describe, expect, mock, test } from "bun:test";
 import { Hono } from "hono";
 import { cached, pushed, rateLimit, requireFence, withLock } from "../../../../src/library/client/hono.ts";
 import type {
@@ -14,10 +14,11 @@ import type {
   Semaphore,
   Topic,
 } from "../../../../src/library/client/index.ts";
-import { connect, RawJson, verifyReceipt } from "../../../../src/library/client/index.ts";
+import { connect, handlePush, RawJson, RetryLaterError, verifyReceipt } from "../../../../src/library/client/index.ts";
 import { keyvStore } from "../../../../src/library/keyv/index.ts";
 import { createAdapter } from "../../../../src/library/socket-io/index.ts";
 import { libraryLimits } from "../../../../src/library/limits.ts";
+import { memoryCluster } from "../../../../src/testing/index.ts";
 import { scripted } from "../../../support/client/scripted-nodes.ts";
 
 /** `handler` is the application's function, for a method that takes one. */
@@ -63,7 +64,7 @@ const ofElection: Calls<Election> = {
   campaign: (cluster, options) => cluster.election("e").campaign("v", options),
   leader: (cluster, options) => cluster.election("e").leader(options),
   leaders: (cluster, options) => first(cluster.election("e").leaders(options)),
-  resign: undefined,
+  resign: (cluster, options) => (cluster.election("e").resign as (given: object) => unknown)(options),
 };
 const ofQueue: Calls<Queue> = {
   publish: (cluster, options) => cluster.queue("q").publish(1, options),
@@ -139,7 +140,14 @@ const others: Record<string, Call> = {
   verifyReceipt: (_, options) => verifyReceipt("{}", "{}", options),
   "hono withLock": (cluster, options) => new Hono().use(withLock(cluster, "l", options)),
   "hono requireFence": (cluster, options) => new Hono().use(requireFence(cluster, "r", options)),
-  rateLimit: (cluster, options) => cluster.rateLimit("r", { ...RATE, ...options }),
+  rateLimit: (cluster, options) => cluster.rateLimit("r", { ...RATE, ...options }).take("k"),
+  "the settings of a queue": (cluster, options) => cluster.queue("q").configure(options),
+  "the settings of a topic": (cluster, options) => cluster.topic("t").configure(options),
+  "an identity": ({ ledger }, options) => ledger.submit({}, { identity: { client: "c", timestamp: 1, ...options } }),
+  nearCache: (_, options) => connect("a:1", { nearCache: options }).close(),
+  RetryLaterError: (_, options) => new RetryLaterError("Busy.", { delayMs: 1, ...options }),
+  handlePush: (_, options, handler) => handlePush(new Request("http://a"), { secret: SECRET, ...options }, handler),
+  memoryCluster: (_, options) => memoryCluster(options).close(),
   "hono rateLimit": (cluster, options) => rateLimit(cluster, { ...RATE, key: () => "k", ...options }),
   "hono pushed": (_, options, handler) => pushed({ secret: SECRET, ...options }, handler),
   keyvStore: (cluster, options) => keyvStore(cluster, options),
@@ -164,42 +172,55 @@ const methods: [name: string, call: Call][] = Object.entries(tables).flatMap(([o
 );
 const settled = (run: () => unknown): Promise<unknown> => Promise.try(run).catch((error: unknown) => error);
 
+/** The nodes refuse every request, so that each call ends at once. */
+async function attempt(call: Call, options: unknown): Promise<{ message: string; sent: unknown[] }> {
+  const { cluster, end, sent } = scripted({ a: "forbidden", b: "down", c: "down" });
+  let requests = 0;
+  const result = await end(
+    settled(() => call(cluster, options as object, () => {})).finally(() => (requests = sent.length)),
+  );
+  return { message: String(result), sent: sent.slice(0, requests) };
+}
+
 describe("an unknown option", () => {
-  afterEach(() => mock.restore());
-
-  /** Returns the warnings of two calls. The nodes refuse every request, so that each call ends at once. */
-  async function warningsOf(call: Call, options: unknown): Promise<unknown[]> {
-    const warn = spyOn(console, "warn").mockImplementation(() => {});
-    for (let round = 0; round < 2; round++) {
-      const { cluster, end } = scripted({ a: "forbidden", b: "down", c: "down" });
-      const result = await end(settled(() => call(cluster, options as object, () => {})));
-      expect(String(result)).not.toContain("surplus");
-    }
-    return warn.mock.calls.flat();
-  }
-
   const all = [...methods, ...Object.entries(others)];
-  const ofNewJobs = new Set(["jobQueue.add", "a job of addBatch", "a job's backoff"]);
 
-  test.each(all.filter(([name]) => ofNewJobs.has(name)))("is refused by %s", async (_, call) => {
-    const { cluster, end } = scripted({ a: "forbidden", b: "down", c: "down" });
-    expect(String(await end(settled(() => call(cluster, { surplus: 1 } as object, () => {}))))).toContain('"surplus"');
+  test.each(all)("is refused by %s before it sends anything", async (_, call) => {
+    expect(await attempt(call, { surplus: 1 })).toEqual({ message: expect.stringContaining('"surplus"'), sent: [] });
   });
 
-  test.each(all.filter(([name]) => !ofNewJobs.has(name)))("gets one warning from %s", async (name, call) => {
-    expect(await warningsOf(call, { [`surplus ${name}`]: 1 })).toEqual([expect.stringContaining(`"surplus ${name}"`)]);
+  test.each(all)("counts as absent in %s if it is undefined", async (_, call) => {
+    expect((await attempt(call, { surplus: undefined })).message).not.toContain("surplus");
   });
 
   test.each([
     ["delay", "delayMs", ofQueue.publish],
+    ["delaySeconds", "delayMs", ofQueue.publish],
     ["dedupe_id", "dedupeId", ofQueue.publish],
     ["prioirty", "priority", ofQueue.publish],
+    ["key", "keys", ofTopic.listen],
     ["ttl", "ttlMs", ofCache.set],
     ["timeout", "timeoutMs", ofCluster.lock],
     ["wait", "waitMs", ofCluster.lock],
     ["websocket", "WebSocket", others["connect"]],
   ])("%s is taken for %s", async (name, meant, call) => {
-    expect(await warningsOf(call!, { [name]: 1 })).toEqual([expect.stringContaining(`known one is "${meant}"`)]);
+    expect((await attempt(call!, { [name]: 1 })).message).toContain(`did you mean ${meant}?`);
+  });
+
+  test.each([
+    ["dedupeId", ofTopic.publish],
+    ["dryRun", ofQueue.purge],
+    ["ttl", ofQueue.push],
+  ])("%s gets no suggestion, because no name is close", async (name, call) => {
+    expect((await attempt(call!, { [name]: 1 })).message).not.toContain("did you mean");
+  });
+
+  test.each([
+    ["inherited", Object.create({ dryRun: true })],
+    ["in a Map", new Map([["dryRun", true]])],
+    ["a getter of a class", Object.create(Object.defineProperty({}, "dryRun", { get: () => true }))],
+  ])("is found if it is %s", async (_, options) => {
+    expect((await attempt(ofQueue.purge!, options)).message).toContain('"dryRun"');
   });
 
   test("is not found among known ones that a method passes on", async () => {
@@ -212,13 +233,139 @@ describe("an unknown option", () => {
       [ofQueue.publish, { ...common, delayMs: 1, group: "g" }],
       [ofCache.getOrLoad, { ...common, ttlMs: 1, leaseMs: 1_000 }],
     ] as const) {
-      expect(await warningsOf(call!, options)).toEqual([]);
+      expect((await attempt(call!, options)).message).toContain("forbidden");
+    }
+  });
+});
+
+describe("an argument in place of the options", () => {
+  test.each([["dead"], [5_000], [0], [true], [["dead"]], [new Date(0)], [AbortSignal.abort()], [() => {}]])(
+    "is refused if it is %p",
+    async (given) => {
+      for (const call of [ofQueue.purge, ofQueue.publish, ofQueue.redrive, ofCache.delete, ofCluster.tryLock]) {
+        expect(await attempt(call!, given)).toEqual({ message: expect.stringContaining("an object"), sent: [] });
+      }
+    },
+  );
+
+  test.each([[false], [null], [""]])("counts as absent if it is %p, as after `condition && options`", async (given) => {
+    expect((await attempt(ofQueue.purge!, given)).sent).toHaveLength(1);
+  });
+
+  test.each([[5_000], ["5s"], [true], [{ timeout: 5_000 }]])("is refused by close if it is %p", async (given) => {
+    expect((await attempt(ofCluster.close!, given)).message).toContain("close");
+  });
+
+  test("is refused after the options", async () => {
+    const call: Call = (cluster, options) =>
+      (cluster.queue("q").publish as (...args: unknown[]) => unknown)("name", {}, options);
+    expect((await attempt(call, { delayMs: 1 })).sent).toEqual([]);
+  });
+
+  test("is refused by connect after its options", () => {
+    expect(() => connect({} as never, { timeoutMs: 1 })).toThrow("one object");
+  });
+
+  const HANDLES = [
+    ["queue"],
+    ["jobQueue"],
+    ["topic"],
+    ["cache"],
+    ["cacheNamespace"],
+    ["election"],
+    ["semaphore", 2],
+  ] as const;
+
+  test.each(HANDLES)("is refused by %s, which only makes a handle", async (method, ...more) => {
+    await using cluster = memoryCluster();
+    const make = cluster[method] as (...args: unknown[]) => unknown;
+    for (const given of [{ ttlMs: 5 }, "text", () => {}]) {
+      expect(() => make("a", ...more, given)).toThrow("takes no options");
+    }
+  });
+});
+
+describe("a method that is passed as a callback", () => {
+  test.each(["queue", "jobQueue", "topic", "cache", "cacheNamespace", "election"] as const)(
+    "%s maps names",
+    (method) => {
+      const make = scripted({ a: "ok", b: "ok", c: "ok" }).cluster[method] as (name: string) => unknown;
+      expect([...["a", "b"].map(make), ...Array.from(["a", "b"], make)]).toHaveLength(4);
+    },
+  );
+
+  test.each([
+    ["queue", "publish", 1],
+    ["queue", "publishBatch", [{ data: 1 }]],
+    ["queue", "unschedule", "s"],
+    ["topic", "publish", 1],
+    ["topic", "publishBatch", [{ data: 1 }]],
+    ["topic", "subscribe", "q"],
+    ["topic", "unsubscribe", "q"],
+    ["jobQueue", "addBatch", [{ name: "n", data: 1 }]],
+    ["jobQueue", "get", "1"],
+    ["jobQueue", "result", "1"],
+    ["rateLimit", "take", "k"],
+    ["rateLimit", "reset", "k"],
+    ["cluster", "tryLock", "l"],
+    ["ledger", "submit", {}],
+    ["ledger", "entry", 1],
+  ] as const)("%s.%s takes the items of a list", async (owner, method, item) => {
+    const call: Call = (cluster) => {
+      const special = { cluster, ledger: cluster.ledger, rateLimit: cluster.rateLimit("r", RATE) };
+      const handle: object = owner in special ? special[owner as "ledger"] : cluster[owner as "queue"]("name");
+      return Promise.all([item, item].map(Reflect.get(handle, method)));
+    };
+    expect((await attempt(call, undefined)).message).toContain("forbidden");
+  });
+
+  test("pause takes the name of a signal", async () => {
+    expect((await attempt(ofQueue.pause!, "SIGUSR2")).sent).toHaveLength(1);
+  });
+
+  test.each([
+    ["a signal's name", "SIGTERM"],
+    ["an exit code", 0],
+    ["an event", new Event("abort")],
+    ["an error", Object.assign(new Error("The program has failed."), { code: 1 })],
+    ["a suite of tests", { name: "suite", tasks: [] }],
+    ["a server", { version: "5", listen() {} }],
+  ])("close takes %s", async (_, given) => {
+    expect((await attempt(ofCluster.close!, given)).message).toBe("undefined");
+  });
+});
+
+describe("a value that has no clear meaning", () => {
+  test.each<[string, Call | undefined, unknown]>([
+    ["shared", ofCluster.lock, "exclusive"],
+    ["shared", ofCluster.lock, {}],
+    ["value", ofCluster.lock, NaN],
+    ["priority", ofQueue.publish, NaN],
+    ["onError", ofQueue.work, console],
+    ["retryMs", ofCluster.call, "5s"],
+    ["from", ofLedger.entries, NaN],
+    ["maxDeliveries", others["the settings of a queue"], NaN],
+    ["delayMs", others["RetryLaterError"], "5s"],
+    ["delayMs", others["RetryLaterError"], Date.UTC(2027, 0)],
+    ["max_messages", (cluster, input) => cluster.call("queues.configure", { queue: "q", ...input }), NaN],
+    ["idempotencyKey", (cluster, options) => cluster.call("cache.delete", { key: "k" }, options), "k"],
+    ["idempotencyKey", (cluster, options) => cluster.call("queues.receive", { queue: "q" }, options), "k"],
+  ])("is refused as %s", async (name, call, value) => {
+    expect(await attempt(call!, { [name]: value })).toEqual({ message: expect.stringContaining(name), sent: [] });
+  });
+
+  test("is refused as the message of a RetryLaterError if it is the delay", () => {
+    for (const given of [5_000, { delayMs: 5_000 }]) {
+      expect(() => Reflect.construct(RetryLaterError, [given])).toThrow("delayMs");
     }
   });
 
-  test("includes a number in place of the options", async () => {
-    expect(await warningsOf(ofCache.set!, 5_000)).toEqual([expect.stringContaining("as an object, not a number")]);
-  });
+  test.each([NaN, null, undefined])(
+    "is a missing Retry-After header if a RetryLaterError's delayMs is %p",
+    (delayMs) => {
+      expect(new RetryLaterError("Busy.", { delayMs } as never).delayMs).toBeNaN();
+    },
+  );
 });
 
 describe.each(["silent", "down", "unroutable", "no_leader"] as const)("while all nodes are %s", (fault) => {
@@ -229,8 +376,8 @@ describe.each(["silent", "down", "unroutable", "no_leader"] as const)("while all
   const WAITS = /\.(lock|withLock|lockAll|acquire|with|campaign|result)$/;
   /** `leaders` runs until it is aborted, and the `timeoutMs` of `push` is that of its endpoint. */
   const LASTS = /\.(leaders|push)$/;
-  // `close` and `work` stop gracefully, and have their own tests.
-  const calls = methods.filter(([name]) => !/\.(close|work|workBatch)$/.test(name));
+  // `close`, `resign` and `work` stop gracefully, and have their own tests.
+  const calls = methods.filter(([name]) => !/\.(close|resign|work|workBatch)$/.test(name));
   const withHandler = calls.filter(([name]) => /\.(withLock|with|getOrLoad)$/.test(name));
 
   /** @param isLate the nodes answer until the application's handler runs */

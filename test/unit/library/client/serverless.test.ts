@@ -170,12 +170,11 @@ describe("drain", () => {
   });
 
   test("takes no message ahead, which would later count as cut off", async () => {
-    using _warned = spyOn(console, "warn").mockImplementation(() => {});
     await using cluster = memoryCluster();
     const queue = cluster.queue("q");
     await queue.publishBatch([{ data: 1 }, { data: 2 }]);
     const held: number[] = [];
-    await queue.drain(async () => held.push((await queue.stats()).inFlight), { prefetch: 10 } as never);
+    await queue.drain(async () => held.push((await queue.stats()).inFlight));
     expect(held).toEqual([1, 1]);
   });
 

@@ -1,14 +1,12 @@
-/** The client prints a warning where it ignores an input, or goes on after a failure. */
+/** The client prints a warning where it goes on after a failure. */
 import { afterEach, beforeEach, describe, expect, mock, spyOn, test } from "bun:test";
 import { Hono } from "hono";
 import { limits } from "../../../../src/library/client/api/limits.ts";
 import { sleep } from "../../../../src/library/client/clock.ts";
 import { cached, rateLimit } from "../../../../src/library/client/hono.ts";
-import { connect, MufakatError, RetryLaterError, type Transport } from "../../../../src/library/client/index.ts";
+import { connect, MufakatError, type Transport } from "../../../../src/library/client/index.ts";
 import { readVariables } from "../../../../src/library/client/node/variables.ts";
-import { toHandlerFailure } from "../../../../src/library/client/queue/failures.ts";
 import { tlsFailure } from "../../../../src/library/client/tls.ts";
-import { readFlag } from "../../../../src/library/client/values.ts";
 import { forgetWarnings, warnOnce } from "../../../../src/library/client/warnings.ts";
 import { memoryCluster } from "../../../../src/testing/index.ts";
 import { scripted } from "../../../support/client/scripted-nodes.ts";
@@ -149,40 +147,10 @@ describe("connect", () => {
     expectWarnings(`http://${REMOTE} without TLS`);
   });
 
-  test("names a second object of options", async () => {
-    process.env = { MUFAKAT_URL: "127.0.0.1:1" };
-    await connect({} as never, { token: "secret" }).close();
-    expectWarnings("second argument");
-  });
-
   test("names an empty token file", () => {
     process.env = { MUFAKAT_URL: "127.0.0.1:1", MUFAKAT_TOKEN_FILE: "/dev/null" };
     readVariables();
     expectWarnings("MUFAKAT_TOKEN_FILE is empty");
-  });
-});
-
-describe("an ignored value", () => {
-  test("is named if a switch has unclear text", () => {
-    for (const text of ["", "TRUE", " yes", "on", "1", "off"]) readFlag(text, "clear");
-    expect(readFlag("secret", "unclear")).toBe(true);
-    expectWarnings("unclear is text");
-  });
-
-  test("is named if it is the delay of a RetryLaterError, unless the delay is missing", () => {
-    const fail = (delayMs: unknown) => toHandlerFailure(new RetryLaterError("", { delayMs } as never), undefined);
-    [NaN, null, undefined, -1, "5", limits.maxDelayMs].forEach(fail);
-    expectWarnings();
-    ["5s", new Date()].forEach(fail);
-    expectWarnings("not a number", "30 days");
-  });
-
-  test("is named if it is the idempotency key of a change to the cache", async () => {
-    const { cluster, end } = scripted({ a: "ok", b: "ok", c: "ok" });
-    await end(cluster.call("cache.read", { key: "k" }, { idempotencyKey: "1" }));
-    await end(cluster.call("sessions.open", {}, { idempotencyKey: "2" }));
-    await end(cluster.call("cache.delete", { key: "k" }, { idempotencyKey: "3" }));
-    expectWarnings("cache.delete ignores idempotencyKey");
   });
 });
 
@@ -205,14 +173,3 @@ test("the last warning says that no more follow", () => {
   for (let count = 0; count < 2 * limits.maxClientWarnings; count++) warnOnce(String(count));
   expect(printed.slice(limits.maxClientWarnings)).toEqual([expect.stringContaining("further warnings")]);
 });
-
-test.each([["queue"], ["cache"], ["cacheNamespace"], ["election"], ["semaphore", 2]] as const)(
-  "%s warns of options, which only its handle's methods take",
-  (method, ...more) => {
-    const make = unreachable().cluster[method] as (...args: unknown[]) => unknown;
-    ["a", "b"].map(make);
-    expectWarnings();
-    make("a", ...more, { ttlMs: 5 });
-    expectWarnings(`${method} takes no options`);
-  },
-);

@@ -1,8 +1,10 @@
 /** This version opens the files that each release wrote. Nothing here depends on the date. */
 import { describe, expect, test } from "bun:test";
-import { existsSync, readFileSync } from "node:fs";
+import { cpSync, existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { connect } from "../../../src/library/client/index.ts";
+import { Series } from "../../../src/node/server/features/monitor/time-series/series.ts";
+import { SeriesFiles } from "../../../src/node/server/features/monitor/time-series/series-files.ts";
 import { loadTokens } from "../../../src/node/server/plumbing/access/saved-tokens.ts";
 import { currentLibrary, sqsAt } from "../../support/releases/clients.ts";
 import { commandsOf, currentCommands } from "../../support/releases/command-tour.ts";
@@ -18,19 +20,26 @@ import {
 } from "../../support/releases/recorded-data.ts";
 import { isAtLeast, type Release, releases } from "../../support/releases/releases.ts";
 import { expectBounds, finishBounds } from "../../support/releases/sample-bounds.ts";
+import { expectDeadLetters } from "../../support/releases/sample-dead-letters.ts";
 import { expectFlows, finishFlows } from "../../support/releases/sample-flows.ts";
 import { expectJobBound, finishJobBound } from "../../support/releases/sample-job-bound.ts";
 import { expectJobs, finishJobs } from "../../support/releases/sample-jobs.ts";
+import { expectJsonJobs, finishJsonJobs, TOTALS } from "../../support/releases/sample-json-jobs.ts";
 import { expectMoves, finishMoves } from "../../support/releases/sample-moves.ts";
+import { expectOldRules } from "../../support/releases/sample-old-rules.ts";
 import { finishOrder } from "../../support/releases/sample-order.ts";
 import {
   Endpoint,
   expectFailingPush,
+  expectMissedPush,
   expectPush,
   finishFailingPush,
+  finishMissedPush,
   finishPush,
 } from "../../support/releases/sample-push.ts";
+import { expectReplies } from "../../support/releases/sample-replies.ts";
 import { drainSqs, expectSqs, sendAgain } from "../../support/releases/sample-sqs.ts";
+import { expectTopic, finishTopic } from "../../support/releases/sample-topics.ts";
 import { eventually } from "../../support/eventually.ts";
 import { runCommand } from "../../support/cli/run-command.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
@@ -117,7 +126,7 @@ function clientsOf({ client, ca, variables }: RecordedNode, { keyPair }: Samples
   return { ...clients, [Symbol.asyncDispose]: () => admin.close() };
 }
 
-/** Reads the jobs, the SQS queues, the pushes and the bounds, and changes nothing that is stored. */
+/** Reads the jobs, the SQS queues, the pushes, the bounds and the topic, and changes nothing that is stored. */
 async function expectSamples(release: Release, node: RecordedNode, samples: Samples): Promise<void> {
   await using clients = clientsOf(node, samples);
   await expectJobs(clients.bullmq, samples.jobs);
@@ -133,10 +142,25 @@ async function expectSamples(release: Release, node: RecordedNode, samples: Samp
   if (!isAtLeast(release, "0.5.0")) return;
   await expectBounds(clients.admin, samples.bounds);
   await expectFailingPush(clients.admin, samples.failingPush);
+  if (!isAtLeast(release, "0.7.0")) return;
+  await expectTopic(clients.admin, samples.topic);
+  await expectJsonJobs(clients.admin, samples.jsonJobs);
+  await expectReplies(clients.admin, samples.replies);
+  await expectDeadLetters(clients.admin, samples.deadLetters);
+  await expectMissedPush(clients.admin, samples.missedPush);
+  if (samples.oldRules !== undefined) await expectOldRules(clients.admin, samples.oldRules);
+  const reader = new NodeClient(node.client.url, samples.topicToken, node.ca);
+  expect((await reader.call("GET", `/topic/${samples.topic.name}`)).status).toBe(200);
+  expect((await reader.call("GET", "/topic/other")).status).toBe(403);
 }
 
 /** Works off the jobs and the messages. @returns the ids of the SQS messages by body */
-async function finishSamples(release: Release, node: RecordedNode, samples: Samples): Promise<Record<string, string>> {
+async function finishSamples(
+  release: Release,
+  node: RecordedNode,
+  samples: Samples,
+  { isRestored = false } = {},
+): Promise<Record<string, string>> {
   await using clients = clientsOf(node, samples);
   await finishJobs(clients.bullmq, samples.jobs);
   const repeated = await sendAgain(clients.sqs, samples.sqs);
@@ -153,6 +177,12 @@ async function finishSamples(release: Release, node: RecordedNode, samples: Samp
     await finishBounds(clients.admin, samples.bounds);
     await finishFailingPush(clients.admin, endpoint, samples.failingPush);
     await finishOrder(clients.bullmq, clients.sqs, samples.order);
+  }
+  if (isAtLeast(release, "0.7.0")) {
+    await using endpoint = new Endpoint();
+    await finishTopic(clients.admin, samples.topic, isRestored);
+    await finishJsonJobs(clients.admin, samples.jsonJobs);
+    await finishMissedPush(clients.admin, endpoint, samples.missedPush);
   }
   return ids;
 }
@@ -302,7 +332,7 @@ describe.each(releases)("the recording of $version", (release) => {
       if (!isAtLeast(release, "0.3.0")) return;
       const samples = samplesOf(data.path, "early");
       await expectSamples(release, node, samples);
-      for (const [body, id] of Object.entries(await finishSamples(release, node, samples)))
+      for (const [body, id] of Object.entries(await finishSamples(release, node, samples, { isRestored: true })))
         expect(id !== samples.sqs.ids[body], body).toBe(changesIds);
       await expectNearCache(node, samples);
       if (isAtLeast(release, "0.6.0")) {
@@ -340,3 +370,31 @@ test.each(releases.filter((release) => isAtLeast(release, "0.6.0")))(
     });
   },
 );
+
+describe.each(releases.filter((release) => isAtLeast(release, "0.7.0")))("the recording of $version", (release) => {
+  // A node shows only the last 24 hours, so this reads the files as of the time at which they were written.
+  test.each([
+    ["queues", "backlog", { added: 1_000, completed: 0, failed: 0 }],
+    ["jobs", "bull:json-late", { added: TOTALS.added, completed: 1, failed: TOTALS.failed + TOTALS.retried }],
+  ])("has a history of %s that opens", async (kind, queue, totals) => {
+    using data = temporaryDirectory();
+    unpack(release.commit, data.path);
+    const series = new Series(() => {});
+    await new SeriesFiles(join(data.path, "node1"), kind, console).load(series);
+    const { wallMs, rows } = series.lastSample!;
+    expect(rows.get(queue)?.[0]).toBe(totals.added);
+    for (const range of ["hour", "day"] as const) {
+      const { points } = series.read(queue, range, wallMs);
+      const sum = (count: keyof typeof totals) => Math.sumPrecise(points.map((point) => point[count]));
+      expect({ added: sum("added"), completed: sum("completed"), failed: sum("failed") }).toEqual(totals);
+    }
+  });
+
+  test("has a mark of a reverted disk, with which a node refuses to start", async () => {
+    using data = temporaryDirectory();
+    unpack(release.commit, data.path);
+    cpSync(join(data.path, "marks"), join(data.path, "node1"), { recursive: true });
+    const started = withNode(program, data.path, "node1", async () => {});
+    expect(await started.catch((error: Error) => error.message)).toContain("cluster replace node1");
+  });
+});

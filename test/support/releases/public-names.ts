@@ -150,7 +150,9 @@ const storedKeys: Names = {
   "redis/redis-schedules.ts": "cron missed overlap zone",
   "sqs/records.ts": "attributes createdAtMs modifiedAtMs policies tags",
   "redis/redis-access.ts": "epoch url version",
-  "time-series/series-files.ts": "cutAt format rows wallMs",
+  "time-series/series-files.ts": "atMs cutAt format isWhole names rows values wallMs",
+  "next/cluster-store.ts": "isStale mark markOfTags tags",
+  "next/path-stamps.ts": "_paths_ listedSince paths",
 };
 
 function split(names: string | undefined): string[] {

@@ -1,8 +1,8 @@
 /** Generates the logs of a recording, and applies them. The release's own code does both. */
-import type { JobCommand } from "../../../src/core/jobs/commands.ts";
 import { CORRECTIONS_LEVEL } from "../levels.ts";
 import { Prng } from "../../../src/core/kernel/prng.ts";
 import type { MachineEntry } from "../../../src/core/machine/types.ts";
+import type * as Commands from "../../../src/core/queue/commands.ts";
 import type { QueueCommand } from "../../../src/core/queue/commands.ts";
 import type * as JobWorkload from "../../../src/sim/workloads/job-client.ts";
 import type * as MachineLogs from "../../fuzz/machine-logs.ts";
@@ -11,11 +11,12 @@ import type * as LockLogs from "../../unit/core/locks/random-log.ts";
 import type * as QueueHarness from "../../unit/core/queue/harness.ts";
 import type * as RandomJobs from "../jobs/random-jobs.ts";
 import type * as TestTable from "../jobs/test-table.ts";
-import { HASH_EVERY, type MachineCode, type RecordedLog, replay } from "./recorded-logs.ts";
+import { digestOf, HASH_EVERY, type MachineCode, type RecordedLog, replay } from "./recorded-logs.ts";
 import { importFrom, releases } from "./releases.ts";
+import { scriptedLogs } from "./scripted-logs.ts";
 
 const release = releases.at(-1)!;
-const { lockLog, queueRun, QUEUE_LIMITS, SMALL_QUEUES } = await importFrom<typeof MachineLogs>(
+const { lockLog, queueRun, topicRun, QUEUE_LIMITS, SMALL_QUEUES } = await importFrom<typeof MachineLogs>(
   release,
   "test/fuzz/machine-logs.ts",
 );
@@ -119,58 +120,6 @@ async function pushLog(seed: number, length: number): Promise<MachineEntry[]> {
   return harness.log;
 }
 
-/**
- * Ends with bounds, a released SQS message, an SQS delivery and a waiting SQS receiver. The last snapshot of a random log
- * has these only by chance.
- */
-function releasedLog(): MachineEntry[] {
-  const harness = new Harness(QUEUE_LIMITS);
-  const request = {
-    type: "receiveSqs",
-    max: 1,
-    waitMs: 20_000,
-    visibilityMs: 30_000,
-    nonce: 1,
-    takesRuns: false,
-  } as const;
-  harness.ask({ type: "setDefaultBounds", maxMessages: 20, maxBytes: 9_000 });
-  harness.ask({ type: "configure", queue: "a", changes: { maxMessages: 12, maxBytes: 5_000 } });
-  harness.publish("a", ..."12345678".split(""));
-  for (let i = 0; i < 12; i++) {
-    harness.ask({ ...request, queue: "a", visibilityMs: 100 });
-    harness.pass(200);
-  }
-  for (const queue of ["a", "empty"]) harness.ask({ ...request, queue });
-  return harness.log;
-}
-
-/**
- * Fills a job queue with completed jobs until it refuses one, and lets some of them expire. The last snapshot has the bound
- * and a pending maintenance task `expiry`, which no random log reaches.
- */
-async function jobBoundLog(): Promise<MachineEntry[]> {
-  const { bytes, claimOf, finishOf, many, newJob, WALL_MS } = await importFrom<typeof TestTable>(
-    release,
-    "test/support/jobs/test-table.ts",
-  );
-  const harness = new Harness(QUEUE_LIMITS);
-  const run = (command: JobCommand) => harness.ask({ type: "jobs", prefix: "bull", commands: [command] });
-  const jobs = many(20, { data: bytes("x".repeat(1_000)) });
-  harness.ask({ type: "setJobBound", maxBytes: 10_000 });
-  run({ type: "add", wallMs: WALL_MS, jobs });
-  run({ type: "add", wallMs: WALL_MS, jobs: [newJob("refused")] });
-  for (const [i, { id }] of jobs.entries()) {
-    const wallMs = WALL_MS + 100 * i;
-    run({ type: "claim", queue: "q", wallMs, claim: claimOf(1) });
-    run(finishOf(id, { wallMs, keepMs: 60_000 }));
-    harness.pass(100);
-  }
-  // The first job expires now, and one more with each step.
-  harness.pass(60_000 - 100 * jobs.length);
-  for (let i = 0; i < 4; i++) harness.pass(100);
-  return harness.log;
-}
-
 /** Appends `point` entries, enough for one more state hash. In the middle, they would shift the indexes that commands name. */
 function withPoints(log: readonly MachineEntry[]): MachineEntry[] {
   const { index, leaseTimeMs } = log.at(-1)!;
@@ -178,23 +127,39 @@ function withPoints(log: readonly MachineEntry[]): MachineEntry[] {
   return [...log, ...Array.from({ length: HASH_EVERY }, (_, i) => ({ ...point, index: index + 1 + i }))];
 }
 
+/** @throws unless the logs have every type of command that the release's shards know */
+async function demandEveryCommand(logs: readonly RecordedLog[]): Promise<void> {
+  const { queueCommands } = await importFrom<typeof Commands>(release, "src/core/queue/commands.ts");
+  const missing = new Set(Object.keys(queueCommands.traits));
+  for (const { entries } of logs.filter(({ machine }) => machine === "queues")) {
+    for (const [kind, , payload] of entries) {
+      if (kind === "command") missing.delete(queueCommands.decode(Uint8Array.fromBase64(payload)).command.type);
+    }
+  }
+  if (missing.size > 0) throw new Error(`No log has these commands: ${[...missing].join(", ")}`);
+}
+
 export async function recordLogs(): Promise<RecordedLog[]> {
   const code = await machineCode();
-  const recorded = (machine: RecordedLog["machine"], limits: RecordedLog["limits"], log: MachineEntry[]) => {
+  const recorded = (name: string, machine: RecordedLog["machine"], limits: object, log: MachineEntry[]) => {
     const entries = log.map(({ kind, leaseTimeMs, payload }) => [kind, leaseTimeMs, payload.toBase64()] as const);
-    return { machine, limits, entries, ...replay({ machine, limits, entries }, code) };
+    const { hashes, snapshot } = replay({ machine, limits, entries }, code);
+    return { name, machine, limits, entries, hashes, snapshotDigest: digestOf(snapshot) };
   };
+  const ofShard = (name: string, log: MachineEntry[]) => recorded(name, "queues", SMALL_QUEUES, log);
   const tight = { maxHolds: 9, maxWaiters: 12, maxIdempotencyKeys: 9, maxExpiriesPerEntry: 3 };
-  return [
-    recorded("locks", {}, withPoints(await claimLog(1, 3_000))),
-    recorded("locks", tight, lockLog(release.level, 2, 1_500)),
-    // This log includes the commands of SQS and of bounds, also that of job queues.
-    recorded("queues", SMALL_QUEUES, queueRun(release.level, 3, 3_000).log),
-    recorded("queues", SMALL_QUEUES, queueRun(CORRECTIONS_LEVEL, 4, 1_500).log),
-    recorded("queues", SMALL_QUEUES, await jobLog(5, 3_000)),
-    recorded("queues", SMALL_QUEUES, await randomJobLog(6, 1_500)),
-    recorded("queues", SMALL_QUEUES, await pushLog(7, 1_500)),
-    recorded("queues", SMALL_QUEUES, withPoints(releasedLog())),
-    recorded("queues", SMALL_QUEUES, withPoints(await jobBoundLog())),
+  const logs = [
+    recorded("locks", "locks", {}, withPoints(await claimLog(1, 3_000))),
+    recorded("locks at their limits", "locks", tight, lockLog(release.level, 2, 1_500)),
+    // This log includes the commands of SQS, of push and of bounds, also that of job queues.
+    ofShard("queues", queueRun(release.level, 3, 3_000).log),
+    ofShard("queues at an old level", queueRun(CORRECTIONS_LEVEL, 4, 1_500).log),
+    ofShard("jobs", await jobLog(5, 3_000)),
+    ofShard("unusual jobs", await randomJobLog(6, 1_500)),
+    ofShard("pushes", await pushLog(7, 1_500)),
+    ofShard("topics", topicRun(8, 1_500).log),
+    ...scriptedLogs().map(([name, log]) => ofShard(name, withPoints(log))),
   ];
+  await demandEveryCommand(logs);
+  return logs;
 }

@@ -4,11 +4,14 @@
  *
  * The release's own code, from the git history, writes all of it. So the script also runs in a later checkout.
  */
-import { readdirSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import type { DirectoryIdentity } from "../../../src/node/io/disk/directory-identity.ts";
+import type * as RevertedMark from "../../../src/node/io/disk/reverted-mark.ts";
 import type * as PemFile from "../../../src/node/server/plumbing/tls/pem-file.ts";
 import type * as Signing from "../../../src/node/server/plumbing/tls/signing.ts";
 import { eventually } from "../eventually.ts";
+import { LEVEL_0_7 } from "../levels.ts";
 import { type NodeClient, success } from "../cluster/node-client.ts";
 import { writeAgeKeys } from "./age-keys.ts";
 import { keyPairOf, libraryOf, sqsAt } from "./clients.ts";
@@ -17,13 +20,18 @@ import { adoptKeys, dataArchive, type RecordedNode, type Samples, type Settings,
 import { logsArchive } from "./recorded-logs.ts";
 import { importFrom, releases, sourceOf } from "./releases.ts";
 import { DEFAULT_BOUNDS, storeBounds } from "./sample-bounds.ts";
+import { storeDeadLetters } from "./sample-dead-letters.ts";
 import { storeFlows } from "./sample-flows.ts";
 import { isExpiryPending, storeJobBound } from "./sample-job-bound.ts";
 import { storeJobs } from "./sample-jobs.ts";
+import { storeJsonJobs } from "./sample-json-jobs.ts";
 import { storeMoves } from "./sample-moves.ts";
+import { storeOldRules } from "./sample-old-rules.ts";
 import { storeOrder } from "./sample-order.ts";
-import { Endpoint, storeFailingPush, storePush } from "./sample-push.ts";
+import { Endpoint, storeFailingPush, storeMissedPush, storePush } from "./sample-push.ts";
+import { storeReplies } from "./sample-replies.ts";
 import { storeSqs } from "./sample-sqs.ts";
+import { storeTopic } from "./sample-topics.ts";
 import { runCommand } from "../cli/run-command.ts";
 import { temporaryDirectory } from "../temporary-directory.ts";
 
@@ -162,7 +170,7 @@ async function endStage(
 }
 
 /**
- * Stores jobs, SQS queues, pushes and bounds, lends a value to a near cache and rotates the validator's key. Writes what
+ * Stores jobs, SQS queues, pushes, bounds and a topic, lends a value to a near cache and rotates the validator's key. Writes what
  * the test needs to `name`-samples.json.
  */
 async function fillSamples(
@@ -177,6 +185,9 @@ async function fillSamples(
   await using admin = connect(client.url, { ca, token: variables["MUFAKAT_TOKEN"] });
   const jobs = await storeJobs(bullmq(admin), name);
   const keyPair = keyPairOf(await mufakat(node, "token", "env", "--json"));
+  // This takes a minute, so it precedes the samples that the cluster forgets with time.
+  const oldRules = release.level === LEVEL_0_7 ? `old-${name}` : undefined;
+  if (oldRules !== undefined) await storeOldRules(library, admin, sqsAt(client.url, ca, keyPair), oldRules);
   const sqs = await storeSqs(sqsAt(client.url, ca, keyPair), `sqs-${name}`);
   const moves = await storeMoves(admin, sqsAt(client.url, ca, keyPair), `moves-${name}`);
   const flows = await storeFlows(library, admin, `flows-${name}`);
@@ -187,6 +198,8 @@ async function fillSamples(
   const { max_messages, max_bytes } = DEFAULT_BOUNDS;
   const bounds = await storeBounds(admin, `bounds-${name}`, name === "early" ? { max_messages } : { max_bytes });
   const { token: rateToken } = await admin.call("tokens.create", { role: "writer", allow: ["rate-limits:api"] });
+  const topic = await storeTopic(admin, `topic-${name}`);
+  const { token: topicToken } = await admin.call("tokens.create", { role: "reader", allow: [`topics:${topic.name}`] });
 
   const { token: nearToken } = await admin.call("tokens.create", {
     role: "reader",
@@ -214,6 +227,13 @@ async function fillSamples(
     bounds,
     failingPush,
     order,
+    topic,
+    topicToken,
+    jsonJobs: await storeJsonJobs(admin, `json-${name}`),
+    deadLetters: await storeDeadLetters(admin, `dead-${name}`),
+    missedPush: await storeMissedPush(admin, endpoint, `missed-${name}`),
+    replies: await storeReplies(admin, `replies-${name}`, 100 + name.length),
+    oldRules,
   };
   writeFileSync(join(path, `${name}-samples.json`), JSON.stringify(samples));
 }
@@ -250,6 +270,14 @@ async function fillWorkAndTokens(client: NodeClient, path: string, name: "early"
   writeFileSync(join(path, `${name}.json`), JSON.stringify({ id, valid, revoked, expired }));
 }
 
+/** Writes the mark of a reverted disk to `marks/`. In the data directory, it would keep the node from starting. */
+async function markReverted(path: string): Promise<void> {
+  const marks = await importFrom<typeof RevertedMark>(release, "src/node/io/disk/reverted-mark.ts");
+  const identity = (await Bun.file(join(path, "node1/identity.json")).json()) as DirectoryIdentity;
+  mkdirSync(join(path, "marks"));
+  marks.markReverted({ path: join(path, "marks"), identity });
+}
+
 async function recordData(): Promise<void> {
   using data = temporaryDirectory();
   await run(...program, "init", data.path, "--nodes", "node1=127.0.0.1:9001");
@@ -258,6 +286,7 @@ async function recordData(): Promise<void> {
   await using endpoint = new Endpoint();
   await withNode(program, data.path, "node1", (node) => fillEarly(node, data.path, endpoint));
   await withNode([process.execPath, main], data.path, "node1", (node) => fillLate(node, data.path, endpoint));
+  await markReverted(data.path);
   const flags = ["--owner=0", "--group=0", "--use-compress-program=gzip -9"];
   await run("tar", ...flags, "-cf", dataArchive(release.commit), "-C", data.path, ...readdirSync(data.path));
 }

@@ -9,13 +9,17 @@ import { cleanEnvironment, type Program } from "../cluster/process-cluster.ts";
 import { projectRoot } from "../source-files.ts";
 import type { KeyPair } from "../sqs/signer.ts";
 import type { SampleBounds } from "./sample-bounds.ts";
+import type { SampleDeadLetters } from "./sample-dead-letters.ts";
 import type { SampleFlows } from "./sample-flows.ts";
 import type { SampleJobBound } from "./sample-job-bound.ts";
 import type { SampleJobs } from "./sample-jobs.ts";
+import type { SampleJsonJobs } from "./sample-json-jobs.ts";
 import type { SampleMoves } from "./sample-moves.ts";
 import type { SampleOrder } from "./sample-order.ts";
 import { PUSH_TO, type SamplePush } from "./sample-push.ts";
+import type { SampleReplies } from "./sample-replies.ts";
 import type { SampleSqs } from "./sample-sqs.ts";
+import type { SampleTopic } from "./sample-topics.ts";
 
 export function dataArchive(commit: string): string {
   return join(projectRoot, "test/recorded", `${commit}-data.tar.gz`);
@@ -47,6 +51,16 @@ export interface Samples {
   readonly bounds: SampleBounds;
   readonly failingPush: SamplePush;
   readonly order: SampleOrder;
+  /** Recordings have this field and the following ones from 0.7.0 on. */
+  readonly topic: SampleTopic;
+  /** A reader's token with a grant for that topic. */
+  readonly topicToken: string;
+  readonly jsonJobs: SampleJsonJobs;
+  readonly replies: SampleReplies;
+  readonly deadLetters: SampleDeadLetters;
+  readonly missedPush: SamplePush;
+  /** The prefix of the queues of `sample-old-rules.ts`. Only a recording at level 17 has them. */
+  readonly oldRules: string | undefined;
 }
 
 /**
@@ -107,7 +121,9 @@ export async function withNode(
   const access = token !== undefined && { MUFAKAT_CA: file("ca.pem"), MUFAKAT_TOKEN: token };
   try {
     const ready = async () => (await client.call("GET", "/readyz", { timeoutMs: 1_000 })).status === 200;
-    await eventually(ready, { deadlineMs: 60_000, what: "the node is ready" });
+    const exit = new AbortController();
+    void node.exited.then(() => exit.abort());
+    await eventually(ready, { deadlineMs: 60_000, signal: exit.signal, what: "the node is ready" });
     await work({ client, ca, variables: { MUFAKAT_URL: url, ...access } });
   } catch (error) {
     node.kill("SIGKILL");

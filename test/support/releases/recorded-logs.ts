@@ -13,6 +13,8 @@ import { QueueMachine } from "../../../src/core/queue/queue-machine.ts";
 import { projectRoot } from "../source-files.ts";
 
 export interface RecordedLog {
+  /** What the log is about. Recordings have it from 0.7.0 on. */
+  readonly name?: string;
   readonly machine: "locks" | "queues";
   /** Limits of the machine that differ from the release's own. */
   readonly limits: Partial<Record<keyof typeof limits, number>>;
@@ -38,17 +40,33 @@ export function readLogs(commit: string): readonly RecordedLog[] {
 const currentCode = { limits, ControlMachine, QueueMachine, snapshotBytes };
 export type MachineCode = typeof currentCode;
 
-/** Applies the log to a new machine. */
-export function replay(
-  log: Pick<RecordedLog, "machine" | "limits" | "entries">,
-  code: MachineCode = currentCode,
-): Required<Pick<RecordedLog, "hashes" | "snapshotDigest">> {
+type Log = Pick<RecordedLog, "machine" | "limits" | "entries">;
+
+function newMachine(log: Log, code: MachineCode): ControlMachine | QueueMachine {
   const bounds = { ...code.limits, ...log.limits } as typeof limits;
-  const machine = log.machine === "locks" ? new code.ControlMachine(bounds) : new code.QueueMachine(bounds);
+  return log.machine === "locks" ? new code.ControlMachine(bounds) : new code.QueueMachine(bounds);
+}
+
+/** Applies the log to a new machine. @returns its state hashes, and its snapshot after the last entry */
+export function replay(log: Log, code: MachineCode = currentCode): { hashes: number[]; snapshot: Buffer } {
+  const machine = newMachine(log, code);
   const hashes: number[] = [];
   for (const [i, [kind, leaseTimeMs, payload]] of log.entries.entries()) {
     machine.apply({ index: i + 1, kind, leaseTimeMs, payload: Buffer.from(payload, "base64") }, () => {});
     if ((i + 1) % HASH_EVERY === 0) hashes.push(machine.stateHash());
   }
-  return { hashes, snapshotDigest: hash("sha256", Buffer.concat([...code.snapshotBytes(machine.snapshot())])) };
+  return { hashes, snapshot: Buffer.concat([...code.snapshotBytes(machine.snapshot())]) };
+}
+
+/** Restores a snapshot of the log's machine, and writes it again. */
+export function rewrite(log: Log, snapshot: Buffer): Buffer {
+  const machine = newMachine(log, currentCode);
+  const restoration = machine.restore();
+  restoration.take(snapshot);
+  restoration.finish();
+  return Buffer.concat([...snapshotBytes(machine.snapshot())]);
+}
+
+export function digestOf(snapshot: Buffer): string {
+  return hash("sha256", snapshot);
 }

@@ -9,10 +9,15 @@ export const PUSH_TO = "http://127.0.0.1:*";
 export const PUSH_SECRET = `whsec_${btoa("the secret of the sample pushes")}`;
 const PREVIOUS_SECRET = `whsec_${btoa("the secret before the rotation")}`;
 
-/** Answers signed pushes. It never answers the message "held", refuses "dead", throttles "throttled" once, and misses some numbers once. */
+/**
+ * Answers signed pushes. It never answers the message "held", refuses "dead", throttles "throttled" once, and misses some
+ * numbers once. The test answers "missed".
+ */
 export class Endpoint implements AsyncDisposable {
   /** The messages that it has acked, by queue. */
   readonly acked = new Map<string, unknown[]>();
+  /** The functions that answer the open requests for "missed", by queue. */
+  readonly unanswered = new Map<string, (response: Response) => void>();
   private readonly server = Bun.serve({
     hostname: "127.0.0.1",
     port: 0,
@@ -24,12 +29,13 @@ export class Endpoint implements AsyncDisposable {
   private async answer(request: Request): Promise<Response> {
     const headers = request.headers.toJSON();
     const message = new Webhook(PUSH_SECRET).verify(await request.text(), headers);
+    const queue = headers["mufakat-queue"]!;
+    if (message === "missed") return new Promise((answer) => this.unanswered.set(queue, answer));
     if (message === "held") return new Promise(() => {});
     if (message === "dead") return new Response("no", { status: 500, headers: { "Mufakat-Dead-Letter": "true" } });
     if (message === "throttled" && headers["mufakat-attempt"] === "1") return new Response("later", { status: 429 });
     const isMissed = typeof message === "number" && message % 25 === 0 && headers["mufakat-attempt"] === "1";
     if (isMissed) return new Response("no upstream", { status: 502 });
-    const queue = headers["mufakat-queue"]!;
     this.acked.set(queue, [...(this.acked.get(queue) ?? []), message]);
     return new Response();
   }
@@ -126,4 +132,41 @@ export async function finishFailingPush(client: Cluster, endpoint: Endpoint, { n
   await queue.publish("good");
   const works = async () => Bun.deepMatch({ acked: 1, push: "working" }, await queue.stats());
   await eventually(works, { what: `the recovery of ${name}` });
+}
+
+/** Lets the queue's only message go unanswered once, and pauses the queue before it is sent again. */
+async function missOnce(client: Cluster, endpoint: Endpoint, name: string): Promise<void> {
+  const queue = client.queue(name);
+  const answer = await eventually(() => endpoint.unanswered.get(name), { what: `a request of ${name}` });
+  endpoint.unanswered.delete(name);
+  await queue.pause();
+  answer(new Response("no upstream", { status: 502 }));
+  await eventually(async () => (await queue.stats()).inFlight === 0, { what: `the miss of ${name}` });
+}
+
+/** Leaves a message that has used up its one free miss. */
+export async function storeMissedPush(client: Cluster, endpoint: Endpoint, name: string): Promise<SamplePush> {
+  const queue = client.queue(name);
+  await queue.configure({ maxDeliveries: 1 });
+  await queue.push({ ...optionsFor(endpoint.url), freeMisses: 1 });
+  await queue.publish("missed");
+  await missOnce(client, endpoint, name);
+  return { name, url: endpoint.url, seen: { freeMisses: 1 } };
+}
+
+/** Checks the push's `freeMisses`, and that the miss was no failure. It changes nothing. */
+export async function expectMissedPush(client: Cluster, { name, seen }: SamplePush): Promise<void> {
+  const queue = client.queue(name);
+  expect(await queue.pushStatus()).toMatchObject(seen);
+  expect(await queue.stats()).toMatchObject({ ready: 1, dead: 0 });
+}
+
+/** No reply shows a message's misses. If the first is still counted, the second makes a dead letter. */
+export async function finishMissedPush(client: Cluster, endpoint: Endpoint, { name }: SamplePush): Promise<void> {
+  const queue = client.queue(name);
+  // A changed push starts as working. Otherwise the request would be a probe, whose miss does not count.
+  await queue.push({ ...optionsFor(endpoint.url), concurrency: 2, freeMisses: 1 });
+  await queue.resume();
+  await missOnce(client, endpoint, name);
+  expect(await queue.stats()).toMatchObject({ ready: 0, dead: 1 });
 }

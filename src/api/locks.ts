@@ -75,7 +75,7 @@ export const acquireLock = operation({
 
 export const releaseLock = operation({
   name: "locks.release",
-  summary: "Release a lock; with `fencing_token`, only that grant of it.",
+  summary: "Release a lock by its `owner`, `session` or `fencing_token`; with the token, only that grant of it.",
   input: z
     .strictObject({
       lock_name: Name,

@@ -8,5 +8,6 @@ useStage({ run: (body) => simulate(variedSeed(1), body), launcher: simulatedLaun
 await import("../integration/cluster/elections.test.ts");
 await import("../integration/cluster/partitions.test.ts");
 await import("../integration/cluster/pauses.test.ts");
+await import("../integration/locks/anonymous-release.test.ts");
 await import("../integration/locks/leases.test.ts");
 await import("../integration/cluster/transfers.test.ts");

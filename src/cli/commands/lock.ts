@@ -71,11 +71,11 @@ const releaseFlags = {
 /**
  * Returns the request fields that identify the grant to release.
  *
- * @throws {CliError} if the flags identify no grant, because the node would then release its latest anonymous grant
+ * @throws {CliError} if the flags identify no grant, or two
  */
 function grantFields(
   command: string,
-  { flags, warn }: CommandContext<FlagValues<typeof releaseFlags>>,
+  { flags }: CommandContext<FlagValues<typeof releaseFlags>>,
 ): Omit<Input<"locks.release">, "lock_name"> {
   const { owner, session, token = flags.fencingToken } = flags;
   if ((owner ?? session ?? token) === undefined || (owner !== undefined && session !== undefined)) {
@@ -84,7 +84,9 @@ function grantFields(
       `${command} needs --token, --session or --owner; --session and --owner cannot be combined.`,
     );
   }
-  if ((flags.fencingToken ?? token) !== token) warn("--fencing-token has no effect with --token.");
+  if ((flags.fencingToken ?? token) !== token) {
+    throw new CliError("usage", "--token and --fencing-token name different grants: give only one of them.");
+  }
   return { owner, session, fencing_token: token === undefined ? undefined : Number(token) };
 }
 

@@ -71,6 +71,13 @@ export const nodeSettings = {
     brief: "Declare that the disks are encrypted, so that SQS queues accept SqsManagedSseEnabled",
     note: "This setting itself encrypts neither the data nor the backups. Set it on all nodes.",
   },
+  allowAnonymousRelease: {
+    type: "switch",
+    field: "allowsAnonymousRelease",
+    up: "flag",
+    brief: "Accept a release that has no owner, session or fencing token, for clients that cannot send one",
+    note: "It frees the oldest ownerless grant made through this node, which may be another client's. Set it on all nodes.",
+  },
   idleTimeout: {
     type: "integer",
     placeholder: "SECONDS",

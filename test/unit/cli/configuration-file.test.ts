@@ -76,6 +76,7 @@ describe("a configuration file", () => {
       numbersFrom: "clock",
       insecure: true,
       hasEncryptedDisks: false,
+      allowsAnonymousRelease: false,
       heartbeatIntervalMs: 20,
       electionTimeoutMs: 100,
     });

@@ -45,6 +45,7 @@ describe("a node's configuration", () => {
       numbersFrom: "clock",
       insecure: false,
       hasEncryptedDisks: false,
+      allowsAnonymousRelease: false,
       heartbeatIntervalMs: 50,
       electionTimeoutMs: 300,
     });

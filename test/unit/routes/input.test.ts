@@ -116,7 +116,6 @@ describe("the principal of a request", () => {
   });
 
   test.each([
-    ["", { kind: "anonymous", node: "node1" }],
     ["?owner=a", { kind: "owner", name: "a" }],
     ["?session=ses_1", { kind: "session", id: "ses_1" }],
     ["?session=owner:a", { kind: "owner", name: "a" }],
@@ -141,7 +140,7 @@ test("the idempotency key and abort signal are passed on, but a release cannot b
   expect(acquire.options?.signal?.aborted).toBe(false);
   abort.abort();
   expect(acquire.options?.signal?.aborted).toBe(true);
-  const release = await submitted("DELETE", "/lock/x", { headers: { "Idempotency-Key": "k2" } });
+  const release = await submitted("DELETE", "/lock/x?owner=a", { headers: { "Idempotency-Key": "k2" } });
   expect(release.options).toEqual({ idempotencyKey: "k2", signal: undefined });
 });
 

@@ -198,14 +198,14 @@ describe("a node with too many requests in flight", () => {
     expect(await status("POST", "/lock/x")).toBe(429);
     expect(await status("POST", "/session")).toBe(429);
     expect(await status("POST", "/semaphore/x?limit=3")).toBe(429);
-    expect(await status("DELETE", "/lock/x")).toBe(200);
-    expect(await status("DELETE", "/semaphore/x")).toBe(200);
+    expect(await status("DELETE", "/lock/x?owner=a")).toBe(200);
+    expect(await status("DELETE", "/semaphore/x?owner=a")).toBe(200);
     expect(await status("PUT", "/session/ses_1")).toBe(200);
     expect(await status("DELETE", "/session/ses_1")).toBe(200);
     group.isRenewal = (command) => "principal" in command;
     expect(await status("POST", "/lock/x?owner=a")).toBe(200);
     http.inFlight = nodeLimits.maxPendingRequests;
-    expect(await status("DELETE", "/lock/x")).toBe(429);
+    expect(await status("DELETE", "/lock/x?owner=a")).toBe(429);
     expect(await status("POST", "/lock/x?owner=a")).toBe(429);
     http.inFlight = 0;
     expect(await status("POST", "/lock/x")).toBe(200);

@@ -73,7 +73,6 @@ describe("POST /semaphore/:name", () => {
 
 describe("DELETE /semaphore/:name", () => {
   test.each([
-    ["", { kind: "anonymous", node: "node1" }],
     ["?owner=a", { kind: "owner", name: "a" }],
     ["?session=ses_1", { kind: "session", id: "ses_1" }],
     ["?session=owner:a", { kind: "owner", name: "a" }],

@@ -76,7 +76,7 @@ export interface LockOperations {
       as_of_index: number;
     };
   };
-  /** Release a lock; with `fencing_token`, only that grant of it. */
+  /** Release a lock by its `owner`, `session` or `fencing_token`; with the token, only that grant of it. */
   "locks.release": {
     input: {
       lock_name: string;

@@ -4,9 +4,9 @@ import type { SubsystemMetrics } from "../../plumbing/telemetry/exposition.ts";
 import { lockOperations } from "./operations.ts";
 
 /** Locks, semaphores, sessions and fences. Their state is in the control group. */
-export function openLocks({ group }: NodeContext): Subsystem {
+export function openLocks({ group, configuration }: NodeContext): Subsystem {
   return {
-    handlers: (register) => lockOperations(register, group),
+    handlers: (register) => lockOperations(register, group, configuration),
     metrics: lockMetrics(group, () => group.observerCount),
   };
 }

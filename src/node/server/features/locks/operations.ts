@@ -1,4 +1,4 @@
-import { ApiError } from "../../../../api/errors.ts";
+import { ApiError, badField } from "../../../../api/errors.ts";
 import { acquireLock, acquireLocks, checkFence, inspectLock, listLocks, releaseLock } from "../../../../api/locks.ts";
 import { defaultTtlMs } from "../../../../api/names.ts";
 import { acquirePermits, inspectSemaphore, listSemaphores, releasePermits } from "../../../../api/semaphores.ts";
@@ -26,23 +26,26 @@ import {
   sessionClosedOutput,
   since,
 } from "./replies.ts";
+import type { BaseConfiguration } from "../../plumbing/base/configuration.ts";
 import { randomId } from "../../plumbing/base/random-id.ts";
+
+type LockOptions = Pick<BaseConfiguration, "allowsAnonymousRelease">;
 
 /**
  * Registers the handlers for locks, semaphores, sessions and fences. A handler decides nothing: it submits one command
  * to the control group, `ControlMachine` in `src/core/control/` decides it when the entry is applied, and `replies.ts`
  * turns the result into the reply.
  */
-export function lockOperations(register: Register, group: ControlGroup): void {
-  singleLockOperations(register, group);
+export function lockOperations(register: Register, group: ControlGroup, options: LockOptions = {}): void {
+  singleLockOperations(register, group, options);
   multiLockOperations(register, group);
-  semaphoreOperations(register, group);
+  semaphoreOperations(register, group, options);
   sessionOperations(register, group);
   fenceOperations(register, group);
   lockReadOperations(register, group);
 }
 
-function singleLockOperations(register: Register, group: ControlGroup): void {
+function singleLockOperations(register: Register, group: ControlGroup, options: LockOptions): void {
   register(acquireLock, async (input, context) => {
     const { lock_name: lock, lock_type: mode, timeout: waitMs, value } = input;
     const { principal, ttlMs } = claimOf(input, group);
@@ -58,7 +61,7 @@ function singleLockOperations(register: Register, group: ControlGroup): void {
       {
         type: "release",
         lock: input.lock_name,
-        holder: holderOf(input, group.nodeId),
+        holder: holderOf(input, group.nodeId, options),
         fencingToken: input.fencing_token,
       },
       { idempotencyKey, sender },
@@ -79,7 +82,7 @@ function multiLockOperations(register: Register, group: ControlGroup): void {
   });
 }
 
-function semaphoreOperations(register: Register, group: ControlGroup): void {
+function semaphoreOperations(register: Register, group: ControlGroup, options: LockOptions): void {
   register(acquirePermits, async (input, context) => {
     const { semaphore, permits, limit, timeout: waitMs } = input;
     const result = await group.submit(
@@ -96,7 +99,7 @@ function semaphoreOperations(register: Register, group: ControlGroup): void {
       {
         type: "releasePermits",
         semaphore: input.semaphore,
-        holder: holderOf(input, group.nodeId),
+        holder: holderOf(input, group.nodeId, options),
         fencingToken: input.fencing_token,
       },
       { idempotencyKey, sender },
@@ -299,10 +302,23 @@ function claimOf(
 /**
  * Identifies the hold that a request releases. Its `session` may be the `session` field of any grant's reply, even of a
  * grant to an owner or to a request without an owner or session.
+ *
+ * @throws {ApiError} if the request identifies nothing, because its sender may never have been granted the lock
  */
-function holderOf({ owner, session }: Identity, node: string): Holder {
+function holderOf(
+  { owner, session, fencing_token: token }: Identity & { readonly fencing_token?: number | undefined },
+  node: string,
+  { allowsAnonymousRelease = false }: LockOptions,
+): Holder {
   if (owner !== undefined) return { kind: "owner", name: owner };
-  if (session === undefined) return { kind: "anonymous", node };
+  if (session === undefined) {
+    if (token !== undefined || allowsAnonymousRelease) return { kind: "anonymous", node };
+    throw badField(
+      "fencing_token",
+      "is missing, so this release could free another client's grant. Send the `fencing_token` or `session` that the " +
+        "acquire returned, or your `owner`. For clients that cannot, start the nodes with --allow-anonymous-release.",
+    );
+  }
   if (session.startsWith(OWNER)) return { kind: "owner", name: session.slice(OWNER.length) };
   if (session.startsWith(ONCE)) return { kind: "onceId", id: session };
   return { kind: "session", id: session };

@@ -23,7 +23,7 @@ function isAdministrative({ access, audit }: Operation, rights: Rights | undefin
   if (audit === false) return false;
   const { role, raised } = access;
   if (role === "operator" || role === "admin") return true;
-  // Ordinary clients without a token routinely release locks anonymously, so that is not worth an audit record.
+  // Ordinary clients without a token routinely release locks by their fencing token alone, so that is not worth an audit record.
   if (rights?.hasRole("operator") !== true) return false;
   return (raised?.role === "operator" && raised.when(input as never)) || ownerOf(input)?.includes("/") === true;
 }

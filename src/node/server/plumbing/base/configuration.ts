@@ -97,6 +97,8 @@ export interface BaseConfiguration {
   readonly sqsUrl?: string | undefined;
   /** The operator declares that the data directory is on an encrypted disk. The node cannot check that. */
   readonly hasEncryptedDisks?: boolean;
+  /** Whether a release may name no holder and no grant, as the clients of the original Python system do. */
+  readonly allowsAnonymousRelease?: boolean;
   /** The idle timeout of client connections, or 0 for none. Defaults to {@link DEFAULT_IDLE_SECONDS}. */
   readonly idleSeconds?: number;
   /** The peer address announced to other nodes. */

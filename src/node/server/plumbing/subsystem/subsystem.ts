@@ -44,7 +44,7 @@ export interface Subsystem extends Partial<Handlers> {
 export interface NodeContext {
   readonly configuration: Pick<
     BaseConfiguration,
-    "nodeId" | "cache" | "insecure" | "security" | "metricsQueues" | "published" | "queueReplicas"
+    "nodeId" | "cache" | "insecure" | "security" | "metricsQueues" | "published" | "queueReplicas" | "allowsAnonymousRelease"
   >;
   readonly identity: DirectoryIdentity;
   /** The members that the cluster was created with. */

@@ -1,6 +1,6 @@
 /** One node or one client of a simulated cluster misbehaves. The other clients must keep their service. */
 import { simulate, simulatedLauncher } from "../support/simulated/simulate.ts";
-import { expect, test } from "bun:test";
+import { describe, expect, test } from "bun:test";
 import { lowerMedian } from "../../src/node/engine/sync-times.ts";
 import { success } from "../support/cluster/node-client.ts";
 import { ProcessCluster } from "../support/cluster/process-cluster.ts";
@@ -12,6 +12,7 @@ import { bothWays, Topology } from "../support/simulated/topology.ts";
 const QUEUES = Array.from({ length: 16 }, (_, at) => `orders-${at}`);
 const FLAGS = ["--heartbeat-ms", "100", "--election-timeout-ms", "500"];
 const PACE_MS = 200;
+const HOUR_MS = 3_600_000;
 
 interface Service {
   readonly errors: string[];
@@ -228,6 +229,69 @@ test("a wrong clock is named in the status, the log and a metric until it is cor
     await Bun.sleep(6_000);
     expect(await topology.status()).not.toContain("clock");
   }));
+
+describe.each([
+  ["ahead", 2 * HOUR_MS],
+  ["behind", -2 * HOUR_MS],
+])("a node whose clock is two hours %s", (_, wallMs) => {
+  async function startWithWrongClock(): Promise<Topology> {
+    const topology = await Topology.start(3);
+    topology.launcher.clockOf("node2").set({ ...NO_SKEW, wallMs });
+    await Bun.sleep(1_000);
+    return topology;
+  }
+
+  async function post<Body>({ cluster }: Topology, id: string, path: string, body: object = {}): Promise<Body> {
+    return success(await cluster.client(id).call<Body>("POST", path, { body }));
+  }
+
+  const claim = async (topology: Topology, id: string, wait = 0) =>
+    (await post<{ jobs: { name: string }[] }>(topology, id, "/job-queue/mail/claim", { wait, max: 9 })).jobs.map(
+      ({ name }) => name,
+    );
+
+  test.each([
+    ["node1", "node2"],
+    ["node2", "node1"],
+  ])("keeps the delay of a job that is added through %s and claimed through %s", (adder, claimer) =>
+    simulate(variedSeed(7), async () => {
+      await using topology = await startWithWrongClock();
+      await post(topology, adder, "/job-queue/mail/jobs", { name: "in an hour", delay: 3_600 });
+      await post(topology, adder, "/job-queue/mail/jobs", { name: "soon", delay: 5 });
+      expect(await claim(topology, claimer)).toEqual([]);
+      expect(await claim(topology, claimer, 10)).toEqual(["soon"]);
+    }),
+  );
+
+  test("keeps the majority's time while another node is down", () =>
+    simulate(variedSeed(8), async () => {
+      await using topology = await startWithWrongClock();
+      await topology.cluster.kill("node3");
+      await Bun.sleep(70_000);
+      const times = [];
+      for (const id of ["node1", "node2"]) {
+        const { id: job } = await post<{ id: string }>(topology, id, "/job-queue/mail/jobs");
+        const read = topology.cluster.client(id).call<{ added_at_ms: number }>("GET", `/job-queue/mail/jobs/${job}`);
+        times.push(success(await read).added_at_ms);
+      }
+      for (const atMs of times) expect(Math.abs(atMs - Date.now())).toBeLessThan(5_000);
+    }));
+
+  test("fires no schedule early", () =>
+    simulate(variedSeed(9), async () => {
+      await using topology = await Topology.start(3);
+      const client = topology.cluster.client("node1");
+      const schedule = (queue: string, cron: string) =>
+        client.call("PUT", `/queue/${queue}/schedules/s`, { body: { cron, data: 1 } });
+      const inAnHour = new Date(Date.now() + HOUR_MS);
+      for (const queue of QUEUES) success(await schedule(queue, `${inAnHour.getUTCMinutes()} ${inAnHour.getUTCHours()} * * *`));
+      topology.launcher.clockOf("node2").set({ ...NO_SKEW, wallMs });
+      await Bun.sleep(10_000);
+      for (const queue of QUEUES) {
+        expect(success(await client.call<{ ready: number }>("GET", `/queue/${queue}/stats`)).ready).toBe(0);
+      }
+    }));
+});
 
 /** Sends the request from several loops without a pause, until the result is disposed of. */
 function flood(cluster: ProcessCluster, path: string, body: object) {

@@ -6,13 +6,14 @@ import type { Steps } from "../../../core/kernel/steps.ts";
 import type { ReplicaId } from "../../../core/raft/types.ts";
 import { EngineControlGroup } from "../plumbing/groups/engine-control-group.ts";
 import { controlDefinition, HostedGroups, type HostingDependencies } from "../plumbing/groups/hosted-groups.ts";
+import { MajorityClock } from "../plumbing/groups/majority-clock.ts";
 import { nodeStatus, type ReportSources } from "../plumbing/groups/node-report.ts";
 import type { OnClose } from "../plumbing/subsystem/subsystem.ts";
 import { type AssemblyContext, type OpenSubsystems, Subsystems } from "./subsystems.ts";
 import type { NodeConfiguration } from "./configuration.ts";
 
 /** The part of a node that exists before its subsystems. */
-export type NodeCore = Pick<AssemblyContext, "engine" | "groups" | "group">;
+export type NodeCore = Pick<AssemblyContext, "engine" | "groups" | "group" | "majorityClock">;
 
 type Basics = Pick<AssemblyContext, "identity" | "initialMembers" | "clock" | "log">;
 
@@ -72,7 +73,7 @@ export function* assembleNode<Pause>(deps: AssemblyDependencies<Pause>): Steps<A
       isConnected: (replica) => deps.engine.network.isConnected(replica),
     });
   const group = new EngineControlGroup(nodeId, engine, groups.control, control.machine, status, clock);
-  const core: NodeCore = { engine, groups, group };
+  const core: NodeCore = { engine, groups, group, majorityClock: new MajorityClock(engine, clock) };
 
   const context = { ...(yield* deps.services(core)), ...core, configuration, identity, initialMembers, clock, log };
   const subsystems = new Subsystems();

@@ -188,7 +188,7 @@ class Node implements RunningNode {
       openPastLedgers,
       openSeriesFiles: (kind) => new SeriesFiles(directory.path, kind, log),
       queueConflict: () => peers.stores.conflict(),
-      gate: openGate(opened, group, files),
+      gate: openGate(opened, core, files),
       push: { endpoints: openEndpoints(configuration, groups, [http.address, peers.address]), clock: timers, tracer },
       dial: withPublishedPorts(files.clientPort.dial, configuration, () => group.status().members),
     };

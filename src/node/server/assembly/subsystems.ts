@@ -43,16 +43,18 @@ export class Subsystems {
     this.add(openReplicaCount(context, context.queueStore !== undefined));
     this.add(openNodeHealth(context));
     this.add(openLocks(context));
-    const queues = this.add(yield* openQueues(context));
-    this.add(openJobs(context, queues));
-    this.add(openTopics(context, queues));
+    // These subsystems tell the time of day. The cache keeps the node's own clock, whose steps reveal a suspended machine.
+    const onMajorityTime = { ...context, clock: context.majorityClock };
+    const queues = this.add(yield* openQueues(onMajorityTime));
+    this.add(openJobs(onMajorityTime, queues));
+    this.add(openTopics(onMajorityTime, queues));
     this.add(openPush(context, queues.store, queues.shards));
     const cache = this.add(openCache(context));
     this.add(openRateLimits(context, cache.host));
     this.add(openRedisHealth(context));
     const ledger = this.add(openLedger(context));
     this.add(openAccess(context));
-    this.add(openLastBackup(context));
+    this.add(openLastBackup(onMajorityTime));
     this.add(openTimeSeries(context));
     const dashboard = this.add(openMonitor(context, cache, ledger.service));
     return { queues, cache, ledger, dashboard };

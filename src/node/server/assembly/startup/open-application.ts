@@ -1,13 +1,11 @@
 /** Adds the parts that the in-memory node lacks, because they need files or sockets, such as tokens and backups. */
-import { systemClock } from "../../../io/clocks.ts";
 import { AccessGate } from "../../plumbing/access/gate.ts";
 import { TokenStore } from "../../plumbing/access/token-store.ts";
-import type { AssembledNode } from "../assemble-node.ts";
+import type { AssembledNode, NodeCore } from "../assemble-node.ts";
 import type { NodeConfiguration } from "../configuration.ts";
 import { openAudit } from "../../features/audit/open.ts";
 import { Backups } from "../../features/backup/backups.ts";
 import { openPartSources } from "../../features/backup/part-sources.ts";
-import type { EngineControlGroup } from "../../plumbing/groups/engine-control-group.ts";
 import { withPublishedPorts } from "../../features/cluster/published-ports.ts";
 import { withRelay } from "../../features/cluster/relay.ts";
 import { openDiskReserve } from "../../plumbing/disk/open.ts";
@@ -20,18 +18,18 @@ import type { NodePeers } from "./node-peers.ts";
 import type { Opening } from "./open-storage.ts";
 
 /** @returns undefined with `--tokens off` */
-export function openGate(opening: Opening, group: EngineControlGroup, files: NodeFiles): AccessGate | undefined {
+export function openGate(opening: Opening, { group, majorityClock }: NodeCore, files: NodeFiles): AccessGate | undefined {
   const step = opening.configuration.security?.tokens ?? "off";
   if (step === "off") return undefined;
   const store = new TokenStore({
     group,
     machine: group.state,
-    clock: systemClock,
+    clock: majorityClock,
     first: files.firstToken,
     directory: opening.directory.path,
     log: opening.log,
   });
-  return new AccessGate(store, step === "require", systemClock);
+  return new AccessGate(store, step === "require", majorityClock);
 }
 
 export function openApplication(
@@ -57,7 +55,7 @@ export function openApplication(
       sources: groups.backupSources(group),
       store: engine.snapshots.store,
       consistentSnapshots: engine.consistentSnapshots,
-      wallMs: () => systemClock.wallMs(),
+      wallMs: () => context.majorityClock.wallMs(),
       cluster: () => context.identity,
       dial,
       parts: subsystems.add(openPartSources(context, ledger)),

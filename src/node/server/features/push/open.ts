@@ -21,6 +21,7 @@ export function openPush(context: PushContext, store: QueueStore, shards: readon
   const { clock, endpoints, tracer } = context.push;
   const deps: PusherDependencies = {
     clock,
+    realTimeMs: () => Date.now() + context.majorityClock.correctionMs,
     endpoints,
     tracer,
     log: context.log,

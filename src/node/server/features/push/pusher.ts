@@ -26,6 +26,8 @@ export interface PushedShard extends HostedShard {
 /** What the pushers of one node share. */
 export interface PusherDependencies {
   readonly clock: Clock;
+  /** The time in a signature, which the webhook compares with its own. A test may have advanced `clock`. */
+  readonly realTimeMs: () => number;
   readonly endpoints: Endpoints;
   readonly tracer: Tracer | undefined;
   readonly log: Pick<Logger, "info" | "warn">;
@@ -117,7 +119,7 @@ export class Pusher {
     this.version = version;
     this.target = shownUrl(target.url);
     this.freeMisses = freeMisses;
-    this.builder = new RequestBuilder(queue, target);
+    this.builder = new RequestBuilder(queue, target, deps.realTimeMs);
     this.pace = new Pace(isStalled(health.state) ? health.state : "working");
     this.failures = health.state === "failing" ? FAILURES_IN_A_ROW : 0;
     this.troubles = new Troubles(this.pace);

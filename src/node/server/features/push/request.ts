@@ -30,6 +30,7 @@ export class RequestBuilder {
   constructor(
     private readonly queue: string,
     private readonly target: PushTarget,
+    private readonly realTimeMs: () => number,
   ) {
     const url = (this.url = new URL(target.url));
     const secrets = [target.secret, target.previousSecret].filter((secret) => secret !== undefined);
@@ -61,9 +62,7 @@ export class RequestBuilder {
     const { queue, url, target } = this;
     // The cast is safe: only validated JSON is published.
     const body = nativeData(taken.body as JsonBytes).bytes;
-    // Use the real clock, because the receiver compares this with its own. The in-memory cluster's clock may have been
-    // advanced by a test.
-    const timestamp = String(Math.floor(Date.now() / 1000));
+    const timestamp = String(Math.floor(this.realTimeMs() / 1000));
     const sign = (key: Uint8Array): string =>
       `v1,${createHmac("sha256", key).update(`${id}.${timestamp}.`).update(body).digest("base64")}`;
     const headers: Record<string, string> = {

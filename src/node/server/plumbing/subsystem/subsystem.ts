@@ -7,6 +7,7 @@ import type { Configuration } from "../../../../core/raft/types.ts";
 import type { AccessGate } from "../access/gate.ts";
 import type { EngineControlGroup } from "../groups/engine-control-group.ts";
 import type { HostedGroups } from "../groups/hosted-groups.ts";
+import type { MajorityClock } from "../groups/majority-clock.ts";
 import type { BaseConfiguration } from "../base/configuration.ts";
 import type { Handlers } from "../handlers/handler.ts";
 import type { DialMember } from "../outgoing/http-request.ts";
@@ -50,6 +51,7 @@ export interface NodeContext {
   /** The members that the cluster was created with. */
   readonly initialMembers: Configuration;
   readonly clock: NodeClock;
+  readonly majorityClock: MajorityClock;
   readonly engine: Engine;
   readonly groups: HostedGroups;
   readonly group: EngineControlGroup;

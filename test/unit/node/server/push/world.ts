@@ -104,6 +104,7 @@ export class World {
       log: { info() {}, warn() {} },
       use: { requests: 0, bytes: 0 },
       results: { acked: 0, failed: 0, throttled: 0, unanswered: 0, unsent: 0 },
+      realTimeMs: Date.now,
       isStopping: false,
     };
     this.newPushers = () => new Pushers([{ ...shard, machine: harness.machine }], { ...host });

@@ -1,0 +1,129 @@
+/**
+ * The time of day according to a majority of the nodes (rule T3). Delays of jobs, schedules and the expiry of tokens
+ * use it, so that one node with a wrong clock makes nothing early or late.
+ *
+ * A node queries its peers' clocks, and keeps each as an offset from its own monotonic clock. A step of its own wall
+ * clock therefore has no effect, even before the next query.
+ */
+import { capability } from "../../../../core/kernel/feature-level.ts";
+import type { ReplicaId } from "../../../../core/raft/types.ts";
+import type { Engine } from "../../../engine/engine.ts";
+import type { LoopComponent } from "../../../engine/loop-component.ts";
+import type { NodeClock } from "../../../io/clocks.ts";
+
+/** A clock that differs by this much counts as wrong. The alert has the same threshold. */
+export const WRONG_CLOCK_MS = 1_000;
+
+const QUERY_EVERY_MS = 5_000;
+/** A measurement is wrong by at most half its round trip, so a slower one is discarded. */
+const MAX_ROUND_TRIP_MS = 500;
+const STALE_MS = 60_000;
+
+interface Sample {
+  /** The peer's wall time minus this node's monotonic time. */
+  readonly offsetMs: number;
+  readonly atMs: number;
+}
+
+/**
+ * The median of this node's offset and its peers'. Of two middle values it takes the earlier, because a late job does
+ * less harm than an early one.
+ *
+ * @param peers in ascending order
+ */
+export function medianOffset(own: number, peers: readonly number[]): number {
+  const middle = Math.floor(peers.length / 2);
+  return Math.min(Math.max(own, peers[middle - 1] ?? -Infinity), peers[middle] ?? Infinity);
+}
+
+export class MajorityClock implements NodeClock {
+  /** A member that is down keeps its last sample, which then decides between two nodes that disagree. */
+  private readonly samples = new Map<ReplicaId, Sample>();
+  private offsets: readonly number[] = [];
+  private queriedAtMs = -Infinity;
+
+  constructor(
+    private readonly engine: Engine,
+    private readonly own: NodeClock,
+  ) {
+    const component: LoopComponent<"clock"> = {
+      messageTypes: ["clock"],
+      connected: () => void (this.queriedAtMs = -Infinity),
+      receive: (peer, { id, wallMs }) => (wallMs === undefined ? this.answer(peer, id) : this.heard(peer, id, wallMs)),
+    };
+    engine.addComponent(component);
+  }
+
+  monotonicMs(): number {
+    return this.own.monotonicMs();
+  }
+
+  wallMs(): number {
+    const ownMs = this.own.wallMs();
+    return ownMs + this.correctionOf(ownMs);
+  }
+
+  after(delayMs: number, run: () => void): () => void {
+    return this.own.after(delayMs, run);
+  }
+
+  defer(run: () => void): void {
+    this.own.defer(run);
+  }
+
+  /** What {@link wallMs} adds to this node's own clock. It is 0 unless that clock is wrong. */
+  get correctionMs(): number {
+    return this.correctionOf(this.own.wallMs());
+  }
+
+  /** How far this node's own clock is ahead of each connected peer's. */
+  get aheadMs(): number[] {
+    const nowMs = this.own.monotonicMs();
+    const ownOffsetMs = this.own.wallMs() - nowMs;
+    return [...this.samples]
+      .filter(([peer, { atMs }]) => this.engine.isConnected(peer) && nowMs - atMs < STALE_MS)
+      .map(([, { offsetMs }]) => Math.round(ownOffsetMs - offsetMs));
+  }
+
+  /**
+   * Queries the peers if that is due. While this node seems wrong, it is always due: all clocks may have stepped
+   * together, as when a laptop wakes, and then the samples are what is wrong.
+   */
+  tick(): void {
+    const { engine, samples } = this;
+    const nowMs = Math.floor(this.own.monotonicMs());
+    if (nowMs - this.queriedAtMs < QUERY_EVERY_MS && this.correctionMs === 0) return;
+    this.queriedAtMs = nowMs;
+    const peers = new Set(engine.peers());
+    for (const peer of samples.keys()) if (!peers.has(peer)) samples.delete(peer);
+    this.sortOffsets();
+    for (const peer of peers) {
+      if (engine.features.knows(peer, capability.clockProbes)) engine.send(peer, { type: "clock", id: nowMs });
+    }
+    engine.wakeComponents();
+  }
+
+  private correctionOf(ownMs: number): number {
+    if (this.offsets.length === 0) return 0;
+    const offsetMs = ownMs - this.own.monotonicMs();
+    const correctionMs = medianOffset(offsetMs, this.offsets) - offsetMs;
+    return Math.abs(correctionMs) < WRONG_CLOCK_MS ? 0 : Math.round(correctionMs);
+  }
+
+  private answer(peer: ReplicaId, id: number): void {
+    this.engine.send(peer, { type: "clock", id, wallMs: Math.max(0, Math.floor(this.own.wallMs())) });
+  }
+
+  /** @param sentAtMs the query's id, which is the monotonic time at which it was sent */
+  private heard(peer: ReplicaId, sentAtMs: number, wallMs: number): void {
+    const atMs = this.own.monotonicMs();
+    const roundTripMs = atMs - sentAtMs;
+    if (roundTripMs < 0 || roundTripMs > MAX_ROUND_TRIP_MS) return;
+    this.samples.set(peer, { offsetMs: wallMs + roundTripMs / 2 - atMs, atMs });
+    this.sortOffsets();
+  }
+
+  private sortOffsets(): void {
+    this.offsets = Array.from(this.samples.values(), ({ offsetMs }) => offsetMs).sort((a, b) => a - b);
+  }
+}

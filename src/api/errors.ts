@@ -286,7 +286,7 @@ interface LimitAdvice {
 const transient = (message: string): LimitAdvice => ({ message, retryable: true });
 const persistent = (message: string): LimitAdvice => ({ message, retryable: false });
 const FREE_JOB_ROOM =
-  "Let the workers catch up, and remove finished jobs with `remove_on_complete` or `mufakat jobs purge`.";
+  "Let the workers catch up, and remove finished jobs with `remove_on_complete` or `mufakat jobs purge QUEUE --state completed`.";
 const busy = transient("The node has too many requests in flight: retry shortly, or try another node.");
 
 /** Keyed by `details.limit`. */
@@ -331,6 +331,9 @@ const adviceByLimit: Readonly<Record<string, LimitAdvice>> = {
   ),
   maxIdempotencyKeys: transient(
     `The cluster already stores ${limits.maxIdempotencyKeys} keys, each for ten minutes: send Idempotency-Key only where a duplicate would do harm.`,
+  ),
+  maxKeptReplyBytes: transient(
+    `The cluster already stores ${limits.maxKeptReplyBytes} bytes of replies for idempotency keys, each for ten minutes: send Idempotency-Key only where a duplicate would do harm.`,
   ),
   maxDedupeIds: transient(
     `The shard already stores ${limits.maxDedupeIds} dedupe ids: omit the id where duplicates are harmless, or set a shorter \`dedupe_window\`.`,

@@ -15,3 +15,4 @@ export const LEVEL_0_4 = 14;
 export const LEVEL_0_5 = 15;
 export const LEVEL_0_6 = 16;
 export const LEVEL_0_7 = 17;
+export const LEVEL_0_8 = 18;

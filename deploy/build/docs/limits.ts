@@ -40,6 +40,7 @@ export const documentedLimits: Readonly<Record<string, Rows>> = {
     maxWaitMs: ["one wait for a lock, permits or a message", `${INVALID}; the client waits in steps`],
     maxIdempotencyKeyBytes: ["an `Idempotency-Key`", INVALID],
     maxIdempotencyKeys: ["remembered idempotency keys", `${REFUSED} for new keys`],
+    maxKeptReplyBytes: ["the replies that the locks, or one shard, remember for keys", `${REFUSED} for new keys`],
     idempotencyKeyKeepMs: ["how long a key is remembered", "a retry executes again"],
     unheardGrantKeepMs: ["how long a grant waits for the retry of a client that disconnected", "the grant is released"],
     maxSearchTextBytes: ["a text or value that a search looks for", INVALID],

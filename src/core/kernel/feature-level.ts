@@ -194,6 +194,18 @@ export const capability = {
   progressReports: 17,
   /** Nodes compare their wall clocks. */
   clockProbes: 17,
+
+  // Release 0.8.0
+  /** What an idempotency key or a request id remembers of a result is short, and the keys' total has a limit. */
+  shortKeptReplies: 18,
+  /** Job commands from code 112 on: changes that check a job's version, and removals that spare a flow's children. */
+  guardedJobChanges: 18,
+  /** A message can be dropped on the condition that it is in a given state. */
+  guardedDrops: 18,
+  /** A redrive restarts a message's retention period. */
+  retentionRestarts: 18,
+  /** Purging, redriving or resuming a queue that does not exist creates no queue. */
+  noIdleCreation: 18,
 } as const;
 
 /** Whether a group, a cluster or a peer at `level` has the capability. */

@@ -69,6 +69,8 @@ export const limits = {
   /** Remembered idempotency keys, and how long each is kept, in ms of lease time. */
   maxIdempotencyKeys: 100_000,
   idempotencyKeyKeepMs: 600_000,
+  /** The encoded results that one Raft group remembers under idempotency keys, in bytes. */
+  maxKeptReplyBytes: 32 * 1024 * 1024,
   /**
    * How long locks or permits that were granted under an idempotency key are kept for a retry after their client
    * disconnects, in ms of lease time.

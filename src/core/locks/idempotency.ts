@@ -3,7 +3,7 @@ import { KeyRecord, KeyTable } from "../machine/deduplication.ts";
 import type { OperationId } from "../machine/types.ts";
 import { principalId, type Wait } from "./records.ts";
 import { changes } from "./transitions.ts";
-import type { StoredResult } from "./results.ts";
+import { encodedBytes, type StoredResult } from "./results.ts";
 import type { Principal } from "./types.ts";
 
 /**
@@ -53,6 +53,11 @@ export class LockKeys extends KeyTable<LockKey> {
     if (!super.remove(record)) return false;
     for (const { ingress, sequence } of record.retries) this.byRetry.delete(`${ingress}:${sequence}`);
     return true;
+  }
+
+  setResult(record: LockKey, result: StoredResult): void {
+    record.result = result;
+    this.weigh(record, encodedBytes(result));
   }
 
   /** If the operation was a retry that was answered with an earlier grant, returns that grant's idempotency key. */

@@ -9,7 +9,7 @@ import {
   struct,
   varint,
 } from "../machine/fields.ts";
-import { union, type Variant, variant, type VariantValue } from "../machine/variants.ts";
+import { encode, union, type Variant, variant, type VariantValue } from "../machine/variants.ts";
 import { mode, shownMode } from "./fields.ts";
 import type { RefusingHolder, WaitEdge } from "./types.ts";
 
@@ -177,3 +177,11 @@ export type StoredResult =
   | { readonly type: "accessChanged"; readonly revision: number }
   | { readonly type: "backupRecorded"; readonly lastAtMs: number }
   | { readonly type: "keyClaimed"; readonly incarnation: number };
+
+const anyLockResult = union(lockResults);
+const LOCK_RESULT_TYPES: ReadonlySet<string> = new Set(lockResults.map(({ type }) => type));
+
+/** The results of the control machine's other parts count as 0, because none of them has a list. */
+export function encodedBytes(result: StoredResult): number {
+  return LOCK_RESULT_TYPES.has(result.type) ? encode(anyLockResult, result as LockResult).length : 0;
+}

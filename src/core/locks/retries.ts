@@ -82,7 +82,7 @@ function answerRetry(
 ): StoredResult {
   const result = refreshResult(state, key.principal, first, command);
   if (!isGrant(result)) return result;
-  key.result = result;
+  state.keys.setResult(key, result);
   trackRetry(state, key, operation);
   return result;
 }

@@ -157,7 +157,7 @@ export abstract class LockState extends MachineState<LockTypes> {
       return;
     }
     this.transitions.note(changes.keyAnswered, record.serial);
-    record.result = result;
+    this.keys.setResult(record, result);
     record.wait = undefined;
     this.retainKey(record);
   }

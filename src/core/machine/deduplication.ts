@@ -162,6 +162,8 @@ export class KeyRecord implements Timed {
   chained: this | undefined = undefined;
   heapIndex = -1;
   deadlineMs = 0;
+  /** The encoded size of the result. Set through {@link KeyTable.weigh}. */
+  replyBytes = 0;
 
   constructor(
     readonly key: string,
@@ -174,6 +176,8 @@ export class KeyRecord implements Timed {
 }
 
 export class KeyTable<Item extends KeyRecord> {
+  /** The sum of all keys' `replyBytes`. */
+  replyBytes = 0;
   private readonly byKey = new HashTable<Item>();
 
   constructor(
@@ -194,11 +198,19 @@ export class KeyTable<Item extends KeyRecord> {
     this.byKey.add(record);
   }
 
+  /** Notes the size of a key's result, unless the key has left the table. */
+  weigh(record: Item, bytes: number): void {
+    if (this.byKey.get(record.key, record.hash) !== record) return;
+    this.replyBytes += bytes - record.replyBytes;
+    record.replyBytes = bytes;
+  }
+
   /** @returns whether the record was in the table */
   remove(record: Item): boolean {
     if (this.byKey.get(record.key, record.hash) !== record) return false;
     this.transitions.note(this.changes.keyRemoved, record.hash, record.serial);
     this.byKey.remove(record);
+    this.replyBytes -= record.replyBytes;
     return true;
   }
 

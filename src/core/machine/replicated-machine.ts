@@ -1,7 +1,7 @@
 import { assert } from "../kernel/assert.ts";
 import { BlockRestoration } from "../kernel/block-restoration.ts";
 import { DecodeError } from "../kernel/bytes.ts";
-import { decodeFeatureLevel } from "../kernel/feature-level.ts";
+import { capability, decodeFeatureLevel, supports } from "../kernel/feature-level.ts";
 import { hashText } from "../kernel/hash-table.ts";
 import { unreserved } from "../kernel/limits.ts";
 import type { BlockReader } from "../kernel/snapshot-blocks.ts";
@@ -263,14 +263,20 @@ export abstract class ReplicatedMachine<T extends MachineTypes, State extends Ma
     const fingerprint = rules.fingerprint(command);
     const known = state.keys.find(key);
     if (known === undefined) {
-      const { size } = state.keys;
-      if (size < this.quotaOf(state.limits.maxIdempotencyKeys, size, command)) {
-        return { ...keyless, key: rules.claimKey(state, key, fingerprint, command) };
-      }
-      state.finish(keyless, limitReached("maxIdempotencyKeys"));
+      const limit = this.limitOnKeys(command);
+      if (limit === undefined) return { ...keyless, key: rules.claimKey(state, key, fingerprint, command) };
+      state.finish(keyless, limitReached(limit));
     } else if (known.fingerprint === fingerprint) rules.retry(state, keyless, known, command);
     else state.finish(keyless, { type: "error", code: "idempotency_key_reused" });
     return undefined;
+  }
+
+  /** The limit that leaves no room for a new idempotency key of this command, if any. */
+  private limitOnKeys(command: T["command"]): string | undefined {
+    const { keys, limits, featureLevel } = this.state;
+    if (keys.size >= this.quotaOf(limits.maxIdempotencyKeys, keys.size, command)) return "maxIdempotencyKeys";
+    const isFull = keys.replyBytes >= this.quotaOf(limits.maxKeptReplyBytes, keys.replyBytes, command);
+    return isFull && supports(featureLevel, capability.shortKeptReplies) ? "maxKeptReplyBytes" : undefined;
   }
 
   /**

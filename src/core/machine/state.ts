@@ -39,6 +39,7 @@ export type MachineLimits<Own extends keyof typeof limits = never> = Readonly<
     | "maxRetiredIngresses"
     | "maxIdempotencyKeys"
     | "idempotencyKeyKeepMs"
+    | "maxKeptReplyBytes"
     | "maxExpiriesPerEntry",
     number
   >

@@ -53,6 +53,7 @@ import type { QueueBounds } from "./bounds.ts";
 import { cancelWait, retire, revokeGrant } from "./cancel.ts";
 import { queueCommands, usesReserve } from "./commands.ts";
 import { expire } from "./expiry.ts";
+import { rebuild } from "./kept-replies.ts";
 import type { MoveTask, OpenMove } from "./move-fields.ts";
 import { MemoryPages, PagesOverSnapshot, type PageStore } from "./pages.ts";
 import type { PushHealth } from "./push-fields.ts";
@@ -119,8 +120,8 @@ const rules: MachineRules<QueueTypes, QueueState> = {
   snapshot: queueSnapshot,
   ...queueCommands,
   isRenewal: (_state, command) => usesReserve(command),
-  claimKey: (_state, key, print) => ({ key, fingerprint: print }),
-  retry: (state, operation, key) => state.finish(operation, key.result),
+  claimKey: (_state, key, fingerprint, command) => ({ key, fingerprint, command }),
+  retry: (state, operation, key, command) => state.finish(operation, rebuild(state, command, key.result)),
   cancelWait,
   revokeGrant,
   retire,

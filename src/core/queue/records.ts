@@ -7,7 +7,8 @@ import { type IngressRecord, KeyRecord, OperationWindow } from "../machine/dedup
 import type { AdmittedOperation } from "../machine/types.ts";
 import { haveSameAttributes } from "./attributes.ts";
 import type { Body, HotBody } from "./bodies.ts";
-import type { QueueResult } from "./results.ts";
+import type { OwnQueueCommand } from "./commands.ts";
+import type { KeptReply, QueueResult } from "./results.ts";
 import type { Queue } from "./queue.ts";
 import type { DeadReason, MessageState, WorkerReport } from "./types.ts";
 
@@ -38,6 +39,8 @@ class Past {
   isWithSqs = false;
   /** After a failed SQS delivery, the message is ordered as if this were its number (rule U10). Otherwise 0. */
   place = 0;
+  /** After a redrive in a queue with a retention period, the message's `rank`. Otherwise 0, also for a dead letter. */
+  redrivenAs = 0;
   deadReason: DeadReason | undefined = undefined;
   /** The wall time at which the message became a dead letter, or 0: see `Death`. */
   deadAtMs = 0;
@@ -153,6 +156,19 @@ export class Message implements Timed, Linked<Message>, Hashed<Message, number> 
 
   set place(value: number) {
     if (value !== this.past.place) this.ownPast().place = value;
+  }
+
+  get redrivenAs(): number {
+    return this.past.redrivenAs;
+  }
+
+  set redrivenAs(value: number) {
+    if (value !== this.past.redrivenAs) this.ownPast().redrivenAs = value;
+  }
+
+  /** The number by which the message is ordered and ages. A redrive can make it newer, while the id stays. */
+  get rank(): number {
+    return this.past.redrivenAs || this.number;
   }
 
   get deadReason(): DeadReason | undefined {
@@ -288,7 +304,7 @@ export interface Subscriber {
 export interface KeptResult {
   /** A hash that tells whether a retry is the same kind of command: see `shapeOf`. */
   readonly shape: number;
-  readonly result: QueueResult;
+  readonly result: KeptReply;
 }
 
 /**
@@ -351,15 +367,15 @@ export class DedupeRecord implements Timed, Hashed<DedupeRecord, number> {
  */
 export class QueueKey extends KeyRecord {
   constructor(
-    { key, fingerprint }: KeyClaim,
+    { key, fingerprint }: Pick<KeyRecord, "key" | "fingerprint">,
     serial: number,
-    readonly result: QueueResult,
+    readonly result: KeptReply,
   ) {
     super(key, fingerprint, serial);
   }
 }
 
-export type KeyClaim = Pick<KeyRecord, "key" | "fingerprint">;
+export type KeyClaim = Pick<KeyRecord, "key" | "fingerprint"> & { readonly command: OwnQueueCommand };
 export type QueueOperation = AdmittedOperation<KeyClaim>;
 export type QueueIngress = IngressRecord<QueueResult, Receiver, DeliveryBatch>;
 

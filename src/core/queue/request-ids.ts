@@ -10,7 +10,8 @@ import { union, type Variant } from "../machine/variants.ts";
 import { command as declareCommand, type Declared } from "./command.ts";
 import type { BasicCommand } from "./commands.ts";
 import { type KeptResult, type QueueOperation, RequestClient } from "./records.ts";
-import { isKept, type QueueRefusal, type QueueResult } from "./results.ts";
+import { rebuild, shorten } from "./kept-replies.ts";
+import { isKept, type KeptReply, type QueueRefusal, type QueueResult } from "./results.ts";
 import type { QueueState } from "./state.ts";
 import { changes } from "./transitions.ts";
 import type { RequestId } from "./types.ts";
@@ -82,12 +83,13 @@ function executeOnce(
   // Look for a stored result before checking the limit. A refusal would tell the client that a request had no effect
   // although it was executed (rule Q2).
   const kept = window.result(id.sequence);
-  if (kept !== undefined) return kept.shape === shape ? kept.result : { type: "error", code: "request_id_reused" };
+  if (kept?.shape === shape) return rebuild(state, command, kept.result);
+  if (kept !== undefined) return { type: "error", code: "request_id_reused" };
   if (isFull(state.requestResults, state.limits.maxRequestResults, reserved)) return limitReached("maxRequestResults");
   const result = declared.execute(state, command, operation);
   assert(result !== undefined, "a command with a request id does not wait");
   // A refused command had no effect, so a retry executes it again.
-  if (isKept(result)) keepResult(state, client, id.sequence, { shape, result });
+  if (isKept(result)) keepResult(state, client, id.sequence, { shape, result: shorten(state, command, result) });
   return result;
 }
 
@@ -135,7 +137,7 @@ function addWeight(state: QueueState, client: RequestClient, weight: number): vo
   state.requestResults += weight;
 }
 
-function weightOf(result: QueueResult): number {
+function weightOf(result: KeptReply): number {
   if (result.type === "jobResults") return Math.ceil(result.bytes.length / BYTES_PER_RESULT);
   if (result.type === "published") return Math.ceil(result.messages.length / ITEMS_PER_RESULT);
   return result.type === "settled" ? Math.ceil(result.ends.length / ITEMS_PER_RESULT) : 1;

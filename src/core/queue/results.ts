@@ -14,6 +14,7 @@ import {
   storedAs,
   storedForm,
   struct,
+  upTo,
   type ValueOf,
   type Values,
   varint,
@@ -145,7 +146,7 @@ export const jobsUnchanged = variant({
   fields: { bytes: blob },
 });
 
-const results = union([
+const variants = [
   refused,
   registered,
   published,
@@ -164,7 +165,24 @@ const results = union([
   topicConfigured,
   variant({ type: "received", code: 11, since: capability.failureControl, fields: withHistory }),
   variant({ type: "partlyAcked", code: 12, since: capability.failureControl, fields: { ...withHistory, ends } }),
+] as const;
+const results = union(variants);
+
+const batchSize = upTo(limits.maxReceiveMessages);
+const keptReplies = union([
+  ...variants,
+  // Stands for `published` with consecutive numbers, and without a duplicate.
+  variant({ type: "publishedRun", code: 16, fields: { first: varint, count: batchSize } }),
+  // Stands for `settled` with only the end `done`.
+  variant({ type: "allSettled", code: 17, fields: { count: batchSize } }),
 ]);
+/** A result as an idempotency key or a request id remembers it: see `kept-replies.ts`. */
+export type KeptReply = ValueOf<typeof keptReplies>;
+export const { write: writeKeptReply, read: readKeptReply } = storedForm(keptReplies);
+
+export function keptBytes(reply: KeptReply): number {
+  return encode(keptReplies, reply).length;
+}
 
 /** The result of a command. Errors are values, and each means that the command had no effect (rule Q2). */
 export type QueueResult = ValueOf<typeof results>;

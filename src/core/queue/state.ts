@@ -10,8 +10,9 @@ import { type MachineLimits, MachineState, type MachineTypes } from "../machine/
 import { type TopicTableDependencies, TopicTable } from "../topics/table.ts";
 import { NO_BOUNDS, type QueueBounds } from "./bounds.ts";
 import type { OwnQueueCommand } from "./commands.ts";
+import { shorten } from "./kept-replies.ts";
 import { MoveTable } from "./move-table.ts";
-import { isKept, noteResult, type QueueResult } from "./results.ts";
+import { isKept, keptBytes, noteResult, type QueueResult } from "./results.ts";
 import type { PageDependencies } from "./paged-list.ts";
 import type { PageStore } from "./pages.ts";
 import { PinnedPages } from "./pinned-pages.ts";
@@ -255,6 +256,11 @@ export class QueueState
     return supports(this.featureLevel, capability.topics);
   }
 
+  /** Whether keys and request ids remember the short form of a result. */
+  get shortensReplies(): boolean {
+    return supports(this.featureLevel, capability.shortKeptReplies);
+  }
+
   get minPagedBodyBytes(): number {
     return this.limits.minPagedBodyBytes;
   }
@@ -329,8 +335,10 @@ export class QueueState
   protected finishKey(claim: KeyClaim, result: QueueResult): void {
     // A refused command had no effect, so a retry executes it again.
     if (!isKept(result)) return;
-    const record = new QueueKey(claim, this.nextSerial(), result);
+    const record = new QueueKey(claim, this.nextSerial(), shorten(this, claim.command, result));
     this.keys.add(record);
+    // The long results of a lower level do not count, or they would leave no room for new keys just after an upgrade.
+    if (this.shortensReplies) this.keys.weigh(record, keptBytes(record.result));
     this.retainKey(record);
   }
 }

@@ -68,7 +68,7 @@ export function* readKeys(input: BlockReader, state: LockState, stored: StoredFo
       continue;
     }
     deadlines.schedule(record, bytes.varint());
-    record.result = yield* stored.read(input);
+    keys.setResult(record, yield* stored.read(input));
     if (code === OVER_WITH_CLIENTS) readClients(input.bytes, state, record);
   }
   return open;

@@ -7,7 +7,7 @@ import { workerReport } from "../fields.ts";
 import type { Queue } from "../queue.ts";
 import { RequestClient, type Subscriber, Subscription } from "../records.ts";
 import { keepResult } from "../request-ids.ts";
-import { readResult, writeResult } from "../results.ts";
+import { readKeptReply, writeKeptReply } from "../results.ts";
 import type { QueueState } from "../state.ts";
 import { addSubscription } from "../subscribe.ts";
 
@@ -26,7 +26,7 @@ export function* writeClients(out: BlockWriter, { clients }: QueueState): Pieces
       if (out.isFull) yield out.take();
       out.bytes.varint(sequence);
       out.bytes.varint(shape);
-      yield* writeResult(out, result);
+      yield* writeKeptReply(out, result);
     }
   }
 }
@@ -48,7 +48,7 @@ export function* readClients(input: BlockReader, state: QueueState): Steps {
       const sequence = input.bytes.varint();
       demand(sequence > last, "a client's results are out of order or below its floor");
       last = sequence;
-      keepResult(state, client, sequence, { shape: input.bytes.varint(), result: yield* readResult(input) });
+      keepResult(state, client, sequence, { shape: input.bytes.varint(), result: yield* readKeptReply(input) });
     }
   }
 }

@@ -9,14 +9,15 @@ import type { SnapshotCodec } from "../../machine/snapshot.ts";
 import { queueBounds } from "../bounds.ts";
 import { nodeId } from "../fields.ts";
 import { QueueKey } from "../records.ts";
-import { readResult, writeResult } from "../results.ts";
+import { readKeptReply, readResult, writeKeptReply, writeResult } from "../results.ts";
 import { jobBound } from "../space.ts";
 import type { QueueState, QueueTypes } from "../state.ts";
 import { readClients, writeClients } from "./clients.ts";
 import { readShardMoves, writeShardMoves } from "./moves.ts";
 import { readQueues, writeQueues } from "./queues.ts";
 
-const FORMAT = 12;
+const FORMAT = 13;
+const FORMAT_OF_0_7 = 12;
 const FORMAT_OF_0_6 = 11;
 const FORMAT_OF_0_5 = 10;
 const FORMAT_OF_0_4 = 9;
@@ -43,7 +44,8 @@ export const queueSnapshot: SnapshotCodec<QueueTypes, QueueState> = {
 
 /** A shard writes the format of its feature level, so that every replica's release can read it. */
 function formatOf(state: QueueState): number {
-  if (state.countsMisses) return FORMAT;
+  if (state.shortensReplies) return FORMAT;
+  if (state.countsMisses) return FORMAT_OF_0_7;
   if (state.keepsJobBound) return FORMAT_OF_0_6;
   if (state.keepsBounds) return FORMAT_OF_0_5;
   if (state.keepsMoves) return FORMAT_OF_0_4;
@@ -100,7 +102,7 @@ function readCounters({ bytes, format }: BlockReader, state: QueueState): void {
   state.pageCounter = bytes.varint();
 }
 
-function* writeKeys(out: BlockWriter, { keys }: QueueState): Pieces {
+function* writeKeys(out: BlockWriter, { keys, shortensReplies }: QueueState): Pieces {
   out.bytes.varint(keys.size);
   for (const record of keys.ordered()) {
     if (out.isFull) yield out.take();
@@ -108,7 +110,8 @@ function* writeKeys(out: BlockWriter, { keys }: QueueState): Pieces {
     out.bytes.string(record.key);
     out.bytes.varint(record.fingerprint);
     out.bytes.varint(record.deadlineMs);
-    yield* writeResult(out, record.result);
+    if (shortensReplies) out.bytes.varint(record.replyBytes);
+    yield* writeKeptReply(out, record.result);
   }
 }
 
@@ -123,8 +126,10 @@ function* readKeys(input: BlockReader, state: QueueState): Steps {
     demand(state.keys.find(key) === undefined, "duplicate idempotency key");
     const fingerprint = bytes.varint();
     const deadlineMs = bytes.varint();
-    const record = new QueueKey({ key, fingerprint }, serial, yield* readResult(input));
+    const replyBytes = state.shortensReplies ? bytes.varint() : 0;
+    const record = new QueueKey({ key, fingerprint }, serial, yield* readKeptReply(input));
     state.keys.add(record);
+    state.keys.weigh(record, replyBytes);
     state.deadlines.schedule(record, deadlineMs);
   }
 }

@@ -70,7 +70,9 @@ test("a purge uses the reserve of its ingress, but not that of the replicated ke
 
 test("a long result counts as several, until the floor passes it", () => {
   const shard = new Harness({ ...limits, maxRequestResults: 10 });
-  shard.ask(numbered(1, 1, 1, { ...PUBLISH, messages: Array.from({ length: 100 }, () => message("a")) }));
+  shard.ask(
+    numbered(1, 1, 1, { ...PUBLISH, messages: Array.from({ length: 100 }, () => message("a", { dedupeId: "d" })) }),
+  );
   expect(shard.ask(numbered(1, 2))).toEqual(limitReached("maxRequestResults"));
   expect(shard.ask(numbered(1, 2, 2))?.type).toBe("published");
 });

@@ -1,0 +1,109 @@
+/*
+ * What a shard remembers of a result, to answer the retry of an idempotency key or a request id (rule Q1). A result can
+ * hold a megabyte of job data or a thousand ids, and is remembered for ten minutes. So the shard keeps only what it
+ * cannot derive from the retry's command and from its own state, and rebuilds the result for a retry.
+ */
+import type { CommandOf } from "../jobs/commands.ts";
+import type { JobView } from "../jobs/fields.ts";
+import { Queues } from "../jobs/queue.ts";
+import { counted, type ResultOf } from "../jobs/results.ts";
+import { toJobView, viewBytes } from "../jobs/views.ts";
+import { decode, encode } from "../machine/variants.ts";
+import type { OwnQueueCommand } from "./commands.ts";
+import { type JobReceipt, jobReceipt } from "./jobs.ts";
+import type { KeptReply, QueueResult } from "./results.ts";
+import type { QueueState } from "./state.ts";
+
+/** A job receipt of at most this size is kept as it is. */
+const SMALL_RECEIPT_BYTES = 128;
+
+export function shorten(state: QueueState, command: OwnQueueCommand, result: QueueResult): KeptReply {
+  if (!state.shortensReplies) return result;
+  if (result.type === "published" && result.messages.length > 1) {
+    const { messages } = result;
+    const first = messages[0]?.message ?? 0;
+    const isRun = messages.every(({ message, duplicate }, at) => !duplicate && message === first + at);
+    return isRun ? { type: "publishedRun", first, count: messages.length } : result;
+  }
+  if (result.type === "settled" && result.ends.length > 1 && result.ends.every((end) => end === "done")) {
+    return { type: "allSettled", count: result.ends.length };
+  }
+  const request = jobRequestOf(command);
+  if (request === undefined || result.type !== "jobResults") return result;
+  if (request.type !== "claim" && result.bytes.length <= SMALL_RECEIPT_BYTES) return result;
+  return { type: "jobResults", bytes: encode(jobReceipt, shortenReceipt(request, decode(jobReceipt, result.bytes))) };
+}
+
+/** @param command the retry's */
+export function rebuild(state: QueueState, command: OwnQueueCommand, kept: KeptReply): QueueResult {
+  if (kept.type === "publishedRun") {
+    const messages = Array.from({ length: kept.count }, (_, at) => ({ message: kept.first + at, duplicate: false }));
+    return { type: "published", messages };
+  }
+  if (kept.type === "allSettled") return { type: "settled", ends: Array.from({ length: kept.count }, () => "done") };
+  const request = jobRequestOf(command);
+  if (request === undefined || command.type !== "jobs" || kept.type !== "jobResults") return kept;
+  const receipt = decode(jobReceipt, kept.bytes);
+  const { result } = receipt;
+  let rebuilt = receipt;
+  if (request.type === "add" && result?.type === "count")
+    rebuilt = { ...receipt, result: added(request, result.count) };
+  if (request.type === "claim" && result?.type === "ids") {
+    rebuilt = { ...receipt, ...stillHeld(state, command.prefix, request.queue, result.ids, receipt.memo.split(",")) };
+  }
+  return { type: "jobResults", bytes: encode(jobReceipt, rebuilt) };
+}
+
+/** The command of a request of the JSON API, if its result can be large. */
+function jobRequestOf(command: OwnQueueCommand): CommandOf<"add" | "claim"> | undefined {
+  const last = command.type === "jobs" && command.request ? command.commands.at(-1) : undefined;
+  return last?.type === "add" || last?.type === "claim" ? last : undefined;
+}
+
+/** A claim keeps its jobs' ids and tokens. An add keeps the number from which its automatic ids count. */
+function shortenReceipt(request: CommandOf<"add" | "claim">, receipt: JobReceipt): JobReceipt {
+  const { result } = receipt;
+  if (request.type === "claim" && result?.type === "claimed") {
+    const ids = result.jobs.map(({ id }) => id);
+    const memo = request.claim.tokens.slice(0, ids.length).join();
+    return { ...receipt, result: { type: "ids", ids, more: false }, memo };
+  }
+  if (request.type !== "add" || result?.type !== "added") return receipt;
+  const ids = result.jobs.map((job) => (job.type === "job" ? job.id : undefined));
+  const numbered = request.jobs.findIndex(({ id }) => id === "");
+  const first = numbered === -1 ? 0 : Number(ids[numbered]) - numbered;
+  // A duplicate has the id of another job, which breaks the pattern.
+  const isRun = Number.isSafeInteger(first) && first >= 0 && idsOf(request, first).every((id, at) => id === ids[at]);
+  return isRun ? { ...receipt, result: counted(first) } : receipt;
+}
+
+function idsOf({ jobs }: CommandOf<"add">, first: number): string[] {
+  return jobs.map(({ id }, at) => id || String(first + at));
+}
+
+function added(request: CommandOf<"add">, first: number): ResultOf<"added"> {
+  return { type: "added", jobs: idsOf(request, first).map((id) => ({ type: "job", id })) };
+}
+
+/** Leaves out the jobs that the claim's tokens no longer hold, because another worker may be running them. */
+function stillHeld(
+  { jobs: table, nowMs, limits }: QueueState,
+  prefix: string,
+  name: string,
+  ids: readonly string[],
+  tokens: readonly string[],
+): Pick<JobReceipt, "result" | "memo"> {
+  const queue = new Queues(table, prefix, nowMs).open(name);
+  const jobs: JobView[] = [];
+  const held: string[] = [];
+  let bytes = 0;
+  for (const [at, id] of ids.entries()) {
+    const job = queue.job(id);
+    if (job?.head.token === undefined || job.head.token !== tokens[at] || bytes >= limits.maxAnswerBytes) continue;
+    const view = toJobView(queue, job);
+    jobs.push(view);
+    held.push(job.head.token);
+    bytes += viewBytes(view);
+  }
+  return { result: { type: "claimed", jobs, limitedMs: 0, nextDueMs: 0 }, memo: held.join() };
+}

@@ -1,3 +1,4 @@
+import { capability, supports } from "../kernel/feature-level.ts";
 import { type Command, commandsOf } from "../machine/commands.ts";
 import { limitReached } from "../machine/types.ts";
 import type { Queue } from "./queue.ts";
@@ -26,4 +27,9 @@ export function changeQueue<const Result>(
   if (queue === undefined) return limitReached("maxQueues");
   state.touched.add(queue);
   return change(queue);
+}
+
+/** Whether a command that would change nothing in a new queue can end at once, without creating that queue. */
+export function isAbsent(state: QueueState, name: string): boolean {
+  return state.queues.find(name) === undefined && supports(state.featureLevel, capability.noIdleCreation);
 }

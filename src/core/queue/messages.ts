@@ -1,7 +1,7 @@
 import { assert } from "../kernel/assert.ts";
 import { deliveryNonce } from "./back-off.ts";
 import { setState } from "./bodies.ts";
-import { noteAck, noteMove } from "./dedupe.ts";
+import { forgetIdOf, noteAck, noteMove } from "./dedupe.ts";
 import type { Queue } from "./queue.ts";
 import { type DeliveryBatch, Expiry, Group, isUnpageable, type Message, type Subscriber } from "./records.ts";
 import type { RetryOrder } from "./retries.ts";
@@ -213,6 +213,7 @@ export function deadLetter(state: QueueState, message: Message, reason: DeadReas
   message.isSuspect = false;
   message.misses = 0;
   message.place = 0;
+  message.redrivenAs = 0;
   message.expiresAtMs = 0;
   state.transitions.note(changes.died, message.number, reason === "expired" ? 1 : 2);
   queue.deadBytes += message.body.length;
@@ -294,4 +295,12 @@ function untrackExpiry(message: Message): void {
   if (message.expiry === undefined) return;
   message.queue.expiries.remove(message.expiry);
   message.expiry = undefined;
+}
+
+/** Updates the counters for a dropped message. The caller has already removed it from its list and its group. */
+export function discard(state: QueueState, message: Message): void {
+  state.transitions.note(changes.dropped, message.number);
+  message.queue.counters.purged += 1;
+  forgetIdOf(state, message);
+  subtractFromTotals(state, message);
 }

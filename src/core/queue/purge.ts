@@ -2,15 +2,18 @@ import { HashTable } from "../kernel/hash-table.ts";
 import { limits } from "../kernel/limits.ts";
 import { LinkedList } from "../kernel/linked-list.ts";
 import { between, name, oneOf } from "../machine/fields.ts";
-import { changeQueue, command } from "./command.ts";
+import { changeQueue, command, isAbsent } from "./command.ts";
 import { noteMove, notePurge } from "./dedupe.ts";
 import { makeReady } from "./messages.ts";
 import { pageOutBodies } from "./page-out.ts";
 import { DelayedMessages, newExpiries, type Queue } from "./queue.ts";
 import type { Message } from "./records.ts";
 import { counted } from "./results.ts";
+import { restartRetention } from "./retention.ts";
 import type { QueueState } from "./state.ts";
 import { changes } from "./transitions.ts";
+
+const NONE = { type: "counted", count: 0 } as const;
 
 export const purge = command({
   type: "purge",
@@ -19,10 +22,12 @@ export const purge = command({
   fields: { queue: name, part: oneOf(["live", "dead"]) },
   result: counted,
   execute: (state, { queue: key, part }) =>
-    changeQueue(state, key, (queue) => ({
-      type: "counted",
-      count: part === "live" ? purgeLive(state, queue) : purgeDead(state, queue),
-    })),
+    isAbsent(state, key)
+      ? NONE
+      : changeQueue(state, key, (queue) => ({
+          type: "counted",
+          count: part === "live" ? purgeLive(state, queue) : purgeDead(state, queue),
+        })),
 });
 
 export const redrive = command({
@@ -32,7 +37,9 @@ export const redrive = command({
   fields: { queue: name, max: between(1, limits.maxReceiveMessages) },
   result: counted,
   execute: (state, { queue: key, max }) =>
-    changeQueue(state, key, (queue) => ({ type: "counted", count: redriveOldest(state, queue, max) })),
+    isAbsent(state, key)
+      ? NONE
+      : changeQueue(state, key, (queue) => ({ type: "counted", count: redriveOldest(state, queue, max) })),
 });
 
 export const purgeCommands = [purge, redrive];
@@ -102,6 +109,7 @@ export function redriveOne(state: QueueState, message: Message): void {
   queue.liveBytes += message.body.length;
   queue.counters.redriven += 1;
   noteMove(state, message, "live");
+  restartRetention(state, message);
   makeReady(state, message, false);
 }
 

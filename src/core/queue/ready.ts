@@ -9,15 +9,15 @@ import { ReorderedMessages } from "./reordered.ts";
 import { hasFewerMisses, isRetry, type RetryOrder } from "./retries.ts";
 
 function older(a: Message | undefined, b: Message | undefined): Message | undefined {
-  return b === undefined || (a !== undefined && a.number < b.number) ? a : b;
+  return b === undefined || (a !== undefined && a.rank < b.rank) ? a : b;
 }
 
 /** The ready messages of one priority. */
 class Lane {
   /** The messages that became ready in publish order, sorted by number. */
   readonly fresh: PagedList;
-  /** Messages that became ready out of order, such as after a nack or a delay. They are still delivered by number. */
-  private readonly returned = new Heap<Message>((a, b) => a.number < b.number);
+  /** Messages that became ready out of order, such as after a nack or a delay. They are still delivered by rank. */
+  private readonly returned = new Heap<Message>((a, b) => a.rank < b.rank);
   /**
    * Indexes the messages in `returned` that are not in `Queue.records`. A message cannot be in both tables, because
    * both use its `chained` field.
@@ -38,11 +38,11 @@ class Lane {
     return this.retries?.size ?? 0;
   }
 
-  get lowestNumber(): number {
-    return Math.min(this.fresh.firstNumber, this.oldestReturned?.number ?? Number.POSITIVE_INFINITY);
+  get lowestRank(): number {
+    return Math.min(this.fresh.firstNumber, this.oldestReturned?.rank ?? Number.POSITIVE_INFINITY);
   }
 
-  /** The lowest-numbered message that is not in `fresh`. */
+  /** The lowest-ranked message that is not in `fresh`. */
   get oldestReturned(): Message | undefined {
     return older(older(this.returned.peek(), this.released?.oldest), this.retries?.oldest);
   }
@@ -51,15 +51,15 @@ class Lane {
   returnedNext(order: RetryOrder): Message | undefined {
     if (order === "first" && this.retryCount > 0) return this.retries?.next;
     const returned = older(this.returned.peek(), order === "by number" ? this.retries?.oldest : undefined);
-    const number = Math.min(this.fresh.firstNumber, returned?.number ?? Number.POSITIVE_INFINITY);
+    const rank = Math.min(this.fresh.firstNumber, returned?.rank ?? Number.POSITIVE_INFINITY);
     const released = this.released?.next;
     // A message that an SQS receiver has released waits for at most `maxReleasedWait` deliveries. Behind a whole
     // backlog it could outlive its retention, and receivers that fail every message would pull all pages into memory
     // (rule U10).
-    if (released !== undefined && (released.place < number || this.waitOf(released) >= limits.maxReleasedWait)) {
+    if (released !== undefined && (released.place < rank || this.waitOf(released) >= limits.maxReleasedWait)) {
       return released;
     }
-    return returned?.number === number ? returned : undefined;
+    return returned?.rank === rank ? returned : undefined;
   }
 
   /** The messages that are not in `fresh`, in unspecified order. */
@@ -72,8 +72,7 @@ class Lane {
   }
 
   find(number: number): Message | PagedMessage | undefined {
-    if (number < this.lowestNumber) return undefined;
-    return this.findReturned(number) ?? this.fresh.find(number);
+    return this.findReturned(number) ?? (number < this.fresh.firstNumber ? undefined : this.fresh.find(number));
   }
 
   /** Finds a message that is not in `fresh`. May miss a message that is indexed in `Queue.records` instead. */
@@ -115,12 +114,12 @@ class Lane {
 
   shiftOldest(): Message | undefined {
     const oldest = this.oldestReturned;
-    return oldest?.number === this.lowestNumber ? this.remove(oldest) : this.fresh.shift();
+    return oldest?.rank === this.lowestRank ? this.remove(oldest) : this.fresh.shift();
   }
 }
 
 /**
- * A queue's deliverable messages in delivery order: highest priority first, then lowest number (or `place`, if an SQS
+ * A queue's deliverable messages in delivery order: highest priority first, then lowest `rank` (or `place`, if an SQS
  * receiver has released the message).
  */
 export class ReadyMessages {
@@ -166,14 +165,14 @@ export class ReadyMessages {
     return undefined;
   }
 
-  /** The ready messages of some priority whose lowest number is at most `number`, if there is such a priority. */
-  laneUpTo(number: number): Lane | undefined {
-    return this.lanes.find((lane) => lane !== undefined && lane.lowestNumber <= number);
+  /** The ready messages of some priority whose lowest rank is at most `rank`, if there is such a priority. */
+  laneUpTo(rank: number): Lane | undefined {
+    return this.lanes.find((lane) => lane !== undefined && lane.lowestRank <= rank);
   }
 
-  /** Removes a message with at most this number, whatever its priority. */
-  shiftUpTo(number: number): Message | undefined {
-    const message = this.laneUpTo(number)?.shiftOldest();
+  /** Removes a message with at most this rank, whatever its priority. */
+  shiftUpTo(rank: number): Message | undefined {
+    const message = this.laneUpTo(rank)?.shiftOldest();
     if (message !== undefined) this.size -= 1;
     return message;
   }

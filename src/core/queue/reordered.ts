@@ -13,7 +13,7 @@ export class ReorderedMessages<Each extends Turn = Turn> {
   protected readonly turns: ChurnMap<number, Each> = new ChurnMap();
   private readonly byTurn: Heap<Each>;
   /** Retention and the queue's age need the oldest message, which need not be the next to be delivered. */
-  private readonly byAge = new Heap<Message>((a, b) => a.number < b.number);
+  private readonly byAge = new Heap<Message>((a, b) => a.rank < b.rank);
 
   constructor(before: (a: Turn, b: Turn) => boolean) {
     this.byTurn = new Heap<Each>(before);

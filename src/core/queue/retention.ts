@@ -1,7 +1,9 @@
-import { advanceGroup, leaveReady } from "./messages.ts";
+import { capability, supports } from "../kernel/feature-level.ts";
+import { advanceGroup, discard, leaveReady } from "./messages.ts";
 import type { Queue } from "./queue.ts";
-import { discard } from "./single.ts";
+import type { Message } from "./records.ts";
 import type { QueueState } from "./state.ts";
+import { changes } from "./transitions.ts";
 
 /*
  * Retention drops the messages that have been in a queue for longer than its SQS record allows. A message stores only
@@ -15,7 +17,7 @@ import type { QueueState } from "./state.ts";
  */
 const MARKS = 256;
 
-/** Every message up to `number` was published by the lease time `atMs`. */
+/** Every message up to the rank `number` was published or redriven by the lease time `atMs`. */
 interface RetentionMark {
   readonly atMs: number;
   readonly number: number;
@@ -41,6 +43,15 @@ export function markPublished({ nowMs, messageCounter }: QueueState, queue: Queu
   const last = marks.at(-1);
   if (last !== undefined && Math.floor(last.atMs / stepMs) === Math.floor(nowMs / stepMs)) marks.pop();
   marks.push({ atMs: nowMs, number: messageCounter });
+}
+
+/** Lets a redriven message age like one that was published now. It takes the shard's next number as its `rank`. */
+export function restartRetention(state: QueueState, message: Message): void {
+  if (message.queue.retention === undefined || !supports(state.featureLevel, capability.retentionRestarts)) return;
+  state.messageCounter += 1;
+  message.redrivenAs = state.messageCounter;
+  state.transitions.note(changes.redriven, message.number, message.redrivenAs);
+  markPublished(state, message.queue);
 }
 
 /** Drops up to `budget` overdue messages. @returns their number */

@@ -1,4 +1,5 @@
 import { type ByteReader, demand, readPositive } from "../../kernel/bytes.ts";
+import { capability, supports } from "../../kernel/feature-level.ts";
 import { limits } from "../../kernel/limits.ts";
 import {
   type BlockReader,
@@ -37,6 +38,8 @@ const WITH_SQS = 16;
 const RELEASED = 32;
 /** The count of the message's unanswered webhook requests follows the flags. Needs `capability.pushMisses`. */
 const MISSED = 64;
+/** The message's `redrivenAs` follows the flags. Needs `capability.retentionRestarts`. */
+const REDRIVEN = 128;
 
 /** Writes a message without its `state`, which is implied by the snapshot section that holds the message. */
 export function* writeStoredMessage(out: BlockWriter, message: Message): Pieces {
@@ -51,13 +54,14 @@ export function* writeStoredMessage(out: BlockWriter, message: Message): Pieces 
   bytes.varint(message.expiresAtMs);
   writeDeath(bytes, message);
   attributes.write(bytes, message.attributes);
-  const { group, reason, isSuspect, isWithSqs, place, misses, body } = message;
+  const { group, reason, isSuspect, isWithSqs, place, misses, redrivenAs, body } = message;
   const flags =
     (group === undefined ? 0 : GROUPED) | (reason === undefined ? 0 : WITH_REASON) | (misses > 0 ? MISSED : 0);
-  const sqsFlags = (isWithSqs ? WITH_SQS : 0) | (place > 0 ? RELEASED : 0);
-  bytes.u8(flags | sqsFlags | (isSuspect ? SUSPECT : 0) | (body instanceof PagedBody ? PAGED : 0));
+  const sqsFlags = (isWithSqs ? WITH_SQS : 0) | (place > 0 ? RELEASED : 0) | (redrivenAs > 0 ? REDRIVEN : 0);
+  bytes.varint(flags | sqsFlags | (isSuspect ? SUSPECT : 0) | (body instanceof PagedBody ? PAGED : 0));
   if (place > 0) bytes.varint(place);
   if (misses > 0) bytes.varint(misses);
+  if (redrivenAs > 0) bytes.varint(redrivenAs);
   if (reason !== undefined) bytes.string(reason);
   if (body instanceof PagedBody) {
     bytes.varint(body.page.id);
@@ -66,8 +70,9 @@ export function* writeStoredMessage(out: BlockWriter, message: Message): Pieces 
   } else yield* writeBytes(out, body);
 }
 
-function knownFlags({ knowsWorkers, pagesBodies, knowsSqsReceivers, countsMisses }: QueueState): number {
-  const sqsFlags = knowsSqsReceivers ? WITH_SQS | RELEASED : 0;
+function knownFlags({ knowsWorkers, pagesBodies, knowsSqsReceivers, countsMisses, featureLevel }: QueueState): number {
+  const redriven = supports(featureLevel, capability.retentionRestarts) ? REDRIVEN : 0;
+  const sqsFlags = (knowsSqsReceivers ? WITH_SQS | RELEASED : 0) | redriven;
   const laterFlags = (knowsWorkers ? SUSPECT : 0) | (pagesBodies ? PAGED : 0) | (countsMisses ? MISSED : 0);
   return GROUPED | WITH_REASON | sqsFlags | laterFlags;
 }
@@ -106,6 +111,8 @@ export function* readStoredMessage(
   const place = (flags & RELEASED) === 0 ? 0 : readUpTo(bytes, state.messageCounter);
   const misses = (flags & MISSED) === 0 ? 0 : readPositive(bytes);
   demand(misses === 0 || (attempt > 0 && where !== "dead"), "a new message or a dead letter has misses");
+  const redrivenAs = (flags & REDRIVEN) === 0 ? 0 : readUpTo(bytes, state.messageCounter);
+  demand(redrivenAs === 0 || where !== "dead", "a dead letter has the rank of a redrive");
   const reason = (flags & WITH_REASON) === 0 ? undefined : readText(bytes, 0, limits.maxReasonBytes);
   const body = (flags & PAGED) === 0 ? yield* readBytes(input, limits.maxStoredBodyBytes) : readPagedBody(bytes, queue);
   const message = new Message(number, queue, body, priority, found, publishedAtMs, expiresAtMs);
@@ -116,6 +123,7 @@ export function* readStoredMessage(
   message.isSuspect = (flags & SUSPECT) !== 0;
   message.isWithSqs = (flags & WITH_SQS) !== 0;
   message.place = place;
+  message.redrivenAs = redrivenAs;
   message.nonce = nonce;
   message.deadReason = deadReason;
   message.deadAtMs = deadAtMs;

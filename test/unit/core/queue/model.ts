@@ -1,4 +1,4 @@
-import { CORRECTIONS_LEVEL, LEVEL_0_4, WORKER_LEVEL } from "../../../support/levels.ts";
+import { CORRECTIONS_LEVEL, LEVEL_0_4, LEVEL_0_8, WORKER_LEVEL } from "../../../support/levels.ts";
 import { backOffMs, deliveryNonce } from "../../../../src/core/queue/back-off.ts";
 import type { QueueCommand } from "../../../../src/core/queue/commands.ts";
 import type { DeliveryId } from "../../../../src/core/queue/fields.ts";
@@ -40,6 +40,8 @@ interface ModelMessage {
   /** Whether its latest delivery went to SQS, and the number that orders it since that delivery failed. */
   isWithSqs?: boolean;
   place?: number | undefined;
+  /** The number that orders it since a redrive has restarted its retention. */
+  rank?: number | undefined;
 }
 
 interface ModelReceiver {
@@ -353,6 +355,9 @@ export class Model {
     message.failures = 0;
     message.turn = 0;
     message.reason = undefined;
+    if (this.level >= LEVEL_0_8 && (this.queue(message.queue).retentionMs ?? 0) > 0) {
+      Object.assign(message, { rank: ++this.lastNumber, keptSinceMs: this.nowMs, isOverdue: false });
+    }
     this.makeReady(message);
   }
 
@@ -431,7 +436,9 @@ export class Model {
 
   private next(queue: string): ModelMessage | undefined {
     const ready = this.where(queue, "ready").filter((message) => this.isTurn(message));
-    return ready.sort((a, b) => b.priority - a.priority || (a.place ?? a.number) - (b.place ?? b.number))[0];
+    return ready.sort(
+      (a, b) => b.priority - a.priority || (a.place ?? a.rank ?? a.number) - (b.place ?? b.rank ?? b.number),
+    )[0];
   }
 
   private receive(receiver: ModelReceiver, waitMs: number): QueueResult | undefined {
@@ -619,6 +626,7 @@ export class Model {
     message.state = "dead";
     message.isSuspect = false;
     message.place = undefined;
+    message.rank = undefined;
     message.died = ++this.deaths;
     message.expiresAtMs = 0;
   }

@@ -39,7 +39,7 @@ describe("a queue's record", () => {
     setRecord(harness, "b");
     harness.ask({ type: "configure", queue: "b", changes: DEFAULT_SETTINGS });
     setRecord(harness, "a", { deadLetterQueue: "b" });
-    for (const queue of ["c", "d", "e"]) harness.ask({ type: "pause", queue, paused: false });
+    for (const queue of ["c", "d", "e"]) harness.ask({ type: "configure", queue, changes: DEFAULT_SETTINGS });
     expect(harness.machine.recorded(ALL, undefined)).toEqual(["a", "b"]);
     expect(harness.machine.recorded(ALL, "b")).toEqual(["a"]);
   });
@@ -150,6 +150,20 @@ describe("retention", () => {
     const left = [59_999, 1, 0, 0].map((ms) => (harness.pass(ms), harness.machine.view("q").ready));
     expect(left).toEqual([100, 60, 20, 0]);
     expect([harness.machine.counts.bytes, harness.machine.nextDeadlineMs()]).toEqual([0, undefined]);
+  });
+
+  test.each(["redrive", "redriveMessage"] as const)("starts again with a %s", (type) => {
+    const harness = new Harness();
+    setRecord(harness, "q", { retentionMs: 60_000 });
+    const [number = 0] = harness.publish("q", "old");
+    harness.settle("q", { type: "deadLetter", reason: "" }, harness.take("q"));
+    harness.pass(DAY_MS);
+    harness.ask(type === "redrive" ? { type, queue: "q", max: 1 } : { type, queue: "q", message: number });
+    harness.machine = harness.restored();
+    harness.pass(59_000);
+    expect(harness.bodies("q", "ready")).toEqual(["old"]);
+    harness.pass(2_000);
+    expect(harness.bodies("q", "ready")).toEqual([]);
   });
 
   test("ends a message that always finds a waiting receiver", () => {

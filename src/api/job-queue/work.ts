@@ -45,7 +45,7 @@ export const claimJobs = operation({
     queue: z.string(),
     jobs: z.array(z.strictObject({ ...shownJob, token: z.string() })).readonly(),
     visibility_ms: z.int(),
-    /** Warnings for the worker to log, for example about a scheduler that cannot add its next job. */
+    /** Warnings for the worker to log, for example about a scheduler whose jobs need a BullMQ Worker. */
     warnings: z.array(z.string()).readonly().optional(),
   }),
   returnsPayload: true,

@@ -80,7 +80,7 @@ export class JobBackend extends EventEmitter implements IQueueBackend {
     this.qualifiedName = this.queue.qualifiedName;
     this.reads = new Reads(this.queue, this);
     this.writes = new Writes(this.queue);
-    this.schedulers = new Schedulers(this.queue);
+    this.schedulers = new Schedulers(this.queue, Boolean(options.settings?.repeatStrategy));
     const slots = new Slots(options.concurrency ?? 1);
     const batchClaims = new BatchClaims(this.queue, slots);
     this.fetches = new Fetches(this.queue, options, this, slots, batchClaims);

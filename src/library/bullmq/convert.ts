@@ -101,8 +101,9 @@ export function maxEncodedBytes({
 
 export function toJobJson(prefix: string, view: JobView): JobJson {
   const { id, parent, timestamp } = view;
-  const opts = parseOptions(decodeText(view.options)) as JobsOptions;
+  const opts = parseOptions(decodeText(view.options)) as JobsOptions & { computedIn?: string };
   if (view.scheduler !== undefined && "repeat" in opts) {
+    delete opts.computedIn;
     // The options were serialized before the cluster chose the due time, so derive `jobId` and `delay` from the job's
     // id, which ends with that time.
     opts.jobId = id;

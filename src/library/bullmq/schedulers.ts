@@ -1,6 +1,6 @@
 import type { JobsOptions, RepeatableOptions } from "bullmq";
 import { toIntegerIfSet, toNonNegativeInteger } from "../../api/job-options/numbers.ts";
-import { toJobGroup, toPriority } from "../../api/job-options/stored.ts";
+import { BY_REPEAT_STRATEGY, toJobGroup, toPriority, withHashSeed } from "../../api/job-options/stored.ts";
 import { isOn } from "../client/values.ts";
 import type { CommandOf } from "../../core/jobs/commands.ts";
 import type { AnswerOf } from "../../core/jobs/queries.ts";
@@ -15,7 +15,10 @@ type Iteration = Omit<CommandOf<"advanceScheduler">, "type" | "producer">;
 
 /** The methods of job schedulers. BullMQ computes the due times for cron patterns, and the cluster for intervals. */
 export class Schedulers {
-  constructor(private readonly queue: RemoteQueue) {}
+  constructor(
+    private readonly queue: RemoteQueue,
+    private readonly hasRepeatStrategy: boolean,
+  ) {}
 
   async addJobScheduler(
     id: string,
@@ -101,11 +104,24 @@ export class Schedulers {
       id: String(id),
       wallMs: Date.now(),
       nextMs: toNonNegativeInteger(nextMillis),
-      options: encodeText(stringifyOptions(opts)),
+      options: encodeText(stringifyOptions(this.withMethod(id, opts))),
       priority: toPriority(opts.priority),
       lifo: isOn(opts.lifo, "lifo"),
       group: toJobGroup(opts),
     };
+  }
+
+  /** Adds what the job's claimer needs to keep the times of a pattern, even if it is a node in another time zone. */
+  private withMethod(id: string, opts: JobsOptions & { readonly repeat?: RepeatableOptions }): JobsOptions {
+    const { repeat } = opts;
+    if (!repeat?.pattern) return opts;
+    const own = this.hasRepeatStrategy
+      ? { computedIn: BY_REPEAT_STRATEGY }
+      : {
+          computedIn: repeat.tz || Intl.DateTimeFormat().resolvedOptions().timeZone,
+          repeat: withHashSeed(repeat, this.queue.qualifiedName, id),
+        };
+    return { ...opts, ...own };
   }
 }
 

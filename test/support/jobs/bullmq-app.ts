@@ -4,6 +4,7 @@ import {
   type Processor,
   type Queue,
   type QueueEvents,
+  type QueueOptions,
   withBackend,
   type Worker,
   type WorkerOptions,
@@ -53,8 +54,8 @@ export class BullmqApp implements AsyncDisposable {
     return this.commands.filter(isClaim);
   }
 
-  queue(name = "mail", prefix = "bull"): Queue {
-    return this.keep(new this.classes.Queue(name, { connection: {}, prefix }));
+  queue(name = "mail", prefix = "bull", options: Partial<QueueOptions> = {}): Queue {
+    return this.keep(new this.classes.Queue(name, { ...options, connection: {}, prefix }));
   }
 
   worker(processor: Processor | null, options: Partial<WorkerOptions> = {}, name = "mail"): Worker {

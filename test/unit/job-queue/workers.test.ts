@@ -1,6 +1,10 @@
 // The node does for a worker that speaks JSON what a BullMQ Worker does itself (rule J13).
 import { describe, expect, test } from "bun:test";
 import { once } from "node:events";
+import type { Worker } from "bullmq";
+import type { JobCommand } from "../../../src/core/jobs/commands.ts";
+import { encodeJson } from "../../../src/node/server/features/jobs/json/options.ts";
+import { commands } from "../../support/jobs/sample-jobs.ts";
 import { limits } from "../../../src/core/kernel/limits.ts";
 import { failure } from "../../support/jobs/bullmq-app.ts";
 import { JsonJobs } from "../../support/jobs/json-jobs.ts";
@@ -294,18 +298,151 @@ describe("a scheduler", () => {
     expect(await timesOf(true, true)).toEqual(expected);
   });
 
-  test("warns the worker if its author's time zone is unknown and another", async () => {
-    await using jobs = new JsonJobs();
-    const zone = process.env["TZ"];
-    process.env["TZ"] = "Asia/Kathmandu";
-    try {
-      await jobs.bullmq.queue().upsertJobScheduler("s", { pattern: "0 6 * * *" });
-    } finally {
-      process.env["TZ"] = zone ?? "UTC";
+  /** Promotes and claims each of the scheduler's next jobs. @returns their due times, and that of the one after them */
+  async function dueTimes(jobs: JsonJobs, runs: number, worker?: Worker): Promise<string[]> {
+    const times: number[] = [];
+    while (times.push(await nextOf(jobs)) <= runs) {
+      await Promise.all([promoteNext(jobs), worker ? once(worker, "completed") : jobs.take({ wait: 20 })]);
     }
+    return times.map((atMs) => new Date(atMs).toISOString());
+  }
+
+  async function inZone<Result>(zone: string, run: () => Promise<Result>): Promise<Result> {
+    const before = process.env["TZ"];
+    process.env["TZ"] = zone;
+    try {
+      return await run();
+    } finally {
+      process.env["TZ"] = before ?? "UTC";
+    }
+  }
+
+  /** Makes the backend store a scheduler's job as 0.7.0's did, without saying how its time was computed. */
+  async function setUnmarked(jobs: JsonJobs, repeat: object, dueMs: number): Promise<void> {
+    const options = encodeJson({ repeat: { ...repeat, count: 1 }, prevMillis: dueMs, repeatJobKey: "s" });
+    const times = { wallMs: Date.now(), nextMs: dueMs, everyMs: undefined, offsetMs: undefined, startMs: undefined };
+    const job = { name: "s", data: encodeJson({}), options, priority: 0, lifo: false, group: undefined };
+    const command = { type: "setScheduler", queue: "mail", id: "s", details: encodeJson(repeat), ...job, ...times };
+    await jobs.cluster.call("jobs.execute", commands(command as JobCommand));
+  }
+
+  const startDate = Date.parse("2031-04-04T00:00Z");
+
+  test("without tz keeps the time zone of its author when a node claims its jobs", async () => {
+    await using jobs = new JsonJobs();
+    await inZone("Asia/Jakarta", () =>
+      jobs.bullmq.queue().upsertJobScheduler("s", { pattern: "0 6 * * *", startDate }),
+    );
+    expect(await dueTimes(jobs, 2)).toEqual([4, 5, 6].map((day) => `2031-04-0${day}T23:00:00.000Z`));
+  });
+
+  test("goes on across a change of the clocks by half an hour", async () => {
+    await using jobs = new JsonJobs();
+    const fields = { cron: "0 3 * * *", zone: "Australia/Lord_Howe", start_at_ms: startDate };
+    await jobs.call("setScheduler", { scheduler: "s", ...fields });
+    expect(await dueTimes(jobs, 2)).toEqual([
+      "2031-04-04T16:00:00.000Z",
+      "2031-04-05T16:30:00.000Z",
+      "2031-04-06T16:30:00.000Z",
+    ]);
+  });
+
+  test("ends after its last time before end_at_ms", async () => {
+    await using jobs = new JsonJobs();
+    const span = { start_at_ms: startDate, end_at_ms: startDate + 12 * 3_600_000 };
+    await jobs.call("setScheduler", { scheduler: "s", cron: "0 3 * * *", ...span });
     await promoteNext(jobs);
-    expect((await jobs.call("claim")).warnings).toEqual([expect.stringContaining("tz")]);
+    await jobs.take();
+    expect((await jobs.call("browse", { state: "delayed" })).jobs).toEqual([]);
+  });
+
+  test.each([
+    ["JSON", "a node"],
+    ["JSON", "BullMQ"],
+    ["BullMQ", "a node"],
+    ["BullMQ", "BullMQ"],
+  ])("with H, set through %s, keeps one time of day when %s claims its jobs", async (author, claimer) => {
+    await using jobs = new JsonJobs();
+    if (author === "JSON") await jobs.call("setScheduler", { scheduler: "s", cron: "H H * * *" });
+    else await jobs.bullmq.queue().upsertJobScheduler("s", { pattern: "H H * * *" });
+    const worker = claimer === "BullMQ" ? jobs.bullmq.worker(async () => {}) : undefined;
+    // BullMQ picks the first time at random, before the backend sees the scheduler.
+    const times = (await dueTimes(jobs, 5, worker)).slice(author === "JSON" ? 0 : 1);
+    expect(new Set(times.map((time) => time.slice(11))).size).toBe(1);
+  });
+
+  test.each(["FREQ=DAILY", "0 6 * * *"])(
+    "with a repeatStrategy and the pattern %s is left to BullMQ's Workers, and holds up no other job",
+    async (pattern) => {
+      await using jobs = new JsonJobs();
+      const settings = { repeatStrategy: (afterMs: number) => afterMs + 7_000_000 };
+      await jobs.bullmq.queue("mail", "bull", { settings }).upsertJobScheduler("s", { pattern });
+      const firstMs = await nextOf(jobs);
+      await promoteNext(jobs);
+      await jobs.call("add", { name: "other" });
+
+      expect(await jobs.call("claim")).toMatchObject({
+        jobs: [],
+        warnings: [expect.stringContaining("repeatStrategy")],
+      });
+      expect((await jobs.call("claim")).jobs).toMatchObject([{ name: "other" }]);
+
+      const worker = jobs.bullmq.worker(async () => {}, { settings });
+      await Promise.all([once(worker, "completed"), promoteNext(jobs).catch(() => {})]);
+      expect(await nextOf(jobs)).toBe(firstMs + 7_000_000);
+    },
+  );
+
+  test("with a repeatStrategy has its job run by any worker once it is removed", async () => {
+    await using jobs = new JsonJobs();
+    const settings = { repeatStrategy: (afterMs: number) => afterMs + 7_000_000 };
+    await jobs.bullmq.queue("mail", "bull", { settings }).upsertJobScheduler("s", { pattern: "FREQ=DAILY" });
     await promoteNext(jobs);
-    expect((await jobs.call("claim")).warnings).toBeUndefined();
+    await jobs.call("removeScheduler", { scheduler: "s" });
+    expect((await jobs.call("claim")).jobs).toHaveLength(1);
+  });
+
+  test("of an earlier client goes on if the node finds the same due time", async () => {
+    await using jobs = new JsonJobs();
+    await setUnmarked(jobs, { pattern: "0 6 * * *" }, Date.parse("2031-04-04T06:00Z"));
+    expect(await inZone("UTC", () => dueTimes(jobs, 1))).toEqual([4, 5].map((day) => `2031-04-0${day}T06:00:00.000Z`));
+  });
+
+  test.each(["0 6 * * *", "FREQ=DAILY"])(
+    "of an earlier client is left to BullMQ's Workers if %s gives the node another time",
+    async (pattern) => {
+      await using jobs = new JsonJobs();
+      const dueMs = Date.parse("2031-04-04T23:00Z");
+      await setUnmarked(jobs, { pattern }, dueMs);
+      await promoteNext(jobs);
+      const claim = await inZone("UTC", () => jobs.call("claim", { request_id: "1:1:1" }));
+      expect(claim).toMatchObject({ jobs: [], warnings: [expect.stringContaining("BullMQ")] });
+      expect(await nextOf(jobs)).toBe(dueMs);
+    },
+  );
+});
+
+describe("a repeated claim", () => {
+  const keyed = { idempotencyKey: "k" };
+
+  test("returns the same jobs with their data and tokens", async () => {
+    await using jobs = new JsonJobs();
+    await jobs.call("addBatch", { jobs: [{ data: "a" }, { data: "b" }] });
+    const claim = async () => JSON.stringify(await jobs.cluster.call("jobs.claim", { queue: "mail", max: 9 }, keyed));
+    const first = await claim();
+    expect(JSON.parse(first).jobs).toMatchObject([{ data: "a" }, { data: "b" }]);
+    expect(await claim()).toBe(first);
+  });
+
+  test("leaves out a job that another worker has by now, and takes no further job", async () => {
+    await using jobs = new JsonJobs();
+    await jobs.call("add");
+    const claim = () => jobs.cluster.call("jobs.claim", { queue: "mail", visibility: 1 }, keyed);
+    await claim();
+    await jobs.cluster.advance(2_000);
+    await jobs.take();
+    await jobs.call("add");
+    expect((await claim()).jobs).toEqual([]);
+    expect((await jobs.call("stats")).waiting).toBe(1);
   });
 });

@@ -5,6 +5,7 @@
 import { ApiError } from "../../../../../api/errors.ts";
 import { toGroupLimits, toRateLimit } from "../../../../../api/job-options/stored.ts";
 import { claimJobs } from "../../../../../api/job-queue/work.ts";
+import { shownName } from "../../../../../api/names.ts";
 import type { OperationInput } from "../../../../../api/operation.ts";
 import type { JobView } from "../../../../../core/jobs/fields.ts";
 import { assert } from "../../../../../core/kernel/assert.ts";
@@ -14,7 +15,7 @@ import type { Register } from "../../../plumbing/handlers/handler.ts";
 import { randomId } from "../../../plumbing/base/random-id.ts";
 import { isKeyed, type JobQueue, type JobRequest, type OpenJobQueue, requestOf } from "./job-queue.ts";
 import { pause } from "./pause.ts";
-import { advanceScheduler } from "./schedulers.ts";
+import { advanceScheduler, dueTimeOf } from "./schedulers.ts";
 import { finalFailure } from "./settlements.ts";
 import { showJob } from "./views.ts";
 import { recoverStalled, stayListed } from "./upkeep.ts";
@@ -25,6 +26,8 @@ import { recoverStalled, stayListed } from "./upkeep.ts";
  */
 const UPKEEP_MS = 5_000;
 const MIN_UPKEEP_MS = 50;
+/** How long a job that needs a BullMQ Worker is delayed: a tenth of the time that it is overdue, within this range. */
+const LEFT_MS = { min: 250, max: 30_000 } as const;
 
 type ClaimInput = OperationInput<typeof claimJobs>;
 
@@ -44,14 +47,14 @@ export function claimOperation(register: Register, open: OpenJobQueue, log: Logg
       queue: queue.key,
       jobs: held.map(({ view, token }) => ({ ...showJob(queue.prefix, view), token })),
       visibility_ms: input.visibility,
-      warnings: poll.warnings.length === 0 ? undefined : poll.warnings,
+      warnings: poll.warnings.size === 0 ? undefined : [...poll.warnings],
     };
   });
 }
 
 /** One claim request of a worker, which may wait for jobs. */
 class Poll {
-  readonly warnings: string[] = [];
+  readonly warnings = new Set<string>();
   private readonly untilMs: number;
 
   constructor(
@@ -65,17 +68,17 @@ class Poll {
   async run(request: JobRequest): Promise<Held[]> {
     await this.lookAfterQueue();
     for (;;) {
-      const { held, limitedMs } = await this.claim(request);
-      if (held.length === 0) {
-        if (await this.waitForWork(limitedMs)) continue;
-        return [];
-      }
-      const runnable = await this.prepare(held, request);
-      if (runnable.length > 0) return runnable;
+      const { held, limitedMs, isRepeat } = await this.claim(request);
+      const runnable = held.length === 0 ? [] : await this.prepare(held, request);
+      // Once the shard remembers a result for this request, another claim would only return that result again.
+      if (runnable.length > 0 || isRepeat) return runnable;
+      // The jobs that were left to BullMQ come back, so they could keep this loop going.
+      if (this.warnings.size > 0 && this.queue.clock.monotonicMs() >= this.untilMs) return [];
+      if (held.length === 0 && !(await this.waitForWork(limitedMs))) return [];
     }
   }
 
-  private async claim(request: JobRequest): Promise<{ held: Held[]; limitedMs: number }> {
+  private async claim(request: JobRequest): Promise<{ held: Held[]; limitedMs: number; isRepeat: boolean }> {
     const { queue, input } = this;
     const tokens = Array.from({ length: input.max }, randomId);
     const terms = { limiter: toRateLimit(input.limiter), groups: toGroupLimits(input.group) };
@@ -87,7 +90,8 @@ class Poll {
     );
     assert(result.type === "claimed", "a claim is never refused");
     const kept = memo.split(",");
-    return { held: result.jobs.map((view, at) => ({ view, token: kept[at] ?? "" })), limitedMs: result.limitedMs };
+    const held = result.jobs.map((view, at) => ({ view, token: kept[at] ?? "" }));
+    return { held, limitedMs: result.limitedMs, isRepeat: kept[0] !== tokens[0] };
   }
 
   /** @returns the jobs that the worker may run */
@@ -97,8 +101,8 @@ class Poll {
       // If the client has gone, return the jobs to the queue, unless the request has an idempotency key or request id.
       // The retry of such a request gets the same jobs, so they must stay claimed.
       if (this.signal?.aborted === true && !isKeyed(request)) throw new ApiError("outcome_unknown");
-      await Promise.all(held.map((each) => this.prepareOne(each)));
-      return held.filter(({ view }) => view.deferredFailure === undefined);
+      const mayRun = await Promise.all(held.map((each) => this.prepareOne(each)));
+      return held.filter((_, at) => mayRun[at]);
     } catch (error) {
       // A job must not run unless its scheduler's next job has been added, so return the claimed jobs to the queue. If
       // that fails too, they are later recovered as stalled.
@@ -109,12 +113,30 @@ class Poll {
     }
   }
 
-  private async prepareOne({ view, token }: Held): Promise<void> {
+  /** @returns whether the worker may run the job */
+  private async prepareOne({ view, token }: Held): Promise<boolean> {
     const { queue } = this;
-    const warning = view.scheduler === undefined ? undefined : await advanceScheduler(queue, view.scheduler, view);
-    if (warning !== undefined) this.warnings.push(warning);
-    const reason = view.deferredFailure;
+    const { scheduler, deferredFailure: reason } = view;
+    if (scheduler !== undefined && !(await advanceScheduler(queue, scheduler, view))) {
+      await this.leaveToBullmq(scheduler, { view, token });
+      return false;
+    }
     if (reason !== undefined) await queue.run(finalFailure(view, token, { reason }, queue.clock.wallMs()));
+    return reason === undefined;
+  }
+
+  /** Delays the job instead of returning it to the front, where it would keep this worker from all other jobs. */
+  private async leaveToBullmq(scheduler: string, { view: { id }, token }: Held): Promise<void> {
+    const { queue } = this;
+    const wallMs = queue.clock.wallMs();
+    const delayMs = Math.min(Math.max(Math.floor((wallMs - dueTimeOf(id)) / 10) || 0, LEFT_MS.min), LEFT_MS.max);
+    const unchanged = { failedReason: undefined, stacktrace: undefined, countsAttempt: false, next: undefined };
+    await queue.run({ type: "postpone", id, token, wallMs, delayMs, ...unchanged });
+    this.warnings.add(
+      `The job of the scheduler ${shownName(scheduler)} in ${shownName(queue.key)} waits for a BullMQ Worker, because ` +
+        "its times come from a repeatStrategy or an unknown time zone. Run such a Worker, or set the scheduler again " +
+        "with the option tz and without a repeatStrategy.",
+    );
   }
 
   /** @returns whether another claim is worthwhile before the wait ends */

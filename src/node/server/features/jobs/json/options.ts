@@ -11,6 +11,7 @@ const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 export interface Repeat {
   readonly pattern?: string | undefined;
   readonly tz?: string | undefined;
+  readonly hashSeed?: string | undefined;
   readonly every?: number | undefined;
   readonly limit?: number | undefined;
   readonly startDate?: number | undefined;
@@ -32,6 +33,8 @@ export interface BullmqOptions extends StoredOptions {
   readonly repeat?: Repeat | undefined;
   /** The due time of a job whose scheduler has a pattern. */
   readonly prevMillis?: number | undefined;
+  /** See `BY_REPEAT_STRATEGY`. */
+  readonly computedIn?: string | undefined;
 }
 
 export function encodeText(text: string): Uint8Array {

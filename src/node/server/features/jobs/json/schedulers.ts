@@ -1,12 +1,10 @@
 /**
  * Job schedulers, as BullMQ's `JobScheduler` keeps them. Each job carries its scheduler's times in its options, and
- * whoever claims it computes the next due time. The node therefore uses BullMQ's own cron library: `croner`, which
- * fires the schedules of messages, accepts other patterns and differs at daylight saving.
+ * whoever claims it adds the next job.
  */
-import { CronExpressionParser } from "cron-parser";
 import { ApiError, badField } from "../../../../../api/errors.ts";
 import { toIntegerIfSet, toNonNegativeInteger } from "../../../../../api/job-options/numbers.ts";
-import { toJobGroup, toPriority } from "../../../../../api/job-options/stored.ts";
+import { toJobGroup, toPriority, withHashSeed } from "../../../../../api/job-options/stored.ts";
 import { listJobSchedulers, removeJobScheduler, setJobScheduler } from "../../../../../api/job-queue/schedulers.ts";
 import { shownName } from "../../../../../api/names.ts";
 import type { OperationInput, OperationOutput } from "../../../../../api/operation.ts";
@@ -17,6 +15,7 @@ import type { Register } from "../../../plumbing/handlers/handler.ts";
 import { checkSize, type JobQueue, type OpenJobQueue, requestOf } from "./job-queue.ts";
 import { type BullmqOptions, decodeObject, encodeJson, type Repeat, toBullmqOptions } from "./options.ts";
 import { pageEnd, ranksOf } from "./reads.ts";
+import { isZone, nextTimeOf, zoneOf } from "./scheduler-times.ts";
 import { showJson } from "./views.ts";
 
 type SchedulerInput = OperationInput<typeof setJobScheduler>;
@@ -57,52 +56,28 @@ export function schedulerOperations(register: Register, open: OpenJobQueue): voi
  * Adds a scheduler's next job after one of its jobs was claimed, unless the scheduler has ended or already has a next
  * job.
  *
- * @returns a warning if the node cannot reproduce the due times that a BullMQ program has set
+ * @returns false if the scheduler needs a next job whose time the node cannot compute
  */
-export async function advanceScheduler(queue: JobQueue, id: string, job: JobView): Promise<string | undefined> {
+export async function advanceScheduler(queue: JobQueue, id: string, job: JobView): Promise<boolean> {
   const options: BullmqOptions = decodeObject(job.options);
-  const { repeat, prevMillis = 0 } = options;
-  if (!repeat) return undefined;
+  if (!options.repeat) return true;
+  const { prevMillis = 0 } = options;
   const wallMs = queue.clock.wallMs();
-  const count = toNonNegativeInteger(repeat.count) + 1;
-  if (count > (repeat.limit ?? Infinity) || wallMs > (repeat.endDate || Infinity)) return undefined;
-  const subject = `The scheduler ${shownName(id)} of ${shownName(queue.key)}`;
-  let nextMs: number | undefined;
-  try {
-    nextMs = repeat.every ? 0 : nextTimeOf(repeat, Math.max(wallMs, prevMillis));
-  } catch {
-    return `${subject} ends with this job: only a BullMQ Worker with its repeatStrategy can read its pattern. Set it again.`;
+  const count = toNonNegativeInteger(options.repeat.count) + 1;
+  const repeat = { ...withHashSeed(options.repeat, queue.key, id), count };
+  if (count > (repeat.limit ?? Infinity) || wallMs > (repeat.endDate || Infinity)) return true;
+  let nextMs: number | undefined = 0;
+  const computedIn = repeat.every ? undefined : zoneOf(options, job.timestamp);
+  if (computedIn !== undefined) nextMs = nextTimeOf(repeat, computedIn, Math.max(wallMs, prevMillis));
+  else if (!repeat.every) {
+    // The scheduler may be gone, or a Worker may have added the next job at an earlier attempt of this one.
+    const { schedulers } = await queue.peek({ type: "schedulers", id, ...ranksOf(undefined, 1) });
+    return schedulers[0]?.nextMs !== prevMillis;
   }
-  if (nextMs === undefined) return undefined;
-  const iteration = toIteration(id, { ...options, repeat: { ...repeat, count } }, nextMs, wallMs);
+  if (nextMs === undefined) return true;
+  const iteration = toIteration(id, { ...options, repeat, computedIn }, nextMs, wallMs);
   await queue.run({ type: "advanceScheduler", ...iteration, producer: job.id });
-  if (!isFromOtherZone(repeat, prevMillis, job.timestamp)) return undefined;
-  return `${subject} has no time zone, so it now follows the node's instead of its author's. Set its option tz.`;
-}
-
-/**
- * Whether the job's due time was computed in another time zone than this node's. A job that was due when it was added
- * proves nothing, because `immediately` makes a scheduler's first job due at once, whatever the pattern.
- */
-function isFromOtherZone(repeat: Repeat, dueMs: number, addedMs: number): boolean {
-  if (repeat.every || repeat.tz || dueMs <= addedMs || repeat.pattern?.includes("H") === true) return false;
-  return nextTimeOf({ pattern: repeat.pattern }, dueMs - 1) !== dueMs;
-}
-
-/**
- * As BullMQ's `defaultRepeatStrategy`.
- *
- * @returns undefined if the pattern has no further time
- * @throws if it is invalid
- */
-function nextTimeOf(repeat: Repeat, afterMs: number): number | undefined {
-  const currentDate = new Date(Math.max(afterMs, repeat.startDate ?? 0));
-  const times = CronExpressionParser.parse(repeat.pattern ?? "", { ...(repeat as object), currentDate });
-  try {
-    return times.next().getTime();
-  } catch {
-    return undefined;
-  }
+  return true;
 }
 
 /** @param nextMs the next due time. It is 0 for a scheduler with an interval, whose due times the job table computes */
@@ -122,9 +97,14 @@ function toIteration(id: string, options: BullmqOptions, nextMs: number, wallMs:
 function toSetCommand(input: SchedulerInput, wallMs: number): Omit<CommandOf<"setScheduler">, "queue"> {
   const { cron: pattern, every, limit, start_at_ms: startDate, end_at_ms: endDate } = input;
   const tz = pattern === undefined ? undefined : (input.zone ?? "UTC");
-  const repeat = { pattern, tz, every, limit, startDate, endDate, count: 1 };
+  const repeat = withHashSeed(
+    { pattern, tz, every, limit, startDate, endDate, count: 1 },
+    input.queue,
+    input.scheduler,
+  );
   const template = toBullmqOptions(input);
-  const iteration = toIteration(input.scheduler, { ...template, repeat }, firstTimeOf(input, repeat, wallMs), wallMs);
+  const options = { ...template, repeat, computedIn: tz };
+  const iteration = toIteration(input.scheduler, options, firstTimeOf(input, repeat, wallMs), wallMs);
   const data = input.data?.bytes ?? encodeJson({});
   const details = encodeJson({ endDate, limit, pattern, tz, opts: JSON.stringify(template) });
   checkSize("data", data.length + details.length + iteration.options.length, "maxJobBytes");
@@ -151,7 +131,7 @@ function firstTimeOf({ cron, every, zone }: SchedulerInput, repeat: Repeat, wall
     throw badField("cron", "must have five fields, or six with seconds first");
   let nextMs: number | undefined;
   try {
-    nextMs = nextTimeOf(repeat, wallMs);
+    nextMs = nextTimeOf(repeat, zone ?? "UTC", wallMs);
   } catch (error) {
     throw badField("cron", `is invalid: ${(error as Error).message}`);
   }
@@ -159,16 +139,8 @@ function firstTimeOf({ cron, every, zone }: SchedulerInput, repeat: Repeat, wall
   return nextMs;
 }
 
-function isZone(timeZone: string): boolean {
-  try {
-    return Intl.DateTimeFormat("en", { timeZone }).resolvedOptions().timeZone !== "";
-  } catch {
-    return false;
-  }
-}
-
 /** The id of a scheduler's job ends with its due time. */
-function dueTimeOf(jobId: string): number {
+export function dueTimeOf(jobId: string): number {
   return Number(jobId.slice(jobId.lastIndexOf(":") + 1));
 }
 

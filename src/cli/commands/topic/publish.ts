@@ -6,15 +6,14 @@ import { clientCommand, type ClientContext } from "../../support/definition/clie
 import { fieldFlag, switchFlag } from "../../support/definition/flags.ts";
 import { validName } from "../../support/definition/names.ts";
 import { jsonOf, readAll } from "../../support/streams/input.ts";
-import { batchesOf } from "../../support/streams/json-lines.ts";
+import { BATCHES_HELP, batchesOf } from "../../support/streams/json-lines.ts";
 import { plain } from "../../support/streams/output.ts";
 import { callTopics, topicParameter } from "./requests.ts";
 
 export const publishCommand = clientCommand({
   brief: "Publish events to a topic",
   details: [
-    "Prints the event's position. Events are JSON and are stored byte for byte. --ndjson sends a batch when it has " +
-      "1,000 events or 1 MiB, and at the end of the input.",
+    `Prints the event's position. Events are JSON and are stored byte for byte. ${BATCHES_HELP}`,
     "Automatic retries add no second event, but rerunning the command does.",
   ],
   exitCodes: "0 published, 1 refused, 65 invalid JSON, 69 cluster unavailable",
@@ -43,6 +42,7 @@ export const publishCommand = clientCommand({
 async function publishLines(context: ClientContext, topic: string, key: string | undefined): Promise<void> {
   const batches = batchesOf(context.input(), {
     noun: "event",
+    signals: context.signals,
     maxItems: limits.maxPublishMessages,
     toItem: (data) => ({ data, key }),
   });

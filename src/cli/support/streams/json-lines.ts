@@ -2,8 +2,10 @@
 import { withoutMark } from "../../../api/text/decode.ts";
 import { limits } from "../../../core/kernel/limits.ts";
 import { printJson, type RawJson } from "../../../library/client/json.ts";
+import type { StopSignals } from "../../context.ts";
 import { CliError } from "../cli-error.ts";
 import { jsonOf } from "./input.ts";
+import { PAUSE, withPauses } from "./pauses.ts";
 
 /** One request's worth of items. */
 interface Batch<Item> {
@@ -18,18 +20,25 @@ interface BatchOptions<Item> {
   /** The name of one item. Its plural is the request's field that lists the items. */
   readonly noun: "message" | "job" | "event";
   readonly maxItems: number;
+  readonly signals: StopSignals;
   /** @param line counts from 1 */
   toItem(data: RawJson, line: number): Item;
 }
+
+type Piece = Uint8Array | typeof PAUSE;
+
+/** For a command's help. */
+export const BATCHES_HELP = "--ndjson sends its lines in batches, without waiting for the end of the input.";
 
 const NEWLINE = 0x0a;
 const SPACES: readonly number[] = [0x20, 0x09, 0x0d];
 const MAX_LINE_BYTES = 2 * limits.maxBodyBytes;
 
 /**
- * Groups JSON lines into batches within the request limits. Each line is sent byte for byte.
+ * Groups JSON lines into batches within the request limits. Each line is sent byte for byte. A batch also ends when
+ * the input pauses, and at a stop signal.
  *
- * @throws {CliError} naming a line that is invalid or too long; earlier batches have already been yielded
+ * @throws {CliError} after a stop signal, or naming a line that is invalid or too long; earlier batches have already been yielded
  */
 export async function* batchesOf<Item extends { readonly data: RawJson }>(
   input: AsyncIterable<Uint8Array>,
@@ -40,7 +49,12 @@ export async function* batchesOf<Item extends { readonly data: RawJson }>(
   let number = 0;
   let inputBytes = 0;
   let batch: Batch<Item> = { items: [], bodyBytes: emptyBodyBytes, inputBytes };
-  for await (const line of linesOf(input, noun)) {
+  for await (const line of linesOf(withPauses(input, options.signals), noun)) {
+    if (line === PAUSE) {
+      if (batch.items.length > 0) yield batch;
+      batch = { items: [], bodyBytes: emptyBodyBytes, inputBytes };
+      continue;
+    }
     number += 1;
     inputBytes += line.length + 1;
     // Blank lines still count for line numbers.
@@ -65,10 +79,14 @@ export async function* batchesOf<Item extends { readonly data: RawJson }>(
 }
 
 /** Yields lines without their newline. Throws as soon as a line is too long, to bound memory. */
-async function* linesOf(input: AsyncIterable<Uint8Array>, noun: string): AsyncGenerator<Uint8Array> {
+async function* linesOf(input: AsyncIterable<Piece>, noun: string): AsyncGenerator<Piece> {
   let kept: Uint8Array[] = [];
   let keptBytes = 0;
   for await (const chunk of input) {
+    if (chunk === PAUSE) {
+      yield PAUSE;
+      continue;
+    }
     let start = 0;
     for (let end = chunk.indexOf(NEWLINE); end !== -1; end = chunk.indexOf(NEWLINE, start)) {
       yield Buffer.concat([...kept, chunk.subarray(start, end)]);

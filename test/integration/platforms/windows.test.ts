@@ -123,6 +123,14 @@ describe.if(has("wine", "registry"))("the Windows executable under Wine", () => 
     writeFileSync(join(wine.home, "job.cmd"), "@echo ran> ran.txt\r\n@exit 7\r\n");
     expect(await wine.run(...lockRun, ".\\job.cmd")).toEqual({ code: 7, output: "" });
     expect(existsSync(join(wine.home, "ran.txt"))).toBe(true);
+    for (const [given, passed] of [
+      [0, 0],
+      [256, 1],
+      [257, 1],
+    ]) {
+      writeFileSync(join(wine.home, "job.cmd"), `@exit ${given}\r\n`);
+      expect((await wine.run(...lockRun, ".\\job.cmd")).code).toBe(passed!);
+    }
     expect((await wine.run(...lockRun, "no-such-program")).code).toBe(127);
 
     const [parent = 0, orphan = 0] = freePorts(2);

@@ -15,13 +15,15 @@ const Label = z
   .string({ error: labelError })
   .regex(new RegExp(`^[\\w.-]{1,${limits.maxTokenLabelBytes}}$`), { error: labelError });
 
-const Grant = text(limits.maxGrantBytes).regex(
-  /^(?:(?:locks|queues|jobs|topics|cache|rate-limits):(?:[^*]+\*?|\*)|(?:ledger|near-cache):\*)$/,
-  {
+const Grant = text(limits.maxGrantBytes)
+  .regex(/^(?:(?:locks|queues|jobs|topics|cache|rate-limits):(?:[^*]+\*?|\*)|(?:ledger|near-cache):\*)$/, {
     error:
       "must be locks:NAME, queues:NAME, jobs:PREFIX:NAME, topics:NAME, cache:NAME, rate-limits:NAME, near-cache:* or ledger:*, where NAME may end in *, such as locks:billing.*",
-  },
-);
+  })
+  .refine((grant) => !/^jobs:[^:*]+$/.test(grant), {
+    error: ({ input }) =>
+      `matches no job queue without the prefix: write jobs:bull:${String(input).slice("jobs:".length)} for BullMQ's default prefix`,
+  });
 const grantsError = `must be a list of 1 to ${limits.maxTokenGrants} grants; omit it for an unrestricted token`;
 
 const TokenFacts = z.strictObject({

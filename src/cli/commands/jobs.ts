@@ -4,7 +4,7 @@ import { listJobFailures, listJobQueues } from "../../api/jobs.ts";
 import type { Output } from "../../library/client/operations.ts";
 import type { CliContext } from "../context.ts";
 import { allPages } from "../support/cluster/cluster-client.ts";
-import { warnOfUnknownJobQueue } from "../support/cluster/unknown-queues.ts";
+import { checkJobQueueName } from "../support/cluster/unknown-queues.ts";
 import { clientCommand } from "../support/definition/client-command.ts";
 import { fieldFlag, numberFlag } from "../support/definition/flags.ts";
 import { plain, shortDuration, tableText } from "../support/streams/output.ts";
@@ -43,7 +43,7 @@ const failuresCommand = clientCommand({
   async run(context, name) {
     const queue = withPrefix(name);
     const output = await context.call("jobs.failures", { queue, limit: context.flags.limit });
-    if (output.failures.length === 0) await warnOfUnknownJobQueue(context, queue);
+    if (output.failures.length === 0) await checkJobQueueName(context, queue);
     context.print(output, () => failuresText(context, output));
   },
 });

@@ -2,7 +2,7 @@ import type { Output } from "../../library/client/operations.ts";
 import { shardOf } from "../../core/ring/shard-of.ts";
 import { CliError } from "../support/cli-error.ts";
 import { plain, tableText } from "../support/streams/output.ts";
-import { warnOfUnknownQueue } from "../support/cluster/unknown-queues.ts";
+import { checkQueueName } from "../support/cluster/unknown-queues.ts";
 import { validName } from "../support/definition/names.ts";
 import { clientCommand } from "../support/definition/client-command.ts";
 
@@ -30,7 +30,7 @@ export const ringShowCommand = clientCommand({
     if (all.length === 0) {
       throw new CliError("store_unavailable", "the cluster has no shards: it was created by an earlier release.");
     }
-    if (queue !== undefined) await warnOfUnknownQueue(context, queue);
+    if (queue !== undefined) await checkQueueName(context, queue);
     const shard = queue === undefined ? undefined : 1 + shardOf(queue, all.length);
     const shown = shard === undefined ? all : all.filter(({ group }) => group === shard);
     const head =

@@ -2,7 +2,7 @@ import type { QueueSettings } from "./queue-settings.ts";
 import { capability } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
 import { flag, name, optional, upTo } from "../machine/fields.ts";
-import { changeQueue, command } from "./command.ts";
+import { changeQueue, command, isAbsent } from "./command.ts";
 import type { Queue } from "./queue.ts";
 import { adjustRate } from "./rate-limit.ts";
 import { configured, done } from "./results.ts";
@@ -30,12 +30,14 @@ export const pause = command({
   keyed: true,
   fields: { queue: name, paused: flag },
   result: done,
-  execute: (state, request) =>
-    changeQueue(state, request.queue, (queue) => {
+  execute(state, request) {
+    if (!request.paused && isAbsent(state, request.queue)) return { type: "done" };
+    return changeQueue(state, request.queue, (queue) => {
       state.transitions.note(changes.paused, queue.serial, request.paused ? 1 : 0);
       queue.paused = request.paused;
       return { type: "done" };
-    }),
+    });
+  },
 });
 
 /** Changes the shard's default bounds. A bound that is omitted keeps its value. */

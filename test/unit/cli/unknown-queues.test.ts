@@ -29,8 +29,6 @@ describe("a queue command", () => {
     ["redrive QUEUE", 0],
     ["settings QUEUE", 0],
     ["settings QUEUE --max-deliveries 2", 0],
-    ["pause QUEUE", 0],
-    ["resume QUEUE", 0],
     // This node runs no pushes.
     ["push show QUEUE", 69],
     ["push stop QUEUE", 69],
@@ -53,18 +51,31 @@ describe("a queue command", () => {
     expect((await cli(["queue", "publish", "malis", "1", "--url", node.url])).stderr).toBe("");
   });
 
-  test("keeps its effect on the unknown queue", async () => {
-    await queue("pause malis");
-    expect(JSON.parse((await queue("stats malis --json")).stdout).paused).toBe(true);
+  test.each(["pause malis", "pause malis --json", "resume malis"])(
+    "%s is refused, and creates no queue",
+    async (line) => {
+      expect(await queue(line)).toMatchObject({ code: 1, stdout: "", stderr: expect.stringContaining("malis") });
+      expect(JSON.parse((await queue("ls --json")).stdout).queues).toHaveLength(1);
+    },
+  );
+
+  test("names the likely queue and --create when it refuses to pause", async () => {
+    expect((await queue("pause malis")).stderr).toMatch(/did you mean mails\?.*--create/);
+  });
+
+  test("pauses a queue before its first message with --create, and resumes it", async () => {
+    await queue("pause orders --create");
+    expect(JSON.parse((await queue("stats orders --json")).stdout).paused).toBe(true);
+    expect((await queue("resume orders")).code).toBe(0);
   });
 
   test("warns of a typo again after the first command has created the queue", async () => {
-    await queue("pause malis");
-    expect((await queue("pause malis")).stderr).toContain("did you mean mails?");
+    await queue("settings malis --max-deliveries 2");
+    expect((await queue("stats malis")).stderr).toContain("did you mean mails?");
   });
 
   test.each(["orders", "mail-digests", "m"])("warns of %s without a suggestion", async (name) => {
-    const { stderr } = await queue(`pause ${name}`);
+    const { stderr } = await queue(`stats ${name}`);
     expect(stderr).toStartWith("warning: ");
     expect(stderr).not.toContain("did you mean");
   });
@@ -79,7 +90,7 @@ describe("a queue command", () => {
   });
 
   test("does not warn under --json", async () => {
-    expect((await queue("pause malis --json")).stderr).toBe("");
+    expect((await queue("purge malis --json")).stderr).toBe("");
   });
 
   test.each([
@@ -87,7 +98,7 @@ describe("a queue command", () => {
     ["hangs", () => new Promise<Response>(() => {})],
   ])("works without a warning if the list of queues %s", async (_case, answer) => {
     node.intercept = (request) => (new URL(request.url).searchParams.has("limit") ? answer() : undefined);
-    expect(await queue("pause malis")).toEqual({ code: 0, stdout: "malis is paused\n", stderr: "" });
+    expect(await queue("purge malis")).toMatchObject({ code: 0, stderr: "" });
   });
 });
 
@@ -111,6 +122,10 @@ describe("a queue command with the name of a job queue", () => {
   test.each([
     ["pause bull:mail", "pause bull:mail"],
     ["pause bull:mail --json", "pause bull:mail"],
+    ["pause mail", "pause bull:mail"],
+    ["purge mail", "purge bull:mail"],
+    ["settings mail --max-deliveries 2", "ls"],
+    ["schedule set mail s 1 --every 60", "ls"],
     ["resume bull:mail", "resume bull:mail"],
     ["redrive bull:mail", "retry bull:mail"],
     ["redrive bull:mail --text a", "retry bull:mail"],
@@ -135,14 +150,9 @@ describe("a queue command with the name of a job queue", () => {
     expect(await queue("pause bull:mail")).toEqual({ code: 0, stdout: "bull:mail is paused\n", stderr: "" });
   });
 
-  test.each(["settings mail --max-deliveries 2", "pause mail", "stats mail"])(
-    "%s works, with a warning",
-    async (line) => {
-      const { code, stderr } = await queue(line);
-      expect(stderr).toContain("is a job queue");
-      expect(code).toBe(0);
-    },
-  );
+  test.each(["settings mail --max-deliveries 2", "pause mail"])("%s works with --create", async (line) => {
+    expect(await queue(`${line} --create`)).toMatchObject({ code: 0, stderr: "" });
+  });
 
   test("deletes the empty message queue that an earlier pause has left, with a warning", async () => {
     await node.queues.pause("bull:mail", true);
@@ -152,7 +162,7 @@ describe("a queue command with the name of a job queue", () => {
   });
 
   test("does not take a name for a job queue that only begins like one", async () => {
-    expect((await queue("pause mai")).code).toBe(0);
+    expect((await queue("purge mai")).code).toBe(0);
   });
 });
 

@@ -4,11 +4,11 @@ import { addJob } from "../../../api/job-queue/jobs.ts";
 import { limits } from "../../../core/kernel/limits.ts";
 import type { Input } from "../../../library/client/operations.ts";
 import { CliError } from "../../support/cli-error.ts";
-import { warnOfUnknownJobQueue } from "../../support/cluster/unknown-queues.ts";
+import { checkJobQueueName } from "../../support/cluster/unknown-queues.ts";
 import { clientCommand, type ClientContext } from "../../support/definition/client-command.ts";
 import type { FlagValues } from "../../support/definition/command.ts";
 import { fieldFlag, numberFlag, switchFlag } from "../../support/definition/flags.ts";
-import { batchesOf } from "../../support/streams/json-lines.ts";
+import { BATCHES_HELP, batchesOf } from "../../support/streams/json-lines.ts";
 import { plain, progressBar } from "../../support/streams/output.ts";
 import { dataArgument, dataFileFlag, jobFields, jobFlags, openData, readData, requireFlag } from "./job-flags.ts";
 import { callJobs, countOfJobs, queueArgument, withProgress } from "./requests.ts";
@@ -34,6 +34,7 @@ export const addCommand = clientCommand({
   brief: "Add jobs to a job queue",
   details: [
     "Prints the job's id. The data is stored byte for byte. The defaultJobOptions of a BullMQ program do not apply.",
+    BATCHES_HELP,
     "Automatic retries are safe. Set --id to make rerunning the command safe too: with --ndjson, line N gets ID-N.",
   ],
   exitCodes: "0 added, 1 refused, 65 invalid JSON, 69 cluster unavailable",
@@ -50,7 +51,7 @@ export const addCommand = clientCommand({
     const job = newJob(context.flags);
     const data = ndjson ? undefined : await readData(context, argument);
     // Check only on a terminal. A script that adds jobs in a loop would pay for the extra requests each time.
-    if (context.hasTerminal) await warnOfUnknownJobQueue(context, queue, { mayBeNew: true });
+    if (context.hasTerminal) await checkJobQueueName(context, queue, { expects: "new" });
     if (ndjson) return addLines(context, queue, job);
     const added = await callJobs(context, "jobs.add", { queue, ...job, data });
     context.print(added, plain`${added.id}\n`);
@@ -68,6 +69,7 @@ function newJob(flags: AddContext["flags"]): NewJob {
 async function addLines(context: AddContext, queue: string, job: NewJob): Promise<void> {
   const batches = batchesOf(openData(context), {
     noun: "job",
+    signals: context.signals,
     maxItems: limits.maxFlowJobs,
     toItem: (data, line) => ({ ...job, data, id: job.id && `${job.id}-${line}` }),
   });

@@ -4,7 +4,7 @@ import { isUnknownRoute, UPGRADE_FOR_JOBS } from "../../../library/client/job-qu
 import { type Input, type OperationName, type Output, routes } from "../../../library/client/operations.ts";
 import { CliError } from "../../support/cli-error.ts";
 import { once } from "../../support/cluster/cluster-client.ts";
-import { warnOfUnknownJobQueue } from "../../support/cluster/unknown-queues.ts";
+import { checkJobQueueName } from "../../support/cluster/unknown-queues.ts";
 import type { ClientContext } from "../../support/definition/client-command.ts";
 import { fieldParser } from "../../support/definition/flags.ts";
 import { jobQueueParameter } from "./queue-key.ts";
@@ -30,13 +30,13 @@ export async function callJobs<Name extends OperationName>(
   }
 }
 
-/** Like {@link callJobs}, after a warning if the queue is unknown. */
+/** Like {@link callJobs}, after a check of the queue's name. */
 export async function callJobQueue<Name extends OperationName>(
   context: ClientContext,
   name: Name,
   input: Input<Name> & { readonly queue: string },
 ): Promise<Output<Name>> {
-  await warnOfUnknownJobQueue(context, input.queue);
+  await checkJobQueueName(context, input.queue);
   return callJobs(context, name, input);
 }
 

@@ -8,7 +8,7 @@ import type { Output } from "../../../library/client/operations.ts";
 import type { CliContext } from "../../context.ts";
 import { CliError } from "../../support/cli-error.ts";
 import { allPages } from "../../support/cluster/cluster-client.ts";
-import { warnOfUnknownJobQueue } from "../../support/cluster/unknown-queues.ts";
+import { checkJobQueueName, createFlag } from "../../support/cluster/unknown-queues.ts";
 import { clientCommand } from "../../support/definition/client-command.ts";
 import { fieldFlag, fieldParser, numberFlag, optionalFlag } from "../../support/definition/flags.ts";
 import { jsonLine, plain, shortDuration, tableText } from "../../support/streams/output.ts";
@@ -41,6 +41,7 @@ const setCommand = clientCommand({
     end: optionalFlag("End at this time. A time without an offset is UTC", "TIME", timeParser("--end")),
     file: dataFileFlag,
     ...jobFlags,
+    create: createFlag,
   },
   async run(context, queue, scheduler, argument) {
     const { cron, every, zone, limit, start, end, file } = context.flags;
@@ -48,7 +49,7 @@ const setCommand = clientCommand({
     requireFlag(context.flags, "cron", ["zone"]);
     const fields = { cron, every, zone, limit, start_at_ms: start, end_at_ms: end, ...jobFields(context.flags) };
     const data = (argument ?? file) === undefined ? undefined : await readData(context, argument);
-    await warnOfUnknownJobQueue(context, queue, { mayBeNew: true });
+    await checkJobQueueName(context, queue, { expects: "setUp", create: context.flags.create });
     const set = await callJobs(context, "jobs.setScheduler", { queue, scheduler, ...fields, data });
     context.print(set, plain`${scheduler} adds jobs to ${queue}, next at ${isoTime(set.next_at_ms) ?? ""}\n`);
   },
@@ -58,7 +59,7 @@ const lsCommand = clientCommand({
   brief: "List a job queue's schedulers",
   args: [queueArgument],
   async run(context, queue) {
-    await warnOfUnknownJobQueue(context, queue);
+    await checkJobQueueName(context, queue);
     const pages = await allPages((after) => callJobs(context, "jobs.schedulers", { queue, after, limit: PAGE }));
     const schedulers = pages.flatMap((page) => page.schedulers);
     context.print({ queue, schedulers }, () =>

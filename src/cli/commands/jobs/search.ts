@@ -4,7 +4,7 @@ import { searchJobs } from "../../../api/job-queue/search.ts";
 import { shellWord } from "../../../api/text/shell-word.ts";
 import type { Output } from "../../../library/client/operations.ts";
 import type { CliContext } from "../../context.ts";
-import { warnOfUnknownJobQueue } from "../../support/cluster/unknown-queues.ts";
+import { checkJobQueueName } from "../../support/cluster/unknown-queues.ts";
 import { clientCommand, type ClientContext } from "../../support/definition/client-command.ts";
 import type { FlagValues } from "../../support/definition/command.ts";
 import { fieldFlag, numberFlag } from "../../support/definition/flags.ts";
@@ -51,7 +51,7 @@ export const searchCommand = clientCommand({
     const { after: start, limit = DEFAULT_MATCHES } = context.flags;
     const state = context.flags.state as JobStateName | undefined;
     const input = { queue, state, ...conditionFields(context.flags) };
-    await warnOfUnknownJobQueue(context, queue);
+    await checkJobQueueName(context, queue);
     // A job that moves during the search can appear in more than one reply.
     const found = new Map<string, Job>();
     const { scanned, next } = await follow(context, {
@@ -89,7 +89,7 @@ export const errorsCommand = clientCommand({
   async run(context, queue) {
     const state = (context.flags.state ?? "failed") as JobStateName;
     const input = { queue, state, ...conditionFields(context.flags) };
-    await warnOfUnknownJobQueue(context, queue);
+    await checkJobQueueName(context, queue);
     const { groups, scanned } = await followErrors(
       context,
       (after) => callJobs(context, "jobs.errors", { ...input, after }),

@@ -11,7 +11,7 @@ import { CliError } from "../../support/cli-error.ts";
 import { once } from "../../support/cluster/cluster-client.ts";
 import { numberFlag, switchFlag } from "../../support/definition/flags.ts";
 import { plain } from "../../support/streams/output.ts";
-import { type JobsCommand, refuseJobQueue, warnOfUnknownQueue } from "../../support/cluster/unknown-queues.ts";
+import { type JobsCommand, checkQueueName, createFlag } from "../../support/cluster/unknown-queues.ts";
 import { hasFilter } from "../search/filter-flags.ts";
 import { messageParameter, queueParameter } from "./queue-flags.ts";
 import { bulkFlags, changeMatches, dropStateFlag } from "./search.ts";
@@ -104,8 +104,10 @@ export const pauseCommand = clientCommand({
   brief: "Pause delivery",
   details: ["Publishing and acking continue."],
   args: [queueParameter],
+  flags: { create: createFlag },
   async run(context, queue) {
-    const result = await sendQueueChange(context, "queues.pause", { queue });
+    await checkQueueName(context, queue, { expects: "existing", create: context.flags.create, forJobs: "pause" });
+    const result = await context.call("queues.pause", { queue }, once());
     context.print(result, plain`${queue} is paused\n`);
   },
 });
@@ -114,25 +116,29 @@ export const resumeCommand = clientCommand({
   brief: "Resume delivery",
   args: [queueParameter],
   async run(context, queue) {
-    const result = await sendQueueChange(context, "queues.resume", { queue });
+    await checkQueueName(context, queue, { expects: "existing", forJobs: "resume" });
+    const result = await context.call("queues.resume", { queue }, once());
     context.print(result, plain`${queue} is resumed\n`);
   },
 });
+
+const settingFlags = Object.fromEntries(
+  QUEUE_SETTINGS.map(({ name, unit, brief }) => [
+    name,
+    numberFlag(changeSettings.input, snakeCase(name), brief, unit === "ms" ? "SECONDS" : "N"),
+  ]),
+);
 
 export const settingsCommand = clientCommand({
   brief: "Show or change a queue's settings",
   details: ["Only the settings given as flags are changed."],
   args: [queueParameter],
-  flags: Object.fromEntries(
-    QUEUE_SETTINGS.map(({ name, unit, brief }) => [
-      name,
-      numberFlag(changeSettings.input, snakeCase(name), brief, unit === "ms" ? "SECONDS" : "N"),
-    ]),
-  ),
+  flags: { ...settingFlags, create: createFlag },
   async run(context, queue) {
-    const changes = Object.entries(context.flags).filter(([, value]) => value !== undefined);
+    const { create, ...given } = context.flags;
+    const changes = Object.entries(given).filter(([, value]) => value !== undefined);
     const fields = Object.fromEntries(changes.map(([name, value]) => [snakeCase(name), value]));
-    await warnOfUnknownQueue(context, queue);
+    await checkQueueName(context, queue, { create });
     const settings =
       changes.length === 0
         ? await readAllSettings(context, queue)
@@ -209,8 +215,6 @@ const FOR_JOBS = {
   "queues.drop": "rm",
   "queues.redrive": "retry",
   "queues.redriveMessage": "retry",
-  "queues.pause": "pause",
-  "queues.resume": "resume",
 } as const satisfies Partial<Record<OperationName, JobsCommand>>;
 
 /** Sends one change with an idempotency key, so that retries are safe. */
@@ -219,7 +223,7 @@ async function sendQueueChange<Name extends keyof typeof FOR_JOBS>(
   name: Name,
   input: Input<Name> & { readonly queue: string },
 ): Promise<Output<Name>> {
-  await refuseJobQueue(context, input.queue, FOR_JOBS[name]);
+  await checkQueueName(context, input.queue, { forJobs: FOR_JOBS[name] });
   return context.call(name, input, once());
 }
 

@@ -7,7 +7,7 @@ import type { CliContext } from "../../context.ts";
 import { CliError } from "../../support/cli-error.ts";
 import { fieldFlag, numberFlag } from "../../support/definition/flags.ts";
 import { jsonLine, plain, printExactly, shortDuration, tableText } from "../../support/streams/output.ts";
-import { refuseJobQueue } from "../../support/cluster/unknown-queues.ts";
+import { checkQueueName } from "../../support/cluster/unknown-queues.ts";
 import { messageParameter, queueParameter } from "./queue-flags.ts";
 import { messageLine } from "./receive.ts";
 import { clientCommand, type ClientContext } from "../../support/definition/client-command.ts";
@@ -29,7 +29,7 @@ export const peekCommand = clientCommand({
   },
   async run(context, queue) {
     const { state, after, limit } = context.flags;
-    await refuseJobQueue(context, queue, "search");
+    await checkQueueName(context, queue, { forJobs: "search" });
     const input = { queue, state: state as Input<"queues.browse">["state"], after, limit };
     const output = await context.call("queues.browse", input);
     if (context.json) return printExactly(context, output.messages.map(messageLine).join(""));
@@ -66,7 +66,7 @@ export const showCommand = clientCommand({
   brief: "Show one message without receiving it",
   args: [queueParameter, messageParameter],
   async run(context, queue, id) {
-    await refuseJobQueue(context, queue, "search");
+    await checkQueueName(context, queue, { forJobs: "search" });
     const output = await context.call("queues.message", { queue, id });
     if (context.json) return printExactly(context, messageLine(output));
     const rows = {
@@ -91,7 +91,7 @@ export const statsCommand = clientCommand({
   details: ["Without --json, also counts the queue's workers."],
   args: [queueParameter],
   async run(context, queue) {
-    await refuseJobQueue(context, queue, "ls");
+    await checkQueueName(context, queue);
     const statistics = await context.call("queues.stats", { queue });
     const workers = context.json ? undefined : await countWorkers(context, queue);
     context.print(statistics, () => statisticsText(statistics, workers));
@@ -106,7 +106,7 @@ export const workersCommand = clientCommand({
   ],
   args: [queueParameter],
   async run(context, queue) {
-    await refuseJobQueue(context, queue, "ls");
+    await checkQueueName(context, queue);
     const output = await context.call("queues.workers", { queue });
     context.print(output, () => workersText(context, output));
   },

@@ -3,10 +3,10 @@ import { limits } from "../../../core/kernel/limits.ts";
 import { CliError } from "../../support/cli-error.ts";
 import { fieldFlag, switchFlag } from "../../support/definition/flags.ts";
 import { jsonOf, readAll } from "../../support/streams/input.ts";
-import { batchesOf } from "../../support/streams/json-lines.ts";
+import { BATCHES_HELP, batchesOf } from "../../support/streams/json-lines.ts";
 import { plain, progressBar } from "../../support/streams/output.ts";
 import { validName } from "../../support/definition/names.ts";
-import { warnOfUnknownQueue } from "../../support/cluster/unknown-queues.ts";
+import { checkQueueName } from "../../support/cluster/unknown-queues.ts";
 import { checkExpiry, messageFields, messageFlags, queueParameter } from "./queue-flags.ts";
 import { clientCommand, type ClientContext } from "../../support/definition/client-command.ts";
 import type { FlagValues } from "../../support/definition/command.ts";
@@ -27,7 +27,7 @@ type PublishContext = ClientContext<FlagValues<typeof publishFlags>>;
 export const publishCommand = clientCommand({
   brief: "Publish messages to a queue",
   details: [
-    "Messages are JSON and are stored byte for byte. --ndjson sends batches of up to 1,000 messages or 1 MiB.",
+    `Messages are JSON and are stored byte for byte. ${BATCHES_HELP}`,
     "Each message gets a dedupe id, so automatic retries are safe. Set --dedupe-id to make rerunning the " +
       "command safe too: with --ndjson, line N gets ID-N.",
   ],
@@ -69,6 +69,7 @@ async function publishLines(context: PublishContext, queue: string) {
   const fields = messageFields(context.flags);
   const batches = batchesOf(context.input(), {
     noun: "message",
+    signals: context.signals,
     maxItems: limits.maxPublishMessages,
     // Line N gets the dedupe id PREFIX-N, so resending a batch or the whole input creates no duplicates.
     toItem: (data, line) => ({ data, dedupe_id: `${dedupePrefix}-${line}`, ...fields }),
@@ -96,7 +97,7 @@ async function publishLines(context: PublishContext, queue: string) {
  * count against the token's rate limit.
  */
 async function warnOfTypo(context: ClientContext, queue: string): Promise<void> {
-  if (context.hasTerminal) await warnOfUnknownQueue(context, queue, { mayBeNew: true });
+  if (context.hasTerminal) await checkQueueName(context, queue, { expects: "new" });
 }
 
 /** After an unknown outcome, tells the user how to retry without creating a duplicate. */

@@ -6,7 +6,7 @@ import { nodeLimits } from "../../../node/limits.ts";
 import { CliError } from "../../support/cli-error.ts";
 import { clientCommand } from "../../support/definition/client-command.ts";
 import { numberFlag, requiredFlag, textFlag } from "../../support/definition/flags.ts";
-import { warnOfUnknownQueue } from "../../support/cluster/unknown-queues.ts";
+import { checkQueueName, createFlag } from "../../support/cluster/unknown-queues.ts";
 import { plain } from "../../support/streams/output.ts";
 import { queueParameter } from "./queue-flags.ts";
 
@@ -38,6 +38,7 @@ export const pushSetCommand = clientCommand({
       "Count of a message's unanswered requests beyond which they are failures; one that took 10 s counts twice (default 7 for timeouts and 504, else 20)",
       "N",
     ),
+    create: createFlag,
   },
   async run(context, queue, url) {
     const { secretFile, headersFile, concurrency, requestTimeout, freeMisses } = context.flags;
@@ -50,7 +51,7 @@ export const pushSetCommand = clientCommand({
         : Object.fromEntries(readLines("--headers-file", headersFile).map(headerOf));
     const settings = { concurrency, request_timeout: requestTimeout, free_misses: freeMisses };
     const fields = { url, secret, previous_secret, headers, ...settings };
-    await warnOfUnknownQueue(context, queue);
+    await checkQueueName(context, queue, { create: context.flags.create });
     const set = await context.call("queues.setPush", { queue, ...fields });
     context.print(set, plain`${queue} ${set.status === "changed" ? "now" : "already"} pushes to ${set.target}\n`);
   },
@@ -82,7 +83,7 @@ export const pushShowCommand = clientCommand({
   json: "{queue, node, durability, push: {target, concurrency, timeout_ms, free_misses, state, since_ms, in_flight, last_failure: {at_ms, reason}}}",
   args: [queueParameter],
   async run(context, queue) {
-    await warnOfUnknownQueue(context, queue);
+    await checkQueueName(context, queue);
     const shown = await context.call("queues.push", { queue });
     context.print(shown, pushText(shown));
   },
@@ -107,7 +108,7 @@ export const pushStopCommand = clientCommand({
   json: "{status, queue, node, durability}",
   args: [queueParameter],
   async run(context, queue) {
-    await warnOfUnknownQueue(context, queue);
+    await checkQueueName(context, queue);
     const stopped = await context.call("queues.stopPush", { queue });
     context.print(
       stopped,

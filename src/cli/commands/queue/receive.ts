@@ -15,7 +15,7 @@ import {
   switchFlag,
 } from "../../support/definition/flags.ts";
 import { jsonLine, printExactly } from "../../support/streams/output.ts";
-import { warnOfUnknownQueue } from "../../support/cluster/unknown-queues.ts";
+import { checkQueueName } from "../../support/cluster/unknown-queues.ts";
 import { queueParameter } from "./queue-flags.ts";
 import { clientCommand, type ClientContext } from "../../support/definition/client-command.ts";
 import type { FlagValues } from "../../support/definition/command.ts";
@@ -57,7 +57,7 @@ export const receiveCommand = clientCommand({
     const stop = new AbortController();
     const end = context.signals.subscribe(() => stop.abort());
     try {
-      await warnOfUnknownQueue(context, queue);
+      await checkQueueName(context, queue, { expects: "awaited" });
       await receiver.run(stop.signal);
     } finally {
       end();

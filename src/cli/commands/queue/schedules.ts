@@ -5,7 +5,7 @@ import { once } from "../../support/cluster/cluster-client.ts";
 import { fieldFlag, numberFlag } from "../../support/definition/flags.ts";
 import { jsonOf } from "../../support/streams/input.ts";
 import { plain, tableText } from "../../support/streams/output.ts";
-import { warnOfUnknownQueue } from "../../support/cluster/unknown-queues.ts";
+import { checkQueueName, createFlag } from "../../support/cluster/unknown-queues.ts";
 import { checkExpiry, messageFlags, queueParameter } from "./queue-flags.ts";
 import { clientCommand } from "../../support/definition/client-command.ts";
 
@@ -25,9 +25,10 @@ export const scheduleSetCommand = clientCommand({
     missed: fieldFlag(setSchedule.input, "missed", "Policy for missed runs: once or skip (default once)", "HOW"),
     overlap: fieldFlag(setSchedule.input, "overlap", "Policy for overlaps: allow or skip (default allow)", "HOW"),
     ...messageFlags,
+    create: createFlag,
   },
   async run(context, queue, schedule, message) {
-    const fields = context.flags;
+    const { create, ...fields } = context.flags;
     if ((fields.cron === undefined) === (fields.every === undefined)) {
       throw new CliError("usage", "Give either --cron or --every.");
     }
@@ -36,7 +37,7 @@ export const scheduleSetCommand = clientCommand({
     const missed = fields.missed as Input<"schedules.set">["missed"];
     // Release 0.2.0 refuses `overlap`, even with the default value.
     const overlap = fields.overlap === "skip" ? fields.overlap : undefined;
-    await warnOfUnknownQueue(context, queue);
+    await checkQueueName(context, queue, { create });
     const input = { queue, schedule, data, ...fields, missed, overlap } as const;
     const set = await context.call("schedules.set", input, { repeatable: true });
     const next = new Date(set.next_at_ms).toISOString();
@@ -48,7 +49,7 @@ export const scheduleLsCommand = clientCommand({
   brief: "List a queue's schedules",
   args: [queueParameter],
   async run(context, queue) {
-    await warnOfUnknownQueue(context, queue);
+    await checkQueueName(context, queue);
     const listed = await context.call("schedules.list", { queue });
     const skips = listed.schedules.some(({ skipped }) => skipped !== undefined);
     const head = ["schedule", "cron", "zone", "fired", "next", ...(skips ? ["skipped"] : [])];
@@ -83,7 +84,7 @@ export const scheduleRmCommand = clientCommand({
   details: ["Messages that it already published are kept."],
   args: [queueParameter, scheduleParameter],
   async run(context, queue, schedule) {
-    await warnOfUnknownQueue(context, queue);
+    await checkQueueName(context, queue);
     const removed = await context.call("schedules.remove", { queue, schedule }, once());
     context.print(removed, plain`${schedule} was removed\n`);
   },

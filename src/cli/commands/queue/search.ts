@@ -2,7 +2,7 @@ import { dropMatches, groupErrors, searchMessages } from "../../../api/queues/se
 import type { Input, OperationName, Output } from "../../../library/client/operations.ts";
 import type { CliContext } from "../../context.ts";
 import { CliError } from "../../support/cli-error.ts";
-import { refuseJobQueue } from "../../support/cluster/unknown-queues.ts";
+import { checkQueueName } from "../../support/cluster/unknown-queues.ts";
 import { clientCommand, type ClientContext } from "../../support/definition/client-command.ts";
 import { fieldFlag, numberFlag, switchFlag } from "../../support/definition/flags.ts";
 import { jsonLine, plain, printExactly, tableText } from "../../support/streams/output.ts";
@@ -35,7 +35,7 @@ export const searchCommand = clientCommand({
     const { id, after: start, limit = DEFAULT_MATCHES } = context.flags;
     const state = context.flags.state as State | undefined;
     const input = { queue, id, state, ...filterFields(context.flags) };
-    await refuseJobQueue(context, queue, "search");
+    await checkQueueName(context, queue, { forJobs: "search" });
     // Keyed by id, because a message that changes state during the search can be found twice.
     const found = new Map<string, Match>();
     const { scanned, next } = await follow(context, {
@@ -68,7 +68,7 @@ export const errorsCommand = clientCommand({
   async run(context, queue) {
     const state = (context.flags.state ?? "dead") as State;
     const input = { queue, state, ...filterFields(context.flags) };
-    await refuseJobQueue(context, queue, "errors");
+    await checkQueueName(context, queue, { forJobs: "errors" });
     const request = (after: string | undefined) => call(context, "queues.errors", { ...input, after });
     const result = await followErrors(context, request, await sizeOf(context, queue, state));
     context.print({ queue, ...result }, () => errorGroupsText(context, result.groups));
@@ -105,7 +105,7 @@ export async function changeMatches(
   const { dryRun } = context.flags;
   const state = context.flags.state as Input<"queues.dropMatches">["state"];
   const input = { queue, ...(state && { state }), ...filterFields(context.flags), dry_run: dryRun };
-  await refuseJobQueue(context, queue, forJobs);
+  await checkQueueName(context, queue, { forJobs });
   let count = 0;
   let skipped = 0;
   const { scanned } = await follow(context, {

@@ -1,6 +1,6 @@
 import { configureTopic } from "../../../api/topics.ts";
 import { once } from "../../support/cluster/cluster-client.ts";
-import { warnOfUnknownQueue } from "../../support/cluster/unknown-queues.ts";
+import { checkQueueName, createFlag } from "../../support/cluster/unknown-queues.ts";
 import { clientCommand } from "../../support/definition/client-command.ts";
 import { numberFlag, switchFlag } from "../../support/definition/flags.ts";
 import { plain, shortDuration } from "../../support/streams/output.ts";
@@ -12,10 +12,10 @@ export const subscribeCommand = clientCommand({
   brief: "Subscribe a queue to a topic",
   details: ["Each later event whose key matches enters the queue once, as a message. A repeat replaces the keys."],
   args: [topicParameter, queueParameter],
-  flags: { keys: keysFlag },
+  flags: { keys: keysFlag, create: createFlag },
   async run(context, topic, queue) {
-    const { keys } = context.flags;
-    await warnOfUnknownQueue(context, queue, { mayBeNew: true });
+    const { keys, create } = context.flags;
+    await checkQueueName(context, queue, { expects: "setUp", create });
     const result = await callTopics(context, "topics.subscribe", { topic, queue, keys: keys?.split(",") }, once());
     const filter = keys === undefined ? "" : ` with the keys ${keys}`;
     context.print(result, plain`${queue} is subscribed to ${topic}${filter}\n`);

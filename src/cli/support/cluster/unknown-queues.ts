@@ -1,6 +1,6 @@
 /**
- * Warns about a queue name that is probably mistyped. A queue exists from its first use, so the cluster treats an
- * unknown name as an empty queue and reports no error. The same holds for job queues.
+ * Checks the name of a queue or job queue. A queue exists from its first use, so the cluster treats a mistyped name, or
+ * the name of the other kind of queue, as an empty queue and reports no error.
  */
 import { withPrefix } from "../../../api/job-queue/fields.ts";
 import { shownName } from "../../../api/names.ts";
@@ -9,6 +9,7 @@ import { mistypedName } from "../../../api/text/spelling.ts";
 import type { CallOptions } from "../../../library/client/caller.ts";
 import { CliError } from "../cli-error.ts";
 import type { ClientContext } from "../definition/client-command.ts";
+import { switchFlag } from "../definition/flags.ts";
 import { validName } from "../definition/names.ts";
 
 /**
@@ -21,39 +22,55 @@ const SEARCHED_NAMES = 1_000;
 
 export type JobsCommand = "pause" | "resume" | "retry" | "rm" | "search" | "errors" | "purge" | "ls";
 
-/**
- * Warns if the queue's name is probably mistyped. Use it in a command that may be the first to use the queue, and call
- * it before the command's own request, which may create the queue.
- *
- * @param options with `mayBeNew`, it warns only if the name resembles that of another queue or of a job queue
- * @throws {CliError} if the name is invalid
- */
-export async function warnOfUnknownQueue(
-  context: ClientContext,
-  queue: string,
-  { mayBeNew = false }: { readonly mayBeNew?: boolean } = {},
-): Promise<void> {
-  validName("queue", queue);
-  if (context.json) return;
-  const unused = await check((options) => findUnused(context, queue, options));
-  if (unused !== undefined) warnOfUnused(context, queue, unused, mayBeNew);
+/** The flag of a command that may set up a queue on purpose, before its first message or job. */
+export const createFlag = switchFlag(
+  "Act even if the queue does not exist yet, or a queue of the other kind has its name",
+);
+
+interface Expectation {
+  /**
+   * - `new`: the command is a queue's usual first use. It only warns, and only of a name that resembles another.
+   * - `awaited`: the command waits for the queue's first use. It only warns.
+   * - `setUp`: like `new`, but it refuses a name that only the other kind of queue has.
+   * - `any`: it warns of a missing queue, and refuses a name that only the other kind of queue has.
+   * - `existing`: it refuses a missing queue too, because it would seem to work while the intended queue goes on.
+   */
+  readonly expects?: "new" | "awaited" | "setUp" | "any" | "existing";
+  /** The command's `--create`, if it has that flag. */
+  readonly create?: boolean | undefined;
 }
 
 /**
- * Like {@link warnOfUnknownQueue}, for a command that makes no sense on a new queue.
+ * Call it before the command's own request, which may create the queue.
  *
- * @param command the equivalent `jobs` command, to suggest if the name is that of a job queue
- * @throws {CliError} if the name is invalid, or if it is the `PREFIX:NAME` of a job queue and of no message queue
+ * @param options `forJobs` is the equivalent `jobs` command, to suggest if the name is that of a job queue
+ * @throws {CliError} if the name is invalid or refused
  */
-export async function refuseJobQueue(context: ClientContext, queue: string, command: JobsCommand): Promise<void> {
+export async function checkQueueName(
+  context: ClientContext,
+  queue: string,
+  { expects = "any", create, forJobs = "ls" }: Expectation & { readonly forJobs?: JobsCommand } = {},
+): Promise<void> {
   validName("queue", queue);
-  const unused = await check((options) => findUnused(context, queue, options));
+  const onlyWarns = expects === "new" || expects === "awaited";
+  if (create === true || (context.json && onlyWarns)) return;
+  const unused = await lookUp(expects, (options) => findUnused(context, queue, options));
   if (unused === undefined) return;
-  const { jobQueue, isListed } = unused;
-  // Refuse only an exact `PREFIX:NAME`. A script may really mean to pause or purge a new message queue `mail`, even
-  // though a job queue `bull:mail` exists.
-  if (jobQueue !== queue || isListed) return warnOfUnused(context, queue, unused, false, command);
-  throw new CliError("not_found", `found no message queue ${shownName(queue)}. ${jobQueueText(jobQueue, command)}`);
+  const { isListed, meant, jobQueue } = unused;
+  const mayRefuse = !isListed && !onlyWarns;
+  if (jobQueue !== undefined) {
+    const line = forJobs === "ls" ? "ls" : `${forJobs} ${shellWord(jobQueue)}`;
+    const remedy = `${shownName(jobQueue)} is a job queue: use "mufakat jobs ${line}".`;
+    if (mayRefuse) throw refusal(`found no message queue ${shownName(queue)}. ${remedy}`, create);
+    if (!context.json)
+      context.warn(`this command concerns only the unused message queue ${shownName(queue)}. ${remedy}`);
+    return;
+  }
+  const finding = isListed ? "no message has been published to" : "found no queue";
+  const text = `${finding} ${nameText(queue, meant)}; "mufakat queue ls" lists the queues.`;
+  if (mayRefuse && expects === "existing") throw refusal(text, create);
+  if (!context.json && (meant !== undefined || (!isListed && (expects === "any" || expects === "awaited"))))
+    context.warn(text);
 }
 
 /** A queue to which nothing has been published. */
@@ -81,7 +98,7 @@ async function findUnused(
     context.call("queues.list", { prefix: queue, limit: 1 }, options),
     context.json ? undefined : context.call("queues.list", { limit: SEARCHED_NAMES }, options),
     // The token may have no grant for jobs.
-    check(() => context.call("jobs.list", { prefix: key, limit: 1 }, options)),
+    check((quick) => context.call("jobs.list", { prefix: key, limit: 1 }, quick)),
   ]);
   const used = (all?.queues ?? []).filter((each) => each.published > 0 && each.queue !== queue);
   return {
@@ -94,47 +111,55 @@ async function findUnused(
   };
 }
 
-function warnOfUnused(
+/** Like {@link checkQueueName}. @param queue `PREFIX:NAME` */
+export async function checkJobQueueName(
   context: ClientContext,
   queue: string,
-  { isListed, meant, jobQueue }: UnusedQueue,
-  mayBeNew: boolean,
-  command: JobsCommand = "ls",
-): void {
-  if (jobQueue !== undefined) {
-    context.warn(
-      `this command concerns only the unused message queue ${shownName(queue)}. ${jobQueueText(jobQueue, command)}`,
-    );
-  } else if (meant !== undefined || !(isListed || mayBeNew)) {
-    const finding = isListed ? "no message has been published to" : "found no queue";
-    context.warn(`${finding} ${nameText(queue, meant)}; "mufakat queue ls" lists the queues.`);
-  }
-}
-
-function jobQueueText(key: string, command: JobsCommand): string {
-  const line = command === "ls" ? "ls" : `${command} ${shellWord(key)}`;
-  return `${shownName(key)} is a job queue: use "mufakat jobs ${line}".`;
-}
-
-/** Like {@link warnOfUnknownQueue}. @param queue `PREFIX:NAME` */
-export async function warnOfUnknownJobQueue(
-  context: ClientContext,
-  queue: string,
-  { mayBeNew = false }: { readonly mayBeNew?: boolean } = {},
+  { expects = "any", create }: Expectation = {},
 ): Promise<void> {
-  if (context.json) return;
-  await check(async (options) => {
-    const exact = await context.call("jobs.list", { prefix: queue, limit: 1 }, options);
-    if (exact.queues[0]?.queue === queue) return;
-    const { queues } = await context.call("jobs.list", { limit: SEARCHED_NAMES }, options);
-    // Compare names without their prefixes. A common prefix would make unrelated names look alike, and a missing prefix
-    // is a likely mistake.
-    const nameOf = (key: string): string => key.slice(key.lastIndexOf(":") + 1);
-    const keysByName = new Map(queues.map((each) => [nameOf(each.queue), each.queue]));
-    const meant = keysByName.get(mistypedName(nameOf(queue), [...keysByName.keys()]) ?? "");
-    if (meant === undefined && mayBeNew) return;
-    context.warn(`found no job queue ${nameText(queue, meant)}; "mufakat jobs ls" lists the job queues.`);
-  });
+  if (create === true || (context.json && expects === "new")) return;
+  const missing = await lookUp(expects, (options) => findMissingJobQueue(context, queue, options));
+  if (missing === undefined) return;
+  const { meant, messageQueue } = missing;
+  const text =
+    messageQueue === undefined
+      ? `found no job queue ${nameText(queue, meant)}; "mufakat jobs ls" lists the job queues.`
+      : `found no job queue ${shownName(queue)}. ${shownName(messageQueue)} is a message queue: use "mufakat queue".`;
+  if (expects === "existing" || (expects !== "new" && messageQueue !== undefined)) throw refusal(text, create);
+  if (!context.json && (expects === "any" || (meant ?? messageQueue) !== undefined)) context.warn(text);
+}
+
+async function findMissingJobQueue(
+  context: ClientContext,
+  queue: string,
+  options: CallOptions,
+): Promise<{ readonly meant: string | undefined; readonly messageQueue: string | undefined } | undefined> {
+  const exact = await context.call("jobs.list", { prefix: queue, limit: 1 }, options);
+  if (exact.queues[0]?.queue === queue) return undefined;
+  const typed = queue.replace(/^bull:/, "");
+  const [{ queues }, messages] = await Promise.all([
+    context.call("jobs.list", { limit: SEARCHED_NAMES }, options),
+    // The token may have no grant for messages.
+    check((quick) => context.call("queues.stats", { queue: typed }, quick)),
+  ]);
+  // Compare names without their prefixes. A common prefix would make unrelated names look alike, and a missing prefix
+  // is a likely mistake.
+  const nameOf = (key: string): string => key.slice(key.lastIndexOf(":") + 1);
+  const keysByName = new Map(queues.map((each) => [nameOf(each.queue), each.queue]));
+  const meant = keysByName.get(mistypedName(nameOf(queue), [...keysByName.keys()]) ?? "");
+  return { meant, messageQueue: messages?.published ? typed : undefined };
+}
+
+function refusal(text: string, create: boolean | undefined): CliError {
+  return new CliError("not_found", create === false ? `${text} If you mean a new queue, add --create.` : text);
+}
+
+/** A command that needs an existing queue fails if it cannot tell. Any other goes on. */
+function lookUp<Result>(
+  expects: Expectation["expects"],
+  run: (options: CallOptions) => Promise<Result>,
+): Promise<Result | undefined> {
+  return expects === "existing" ? run({}) : check(run);
 }
 
 /** A failed check is silent: the command's own request decides the outcome. */

@@ -48,7 +48,7 @@ export class Subsystems {
     const queues = this.add(yield* openQueues(onMajorityTime));
     this.add(openJobs(onMajorityTime, queues));
     this.add(openTopics(onMajorityTime, queues));
-    this.add(openPush(context, queues.store, queues.shards));
+    this.add(openPush(context, queues));
     const cache = this.add(openCache(context));
     this.add(openRateLimits(context, cache.host));
     this.add(openRedisHealth(context));

@@ -18,7 +18,11 @@ import type { NodePeers } from "./node-peers.ts";
 import type { Opening } from "./open-storage.ts";
 
 /** @returns undefined with `--tokens off` */
-export function openGate(opening: Opening, { group, majorityClock }: NodeCore, files: NodeFiles): AccessGate | undefined {
+export function openGate(
+  opening: Opening,
+  { group, majorityClock }: NodeCore,
+  files: NodeFiles,
+): AccessGate | undefined {
   const step = opening.configuration.security?.tokens ?? "off";
   if (step === "off") return undefined;
   const store = new TokenStore({

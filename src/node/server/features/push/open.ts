@@ -1,7 +1,7 @@
 import { isStalled } from "../../../../core/queue/push-fields.ts";
 import type { Clock } from "../../../../library/client/clock.ts";
 import { DEFAULT_METRICS_QUEUES } from "../../plumbing/base/configuration.ts";
-import type { QueueStore } from "../queues/operations/store.ts";
+import type { QueueSubsystem } from "../queues/open.ts";
 import type { NodeContext, Subsystem } from "../../plumbing/subsystem/subsystem.ts";
 import { seriesBy, type SubsystemMetrics } from "../../plumbing/telemetry/exposition.ts";
 import type { Tracer } from "../../plumbing/telemetry/tracing/trace.ts";
@@ -17,7 +17,7 @@ export interface PushContext extends NodeContext {
 }
 
 /** Starts push delivery: the messages of each queue that has a push target are sent to its HTTP endpoint. */
-export function openPush(context: PushContext, store: QueueStore, shards: readonly PushedShard[]): Subsystem {
+export function openPush(context: PushContext, { store, shards, checkingNames }: QueueSubsystem): Subsystem {
   const { clock, endpoints, tracer } = context.push;
   const deps: PusherDependencies = {
     clock,
@@ -31,7 +31,7 @@ export function openPush(context: PushContext, store: QueueStore, shards: readon
   };
   const pushers = new Pushers(shards, deps);
   return {
-    handlers: (register) => pushOperations(register, store, endpoints),
+    handlers: (register) => pushOperations(checkingNames(register), store, endpoints),
     metrics: pushMetrics(deps, pushers, shards, context.configuration.metricsQueues ?? DEFAULT_METRICS_QUEUES),
     tick: () => pushers.tick(),
     dueAtMs: () => clock.wallMs() + pushers.dueInMs,

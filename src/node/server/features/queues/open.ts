@@ -13,6 +13,7 @@ import { queueMetrics } from "./metrics/queue-metrics.ts";
 import { redisSource, type ReportedShard } from "./metrics/queue-sources.ts";
 import { QueueSurvey } from "./metrics/queue-survey.ts";
 import { queueControlOperations } from "./operations/control.ts";
+import { refusingJobQueues } from "./operations/job-queue-names.ts";
 import { messageOperations } from "./operations/messages.ts";
 import { redriveOperation } from "./operations/redrive.ts";
 import { scheduleOperations } from "./operations/schedules.ts";
@@ -37,6 +38,8 @@ export interface QueueSubsystem extends Subsystem {
   readonly shards: readonly (HostedShard & ReportedShard)[];
   /** Paces the searches of both jobs and messages. */
   readonly pacer: SearchPacer;
+  /** Wraps `register`, so that the operations on a message queue refuse the name of a job queue. */
+  readonly checkingNames: (register: Register) => Register;
 }
 
 /**
@@ -69,14 +72,17 @@ export function* openQueues(context: QueueContext): Steps<QueueSubsystem> {
     gate: context.gate,
   });
   const pacer = new SearchPacer(context.clock, () => engine.statistics.appliedEntries);
+  const hosted = shards.withLeadership(engine);
+  const checkingNames = (register: Register): Register => refusingJobQueues(register, redis ? [] : hosted);
   return {
     store,
     pacer,
+    checkingNames,
     handlers(register) {
-      queueOperations(register, store);
+      queueOperations(checkingNames(register), store);
       messageSearchOperations(register, store, pacer);
     },
-    shards: shards.withLeadership(engine),
+    shards: hosted,
     apiError: queueApiError,
     metrics: queueMetrics(
       () => shards.count(),

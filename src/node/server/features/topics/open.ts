@@ -11,7 +11,7 @@ import { TopicReader } from "./reader.ts";
 import { TopicShards } from "./topic-shards.ts";
 
 /** Topics, which live in the shards of the queues. */
-export function openTopics(context: QueueContext, { shards: hosted }: QueueSubsystem): Subsystem {
+export function openTopics(context: QueueContext, { shards: hosted, checkingNames }: QueueSubsystem): Subsystem {
   const { clock, engine, group, log, queueStore: redis } = context;
   const wallMs = (): number => clock.wallMs();
   const shards = new TopicShards(hosted, wallMs);
@@ -42,7 +42,7 @@ export function openTopics(context: QueueContext, { shards: hosted }: QueueSubsy
   return {
     handlers(register) {
       eventOperations(register, deps);
-      topicOperations(register, deps);
+      topicOperations(checkingNames(register), deps);
     },
     tick: () => forwarder.tick(),
     apiError: (error) => queueApiError(toQueueError(error)),

@@ -284,7 +284,8 @@ describe.each([
       const schedule = (queue: string, cron: string) =>
         client.call("PUT", `/queue/${queue}/schedules/s`, { body: { cron, data: 1 } });
       const inAnHour = new Date(Date.now() + HOUR_MS);
-      for (const queue of QUEUES) success(await schedule(queue, `${inAnHour.getUTCMinutes()} ${inAnHour.getUTCHours()} * * *`));
+      for (const queue of QUEUES)
+        success(await schedule(queue, `${inAnHour.getUTCMinutes()} ${inAnHour.getUTCHours()} * * *`));
       topology.launcher.clockOf("node2").set({ ...NO_SKEW, wallMs });
       await Bun.sleep(10_000);
       for (const queue of QUEUES) {

@@ -145,7 +145,20 @@ export const shownJob = {
   /** All its options, with BullMQ's names and units. */
   options: z.unknown(),
 };
-export const ShownJob = z.strictObject(shownJob);
+/** Changes with the job's state, attempt or data. Pass it as `if_version` to act only on the job that you have seen. */
+export const jobVersion = { version: z.string().optional() };
+export const ShownJob = z.strictObject({ ...shownJob, ...jobVersion });
+
+/** A change with `if_version` gets `version_mismatch` if the job has changed since that version was read. */
+export const ifVersion = {
+  if_version: z
+    .string()
+    .regex(/^[\da-z]{1,11}$/, { error: "must be the `version` of a job" })
+    .optional(),
+};
+
+/** A flow's child that its parent waits for is removed only with this, because the parent then runs without it. */
+export const letParentRun = { let_parent_run: Switch.optional() };
 export type ShownJob = z.input<typeof ShownJob>;
 
 /** The reply of an operation that moves one job. */

@@ -8,12 +8,15 @@ import { operation } from "../operation.ts";
 import { numbered, Reason } from "../queues/fields.ts";
 import {
   Deduplication,
+  ifVersion,
   jobChange,
   JobDelay,
   JobId,
   jobOptionInputs,
   JobQueueName,
   jobRead,
+  jobVersion,
+  letParentRun,
   MovedJob,
   oneJob,
   operatorAccess,
@@ -89,7 +92,7 @@ export const getJob = operation({
   }),
   output: z.union([
     /** If the request had a `wait` above 0, the reply has the `after` to pass in the next request. */
-    z.strictObject({ queue: z.string(), ...shownJob, after: z.string().optional() }),
+    z.strictObject({ queue: z.string(), ...shownJob, ...jobVersion, after: z.string().optional() }),
     z.strictObject({
       queue: z.string(),
       id: z.string(),
@@ -105,7 +108,7 @@ export const getJob = operation({
 
 const changeOfOne = {
   ...jobChange,
-  errors: ["not_found", "wrong_job_state", ...jobChange.errors],
+  errors: ["not_found", "wrong_job_state", "version_mismatch", ...jobChange.errors],
   overwrites: true,
 } as const;
 
@@ -113,9 +116,10 @@ export const setJobData = operation({
   ...changeOfOne,
   name: "jobs.setData",
   summary: "Replace a job's data. An attempt that is under way keeps the old data.",
-  input: z.strictObject({ ...oneJob, data: AnyJson, ...numbered }),
-  output: z.strictObject({ queue: z.string(), id: z.string(), status: z.literal("changed") }),
-  errors: ["not_found", ...jobChange.errors],
+  input: z.strictObject({ ...oneJob, data: AnyJson, ...ifVersion, ...numbered }),
+  /** The reply has the new `version` if the request had `if_version`. */
+  output: z.strictObject({ queue: z.string(), id: z.string(), status: z.literal("changed"), ...jobVersion }),
+  errors: ["not_found", "version_mismatch", ...jobChange.errors],
   stores: true,
   payload: { whole: "data" },
 });
@@ -127,7 +131,7 @@ export const retryJob = operation({
   ...changeOfOne,
   name: "jobs.retry",
   summary: "Run a failed or completed job again.",
-  input: z.strictObject({ ...oneJob, ...resetAttempts, ...numbered }),
+  input: z.strictObject({ ...oneJob, ...resetAttempts, ...ifVersion, ...numbered }),
   output: MovedJob,
 });
 
@@ -135,7 +139,7 @@ export const promoteJob = operation({
   ...changeOfOne,
   name: "jobs.promote",
   summary: "End a job's delay.",
-  input: z.strictObject({ ...oneJob, ...numbered }),
+  input: z.strictObject({ ...oneJob, ...ifVersion, ...numbered }),
   output: MovedJob,
 });
 
@@ -143,7 +147,7 @@ export const cancelJob = operation({
   ...changeOfOne,
   name: "jobs.cancel",
   summary: "Ask the worker of an active job to stop. If the worker dies first, the job fails.",
-  input: z.strictObject({ ...oneJob, reason: Reason.default(""), ...numbered }),
+  input: z.strictObject({ ...oneJob, reason: Reason.default(""), ...ifVersion, ...numbered }),
   output: z.strictObject({ queue: z.string(), id: z.string(), status: z.literal("cancelling") }),
   reserved: true,
 });
@@ -151,8 +155,8 @@ export const cancelJob = operation({
 export const removeJob = operation({
   ...changeOfOne,
   name: "jobs.remove",
-  summary: "Remove a job with its children, unless one of them is running.",
-  input: z.strictObject({ ...oneJob, ...numbered }),
+  summary: "Remove a job with its children, unless one of them is running or its parent waits for it.",
+  input: z.strictObject({ ...oneJob, ...letParentRun, ...ifVersion, ...numbered }),
   output: z.strictObject({ queue: z.string(), id: z.string(), status: z.literal("removed") }),
   reserved: true,
 });

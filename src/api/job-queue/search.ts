@@ -17,7 +17,16 @@ import {
   selectsByError,
   withConditions,
 } from "../search.ts";
-import { jobChange, JobId, JobQueueName, jobRead, JobStateName, operatorAccess, ShownJob } from "./fields.ts";
+import {
+  jobChange,
+  JobId,
+  JobQueueName,
+  jobRead,
+  JobStateName,
+  letParentRun,
+  operatorAccess,
+  ShownJob,
+} from "./fields.ts";
 import { resetAttempts } from "./jobs.ts";
 
 const DEFAULT_PAGE = 100;
@@ -88,8 +97,13 @@ const bulk = {
     dry_run: z.boolean(),
     /** The jobs that this request has changed, or would have. */
     count: z.int(),
-    /** The matches that were left alone: running jobs, a scheduler's next job, and jobs that have just moved. */
+    /**
+     * The matches that were left alone: running jobs and their parents, a scheduler's next job, jobs that have just
+     * moved, and those of `awaited`.
+     */
     skipped: z.int(),
+    /** The skipped matches that are children for which a parent waits. Absent if there are none. */
+    awaited: z.int().optional(),
     ...dryRunStart,
     ...searchProgress,
   }),
@@ -121,11 +135,13 @@ function hasCondition(input: JobSearchInput): boolean {
 export const removeMatchingJobs = operation({
   ...bulk,
   name: "jobs.removeMatches",
+  audit: [...bulk.audit, "let_parent_run"],
+  reserved: true,
   summary:
-    "Remove all matching jobs: with an error but no state, only failed ones. A job that is added or changes its state after the first request is left alone.",
+    "Remove all matching jobs with their children: with an error but no state, only failed ones. A job that is added or changes its state after the first request is left alone.",
   input: z
     // `all` must be explicit. Otherwise a script with an unset id variable would remove every job in a state.
-    .strictObject({ ...search, all: Switch.default(false), ...bulkInputs })
+    .strictObject({ ...search, all: Switch.default(false), ...letParentRun, ...bulkInputs })
     .superRefine(checkFilter)
     .refine((input) => hasCondition(input) || (input.all && input.state !== undefined), {
       error: "must be true, with a `state`, to remove jobs without any other condition",

@@ -32,8 +32,11 @@ export const showMessage = operation({
 
 export const dropMessage = operation({
   name: "queues.drop",
-  summary: "Drop one message that is ready, delayed or a dead letter.",
-  input: input.extend(numbered),
+  summary: "Drop one message that is ready, delayed or a dead letter. With `state`, only if it is in that state.",
+  input: input.extend({
+    state: z.enum(["ready", "delayed", "dead"], { error: 'must be "ready", "delayed" or "dead"' }).optional(),
+    ...numbered,
+  }),
   output: z.strictObject({ status: z.literal("dropped"), ...confirmed, id: z.string() }),
   errors: ["not_found", "message_in_flight", ...numberedErrors],
   access: { role: "operator", scope: "queues", names: ({ queue }) => [queue] },

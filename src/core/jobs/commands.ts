@@ -42,6 +42,7 @@ import { isDrop, relatedQueues, transferStep } from "./transfer-fields.ts";
 
 /** A command or query needs the feature level of the first entry whose `firstCode` is at or below its own code. */
 const LEVELS = [
+  { firstCode: 112, level: capability.guardedJobChanges },
   { firstCode: 96, level: capability.jobApi },
   { firstCode: 64, level: capability.fairClaims },
   { firstCode: 32, level: capability.jobMaintenance },
@@ -174,6 +175,11 @@ export const jobCommand = union([
   // → `ids`, always empty. `more` is set if a large tree of jobs needs another step. The command is refused as `locked`
   // if it would remove a locked job.
   onQueue(18, "remove", { id, what: oneOf(["job", "tree", "unprocessedChildren"]) }),
+  // → `ids`, as for `remove` of a tree. Without `letsParentRun`, it is refused if the job's parent waits for the job.
+  onQueue(112, "removeJob", { id, letsParentRun: flag }),
+  // → `count` 0, or refused as `changed` unless the job has this version (`version.ts`). It guards the next command of
+  // a request.
+  onQueue(113, "expectVersion", { id, version: varint }),
   // → `count` 1 if `parent` was waiting for the job, or 0. removeChildDependency.
   onQueue(19, "detach", { id, parent: jobKey }),
 
@@ -190,6 +196,8 @@ export const jobCommand = union([
   }),
   // → `count` of the jobs that it retried or removed. It skips those that have moved since a search found them.
   onQueue(96, "actOnMatches", { action: oneOf(["retry", "retryAfresh", "remove"]), places: list(jobPlace, 0, MAX) }),
+  // → `removed`. Like `removeJob`, for the jobs that a search has found and that have not moved since.
+  onQueue(114, "removeMatches", { places: list(jobPlace, 0, MAX), letsParentRun: flag }),
   // → `ids`, always empty. Deletes a paused queue in steps, and sets `more` until the queue is gone.
   onQueue(21, "obliterate", { force: flag }),
   // → `count` 0.
@@ -243,6 +251,7 @@ type Types = ReadonlySet<JobCommand["type"]>;
 export const OPERATOR_COMMANDS: Types = new Set([
   "sweep",
   "actOnMatches",
+  "removeMatches",
   "obliterate",
   "pause",
   "trimEvents",
@@ -268,6 +277,7 @@ const OVERWRITING: Types = new Set([
   "retry",
   "cancel",
   "remove",
+  "removeJob",
   "detach",
   "setMeta",
   "throttle",
@@ -296,6 +306,9 @@ const RESERVED: Types = new Set([
   "awaitChildren",
   "cancel",
   "remove",
+  "removeJob",
+  "removeMatches",
+  "expectVersion",
   "obliterate",
   "pause",
   "removeScheduler",

@@ -14,6 +14,7 @@ import { add } from "./add.ts";
 import { logInSteps, promote, retry, setData, setDelay, setPriority, setProgress } from "./change.ts";
 import { claimJobs } from "./claim.ts";
 import type { CommandOf, JobCommand } from "./commands.ts";
+import { removeJob, removeMatches } from "./guarded-removal.ts";
 import { addFlowStep, collect, stage } from "./large-flows.ts";
 import { type Queue, Queues } from "./queue.ts";
 import type { Job } from "./records.ts";
@@ -26,6 +27,7 @@ import { actOnMatches, obliterate, sweep } from "./sweep.ts";
 import type { JobTable } from "./table.ts";
 import { transfer } from "./transfer.ts";
 import { removeTree } from "./tree-removal.ts";
+import { expectVersion } from "./version.ts";
 
 type Handler<Command> = (queue: Queue, command: Command) => JobResult | undefined;
 
@@ -66,6 +68,9 @@ const handlers: { readonly [Type in Exclude<JobCommand["type"], "add">]: Handler
   retry: onJob(retry),
   cancel: onJob(cancel),
   remove: removeTree,
+  removeJob: onJob<CommandOf<"removeJob">>(removeJob),
+  removeMatches,
+  expectVersion,
   detach: onJob(detach),
   sweep,
   actOnMatches,

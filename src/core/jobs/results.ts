@@ -19,6 +19,8 @@ const refusalReason = oneOf([
   "notPaused",
   "hasActiveJobs",
   "missingPart",
+  "awaitedByParent",
+  "changed",
 ]);
 export type RefusalReason = ValueOf<typeof refusalReason>;
 
@@ -86,6 +88,17 @@ export const jobResult = union([
       hasMore: flag,
       /** Other workers are registered on the queue, so the claim took only this worker's fraction of the jobs. */
       isDivided: flag,
+    },
+  }),
+  variant({
+    type: "removed",
+    code: 9,
+    fields: {
+      count: varint,
+      /** The jobs that stay because their parents wait for them. */
+      awaited: varint,
+      /** How many of the command's jobs it has dealt with. The sender repeats the command for the rest. */
+      handled: varint,
     },
   }),
 ]);

@@ -38,6 +38,12 @@ export function utf8Prefix(text: string, maxBytes: number): string {
   return text;
 }
 
+export function encodeUtf8(text: string): Uint8Array {
+  const bytes = new Uint8Array(utf8Length(text));
+  writeUtf8(bytes, 0, text);
+  return bytes;
+}
+
 /** Writes `text` at `offset` and returns the end offset. `target` must be large enough. */
 export function writeUtf8(target: Uint8Array, offset: number, text: string): number {
   let at = offset;

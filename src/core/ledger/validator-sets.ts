@@ -1,6 +1,6 @@
 /** The chain of validator sets, and the entry that leads from one set to the next (rule P6). */
 import { limits } from "../kernel/limits.ts";
-import { utf8Length, writeUtf8 } from "../kernel/utf8.ts";
+import { encodeUtf8 } from "../kernel/utf8.ts";
 import type { PbftRequest } from "../pbft/types.ts";
 
 /** Validators in the order of their replica ids. An id is meaningful only within one set. */
@@ -42,12 +42,12 @@ export function firstSet({ nodes, keys }: Members): ValidatorSet {
 /** Encodes a change of validators as the ledger operation that the operator signs. */
 export function changeBytes({ replaces, nodes, keys }: Change): Uint8Array {
   const validators = nodes.map((node, place) => ({ node, public_key: keys[place]?.toHex() }));
-  return bytesOf(JSON.stringify({ replaces_validator_set: replaces, validators }));
+  return encodeUtf8(JSON.stringify({ replaces_validator_set: replaces, validators }));
 }
 
 /** The result of a change of validators that took effect. No other entry has such a result. */
 export function changeResult(set: number): Uint8Array {
-  return bytesOf(`{"validator_set":${set}}`);
+  return encodeUtf8(`{"validator_set":${set}}`);
 }
 
 const CHANGE = /^\{"replaces_validator_set":([1-9]\d{0,8}),"validators":\[(.*)\]\}$/;
@@ -101,10 +101,4 @@ export function keepsKey(before: Members, after: Members, node: string): boolean
 /** The set that orders the batch. */
 export function setOfBatch(sets: readonly ValidatorSet[], batch: number): ValidatorSet | undefined {
   return sets.findLast(({ start }) => start < batch);
-}
-
-export function bytesOf(text: string): Uint8Array {
-  const bytes = new Uint8Array(utf8Length(text));
-  writeUtf8(bytes, 0, text);
-  return bytes;
 }

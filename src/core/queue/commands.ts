@@ -24,7 +24,7 @@ import { isReservedBatch, type JobBatch, runJobRequest, runJobs } from "./jobs.t
 import { topicCommands } from "./topics.ts";
 import { setClock } from "./wall-clock.ts";
 
-/** The plain commands, most of which act on one queue. Codes up to 51 are taken; a duplicate code throws at startup. */
+/** The plain commands, most of which act on one queue. Codes up to 52 are taken; a duplicate code throws at startup. */
 const basicCommands = [
   publish,
   send,

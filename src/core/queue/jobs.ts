@@ -49,8 +49,8 @@ export const jobReceipt = struct({ result: optional(jobResult), memo: string, la
 export type JobReceipt = ValueOf<typeof jobReceipt>;
 
 /**
- * Runs the one command that a node has derived from a request of the JSON API (rule J12). The command contains the
- * node's clock and random tokens, so a retry produces a different command. `fingerprint` therefore identifies the
+ * Runs the command that a node has derived from a request of the JSON API (rule J12), unless a command before it is
+ * refused, such as the check of a job's version. The command contains the node's clock and random tokens, so a retry produces a different command. `fingerprint` therefore identifies the
  * client's request. `memo` is stored with the result, and holds whatever else the node needs to build the reply.
  */
 export const runJobRequest = command({
@@ -58,16 +58,21 @@ export const runJobRequest = command({
   code: 65,
   since: capability.jobApi,
   keyed: true,
-  fields: { prefix: keyPrefix, commands: list(jobCommand, 1, 1), request: jobRequest },
+  fields: { prefix: keyPrefix, commands: list(jobCommand, 1, 2), request: jobRequest },
+  levelOf: ({ commands }) => Math.max(...commands.map((each) => jobCommand.variantOf(each).since)),
   fingerprint: (hash, { request }) => hash.integer(request.fingerprint),
   result: [jobResults, jobsUnchanged],
   execute({ jobs, nowMs }, { prefix, commands, request }) {
-    const only = commands[0] as JobCommand;
-    const [name = ""] = queuesOf(only);
+    const last = commands.at(-1) as JobCommand;
+    const [name = ""] = queuesOf(last);
     const lastEvent = jobs.tables.events.last(new Queues(jobs, prefix, nowMs).open(name).scope);
-    const result = execute(jobs, prefix, only);
+    let result: JobResult | undefined;
+    for (const each of commands) {
+      result = execute(jobs, prefix, each);
+      if (result === undefined || result.type === "refused") break;
+    }
     const bytes = encode(jobReceipt, { result, memo: request.memo, lastEvent });
-    return isFinal(only, result) ? { type: "jobResults" as const, bytes } : { type: "jobsUnchanged" as const, bytes };
+    return isFinal(last, result) ? { type: "jobResults" as const, bytes } : { type: "jobsUnchanged" as const, bytes };
   },
 });
 

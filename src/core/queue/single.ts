@@ -2,9 +2,9 @@ import { capability } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
 import { list, name, positive, struct, varint } from "../machine/fields.ts";
 import { command } from "./command.ts";
-import { forgetIdOf, noteAck } from "./dedupe.ts";
-import type { DeliveryId } from "./fields.ts";
-import { advanceGroup, subtractFromTotals, takeOut } from "./messages.ts";
+import { noteAck } from "./dedupe.ts";
+import { type DeliveryId, messageState } from "./fields.ts";
+import { advanceGroup, discard, subtractFromTotals, takeOut } from "./messages.ts";
 import type { PagedMessage } from "./pages.ts";
 import { redriveOne } from "./purge.ts";
 import type { Queue } from "./queue.ts";
@@ -25,6 +25,21 @@ export const dropMessage = command({
   fields: { queue: name, message: positive },
   result: single,
   execute: (state, request) => changeMessage(state, request, drop),
+});
+
+/** Like `dropMessage`. A message in another state counts as not found. */
+export const dropMessageIn = command({
+  type: "dropMessageIn",
+  code: 52,
+  since: capability.guardedDrops,
+  keyed: true,
+  fields: { queue: name, message: positive, state: messageState },
+  result: single,
+  execute: (state, request) =>
+    changeMessage(state, request, (_, queue, number) => {
+      const where = findLive(state, queue, number)?.state ?? "dead";
+      return where === request.state || where === "in_flight" ? drop(state, queue, number) : "not_found";
+    }),
 });
 
 export const redriveMessage = command({
@@ -78,7 +93,7 @@ export const dropMoved = command({
   },
 });
 
-export const singleMessageCommands = [dropMessage, redriveMessage, ackLate, dropMoved];
+export const singleMessageCommands = [dropMessage, dropMessageIn, redriveMessage, ackLate, dropMoved];
 
 function ackOneLate(state: QueueState, key: string, receipt: DeliveryId): SettlementResult {
   const end = settleOne(state, key, receipt, { type: "ack" });
@@ -139,14 +154,6 @@ function drop(state: QueueState, queue: Queue, number: number): DropResult {
   }
   discard(state, message);
   return "done";
-}
-
-/** Updates the counters for a dropped message. The caller has already removed it from its list and its group. */
-export function discard(state: QueueState, message: Message): void {
-  state.transitions.note(changes.dropped, message.number);
-  message.queue.counters.purged += 1;
-  forgetIdOf(state, message);
-  subtractFromTotals(state, message);
 }
 
 function redrive(state: QueueState, queue: Queue, number: number): RedriveResult {

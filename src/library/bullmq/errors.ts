@@ -46,6 +46,10 @@ export function refusal(reason: RefusalReason, { command, jobId, parentKey, stat
       return coded(-11, "Cannot create job scheduler iteration - current and next time slots already have jobs");
     case "locked":
       return new Error(`Job ${jobId} could not be removed because it is locked by another worker`);
+    // Only the commands of the JSON API are refused for these reasons.
+    case "awaitedByParent":
+    case "changed":
+      return new Error(`Job ${jobId} was refused: ${reason}`);
     case "notPaused":
       return new Error("Cannot obliterate non-paused queue");
     case "hasActiveJobs":

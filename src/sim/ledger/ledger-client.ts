@@ -1,5 +1,5 @@
 import type { Prng } from "../../core/kernel/prng.ts";
-import { bytesOf } from "../../core/ledger/validator-sets.ts";
+import { encodeUtf8 } from "../../core/kernel/utf8.ts";
 import { requestBytes } from "../../core/pbft/statement.ts";
 import type { Client, PbftRequest } from "../../core/pbft/types.ts";
 import { check } from "../checks/violation.ts";
@@ -53,7 +53,7 @@ export class LedgerClient {
 
   private next(): PbftRequest {
     const timestamp = (this.timestamp += 1 + this.random.int(2));
-    const operation = bytesOf(`${this.name}/${timestamp}`);
+    const operation = encodeUtf8(`${this.name}/${timestamp}`);
     const request = { client: this.clientFor(timestamp, operation), timestamp, operation };
     this.world.checks.asks(request);
     this.open.add(request);

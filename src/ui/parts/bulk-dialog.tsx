@@ -1,6 +1,6 @@
 import type { VNode } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
-import { BulkRun, type BulkWords } from "../data/items/bulk-run.ts";
+import { awaitedText, BulkRun, type BulkWords } from "../data/items/bulk-run.ts";
 import type { Planner } from "../data/items/bulk.ts";
 import { count, plural } from "../format.ts";
 import { type ActionText, DialogFrame, type DialogProps } from "./dialog.tsx";
@@ -29,6 +29,7 @@ export function BulkDialog({ action, caller, onResult, onClose }: DialogProps<Bu
     return () => run.stop();
   }, []);
   const { phase, plan, changed, skipped } = run;
+  const { awaited = 0 } = plan;
   const hasBegun = phase !== "counting" && phase !== "counted";
   const request = `${action.verb} ${plural(plan.total, action.noun)}`;
   const labels = { counting: "Counting…", counted: request, running: "Working…", failed: "Continue", ended: "Done" };
@@ -49,7 +50,11 @@ export function BulkDialog({ action, caller, onResult, onClose }: DialogProps<Bu
       {hasBegun && <progress aria-labelledby="progress" max={plan.total} value={changed + skipped} />}
       <p id="progress" role="status" class="muted">
         {phase === "counting" && `Counting: ${count(plan.total)} so far.`}
-        {phase === "counted" && plan.step !== undefined && plan.total === 0 && `No ${action.noun} matches now.`}
+        {phase === "counted" &&
+          plan.step !== undefined &&
+          plan.total + awaited === 0 &&
+          `No ${action.noun} matches now.`}
+        {phase === "counted" && awaited > 0 && `This leaves ${awaitedText(awaited)}`}
         {hasBegun && `${action.pastTense} ${count(changed)} of ${count(plan.total)}. Keep this tab open.`}
       </p>
     </DialogFrame>

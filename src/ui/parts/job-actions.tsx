@@ -2,7 +2,7 @@ import type { VNode } from "preact";
 import { messageOf } from "../../core/kernel/thrown.ts";
 import type { Caller } from "../../library/client/caller.ts";
 import { RawJson } from "../../library/client/json.ts";
-import { changeUnmoved, type Job, jobVerbs } from "../data/items/jobs.ts";
+import { asSeen, type Job, jobVerbs } from "../data/items/jobs.ts";
 import { compactJson } from "../data/json-layout.ts";
 import { visible } from "../format.ts";
 import { Action } from "./actions.tsx";
@@ -12,6 +12,7 @@ import { ItemActions } from "./items/verbs.tsx";
 
 export function JobActions({ queue, job }: { queue: string; job: Job }): VNode {
   const { id, state } = job;
+  const seen = asSeen(queue, job);
   const shared = { subject: `The job ${id} of ${queue}`, needs: "writer" } as const;
   const fields = (
     <div class="fields">
@@ -38,7 +39,7 @@ export function JobActions({ queue, job }: { queue: string; job: Job }): VNode {
           {...shared}
           label="Promote"
           consequence="The job's delay ends, and it runs as soon as a worker is free."
-          run={async (caller) => `Promoted job ${visible((await caller.call("jobs.promote", { queue, id })).id, 100)}.`}
+          run={async (caller) => `Promoted job ${visible((await caller.call("jobs.promote", seen)).id, 100)}.`}
         />
       )}
       {state === "active" && (
@@ -48,12 +49,24 @@ export function JobActions({ queue, job }: { queue: string; job: Job }): VNode {
           isDestructive
           consequence="The worker is asked to stop. The job ends only if its processor heeds the abort signal. A BullMQ worker gets that signal only with acceptCancellations(worker)."
           run={async (caller) => {
-            await caller.call("jobs.cancel", { queue, id, reason: "Cancelled in the dashboard" });
+            await caller.call("jobs.cancel", { ...seen, reason: "Cancelled in the dashboard" });
             return "The worker has been asked to stop.";
           }}
         />
       )}
       <ItemActions source={{ queue, noun: "job", verbs: jobVerbs(queue) }} item={job} />
+      {job.parent && state !== "active" && state !== "completed" && (
+        <Action
+          {...shared}
+          label="Remove, and let its parent run"
+          isDestructive
+          consequence="The job is deleted permanently, with its own children. Its parent stops waiting for it, and runs without its result."
+          run={async (caller) => {
+            await caller.call("jobs.remove", { ...seen, let_parent_run: true });
+            return `Removed job ${visible(id, 100)}.`;
+          }}
+        />
+      )}
     </>
   );
 }
@@ -61,9 +74,9 @@ export function JobActions({ queue, job }: { queue: string; job: Job }): VNode {
 async function saveData(caller: Caller, queue: string, job: Job, { form }: Submission): Promise<string> {
   // Compact the JSON. The editor's indentation would enlarge the job, and hide it from a search for `"id":7`.
   const data = new RawJson(compactJson(typedJson(form.get("data") as string).text));
-  await caller.call("jobs.setData", { queue, id: job.id, data });
+  const { version } = await caller.call("jobs.setData", { ...asSeen(queue, job), data });
   if (!form.has("retry")) return "Saved the data.";
-  return changeUnmoved(caller, "jobs.retry", queue, job).then(
+  return caller.call("jobs.retry", asSeen(queue, { ...job, version })).then(
     () => "Saved the data, and retried the job.",
     (error: unknown) => `Saved the data, but the retry failed: ${visible(messageOf(error))}`,
   );

@@ -211,6 +211,51 @@ test("show lists a parent's children", async () => {
   expect((await run("show Q mum --children processed")).stdout).toMatch(/kid +"done"/);
 });
 
+test.each(["rm Q kid", "rm Q --name child", "purge Q --state waiting"])(
+  "%s leaves a child to its parent, unless it has --let-parent-run",
+  async (line) => {
+    await using own = connect(nodes.url("node1"));
+    const flows = new FlowProducer({ connection: {} }, backend(own));
+    const children = [{ name: "child", queueName: jobs.name, opts: { jobId: "kid" } }];
+    await flows.add({ name: "parent", queueName: `${jobs.name}-parents`, children });
+    await flows.close();
+    const { stdout, stderr } = await run(line);
+    expect(stdout + stderr).toContain("--let-parent-run");
+    expect(await idsIn()).toEqual(["kid"]);
+    expect((await run(`${line} --let-parent-run`)).code).toBe(0);
+    expect(await idsIn()).toEqual([]);
+  },
+);
+
+test("purge deletes nothing unless it is told what", async () => {
+  await addJobs(1);
+  expect(await run("purge Q")).toMatchObject({ code: 64, stderr: expect.stringContaining("--state") });
+  expect(await idsIn()).toHaveLength(1);
+});
+
+test("purge of a missing queue succeeds, and pause needs --create", async () => {
+  expect((await run("purge Q --state failed")).code).toBe(0);
+  expect((await run("purge Q --events")).code).toBe(0);
+  expect(await run("pause Q")).toMatchObject({ code: 1, stderr: expect.stringContaining("--create") });
+  expect((await run("pause Q --create")).code).toBe(0);
+  expect((await cluster.call("jobs.stats", { queue: jobs.name })).paused).toBe(true);
+});
+
+test("the name of a message queue is refused", async () => {
+  await cluster.queue(jobs.name).publish(1);
+  expect(await run("purge Q --state waiting")).toMatchObject({
+    code: 1,
+    stderr: expect.stringContaining("message queue"),
+  });
+});
+
+test("edit with --if-version refuses a job that has changed", async () => {
+  await jobs.add("n", 0, { id: "a" });
+  const version = String((await json("show Q a"))["version"]);
+  expect((await run(`edit Q a 1 --if-version ${version}`)).code).toBe(0);
+  expect((await run(`edit Q a 2 --if-version ${version}`)).code).toBe(1);
+});
+
 test("a scheduler is set, listed and removed", async () => {
   const times = ["--cron", "0 3 * * *", "--zone", "Asia/Jakarta", "--start", "2099-01-01", "--end", "2099-02-01"];
   await run(["schedulers", "set", "Q", "nightly", LARGE, "--name", "report", "--limit", "9", ...times]);

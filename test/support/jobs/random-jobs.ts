@@ -100,6 +100,7 @@ export class RandomJobs {
       { type: "list", queue, of, ...ranks, cursor },
       this.search(queue),
       { type: "job", queue, id },
+      { type: "awaited", queue, ids: [id, this.id()] },
       { type: "attempt", queue, id, token: "t" },
       { type: "upkeep", queue, client: id },
       { type: "export", queue, ids: [id, this.id()], scheduler: "s" },
@@ -200,6 +201,8 @@ export class RandomJobs {
       { type: "retry", queue, id: this.idIn(queue, state), state, lifo, resetsMade: resets, resetsStarted: resets },
       { type: "remove", queue, id, what: "tree" },
       { type: "remove", queue, id, what: this.flag() ? "job" : "unprocessedChildren" },
+      { type: "removeJob", queue, id, letsParentRun: this.flag() },
+      { type: "expectVersion", queue, id, version: this.count() },
       { type: "detach", queue, id, parent: this.jobs.job(id, queue)?.parent ?? { queue, id } },
     ]);
   }
@@ -272,6 +275,7 @@ export class RandomJobs {
         action: prng.pick(["retry", "retryAfresh", "remove"] as const),
         places: this.placesIn(queue),
       },
+      { type: "removeMatches", queue, places: this.placesIn(queue), letsParentRun: this.flag() },
       { type: "obliterate", queue, force: this.flag() },
       { type: "pause", queue, paused: prng.chance(0.5) },
       {

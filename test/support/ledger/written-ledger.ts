@@ -4,7 +4,8 @@ import { type Ed25519KeyPair, ed25519Signer, newEd25519KeyPair } from "../../../
 import { merkleLevels, merkleRoot, pathIn } from "../../../src/core/pbft/merkle.ts";
 import { batchLeaf, resultLeaf } from "../../../src/core/ledger/entries.ts";
 import type { EntryProof } from "../../../src/core/ledger/proof.ts";
-import { bytesOf, changeBytes, changeResult } from "../../../src/core/ledger/validator-sets.ts";
+import { encodeUtf8 } from "../../../src/core/kernel/utf8.ts";
+import { changeBytes, changeResult } from "../../../src/core/ledger/validator-sets.ts";
 import { makeBatch, makeBundle, outcomeDigest } from "../../../src/core/pbft/content.ts";
 import { requestBytes, type Statement, statementBytes } from "../../../src/core/pbft/statement.ts";
 import type { Batch, CommitCertificate, ExecutedCertificate, PbftRequest } from "../../../src/core/pbft/types.ts";
@@ -53,8 +54,8 @@ export class WrittenLedger {
   /** @returns the entry's batch */
   append(text = "{}", by = this.present): number {
     return this.write(
-      { client: { type: "vouched", name: "" }, timestamp: 1, operation: bytesOf(text) },
-      bytesOf("0"),
+      { client: { type: "vouched", name: "" }, timestamp: 1, operation: encodeUtf8(text) },
+      encodeUtf8("0"),
       by,
     );
   }

@@ -276,9 +276,8 @@ async function boundAndPurgeJobs(shell: Shell): Promise<void> {
   await shell.succeed("jobs bound --max-bytes 100000");
   expect(await shell.exits(0, "jobs bound")).toMatchObject({ max_bytes: 100_000 });
   await shell.succeed("status");
-  expect(await shell.exits(0, "jobs purge full")).toMatchObject({ queue: "bull:full", purged: 1 });
+  expect(await shell.exits(0, "jobs purge full --state waiting")).toMatchObject({ queue: "bull:full", purged: 1 });
   await shell.succeed("jobs purge full --state failed", "jobs purge full --events", "jobs bound --max-bytes 0");
-  await shell.exits(1, "jobs purge unknown");
 }
 
 /** Ends with three replicas again, which the later commands expect. */

@@ -4,7 +4,7 @@ import { copyFileSync, readdirSync, readFileSync, rmSync, statSync, writeFileSyn
 import { join } from "node:path";
 import { withLedger } from "../../../src/cli/commands/up/plan.ts";
 import { Ed25519Checker } from "../../../src/node/io/crypto/ed25519.ts";
-import { bytesOf } from "../../../src/core/ledger/validator-sets.ts";
+import { encodeUtf8 } from "../../../src/core/kernel/utf8.ts";
 import { requestBytes } from "../../../src/core/pbft/statement.ts";
 import { readSecrets } from "../../../src/node/server/features/ledger/genesis.ts";
 import { cli } from "../../support/cli/cli-context.ts";
@@ -77,7 +77,7 @@ class ScriptedNode implements AsyncDisposable {
   private change(change: Change): Response {
     const { ledger, failure } = this;
     const { timestamp, signature, ...operation } = change;
-    const signed = requestBytes(ledger.genesis.clusterId, timestamp, bytesOf(JSON.stringify(operation)));
+    const signed = requestBytes(ledger.genesis.clusterId, timestamp, encodeUtf8(JSON.stringify(operation)));
     expect(new Ed25519Checker().isSigned(ledger.operator.publicKey, signed, Uint8Array.fromHex(signature))).toBe(true);
     this.received.push(change);
     this.failure = undefined;

@@ -61,11 +61,23 @@ test("a drop asks again if more messages have become ready", async () => {
 test("a retry of a row skips a job that has completed since", async () => {
   await using jobs = new JsonJobs();
   await jobs.call("add", { id: "a" });
+  await jobs.call("fail", { ...(await jobs.take()), reason: "no" });
+  const row = await jobs.call("get", { id: "a" });
+  await jobs.call("retry", { id: "a" });
   await jobs.call("complete", await jobs.take());
   const [retry] = jobSource(await jobs.call("stats")).verbs;
-  const { confirm } = await counted(jobs, () => planSelected(retry!, [{ id: "a", state: "failed" }]));
+  const { confirm } = await counted(jobs, () => planSelected(retry!, [row]));
   expect(await confirm()).toContain("Skipped 1");
   expect(await jobs.stateOf("a")).toBe("completed");
+});
+
+test("a removal says before and afterwards how many children it leaves to their parents", async () => {
+  await using jobs = new JsonJobs();
+  await jobs.bullmq.flows().add({ name: "ship", queueName: "ship", children: [{ name: "pay", queueName: "mail" }] });
+  await jobs.call("add");
+  const { run, confirm } = await counted(jobs, removal(jobSource(await jobs.call("stats")), { state: "waiting" }));
+  expect(run.plan).toMatchObject({ total: 1, awaited: 1 });
+  expect(await confirm()).toStartWith("Changed 1 item. Left 1 job for which a parent waits");
 });
 
 test("a quoted phrase beside a term loses its quotes", () => {

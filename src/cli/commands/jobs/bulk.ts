@@ -4,11 +4,12 @@ import { removeMatchingJobs, retryMatchingJobs } from "../../../api/job-queue/se
 import { StartError } from "../../../core/kernel/start-error.ts";
 import type { Output } from "../../../library/client/operations.ts";
 import { CliError } from "../../support/cli-error.ts";
-import { warnOfUnknownJobQueue } from "../../support/cluster/unknown-queues.ts";
+import { checkJobQueueName } from "../../support/cluster/unknown-queues.ts";
 import { clientCommand, type ClientContext } from "../../support/definition/client-command.ts";
 import type { FlagValues } from "../../support/definition/command.ts";
 import { fieldFlag, switchFlag } from "../../support/definition/flags.ts";
 import { exitCode } from "../../support/exit-code.ts";
+import { interruption } from "../../support/streams/pauses.ts";
 import { plain } from "../../support/streams/output.ts";
 import { follow } from "../search/follow.ts";
 import { callJobs, countOfJobs, idArgument, queueArgument, withProgress } from "./requests.ts";
@@ -80,12 +81,17 @@ export const retryCommand = clientCommand({
   },
 });
 
+export const KEPT_JOBS =
+  "It keeps running jobs and their parents, the next job of each scheduler, jobs that are added or change their " +
+  "state meanwhile, and a flow's child for which its parent waits.";
+
+export const letParentRunFlag = switchFlag(
+  "Also remove a child for which its parent waits; the parent then runs without it",
+);
+
 export const rmCommand = clientCommand({
-  brief: "Remove jobs by id, with their children, or all matches",
-  details: [
-    "Select the jobs by their ids, by the conditions of `jobs search`, or with --state and --all.",
-    "It keeps running jobs, the next job of each scheduler, and jobs that are added or change their state meanwhile.",
-  ],
+  brief: "Remove jobs with their children, by id or all matches",
+  details: ["Select the jobs by their ids, by the conditions of `jobs search`, or with --state and --all.", KEPT_JOBS],
   exitCodes: EXIT_CODES,
   args: [queueAndIds],
   flags: {
@@ -96,26 +102,42 @@ export const rmCommand = clientCommand({
       "STATE",
     ),
     ...bulkFlags,
+    letParentRun: letParentRunFlag,
   },
   run(context, ...words) {
+    const { all, dryRun: dry_run, letParentRun } = context.flags;
     const state = context.flags.state as JobStateName | undefined;
-    const fields = { state, ...conditionFields(context.flags), all: context.flags.all, dry_run: context.flags.dryRun };
+    // Nodes of 0.7.0 refuse this field, even if it is false.
+    const let_parent_run = letParentRun || undefined;
+    const fields = { state, ...conditionFields(context.flags), all, dry_run, let_parent_run };
     return act(context, words, {
       verb: "remove",
       step: "removing",
       done: "removed",
       state,
       skipped: "ran, belonged to a scheduler or had just changed",
-      onJob: (queue, id) => callJobs(context, "jobs.remove", { queue, id }),
+      onJob: (queue, id) => callJobs(context, "jobs.remove", { queue, id, let_parent_run }).catch(nameFlag),
       onMatches: (queue, after) => callJobs(context, "jobs.removeMatches", { queue, ...fields, after }),
     });
   },
 });
 
+function nameFlag(error: unknown): never {
+  const details = error instanceof CliError ? (error.details as { readonly needs?: string } | undefined) : undefined;
+  if (!(error instanceof CliError) || details?.needs !== "let_parent_run") throw error;
+  throw new CliError(error.code, `${error.message} --let-parent-run does that.`, { details });
+}
+
+/** Completes a summary line. */
+export function awaitedText(count: number): string {
+  if (count === 0) return "";
+  return `; left ${countOfJobs(count)} for which a parent waits, and without which it would run (--let-parent-run removes those too)`;
+}
+
 async function act(context: BulkContext, words: readonly string[], action: Action): Promise<void> {
   const { queue, ids } = readArguments(words);
   checkSelection(context.flags, ids, action);
-  await warnOfUnknownJobQueue(context, queue);
+  await checkJobQueueName(context, queue);
   const tally: Tally = { count: 0, skipped: 0 };
   const stop = new AbortController();
   // The first signal lets the request in flight finish, so that the count is exact. A second one ends the process.
@@ -172,21 +194,24 @@ async function actOnMatches(
   signal: AbortSignal,
 ): Promise<void> {
   const { dryRun } = context.flags;
+  let awaited = 0;
   const { scanned, next } = await follow(context, {
     step: dryRun ? "counting" : action.step,
     total: await progressTotal(context, queue, action.state),
     request: (after) => action.onMatches(queue, after),
-    take({ count, skipped }) {
-      tally.count += count;
-      tally.skipped += skipped;
+    take(reply) {
+      tally.count += reply.count;
+      tally.skipped += reply.skipped;
+      awaited += reply.awaited ?? 0;
       return !signal.aborted;
     },
   });
   if (next !== undefined) throw interruption();
   const { count, skipped } = tally;
   const outcome = plain`${dryRun ? `would ${action.verb}` : action.done} ${countOfJobs(count)} in ${queue}`;
-  const rest = skipped === 0 ? "" : `; skipped ${skipped} that ${action.skipped}`;
-  context.print({ queue, dry_run: dryRun, count, skipped, scanned }, `${outcome}${rest}\n`);
+  const rest = skipped === awaited ? "" : `; skipped ${skipped - awaited} that ${action.skipped}`;
+  const printed = { queue, dry_run: dryRun, count, skipped, awaited: awaited || undefined, scanned };
+  context.print(printed, `${outcome}${rest}${awaitedText(awaited)}\n`);
 }
 
 /** Acts on each id in turn. A job that is missing or in the wrong state does not stop the others. */
@@ -214,8 +239,4 @@ async function actOnIds(
   const rest = refused.length === 0 ? "" : `; skipped ${refused.length}`;
   context.print({ queue, ...tally, refused }, plain`${action.done} ${countOfJobs(tally.count)} in ${queue}${rest}\n`);
   if (refused.length > 0) context.process.exitCode = exitCode.failure;
-}
-
-function interruption(): CliError {
-  return new CliError("interrupted", "A signal has stopped the command.");
 }

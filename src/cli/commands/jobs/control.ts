@@ -1,20 +1,34 @@
 /** The commands that change one job, or pause a queue. */
-import { cancelJob } from "../../../api/job-queue/jobs.ts";
+import { cancelJob, setJobData } from "../../../api/job-queue/jobs.ts";
+import { checkJobQueueName, createFlag } from "../../support/cluster/unknown-queues.ts";
 import { clientCommand } from "../../support/definition/client-command.ts";
 import { fieldFlag } from "../../support/definition/flags.ts";
 import { plain } from "../../support/streams/output.ts";
 import { dataArgument, dataFileFlag, readData } from "./job-flags.ts";
-import { callJobQueue, idArgument, queueArgument } from "./requests.ts";
+import { callJobQueue, callJobs, idArgument, queueArgument } from "./requests.ts";
 
 export const editCommand = clientCommand({
   brief: "Replace a job's data",
   details: ["The job keeps its state. An attempt that is under way keeps the old data."],
   exitCodes: "0 replaced, 1 refused, 65 invalid JSON, 69 cluster unavailable",
   args: [queueArgument, idArgument, dataArgument],
-  flags: { file: dataFileFlag },
+  flags: {
+    file: dataFileFlag,
+    ifVersion: fieldFlag(
+      setJobData.input,
+      "if_version",
+      "Refuse if the job has changed since `jobs show` printed this version",
+      "VERSION",
+    ),
+  },
   async run(context, queue, id, argument) {
     const data = await readData(context, argument);
-    const result = await callJobQueue(context, "jobs.setData", { queue, id, data });
+    const result = await callJobQueue(context, "jobs.setData", {
+      queue,
+      id,
+      data,
+      if_version: context.flags.ifVersion,
+    });
     context.print(result, plain`replaced the data of job ${id} in ${queue}\n`);
   },
 });
@@ -43,8 +57,10 @@ export const pauseCommand = clientCommand({
   brief: "Start no further job of a queue",
   details: ["Active jobs go on, and new jobs are accepted."],
   args: [queueArgument],
+  flags: { create: createFlag },
   async run(context, queue) {
-    context.print(await callJobQueue(context, "jobs.pause", { queue }), plain`${queue} is paused\n`);
+    await checkJobQueueName(context, queue, { expects: "existing", create: context.flags.create });
+    context.print(await callJobs(context, "jobs.pause", { queue }), plain`${queue} is paused\n`);
   },
 });
 
@@ -52,6 +68,7 @@ export const resumeCommand = clientCommand({
   brief: "Let a paused job queue start jobs again",
   args: [queueArgument],
   async run(context, queue) {
-    context.print(await callJobQueue(context, "jobs.resume", { queue }), plain`${queue} is resumed\n`);
+    await checkJobQueueName(context, queue, { expects: "existing" });
+    context.print(await callJobs(context, "jobs.resume", { queue }), plain`${queue} is resumed\n`);
   },
 });

@@ -1,27 +1,13 @@
-/** Deletes a job queue's jobs or events through `jobs.execute`, step by step. */
-import { jobCommands } from "../core/jobs/batch.ts";
-import type { CommandOf, JobCommand } from "../core/jobs/commands.ts";
-import { type JobState, splitQueueKey } from "../core/jobs/fields.ts";
-import { type JobResult, jobResult } from "../core/jobs/results.ts";
-import { assert } from "../core/kernel/assert.ts";
-import { decode, encode } from "../core/machine/variants.ts";
-import { base64Of } from "./text/base64.ts";
+/** Deletes a job queue's events through `jobs.execute`, step by step. */
+import { jobCommands } from "../../../core/jobs/batch.ts";
+import type { JobCommand } from "../../../core/jobs/commands.ts";
+import { splitQueueKey } from "../../../core/jobs/fields.ts";
+import { type JobResult, jobResult } from "../../../core/jobs/results.ts";
+import { assert } from "../../../core/kernel/assert.ts";
+import { decode, encode } from "../../../core/machine/variants.ts";
+import { base64Of } from "../../../api/text/base64.ts";
 
-export type SendCommands = (input: { key_prefix: string; commands: string }) => Promise<{ readonly results: string }>;
-
-/** @returns how many jobs it deleted */
-export async function cleanJobs(send: SendCommands, key: string, state: JobState): Promise<number> {
-  const { prefix, queue } = splitQueueKey(key);
-  const sweep = { type: "sweep", queue, action: "clean", state, untilMs: undefined, limit: undefined } as const;
-  let count = 0;
-  for (let cursor: CommandOf<"sweep">["cursor"]; ;) {
-    const result = await runStep(send, prefix, { ...sweep, cursor });
-    assert(result.type === "swept", "a shard never refuses to clean");
-    count += result.ids.length;
-    if (result.cursor === undefined) return count;
-    cursor = result.cursor;
-  }
-}
+type SendCommands = (input: { key_prefix: string; commands: string }) => Promise<{ readonly results: string }>;
 
 /**
  * Deletes a queue's events in steps, and returns their number. It stops at the first step that deletes fewer than the

@@ -8,7 +8,7 @@ import { waitForJob } from "../../../library/client/job-queue/wait.ts";
 import type { Input, Output } from "../../../library/client/operations.ts";
 import { CliError } from "../../support/cli-error.ts";
 import { allPages, ATTEMPT_MS, commandError } from "../../support/cluster/cluster-client.ts";
-import { warnOfUnknownJobQueue } from "../../support/cluster/unknown-queues.ts";
+import { checkJobQueueName } from "../../support/cluster/unknown-queues.ts";
 import { clientCommand, type ClientContext } from "../../support/definition/client-command.ts";
 import { fieldFlag, numberFlag, textFlag } from "../../support/definition/flags.ts";
 import { jsonLine, plain, printable, printExactly, tableText } from "../../support/streams/output.ts";
@@ -36,7 +36,7 @@ export const showCommand = clientCommand({
   },
   async run(context, queue, id) {
     const kind = context.flags.children as Input<"jobs.children">["kind"];
-    await warnOfUnknownJobQueue(context, queue);
+    await checkJobQueueName(context, queue);
     if (kind !== undefined) return showChildren(context, { queue, id, kind });
     // The cast is safe: only a request with `after` can get the short reply for a removed job.
     const job = (await callJobs(context, "jobs.get", { queue, id })) as Job;
@@ -55,7 +55,7 @@ export const waitCommand = clientCommand({
   },
   async run(context, queue, id) {
     const { timeout = Infinity, after } = context.flags;
-    await warnOfUnknownJobQueue(context, queue);
+    await checkJobQueueName(context, queue);
     const options = { attemptMs: ATTEMPT_MS, timeoutMs: WAIT_OUTAGE_MS };
     const job = await waitForJob(context.client(), { queue, id, after }, timeout * 1000, options).catch(explainWait);
     const { state, reason } = job;
@@ -80,7 +80,7 @@ export const logsCommand = clientCommand({
       const result = await callJobQueue(context, "jobs.log", { queue, id, row });
       return context.print(result, plain`appended row ${result.total} to the log of job ${id}\n`);
     }
-    await warnOfUnknownJobQueue(context, queue);
+    await checkJobQueueName(context, queue);
     const pages = await allPages((after) => callJobs(context, "jobs.logs", { queue, id, after, limit: PAGE }));
     const rows = pages.flatMap((page) => page.rows);
     if (rows.length === 0) context.warn(`the log of job ${id} is empty.`);
@@ -127,6 +127,7 @@ function jobText(job: Job): string {
     finished: isoTime(job.finished_at_ms),
     reason: job.reason && onOneLine(job.reason),
     progress: job.progress && jsonLine(job.progress),
+    version: job.version,
     options: jsonLine(job.options),
     data: jsonLine(job.data),
     result: job.result && jsonLine(job.result),

@@ -1,11 +1,16 @@
 /** The commands that bound job queues, and free their space. */
 import { z } from "zod";
-import { cleanJobs, dropEvents, type SendCommands } from "../../../api/job-purges.ts";
+import type { JobStateName } from "../../../api/job-queue/fields.ts";
 import { changeJobBound } from "../../../api/jobs.ts";
 import { CliError } from "../../support/cli-error.ts";
+import { checkJobQueueName } from "../../support/cluster/unknown-queues.ts";
 import { clientCommand } from "../../support/definition/client-command.ts";
-import { defaultedFlag, fieldParser, numberFlag, switchFlag } from "../../support/definition/flags.ts";
+import { fieldParser, numberFlag, optionalFlag, switchFlag } from "../../support/definition/flags.ts";
 import { plain } from "../../support/streams/output.ts";
+import { follow } from "../search/follow.ts";
+import { awaitedText, KEPT_JOBS, letParentRunFlag } from "./bulk.ts";
+import { dropEvents } from "./drop-events.ts";
+import { callJobs } from "./requests.ts";
 import { jobQueueKey, jobQueueParameter } from "./queue-key.ts";
 
 const PURGEABLE = ["waiting", "delayed", "waiting-children", "completed", "failed"] as const;
@@ -42,28 +47,39 @@ function explainUnknownBound(error: unknown): never {
 }
 
 export const purgeCommand = clientCommand({
-  brief: "Delete a job queue's waiting jobs, or those of another state",
-  details: [
-    "Works like `queue.clean`. It keeps running jobs, the next job of each scheduler, and jobs that arrive meanwhile.",
-  ],
+  brief: "Delete all jobs of one state with their children, or a job queue's events",
+  details: [KEPT_JOBS],
   args: [jobQueueParameter],
   flags: {
-    state: defaultedFlag(`Which jobs to delete: ${PURGEABLE.join(", ")}`, "STATE", parseState, "waiting"),
+    state: optionalFlag(`Which jobs to delete: ${PURGEABLE.join(", ")}`, "STATE", parseState),
     events: switchFlag("Delete the queue's events instead of jobs"),
+    letParentRun: letParentRunFlag,
   },
   async run(context, name) {
+    const { state, events, letParentRun } = context.flags;
+    if ((state !== undefined) === events) {
+      throw new CliError("usage", `Say what to delete: either --state ${PURGEABLE.join(", ")}, or --events.`);
+    }
     const queue = jobQueueKey(name);
-    const { queues } = await context.call("jobs.list", { prefix: queue, limit: 1 });
-    if (queues[0]?.queue !== queue)
-      throw new CliError("not_found", `there is no job queue ${queue}: "mufakat jobs ls" lists them.`);
-    const send: SendCommands = (input) => context.call("jobs.execute", input, { repeatable: true });
-    if (context.flags.events) {
-      const purged = await dropEvents(send, queue);
+    await checkJobQueueName(context, queue);
+    if (state === undefined) {
+      const purged = await dropEvents((input) => context.call("jobs.execute", input, { repeatable: true }), queue);
       return context.print({ queue, purged }, plain`deleted ${purged} events from ${queue}\n`);
     }
-    const state = context.flags.state as (typeof PURGEABLE)[number];
-    let purged = await cleanJobs(send, queue, state);
-    if (state === "waiting") purged += await cleanJobs(send, queue, "prioritized");
-    context.print({ queue, state, purged }, plain`deleted ${purged} ${state} jobs from ${queue}\n`);
+    const fields = { queue, state: state.replace("-", "_") as JobStateName, all: true };
+    const done = { purged: 0, awaited: 0 };
+    await follow(context, {
+      step: "deleting",
+      request: (after) =>
+        callJobs(context, "jobs.removeMatches", { ...fields, let_parent_run: letParentRun || undefined, after }),
+      take({ count, awaited = 0 }) {
+        done.purged += count;
+        done.awaited += awaited;
+        return true;
+      },
+    });
+    const { purged, awaited } = done;
+    const summary = plain`deleted ${purged} ${state} jobs from ${queue}`;
+    context.print({ queue, state, purged, awaited: awaited || undefined }, `${summary}${awaitedText(awaited)}\n`);
   },
 });

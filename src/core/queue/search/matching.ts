@@ -1,11 +1,11 @@
-import { utf8Length, writeUtf8 } from "../../kernel/utf8.ts";
+import { encodeUtf8 } from "../../kernel/utf8.ts";
 import { type Matcher, textOf } from "../../search/matcher.ts";
 import type { MessageView } from "../types.ts";
 
 type Failed = Pick<MessageView, "reason" | "deadReason">;
 
 /** The stored form of an SQS message starts with these bytes, unless it is bare JSON. */
-const ENVELOPE_START = bytesOfText('{"$sqs":');
+const ENVELOPE_START = encodeUtf8('{"$sqs":');
 
 /**
  * A dead letter without a reason gets a placeholder text, so that it belongs to an error group that users can select.
@@ -38,14 +38,8 @@ function withoutEnvelope(stored: Uint8Array): Uint8Array {
   if (!ENVELOPE_START.every((byte, at) => stored[at] === byte)) return stored;
   try {
     const { body } = JSON.parse(textOf(stored)) as { readonly body?: unknown };
-    return typeof body === "string" ? bytesOfText(body) : stored;
+    return typeof body === "string" ? encodeUtf8(body) : stored;
   } catch {
     return stored;
   }
-}
-
-function bytesOfText(text: string): Uint8Array {
-  const bytes = new Uint8Array(utf8Length(text));
-  writeUtf8(bytes, 0, text);
-  return bytes;
 }

@@ -785,9 +785,14 @@ export interface QueueOperations {
       reason?: string;
     };
   };
-  /** Drop one message that is ready, delayed or a dead letter. */
+  /** Drop one message that is ready, delayed or a dead letter. With `state`, only if it is in that state. */
   "queues.drop": {
-    input: { queue: string; id: string; request_id?: string | undefined };
+    input: {
+      queue: string;
+      id: string;
+      state?: "ready" | "delayed" | "dead" | undefined;
+      request_id?: string | undefined;
+    };
     output: {
       status: "dropped";
       queue: string;
@@ -1022,6 +1027,7 @@ export interface QueueOperations {
         started_at_ms?: number;
         finished_at_ms?: number;
         options: RawJson;
+        version?: string;
       }[];
       scanned: number;
       next?: string;
@@ -1061,19 +1067,32 @@ export interface QueueOperations {
           started_at_ms?: number;
           finished_at_ms?: number;
           options: RawJson;
+          version?: string;
           after?: string;
         }
       | { queue: string; id: string; state: "completed" | "failed"; result?: RawJson; reason?: string; removed: true };
   };
-  /** Remove a job with its children, unless one of them is running. */
+  /** Remove a job with its children, unless one of them is running or its parent waits for it. */
   "jobs.remove": {
-    input: { queue: string; id: string; request_id?: string | undefined };
+    input: {
+      queue: string;
+      id: string;
+      let_parent_run?: boolean | undefined;
+      if_version?: string | undefined;
+      request_id?: string | undefined;
+    };
     output: { queue: string; id: string; status: "removed" };
   };
   /** Replace a job's data. An attempt that is under way keeps the old data. */
   "jobs.setData": {
-    input: { queue: string; id: string; data: unknown; request_id?: string | undefined };
-    output: { queue: string; id: string; status: "changed" };
+    input: {
+      queue: string;
+      id: string;
+      data: unknown;
+      if_version?: string | undefined;
+      request_id?: string | undefined;
+    };
+    output: { queue: string; id: string; status: "changed"; version?: string };
   };
   /** Read a job's log, the oldest row first. */
   "jobs.logs": {
@@ -1104,7 +1123,13 @@ export interface QueueOperations {
   };
   /** Run a failed or completed job again. */
   "jobs.retry": {
-    input: { queue: string; id: string; reset_attempts?: boolean | undefined; request_id?: string | undefined };
+    input: {
+      queue: string;
+      id: string;
+      reset_attempts?: boolean | undefined;
+      if_version?: string | undefined;
+      request_id?: string | undefined;
+    };
     output: {
       queue: string;
       id: string;
@@ -1113,7 +1138,7 @@ export interface QueueOperations {
   };
   /** End a job's delay. */
   "jobs.promote": {
-    input: { queue: string; id: string; request_id?: string | undefined };
+    input: { queue: string; id: string; if_version?: string | undefined; request_id?: string | undefined };
     output: {
       queue: string;
       id: string;
@@ -1122,7 +1147,13 @@ export interface QueueOperations {
   };
   /** Ask the worker of an active job to stop. If the worker dies first, the job fails. */
   "jobs.cancel": {
-    input: { queue: string; id: string; reason?: string | undefined; request_id?: string | undefined };
+    input: {
+      queue: string;
+      id: string;
+      reason?: string | undefined;
+      if_version?: string | undefined;
+      request_id?: string | undefined;
+    };
     output: { queue: string; id: string; status: "cancelling" };
   };
   /** Get a job queue's counts, limits and workers. An unknown queue appears empty. */
@@ -1352,6 +1383,7 @@ export interface QueueOperations {
         started_at_ms?: number;
         finished_at_ms?: number;
         options: RawJson;
+        version?: string;
       }[];
       scanned: number;
       next?: string;
@@ -1406,12 +1438,13 @@ export interface QueueOperations {
       dry_run: boolean;
       count: number;
       skipped: number;
+      awaited?: number;
       start?: string;
       scanned: number;
       next?: string;
     };
   };
-  /** Remove all matching jobs: with an error but no state, only failed ones. A job that is added or changes its state after the first request is left alone. */
+  /** Remove all matching jobs with their children: with an error but no state, only failed ones. A job that is added or changes its state after the first request is left alone. */
   "jobs.removeMatches": {
     input: {
       queue: string;
@@ -1428,6 +1461,7 @@ export interface QueueOperations {
       until_ms?: number | undefined;
       after?: string | undefined;
       all?: boolean | undefined;
+      let_parent_run?: boolean | undefined;
       dry_run?: boolean | undefined;
       request_id?: string | undefined;
     };
@@ -1436,6 +1470,7 @@ export interface QueueOperations {
       dry_run: boolean;
       count: number;
       skipped: number;
+      awaited?: number;
       start?: string;
       scanned: number;
       next?: string;

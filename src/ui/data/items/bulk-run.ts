@@ -16,6 +16,7 @@ export class BulkRun {
   changed = 0;
   skipped = 0;
   failure = "";
+  private awaited = 0;
   private skipReason = "";
   private isStopped = false;
   private isUncertain = false;
@@ -63,6 +64,7 @@ export class BulkRun {
         const done = await step(connected(caller()));
         this.changed += done.changed;
         this.skipped += done.skipped ?? 0;
+        this.awaited += done.awaited ?? 0;
         if (done.skipped) this.skipReason = done.skipReason ?? "";
         ({ isLast } = done);
       }
@@ -98,14 +100,21 @@ export class BulkRun {
   }
 
   private end(preface: string): void {
-    const { changed, skipped, plan, words } = this;
+    const { changed, awaited, plan, words } = this;
+    const skipped = this.skipped - awaited;
     const portion =
       changed < plan.total ? `${count(changed)} of ${plural(plan.total, words.noun)}` : plural(changed, words.noun);
     const doubt = this.isUncertain ? " One step is unconfirmed, so it may be more." : "";
     const rest = skipped === 0 ? "" : ` Skipped ${count(skipped)}. ${visible(this.skipReason)}`;
+    const left = awaited === 0 ? "" : ` Left ${awaitedText(awaited)}`;
     this.phase = "ended";
-    this.onEnd(`${preface}${words.pastTense} ${portion}.${doubt}${rest}`);
+    this.onEnd(`${preface}${words.pastTense} ${portion}.${doubt}${left}${rest}`);
   }
+}
+
+/** Completes a sentence that begins with "Left" or "This leaves". */
+export function awaitedText(jobs: number): string {
+  return `${plural(jobs, "job")} for which a parent waits, and without which it would run. Remove the parents instead, or decide on each job's page.`;
 }
 
 function connected(caller: Caller | undefined): Caller {

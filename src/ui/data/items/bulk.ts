@@ -13,6 +13,7 @@ const REDRIVE_TIMEOUT_MS = 60_000;
 const ITEM_REFUSALS: ReadonlySet<string> = new Set([
   "not_found",
   "wrong_job_state",
+  "version_mismatch",
   "message_in_flight",
   "not_dead_letter",
 ]);
@@ -20,13 +21,17 @@ const ITEM_REFUSALS: ReadonlySet<string> = new Set([
 export interface BulkStep {
   readonly changed: number;
   readonly skipped?: number;
-  /** A sentence about the skipped items. */
+  /** The skipped jobs for which a parent waits. */
+  readonly awaited?: number | undefined;
+  /** A sentence about the other skipped items. */
   readonly skipReason?: string;
   readonly isLast: boolean;
 }
 
 export interface BulkPlan {
   readonly total: number;
+  /** The matches outside `total` for which a parent waits, as far as they were counted. */
+  readonly awaited?: number;
   /** Runs the next step. Absent until the count is complete. After a failure, the next call repeats the same step. */
   readonly step?: (caller: Caller) => Promise<BulkStep>;
   /** Counts the matches again. Present if more items than `total` may match by the time that the user confirms. */
@@ -43,24 +48,30 @@ export async function* planMatches(
   filter: Filter,
 ): AsyncIterable<BulkPlan> {
   let total = 0;
+  let awaited = 0;
   /**
    * The cursor at which the count began. The action itself starts from this cursor, and so skips items that arrive
    * later.
    */
   let start: string | undefined;
   for await (const counted of countMatches(caller, source, verb, filter, undefined)) {
-    ({ total, start } = counted);
+    ({ total, awaited, start } = counted);
     yield { total };
   }
   const recount = async (node: Caller): Promise<number> =>
     (await Array.fromAsync(countMatches(node, source, verb, filter, start))).at(-1)?.total ?? 0;
   let after = start;
   const step = async (node: Caller): Promise<BulkStep> => {
-    const { count, skipped, next } = await verb.matches.run(node, filter, { after, dry_run: false });
-    after = next;
-    return { changed: count, skipped, skipReason: `They ${verb.matches.skipReason}.`, isLast: next === undefined };
+    const reply = await verb.matches.run(node, filter, { after, dry_run: false });
+    after = reply.next;
+    return {
+      ...reply,
+      changed: reply.count,
+      skipReason: `They ${verb.matches.skipReason}.`,
+      isLast: after === undefined,
+    };
   };
-  yield { total, step, recount: verb.matches.canGrow?.(filter.state) ? recount : undefined };
+  yield { total, awaited, step, recount: verb.matches.canGrow?.(filter.state) ? recount : undefined };
 }
 
 async function* countMatches(
@@ -69,18 +80,21 @@ async function* countMatches(
   verb: Verb,
   filter: Filter,
   from: string | undefined,
-): AsyncIterable<{ total: number; start: string | undefined }> {
+): AsyncIterable<{ total: number; awaited: number; start: string | undefined }> {
   let total = 0;
+  let awaited = 0;
   let after = from;
   do {
-    const { count, start, next } = await verb.matches.run(caller, filter, { after, dry_run: true });
-    total += count;
+    const { start, next, ...found } = await verb.matches.run(caller, filter, { after, dry_run: true });
+    total += found.count;
+    awaited += found.awaited ?? 0;
     after = next;
     // If the filter has no conditions, use the queue's counter, which is much faster than a scan. The counter is read
-    // after `start` was fixed, so it includes every item that the action can affect.
-    if (after !== undefined && !hasConditions(filter) && verb.matches.canGrow?.(filter.state) !== true)
-      return yield { total: countIn(await source.readAgain(caller), filter.state), start };
-    yield { total, start };
+    // after `start` was fixed, so it includes every item that the action can affect. It cannot tell a flow's children.
+    const isPlain = !hasConditions(filter) && awaited === 0 && verb.matches.canGrow?.(filter.state) !== true;
+    if (after !== undefined && isPlain)
+      return yield { total: countIn(await source.readAgain(caller), filter.state), awaited, start };
+    yield { total, awaited, start };
   } while (after !== undefined);
 }
 

@@ -1,16 +1,6 @@
-import type { Caller } from "../../../library/client/caller.ts";
 import type { Input, Output } from "../../../library/client/operations.ts";
 import { count } from "../../format.ts";
-import {
-  demandUnmoved,
-  type Filter,
-  type Item,
-  type ItemSource,
-  SEARCH_STEP,
-  type Seen,
-  type State,
-  type Verb,
-} from "./source.ts";
+import { type Filter, type Item, type ItemSource, SEARCH_STEP, type Seen, type State, type Verb } from "./source.ts";
 
 export type Job = Output<"jobs.search">["jobs"][number];
 type JobFilter = Omit<Input<"jobs.search">, "queue" | "after" | "limit" | "order">;
@@ -59,7 +49,7 @@ export function jobVerbs(queue: string): Verb[] {
     states: ["failed", "completed"],
     consequence: "A retried job runs again. If it has used up its attempts, it gets one more.",
     isDestructive: false,
-    one: { needs: "writer", run: (caller, job) => changeUnmoved(caller, "jobs.retry", queue, job) },
+    one: { needs: "writer", run: (caller, job) => caller.call("jobs.retry", asSeen(queue, job)) },
     matches: {
       spansStates: false,
       skipReason: "had moved meanwhile",
@@ -71,17 +61,13 @@ export function jobVerbs(queue: string): Verb[] {
     label: "Remove",
     pastTense: "Removed",
     states: ["waiting", "delayed", "waiting_children", "completed", "failed"],
-    consequence: "A removed job is deleted permanently, with its data, result and logs.",
+    consequence:
+      "A removed job is deleted permanently, with its data, result and logs, and with its children in a flow.",
     isDestructive: true,
-    one: {
-      needs: "writer",
-      consequence:
-        "A removed job is deleted permanently, with its data, result and logs, and with its children in a flow.",
-      run: (caller, job) => changeUnmoved(caller, "jobs.remove", queue, job),
-    },
+    one: { needs: "writer", run: (caller, job) => caller.call("jobs.remove", asSeen(queue, job)) },
     matches: {
       spansStates: true,
-      skipReason: "were running, were the next job of a scheduler, or had moved meanwhile",
+      skipReason: "were running or had a running child, were the next job of a scheduler, or had moved meanwhile",
       run: (caller, filter, request) =>
         caller.call("jobs.removeMatches", { queue, ...(filter as JobFilter), all: true, ...request }),
     },
@@ -89,21 +75,16 @@ export function jobVerbs(queue: string): Verb[] {
   return [retry, remove];
 }
 
-export async function changeUnmoved(
-  caller: Caller,
-  name: "jobs.retry" | "jobs.remove",
-  queue: string,
-  job: Seen,
-): Promise<void> {
-  const input = { queue, id: job.id };
-  demandUnmoved(job, (await caller.call("jobs.get", input)).state);
-  await caller.call(name, input);
+/** The input of an action that the node refuses if the job has changed. The user may be looking at an old row. */
+export function asSeen(queue: string, { id, version }: Seen): Pick<Input<"jobs.retry">, "queue" | "id" | "if_version"> {
+  return { queue, id, if_version: version };
 }
 
 function toItem(job: Job): Item {
   return {
     id: job.id,
     state: job.state,
+    version: job.version,
     name: job.name,
     data: job.data.text,
     reason: job.state === "completed" ? undefined : job.reason,

@@ -1,15 +1,7 @@
 import type { Input, Output } from "../../../library/client/operations.ts";
 import { count } from "../../format.ts";
 import type { Queue } from "../queue-history.ts";
-import {
-  demandUnmoved,
-  type Filter,
-  type Item,
-  type ItemSource,
-  SEARCH_STEP,
-  type State,
-  type Verb,
-} from "./source.ts";
+import { type Filter, type Item, type ItemSource, SEARCH_STEP, type State, type Verb } from "./source.ts";
 
 export type Message = Output<"queues.search">["messages"][number];
 type MessageFilter = Omit<Input<"queues.search">, "queue" | "after" | "limit" | "order">;
@@ -78,11 +70,8 @@ export function messageVerbs(queue: string): Verb[] {
     isDestructive: true,
     one: {
       needs: "operator",
-      async run(caller, message) {
-        const input = { queue, id: message.id };
-        demandUnmoved(message, (await caller.call("queues.message", input)).state);
-        await caller.call("queues.drop", input);
-      },
+      run: (caller, { id, state }) =>
+        caller.call("queues.drop", { queue, id, state: state as Input<"queues.drop">["state"] }),
     },
     matches: {
       spansStates: true,

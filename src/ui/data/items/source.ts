@@ -1,6 +1,5 @@
 /** What the console needs to list, search and repair the items of one queue, whether they are jobs or messages. */
 import type { Caller } from "../../../library/client/caller.ts";
-import { MufakatError } from "../../../library/client/errors.ts";
 import type { Input, Output } from "../../../library/client/operations.ts";
 
 export type Role = "reader" | "writer" | "operator" | "admin";
@@ -17,6 +16,8 @@ export interface Filter extends Conditions {
 export interface Item {
   readonly id: string;
   readonly state: string;
+  /** A job's version, by which the node refuses an action if the job has changed since it was shown. */
+  readonly version?: string | undefined;
   readonly name?: string;
   /** The item's data, as JSON text. */
   readonly data: string;
@@ -27,7 +28,7 @@ export interface Item {
   readonly percent?: number | undefined;
 }
 
-export type Seen = Pick<Item, "id" | "state">;
+export type Seen = Pick<Item, "id" | "state" | "version">;
 
 export type ErrorGroup = Output<"jobs.errors">["groups"][number];
 
@@ -45,6 +46,8 @@ export interface BulkRequest {
 export interface BulkReply extends Step {
   readonly count: number;
   readonly skipped: number;
+  /** The skipped jobs for which a parent waits. */
+  readonly awaited?: number | undefined;
   readonly start?: string | undefined;
 }
 
@@ -57,9 +60,7 @@ export interface Verb {
   readonly isDestructive: boolean;
   readonly one: {
     readonly needs: Role;
-    /** Overrides the verb's `consequence` when it applies to one item or to the selected ones. */
-    readonly consequence?: string;
-    /** Runs the action on one item. Fails if the item is no longer in the state that the user saw. */
+    /** Runs the action on one item. Fails if the item has changed since the user saw it. */
     run(caller: Caller, item: Seen): Promise<unknown>;
   };
   readonly matches: {
@@ -107,18 +108,6 @@ export interface ItemSource {
  * no retry, because the page reads again anyway.
  */
 export const SEARCH_STEP = { timeoutMs: 15_000, retryMs: 0 } as const;
-
-/**
- * Checks that an item is still in the state that the user saw. The row may be minutes old, and retrying a job that has
- * completed since would run it twice.
- *
- * @throws {MufakatError}
- */
-export function demandUnmoved(seen: Seen, state: string): void {
-  if (state === seen.state) return;
-  const [was, is] = [seen.state, state].map((name) => name.replace("_", " "));
-  throw new MufakatError("wrong_job_state", `Its state has changed from ${was} to ${is} meanwhile.`);
-}
 
 export function hasConditions({ state: _, ...conditions }: Filter): boolean {
   return Object.values(conditions).some((value) => value !== undefined);

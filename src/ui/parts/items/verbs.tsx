@@ -2,13 +2,13 @@
 import type { VNode } from "preact";
 import { planMatches, planSelected } from "../../data/items/bulk.ts";
 import { describeConditions } from "../../data/items/query.ts";
-import type { Filter, Item, ItemSource, Verb } from "../../data/items/source.ts";
+import type { Filter, Item, ItemSource, Seen, Verb } from "../../data/items/source.ts";
 import { count, visible } from "../../format.ts";
 import { Action } from "../actions.tsx";
 
 type Owner = Pick<ItemSource, "queue" | "noun" | "verbs">;
 
-export function ItemActions({ source, item }: { source: Owner; item: Pick<Item, "id" | "state"> }): VNode {
+export function ItemActions({ source, item }: { source: Owner; item: Seen }): VNode {
   const { queue, noun, verbs } = source;
   const button = ({ label, pastTense, consequence, isDestructive, one }: Verb): VNode => (
     <Action
@@ -17,7 +17,7 @@ export function ItemActions({ source, item }: { source: Owner; item: Pick<Item, 
       subject={`The ${noun} ${item.id} of ${queue}`}
       needs={one.needs}
       isDestructive={isDestructive}
-      consequence={one.consequence ?? consequence}
+      consequence={consequence}
       run={async (caller) => {
         await one.run(caller, item);
         return `${pastTense} ${noun} ${visible(item.id, 100)}.`;
@@ -37,7 +37,7 @@ export function SelectionActions({ source, items }: { source: ItemSource; items:
           {...wordsOf(source, verb)}
           label={`${verb.label} ${count(chosen.length)} selected`}
           subject={`The selected ${source.noun}s of ${source.queue}`}
-          consequence={verb.one.consequence ?? verb.consequence}
+          consequence={verb.consequence}
           needs={verb.one.needs}
           plan={() => planSelected(verb, chosen)}
         />

@@ -1,11 +1,6 @@
 import { describe, expect, test } from "bun:test";
-import {
-  bytesOf,
-  changeBytes,
-  firstSet,
-  readChange,
-  refusalOfChange,
-} from "../../../../src/core/ledger/validator-sets.ts";
+import { encodeUtf8 } from "../../../../src/core/kernel/utf8.ts";
+import { changeBytes, firstSet, readChange, refusalOfChange } from "../../../../src/core/ledger/validator-sets.ts";
 
 const key = (byte: number): Uint8Array => new Uint8Array(32).fill(byte);
 const members = (keys: Record<string, number>) => ({ nodes: Object.keys(keys), keys: Object.values(keys).map(key) });
@@ -26,7 +21,7 @@ describe("a change of validators", () => {
     ["a trailing line", `${text}\n`],
     ["no validator", '{"replaces_validator_set":1,"validators":[]}'],
   ])("is none with %s", (_, other) => {
-    expect(readChange(bytesOf(other))).toBeUndefined();
+    expect(readChange(encodeUtf8(other))).toBeUndefined();
   });
 
   test("follows only the present set, and no key returns or moves", () => {

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import type { MufakatError } from "../../../../src/library/client/errors.ts";
 import { verifyReceipt } from "../../../../src/library/client/ledger/receipt.ts";
 import { type Ed25519KeyPair, ed25519Signer, newEd25519KeyPair } from "../../../../src/node/io/crypto/ed25519.ts";
-import { bytesOf } from "../../../../src/core/ledger/validator-sets.ts";
+import { encodeUtf8 } from "../../../../src/core/kernel/utf8.ts";
 import { requestBytes } from "../../../../src/core/pbft/statement.ts";
 import { readAnchors } from "../../../../src/node/server/features/audit/anchors.ts";
 import type { Continued } from "../../../../src/node/server/features/ledger/genesis.ts";
@@ -103,7 +103,7 @@ test.each<[string, (ledger: WrittenLedger) => number]>([
   ["a change of another set", (ledger) => (ledger.change({ node3: true }, { replaces: 2 }), ledger.append())],
   [
     "a change that had no effect",
-    (ledger) => (ledger.change({ node3: true }, { result: bytesOf("0") }), ledger.append()),
+    (ledger) => (ledger.change({ node3: true }, { result: encodeUtf8("0") }), ledger.append()),
   ],
   ["a retired set past its boundary", (ledger) => (ledger.change({ node3: true }), ledger.append("{}", ledger.first))],
   [
@@ -141,10 +141,10 @@ test.each([1, 2, 3, 4, 5, 6, 7])("both need exactly a quorum of %d validators", 
 test("an export gives a node's keys, and its anchors under the key of their time", async () => {
   const ledger = newLedger();
   const anchor = (keys: Ed25519KeyPair, seq: number): void => {
-    const operation = bytesOf(JSON.stringify({ audit: { seq, hash: "00".repeat(32) } }));
+    const operation = encodeUtf8(JSON.stringify({ audit: { seq, hash: "00".repeat(32) } }));
     const signature = ed25519Signer(keys)(requestBytes(ledger.genesis.clusterId, 1, operation));
     const client = { type: "signed", publicKey: keys.publicKey, signature } as const;
-    ledger.write({ client, timestamp: 1, operation }, bytesOf("0"), ledger.present);
+    ledger.write({ client, timestamp: 1, operation }, encodeUtf8("0"), ledger.present);
   };
   const old = ledger.first.members.get("node3")!;
   const fresh = newEd25519KeyPair();

@@ -8,7 +8,7 @@ import { limits } from "../../../../src/core/kernel/limits.ts";
 import { Prng } from "../../../../src/core/kernel/prng.ts";
 import { Clients } from "../../../../src/core/ledger/clients.ts";
 import { PastIdentities } from "../../../../src/core/ledger/past-identities.ts";
-import { bytesOf } from "../../../../src/core/ledger/validator-sets.ts";
+import { encodeUtf8 } from "../../../../src/core/kernel/utf8.ts";
 import type { Client } from "../../../../src/core/pbft/types.ts";
 import { SqliteLedger } from "../../../../src/node/io/sqlite/ledger.ts";
 import { BatchText } from "../../../../src/api/ledger/certificate.ts";
@@ -27,14 +27,18 @@ let names = 0;
 const newPath = (): string => join(root.path, String(++names));
 
 const billing: Client = { type: "vouched", name: "billing" };
-const invoice = (timestamp: number) => ({ client: billing, timestamp, operation: bytesOf(`{"invoice":${timestamp}}`) });
+const invoice = (timestamp: number) => ({
+  client: billing,
+  timestamp,
+  operation: encodeUtf8(`{"invoice":${timestamp}}`),
+});
 const first = new WrittenLedger(newPath(), 3);
-first.write(invoice(1), bytesOf("0"), first.present);
+first.write(invoice(1), encodeUtf8("0"), first.present);
 const second = new WrittenLedger(newPath(), 3, first.end);
-second.write(invoice(2), bytesOf("0"), second.present);
+second.write(invoice(2), encodeUtf8("0"), second.present);
 // These make the ledger too long for one message.
 for (let timestamp = 1; timestamp <= limits.maxBatchesAhead; timestamp++) {
-  second.write({ ...invoice(timestamp), client: { type: "vouched", name: "shop" } }, bytesOf("0"), second.present);
+  second.write({ ...invoice(timestamp), client: { type: "vouched", name: "shop" } }, encodeUtf8("0"), second.present);
 }
 const { genesis } = new WrittenLedger(newPath(), 3, second.end);
 

@@ -77,6 +77,11 @@ export class JobShards {
     return reachLevel(this.shard(prefix), level);
   }
 
+  /** @throws {QueueError} */
+  hasLevel(prefix: string, level: number): Promise<boolean> {
+    return hasLevel(this.shard(prefix), level);
+  }
+
   /** @throws {QueueError} @throws {ApiError} `feature_level` if a shard cannot keep jobs yet */
   async allHaveLevel(level: number): Promise<boolean> {
     // A new shard starts at a low feature level and soon jumps to the highest that the nodes support. Wait for that

@@ -333,8 +333,12 @@ export interface QueueBackend<Body extends Uint8Array = Uint8Array> {
 
   /** One message in any state, by its id. @returns undefined if the queue does not hold it */
   message(queue: string, id: string, options?: QueryOptions): Promise<MessageView<Body> | undefined>;
-  /** Drops one message that is ready, delayed or dead, and forgets its dedupe id. */
-  dropMessage(queue: string, id: string, options?: ChangeOptions): Promise<DropResult>;
+  /**
+   * Drops one message that is ready, delayed or dead, and forgets its dedupe id.
+   *
+   * @param state if given, a message in another of those states counts as not found
+   */
+  dropMessage(queue: string, id: string, options?: ChangeOptions, state?: MessageState): Promise<DropResult>;
   /** {@link redrive} for one dead letter. */
   redriveMessage(queue: string, id: string, options?: ChangeOptions): Promise<RedriveResult>;
 

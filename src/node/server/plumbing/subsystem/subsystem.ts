@@ -45,7 +45,14 @@ export interface Subsystem extends Partial<Handlers> {
 export interface NodeContext {
   readonly configuration: Pick<
     BaseConfiguration,
-    "nodeId" | "cache" | "insecure" | "security" | "metricsQueues" | "published" | "queueReplicas" | "allowsAnonymousRelease"
+    | "nodeId"
+    | "cache"
+    | "insecure"
+    | "security"
+    | "metricsQueues"
+    | "published"
+    | "queueReplicas"
+    | "allowsAnonymousRelease"
   >;
   readonly identity: DirectoryIdentity;
   /** The members that the cluster was created with. */

@@ -144,7 +144,12 @@ test("the observer learns of administrative acts only, without secrets", async (
   const admin = node.first.text;
   const token = String((await node.ask(admin, "POST /tokens?role=writer&label=s")).body["token"]);
   await node.ask(token, "POST /lock/x?owner=w");
-  for (const line of ["GET /locks", "DELETE /lock/x?owner=s/w", "DELETE /lock/x?fencing_token=1", "GET /cluster/backup"])
+  for (const line of [
+    "GET /locks",
+    "DELETE /lock/x?owner=s/w",
+    "DELETE /lock/x?fencing_token=1",
+    "GET /cluster/backup",
+  ])
     await node.ask(admin, line);
   expect(node.acts).toMatchObject([
     { operation: "tokens.adopt", input: { id: idOf(admin) } },

@@ -11,10 +11,12 @@ import {
   retryJob,
   setJobData,
 } from "../../../../../api/job-queue/jobs.ts";
-import type { RefusalReason } from "../../../../../core/jobs/results.ts";
+import type { OperationInput } from "../../../../../api/operation.ts";
+import type { JobResult, RefusalReason } from "../../../../../core/jobs/results.ts";
 import type { Register } from "../../../plumbing/handlers/handler.ts";
 import { checkSize, type JobQueue, type JobRequest, type OpenJobQueue, requestOf } from "./job-queue.ts";
 import { type BullmqOptions, decodeObject, encodeText } from "./options.ts";
+import { showVersion } from "./views.ts";
 
 export function changeOperations(register: Register, open: OpenJobQueue): void {
   stateOperations(register, open);
@@ -23,12 +25,14 @@ export function changeOperations(register: Register, open: OpenJobQueue): void {
     const { id, data } = input;
     checkSize("data", data.bytes.length, "maxJobBytes");
     const queue = await open(input.queue);
-    const { result } = await queue.run(
+    const { result, memo } = await queue.runOn(
       { type: "setData", id, data: data.bytes },
+      input.if_version,
       requestOf(setJobData, input, context),
+      (view) => showVersion({ ...view, data: data.bytes }),
     );
     if (result.type === "refused") throw queue.notFound(id);
-    return { queue: queue.key, id, status: "changed" as const };
+    return { queue: queue.key, id, status: "changed" as const, version: memo || undefined };
   });
 
   register(appendJobLog, async (input, context) => {
@@ -61,7 +65,7 @@ function stateOperations(register: Register, open: OpenJobQueue): void {
     const queue = await open(input.queue);
     for (const state of ["failed", "completed"] as const) {
       const command = { type: "retry", id, state, lifo: false, resetsMade: resets, resetsStarted: resets } as const;
-      const { result } = await queue.run(command, request);
+      const { result } = await queue.runOn(command, input.if_version, request);
       if (result.type !== "refused") return { queue: queue.key, id, state: "waiting" as const };
     }
     throw await queue.wrongState(id, "Only a failed or completed job can be retried.");
@@ -70,7 +74,11 @@ function stateOperations(register: Register, open: OpenJobQueue): void {
   register(promoteJob, async (input, context) => {
     const { id } = input;
     const queue = await open(input.queue);
-    const { result } = await queue.run({ type: "promote", id }, requestOf(promoteJob, input, context));
+    const { result } = await queue.runOn(
+      { type: "promote", id },
+      input.if_version,
+      requestOf(promoteJob, input, context),
+    );
     if (result.type === "refused") throw await queue.wrongState(id, "Only a delayed job can be promoted.");
     return { queue: queue.key, id, state: "waiting" as const };
   });
@@ -78,30 +86,46 @@ function stateOperations(register: Register, open: OpenJobQueue): void {
   register(cancelJob, async (input, context) => {
     const { id, reason } = input;
     const queue = await open(input.queue);
-    const { result } = await queue.run({ type: "cancel", id, reason }, requestOf(cancelJob, input, context));
+    const { result } = await queue.runOn(
+      { type: "cancel", id, reason },
+      input.if_version,
+      requestOf(cancelJob, input, context),
+    );
     if (result.type === "count" && result.count > 0) return { queue: queue.key, id, status: "cancelling" as const };
     throw await queue.wrongState(id, "Only an active job can be cancelled: remove this one instead.");
   });
 
   register(removeJob, async (input, context) => {
     const queue = await open(input.queue);
-    await remove(queue, input.id, requestOf(removeJob, input, context));
+    await remove(queue, input, requestOf(removeJob, input, context));
     return { queue: queue.key, id: input.id, status: "removed" as const };
   });
 }
 
-async function remove(queue: JobQueue, id: string, request: JobRequest): Promise<void> {
-  const command = { type: "remove", id, what: "tree" } as const;
-  // Check that the job exists first, because the command's result does not tell a removed job from a missing one.
+async function remove(queue: JobQueue, input: OperationInput<typeof removeJob>, request: JobRequest): Promise<void> {
+  const { id, let_parent_run: letsParentRun = false } = input;
+  const command = (await queue.hasGuards())
+    ? ({ type: "removeJob", id, letsParentRun } as const)
+    : ({ type: "remove", id, what: "tree" } as const);
+  // Check that the job exists first, because the result of `remove` does not tell a removed job from a missing one.
   const { state } = await queue.query({ type: "state", id });
-  const receipt = await (state === undefined ? queue.replay(request) : queue.run(command, request));
-  if (receipt === undefined) throw queue.notFound(id);
-  let { result } = receipt;
+  const receipt = await (state === undefined ? queue.replay(request) : queue.runOn(command, input.if_version, request));
+  let result = receipt?.result;
+  if (result === undefined || isMissing(result)) throw queue.notFound(id);
   while (result.type === "ids" && result.more) ({ result } = await queue.run(command));
-  if (result.type === "refused") throw removalError(result.reason);
+  if (result.type === "refused" && !isMissing(result)) throw removalError(result.reason);
+}
+
+function isMissing(result: JobResult): boolean {
+  return result.type === "refused" && result.reason === "missingJob";
 }
 
 function removalError(reason: RefusalReason): ApiError {
+  if (reason === "awaitedByParent") {
+    const message =
+      "The job's parent waits for it, and would run without it. Retry the job or remove its parent, or else confirm that the parent may run.";
+    return new ApiError("wrong_job_state", { message, details: { needs: "let_parent_run" } });
+  }
   const message =
     reason === "belongsToScheduler"
       ? "The job is the next one of its scheduler: remove the scheduler instead."

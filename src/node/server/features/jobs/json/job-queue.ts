@@ -3,10 +3,12 @@ import { JsonText } from "../../../../../api/json-text.ts";
 import { shownName } from "../../../../../api/names.ts";
 import type { Operation } from "../../../../../api/operation.ts";
 import type { JobCommand } from "../../../../../core/jobs/commands.ts";
-import { splitQueueKey } from "../../../../../core/jobs/fields.ts";
+import { type JobView, splitQueueKey } from "../../../../../core/jobs/fields.ts";
 import type { AnswerOf, JobQuery } from "../../../../../core/jobs/queries.ts";
 import type { JobLimit, JobResult } from "../../../../../core/jobs/results.ts";
+import { versionOf } from "../../../../../core/jobs/version.ts";
 import { crc32c } from "../../../../../core/kernel/crc32c.ts";
+import { capability } from "../../../../../core/kernel/feature-level.ts";
 import { Hash } from "../../../../../core/kernel/hash.ts";
 import type { CancelSignal } from "../../../../../core/kernel/interrupt.ts";
 import { limits } from "../../../../../core/kernel/limits.ts";
@@ -17,7 +19,7 @@ import type { ChangeOptions } from "../../queues/backend.ts";
 import { changeOptions } from "../../queues/operations/store.ts";
 import { randomId } from "../../../plumbing/base/random-id.ts";
 import type { JobShards } from "../job-shards.ts";
-import { stateName } from "./views.ts";
+import { showVersion, stateName } from "./views.ts";
 
 type WithoutQueue<Value> = Value extends { readonly queue: string } ? Omit<Value, "queue"> : Value;
 type Command = WithoutQueue<JobCommand>;
@@ -102,8 +104,50 @@ export class JobQueue {
    * @param memo what the reply needs besides the result, if a retry could not derive it again
    * @throws {ApiError} if the command meets a limit
    */
-  async run(command: Command, request: JobRequest = UNKEYED, memo = ""): Promise<Receipt> {
-    const commands = [{ ...command, queue: this.name } as JobCommand];
+  run(command: Command, request: JobRequest = UNKEYED, memo = ""): Promise<Receipt> {
+    return this.submit([command], request, memo);
+  }
+
+  /** False until an upgrade from 0.7.0 has finished. */
+  hasGuards(): Promise<boolean> {
+    return this.shards.hasLevel(this.prefix, capability.guardedJobChanges);
+  }
+
+  /**
+   * Runs a command on one job, in one step with the check that the job still has the version `expected`.
+   *
+   * @param memoOf derives the memo from the job as it is before the command
+   * @throws {ApiError} `version_mismatch`
+   */
+  async runOn(
+    command: Command & { readonly id: string },
+    expected: string | undefined,
+    request: JobRequest,
+    memoOf?: (view: JobView) => string,
+  ): Promise<Receipt> {
+    if (expected === undefined) return this.run(command, request);
+    const { id } = command;
+    const view = (await this.query({ type: "job", id })).job?.view;
+    if (view === undefined || showVersion(view) !== expected) {
+      // An earlier attempt of this request may be what has changed the job.
+      return (await this.replay(request)) ?? Promise.reject(await this.changed(id));
+    }
+    const guard = (await this.hasGuards()) ? [{ type: "expectVersion", id, version: versionOf(view) } as const] : [];
+    const receipt = await this.submit([...guard, command], request, memoOf?.(view) ?? "");
+    if (receipt.result.type === "refused" && receipt.result.reason === "changed") throw await this.changed(id);
+    return receipt;
+  }
+
+  private async changed(id: string): Promise<ApiError> {
+    const { state } = await this.peek({ type: "state", id });
+    if (state === undefined) return this.notFound(id);
+    const details = { state: stateName(state) };
+    const message = `The job has changed since you read it, and its state is ${details.state}. Read it again.`;
+    return new ApiError("version_mismatch", { message, details });
+  }
+
+  private async submit(unnamed: readonly Command[], request: JobRequest, memo: string): Promise<Receipt> {
+    const commands = unnamed.map((command) => ({ ...command, queue: this.name }) as JobCommand);
     for (;;) {
       const { result, ...rest } = await this.shards.request(this.prefix, commands, request, memo);
       if (result?.type === "limit") throw limitError(result.limit);

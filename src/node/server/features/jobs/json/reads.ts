@@ -3,7 +3,7 @@ import type { Register } from "../../../plumbing/handlers/handler.ts";
 import type { JobQueue, OpenJobQueue } from "./job-queue.ts";
 import { decodeText } from "./options.ts";
 import type { Outcomes } from "./outcomes.ts";
-import { showJob, showJson } from "./views.ts";
+import { showJob, showJson, showVersion } from "./views.ts";
 
 export function readOperations(register: Register, open: OpenJobQueue, outcomes: Outcomes): void {
   register(getJob, async ({ queue: key, id, wait, after }, context) => {
@@ -12,7 +12,12 @@ export function readOperations(register: Register, open: OpenJobQueue, outcomes:
     if (found === undefined) throw queue.notFound(id);
     if ("view" in found) {
       const job = showJob(queue.prefix, found.view, found.score);
-      return { queue: key, ...job, after: wait > 0 ? String(found.lastEvent) : undefined };
+      return {
+        queue: key,
+        ...job,
+        version: showVersion(found.view),
+        after: wait > 0 ? String(found.lastEvent) : undefined,
+      };
     }
     const outcome =
       found.event === "completed"

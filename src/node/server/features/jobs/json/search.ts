@@ -15,6 +15,7 @@ import { ErrorGroupTotals, toContentFilter } from "../../../../../api/search.ts"
 import { base64UrlOf } from "../../../../../api/text/base64.ts";
 import type { CommandOf } from "../../../../../core/jobs/commands.ts";
 import type { AnswerOf, QueryOf } from "../../../../../core/jobs/queries.ts";
+import { counted, type JobResult } from "../../../../../core/jobs/results.ts";
 import { type JobPlace, type SearchCursor, searchCursor } from "../../../../../core/jobs/search-fields.ts";
 import { viewBytes } from "../../../../../core/jobs/views.ts";
 import { assert } from "../../../../../core/kernel/assert.ts";
@@ -23,12 +24,20 @@ import { encode } from "../../../../../core/machine/variants.ts";
 import type { Register } from "../../../plumbing/handlers/handler.ts";
 import type { SearchPacer } from "../../../plumbing/search/pacer.ts";
 import { type JobQueue, type JobRequest, type OpenJobQueue, requestOf } from "./job-queue.ts";
-import { listsOf, showJob } from "./views.ts";
+import { listsOf, showJob, showVersion } from "./views.ts";
 
 interface Progress {
   readonly scanned: number;
   readonly next: string | undefined;
 }
+
+/** A step of a bulk action. `from` is the cursor that repeats it. */
+interface Step extends Progress {
+  readonly matches: number;
+  readonly from: string;
+}
+
+type BulkReply = OperationOutput<typeof removeMatchingJobs>;
 
 export function searchOperations(register: Register, open: OpenJobQueue, pacer: SearchPacer): void {
   const begin = async (input: JobSearchInput): Promise<Search> => new Search(await open(input.queue), input, pacer);
@@ -39,19 +48,24 @@ export function searchOperations(register: Register, open: OpenJobQueue, pacer: 
 
   register(retryMatchingJobs, async (input, context) => {
     const request = requestOf(retryMatchingJobs, input, context);
-    return (await begin(input)).act(input.reset_attempts ? "retryAfresh" : "retry", input.dry_run, request);
+    const search = await begin(input);
+    return input.dry_run ? search.count() : search.act(input.reset_attempts ? "retryAfresh" : "retry", request);
   });
 
   register(removeMatchingJobs, async (input, context) => {
     const request = requestOf(removeMatchingJobs, input, context);
-    return (await begin(input)).act("remove", input.dry_run, request);
+    const search = await begin(input);
+    const hasGuards = await search.queue.hasGuards();
+    const { let_parent_run: letsParentRun = false } = input;
+    if (input.dry_run) return search.count({ sparesChildren: hasGuards && !letsParentRun });
+    return hasGuards ? search.remove(letsParentRun, request) : search.act("remove", request);
   });
 }
 
 /** The steps of a job search that one request runs. The next request continues from its cursor. */
 class Search {
   constructor(
-    private readonly queue: JobQueue,
+    readonly queue: JobQueue,
     private readonly input: JobSearchInput & { readonly order?: string },
     private readonly pacer: SearchPacer,
   ) {}
@@ -63,7 +77,7 @@ class Search {
     let bytes = 0;
     const progress = await this.scan("jobs", limit, (answer) => {
       for (const { view, score } of answer.jobs) {
-        jobs.set(view.id, showJob(queue.prefix, view, score));
+        jobs.set(view.id, { ...showJob(queue.prefix, view, score), version: showVersion(view) });
         bytes += viewBytes(view);
       }
       return bytes < limits.maxAnswerBytes ? limit - jobs.size : 0;
@@ -81,46 +95,85 @@ class Search {
     return { queue: this.queue.key, groups: groups.sorted(), ...progress };
   }
 
-  /**
-   * Retries or removes the matches of a single search step, so that applying the log entry costs no more than that step
-   * did.
-   */
-  async act(
-    action: CommandOf<"actOnMatches">["action"],
-    isDryRun: boolean,
-    request: JobRequest,
-  ): Promise<OperationOutput<typeof removeMatchingJobs>> {
+  /** The dry run of a bulk action. @param removal is given if the action would remove the matches */
+  async count(removal?: { readonly sparesChildren: boolean }): Promise<BulkReply> {
     const { queue } = this;
-    let places: readonly JobPlace[] = [];
-    let matches = 0;
-    let spared = 0;
+    const tally = { matches: 0, skipped: 0, awaited: 0 };
     let arrival = 0;
-    const progress = await this.scan("places", limits.maxJobsPerStep, (answer) => {
-      ({ places, arrival } = answer);
-      matches += places.length;
-      if (action === "remove") spared += answer.spared;
-      return isDryRun || matches === 0 ? limits.maxJobsPerStep : 0;
+    const progress = await this.scan("places", limits.maxJobsPerStep, async (answer) => {
+      ({ arrival } = answer);
+      tally.matches += answer.places.length;
+      if (removal !== undefined) tally.skipped += answer.spared;
+      if (removal?.sparesChildren === true && answer.places.length > 0) {
+        tally.awaited += (await queue.peek({ type: "awaited", ids: answer.places.map(({ id }) => id) })).count;
+      }
+      return limits.maxJobsPerStep;
     });
-    const common = { queue: queue.key, dry_run: isDryRun };
-    if (isDryRun) {
-      const start = cursorText({ arrival, position: { type: "start" } });
-      return { ...common, count: matches - spared, skipped: spared, start, ...progress };
-    }
-    const receipt = await (matches === 0
-      ? queue.replay(request)
-      : queue.run({ type: "actOnMatches", action, places }, request, JSON.stringify({ ...progress, matches })));
-    if (receipt === undefined) return { ...common, count: 0, skipped: 0, ...progress };
-    assert(receipt.result.type === "count", "a bulk action is never refused");
-    const { count } = receipt.result;
-    const first = JSON.parse(receipt.memo) as Progress & { readonly matches: number };
-    return { ...common, count, skipped: first.matches - count, scanned: first.scanned, next: first.next };
+    const skipped = tally.skipped + tally.awaited;
+    const start = cursorText({ arrival, position: { type: "start" } });
+    const counts = { count: tally.matches - skipped, skipped, awaited: tally.awaited || undefined };
+    return { queue: queue.key, dry_run: true, ...counts, start, ...progress };
   }
 
-  /** @param take gets each step's answer, and returns how many further matches it wants */
+  async act(action: CommandOf<"actOnMatches">["action"], request: JobRequest): Promise<BulkReply> {
+    const { result, step } = await this.runStep((places) => ({ type: "actOnMatches", action, places }), request);
+    return this.reply(step, result);
+  }
+
+  async remove(letsParentRun: boolean, request: JobRequest): Promise<BulkReply> {
+    const commandFor = (places: readonly JobPlace[]) => ({ type: "removeMatches", places, letsParentRun }) as const;
+    const { result, step, places } = await this.runStep(commandFor, request);
+    // The retry of a request that a node answered before the upgrade had finished gets that node's result.
+    if (result.type !== "removed") return this.reply(step, result);
+    const total = { ...result };
+    // Large flows need several commands. Go on until one has removed a match, so that each request makes progress.
+    while (total.count === 0 && total.handled < places.length) {
+      const { result: further } = await this.queue.run(commandFor(places.slice(total.handled)));
+      assert(further.type === "removed", "a bulk action is never refused");
+      total.count += further.count;
+      total.awaited += further.awaited;
+      total.handled += further.handled;
+    }
+    if (total.handled >= step.matches) return this.reply(step, total);
+    // The next request repeats this step, and counts the matches that stay.
+    return { queue: this.queue.key, dry_run: false, count: total.count, skipped: 0, scanned: 0, next: step.from };
+  }
+
+  /**
+   * Runs a command on the matches of a single search step, so that applying the log entry costs no more than that step
+   * did. For a retry, `result` and `step` are those of the first attempt.
+   */
+  private async runStep(
+    commandFor: (places: readonly JobPlace[]) => Parameters<JobQueue["run"]>[0],
+    request: JobRequest,
+  ): Promise<{ result: JobResult; step: Step; places: readonly JobPlace[] }> {
+    let places: readonly JobPlace[] = [];
+    let from = "";
+    const progress = await this.scan("places", limits.maxJobsPerStep, (answer, cursor) => {
+      ({ places } = answer);
+      from = cursorText(cursor ?? { arrival: answer.arrival, position: { type: "start" } });
+      return places.length === 0 ? limits.maxJobsPerStep : 0;
+    });
+    const step: Step = { ...progress, matches: places.length, from };
+    const receipt = await (places.length === 0
+      ? this.queue.replay(request)
+      : this.queue.run(commandFor(places), request, JSON.stringify(step)));
+    if (receipt === undefined) return { result: counted(0), step, places };
+    return { result: receipt.result, step: JSON.parse(receipt.memo) as Step, places };
+  }
+
+  private reply({ matches, scanned, next }: Step, result: JobResult): BulkReply {
+    assert(result.type === "count" || result.type === "removed", "a bulk action is never refused");
+    const awaited = (result.type === "removed" && result.awaited) || undefined;
+    const { count } = result;
+    return { queue: this.queue.key, dry_run: false, count, skipped: matches - count, awaited, scanned, next };
+  }
+
+  /** @param take gets each step's answer and the cursor at which the step began, and returns how many further matches it wants */
   private async scan(
     wanted: QueryOf<"search">["wanted"],
     firstLimit: number,
-    take: (answer: AnswerOf<"search">) => number,
+    take: (answer: AnswerOf<"search">, from: SearchCursor | undefined) => number | Promise<number>,
   ): Promise<Progress> {
     const { queue, input } = this;
     const filter = { states: listsOf(input.state), id: input.id, name: input.name, content: toContentFilter(input) };
@@ -133,9 +186,9 @@ class Search {
     await queue.query({ type: "state", id: "" });
     await this.pacer.run(async () => {
       const answer = await queue.peek({ type: "search", filter, wanted, isNewestFirst, limit, cursor });
+      limit = await take(answer, cursor);
       ({ cursor } = answer);
       scanned += answer.scanned;
-      limit = take(answer);
       return cursor !== undefined && limit > 0;
     }, queue.shards.isElsewhere(queue.prefix));
     return { scanned, next: cursor && cursorText(cursor) };

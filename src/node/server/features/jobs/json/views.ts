@@ -2,6 +2,7 @@
 import type { JobStateName, ShownJob } from "../../../../../api/job-queue/fields.ts";
 import { type JsonText, jsonText, toJsonText } from "../../../../../api/json-text.ts";
 import type { JobState, JobView } from "../../../../../core/jobs/fields.ts";
+import { versionOf } from "../../../../../core/jobs/version.ts";
 import { attemptsOf, type BullmqOptions, decodeObject, decodeText } from "./options.ts";
 
 export function stateName(state: JobState): JobStateName {
@@ -30,6 +31,10 @@ export function showJson(bytes: Uint8Array): JsonText {
 export function tracesOf({ stacktrace }: JobView): string[] {
   const traces = stacktrace && showJson(stacktrace).toJSON();
   return Array.isArray(traces) ? traces.filter((trace) => typeof trace === "string") : [];
+}
+
+export function showVersion(view: JobView): string {
+  return versionOf(view).toString(36);
 }
 
 /** @param score the job's sort key in its list. Pass it if the job may be delayed, because it gives the due time */

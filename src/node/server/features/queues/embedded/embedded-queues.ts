@@ -27,7 +27,7 @@ import { setRecord } from "../../../../../core/queue/queue-record.ts";
 import { receive, receiveRuns, receiveSqs } from "../../../../../core/queue/receive.ts";
 import { removeSchedule, setSchedule } from "../../../../../core/queue/schedules.ts";
 import { giveBack, hasReason, settle } from "../../../../../core/queue/settle.ts";
-import { ackLate, dropMessage, redriveMessage } from "../../../../../core/queue/single.ts";
+import { ackLate, dropMessage, dropMessageIn, redriveMessage } from "../../../../../core/queue/single.ts";
 import { subscribe, subscribeWithReport } from "../../../../../core/queue/subscribe.ts";
 import type { TakenMessage } from "../../../../../core/queue/results.ts";
 import { ageMs, type QueueView, viewSchedule } from "../../../../../core/queue/views.ts";
@@ -35,6 +35,7 @@ import type { QueueSettings } from "../../../../../core/queue/queue-settings.ts"
 import type {
   Delivery,
   DropResult,
+  MessageState,
   MessageView,
   NewMessage,
   Published,
@@ -288,10 +289,15 @@ export class EmbeddedQueues implements QueueBackend {
     return messages.map((stored) => viewOf(shard, stored, nowMs))[0];
   }
 
-  async dropMessage(queue: string, id: string, options: ChangeOptions = {}): Promise<DropResult> {
+  async dropMessage(queue: string, id: string, options: ChangeOptions = {}, state?: MessageState): Promise<DropResult> {
     const message = this.commands.messageNumber(queue, id);
     if (message === undefined) return "not_found";
-    const { end } = await this.commands.execute(dropMessage, { queue, message }, options);
+    const isGuarded = state !== undefined && (await hasLevel(this.shard(queue), capability.guardedDrops));
+    // During an upgrade, the check is a step of its own.
+    if (state !== undefined && !isGuarded && (await this.message(queue, id))?.state !== state) return "not_found";
+    const { end } = await (isGuarded
+      ? this.commands.execute(dropMessageIn, { queue, message, state }, options)
+      : this.commands.execute(dropMessage, { queue, message }, options));
     assert(end !== "not_dead", "a message can be dropped in any state");
     return end;
   }

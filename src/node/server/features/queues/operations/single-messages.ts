@@ -15,8 +15,11 @@ export function singleMessageOperations(register: Register, store: QueueStore): 
     return { queue, ...store.confirmed(), state: view.state, ...messageOutput(view) };
   });
 
-  register(dropMessage, async ({ queue, id, request_id }, context) => {
-    const result = await store.backend.dropMessage(queue, id, changeOptions(request_id, context));
+  register(dropMessage, async ({ queue, id, state, request_id }, context) => {
+    const result = await store.backend.dropMessage(queue, id, changeOptions(request_id, context), state);
+    if (result === "not_found" && state !== undefined) {
+      throw new ApiError("not_found", { message: `The message ${shownName(id)} is no longer ${state}, or is gone.` });
+    }
     if (result === "not_found") throw notFound(queue, id);
     if (result === "in_flight") throw new ApiError("message_in_flight");
     return { status: "dropped" as const, queue, ...store.confirmed(), id };

@@ -23,6 +23,7 @@ import type { QueueSettings } from "../../../../../core/queue/queue-settings.ts"
 import type {
   Delivery,
   DropResult,
+  MessageState,
   MessageView,
   NewMessage,
   Published,
@@ -215,10 +216,10 @@ export class RedisQueues implements QueueBackend {
     return lookAt(this.parts.calls, queue, id);
   }
 
-  async dropMessage(queue: string, id: string, options: ChangeOptions = {}): Promise<DropResult> {
+  async dropMessage(queue: string, id: string, options: ChangeOptions = {}, state?: MessageState): Promise<DropResult> {
     const message = messageNumber(queue, id);
     if (message === 0) return "not_found";
-    return dropOne(this.parts.calls, queue, message, options);
+    return dropOne(this.parts.calls, queue, message, options, state);
   }
 
   async redriveMessage(queue: string, id: string, options: ChangeOptions = {}): Promise<RedriveResult> {

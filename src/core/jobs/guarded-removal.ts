@@ -1,0 +1,87 @@
+/*
+ * The removals of the JSON API (rule J14). In BullMQ, a parent stops waiting for a child that is removed, and so runs
+ * without that child's work. These commands spare such a child unless they are told otherwise. Both remove a job with
+ * its descendants.
+ */
+import { encodeUtf8 } from "../kernel/utf8.ts";
+import { log } from "./change.ts";
+import type { CommandOf } from "./commands.ts";
+import { findChildKind, locate, type Located } from "./flows.ts";
+import type { AnswerOf, QueryOf } from "./queries.ts";
+import type { Queue } from "./queue.ts";
+import type { Job } from "./records.ts";
+import { removalFault, removeOne } from "./remove.ts";
+import { type JobResult, refuse } from "./results.ts";
+import { removeTree } from "./tree-removal.ts";
+
+/** How many ancestors a dry run checks. A client can create a cycle of parents. */
+const MAX_ANCESTORS = 16;
+
+/** The job's parent, if it is unfinished and still waits for the job. */
+function waitingParent(queue: Queue, job: Job): Located | undefined {
+  const parent = locate(queue, job.head.parent);
+  if (parent === undefined || parent.job.list === "completed" || parent.job.list === "failed") return undefined;
+  return findChildKind(parent, { queue: queue.name, id: job.id }) === "unprocessed" ? parent : undefined;
+}
+
+export function removeJob(queue: Queue, job: Job, { letsParentRun }: { readonly letsParentRun: boolean }): JobResult {
+  const { id, list, head } = job;
+  const fault = removalFault(queue, job);
+  if (fault !== undefined) return refuse(fault);
+  const isAwaited = waitingParent(queue, job) !== undefined;
+  if (isAwaited && !letsParentRun) return refuse("awaitedByParent");
+
+  let result: JobResult = { type: "ids", ids: [], more: false };
+  if (hasLinks(queue, job)) result = removeTree(queue, { type: "remove", queue: queue.name, id, what: "tree" });
+  else removeOne(queue, { queue: queue.name, id });
+
+  const parent = isAwaited && queue.job(id) === undefined ? locate(queue, head.parent) : undefined;
+  if (parent !== undefined) {
+    const row = encodeUtf8(`Its ${list} child ${queue.key}:${id} was removed, so it no longer waits for that child.`);
+    log(parent.queue, parent.job, { type: "log", queue: parent.queue.name, id: parent.job.id, row, keep: undefined });
+  }
+  return result;
+}
+
+function hasLinks({ tables }: Queue, { head }: Job): boolean {
+  return tables.children.count({ scope: head.serial }) > 0;
+}
+
+/** Skips a job that has moved since a search found it (rule J11), and stops once the trees have used up the budget. */
+export function removeMatches(queue: Queue, command: CommandOf<"removeMatches">): JobResult {
+  const { table, limits } = queue;
+  // Check all jobs before changing any, because removing a child can move its parent.
+  const unmoved = command.places.map(({ id, sequence }) => (queue.job(id)?.sequence === sequence ? id : undefined));
+  const spared: string[] = [];
+  let count = 0;
+  let handled = 0;
+  for (let treeWork = 0; handled < unmoved.length && treeWork < limits.maxJobsPerStep; handled++) {
+    const id = unmoved[handled];
+    const job = id === undefined ? undefined : queue.job(id);
+    if (job === undefined) continue;
+    const workBefore = hasLinks(queue, job) ? table.work : undefined;
+    const result = removeJob(queue, job, command);
+    if (result.type === "ids" && result.more) break;
+    if (result.type === "refused" && result.reason === "awaitedByParent") spared.push(job.id);
+    treeWork += table.work - (workBefore ?? table.work);
+  }
+  // Count at the end, because a match may have gone with a parent that comes later in the list.
+  for (const id of unmoved) if (id !== undefined && queue.job(id) === undefined) count++;
+  return { type: "removed", count, awaited: spared.filter((id) => queue.job(id) !== undefined).length, handled };
+}
+
+/** Counts the jobs that {@link removeMatches} would spare only for their parents' sake. */
+export function countAwaited(queue: Queue, { type, ids }: QueryOf<"awaited">): AnswerOf<"awaited"> {
+  const named = new Set(ids);
+  const isSpared = (job: Job | undefined): boolean => {
+    let parent = job && removalFault(queue, job) === undefined ? waitingParent(queue, job) : undefined;
+    if (parent === undefined) return false;
+    for (let depth = 0; parent !== undefined && depth < MAX_ANCESTORS; depth++) {
+      const goes = parent.queue === queue && named.has(parent.job.id) && !waitingParent(queue, parent.job);
+      if (goes) return false;
+      parent = locate(queue, parent.job.head.parent);
+    }
+    return true;
+  };
+  return { type, count: ids.filter((id) => isSpared(queue.job(id))).length };
+}

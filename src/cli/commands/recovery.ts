@@ -307,10 +307,9 @@ async function decrypted(
   if (identity === STANDARD_STREAM && input !== undefined) {
     throw new CliError("usage", "the backup and --identity cannot both come from standard input.");
   }
-  const warn = (warning: string): void => context.process.stderr.write(plain`mufakat: warning: ${warning}.\n`);
   const { decrypter, warnings } = await readIdentities(identity);
-  for (const warning of warnings) warn(warning);
-  return decrypt(input ?? readChunks(context, file), decrypter, () => warn("the backup is not encrypted"));
+  for (const warning of warnings) context.process.stderr.write(plain`mufakat: warning: ${warning}.\n`);
+  return decrypt(input ?? readChunks(context, file), decrypter);
 }
 
 async function* readExport(context: CliContext, file: string): AsyncGenerator<Uint8Array> {

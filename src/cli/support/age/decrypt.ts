@@ -10,14 +10,9 @@ const MAX_LINE_LENGTH = 1_024;
  * Decrypts an age file, binary or ASCII-armored. Each chunk is authenticated before it is yielded, but a truncated file
  * is detected only at its end.
  *
- * @param onClear called if the input is not encrypted; the input is then yielded unchanged
- * @throws {BackupError} `wrong_key` or `damaged_backup`, or else the input's own error
+ * @throws {BackupError} `wrong_key`, also if the input is not encrypted, or `damaged_backup`, or else the input's own error
  */
-export async function* decrypt(
-  input: AsyncIterable<Uint8Array>,
-  decrypter: Decrypter,
-  onClear: () => void,
-): AsyncGenerator<Uint8Array> {
+export async function* decrypt(input: AsyncIterable<Uint8Array>, decrypter: Decrypter): AsyncGenerator<Uint8Array> {
   const source = input[Symbol.asyncIterator]();
   let start: Uint8Array = new Uint8Array();
   while (start.length < AGE_PREFIX_BYTES) {
@@ -35,10 +30,7 @@ export async function* decrypt(
     }
   }
   const form = ageFormOf(start);
-  if (form === undefined) {
-    yield* whole();
-    return onClear();
-  }
+  if (form === undefined) throw new BackupError("wrong_key", "is not encrypted, so it takes no --identity");
   // The library tries identities in order, so it reaches this extra one only if no key fits. Its purpose is to throw a
   // clear error.
   decrypter.addIdentity({ unwrapFileKey: (stanzas) => Promise.reject(wrongKey(stanzas[0]?.args[0] === "scrypt")) });

@@ -40,8 +40,10 @@ export async function readRecipients(path: string): Promise<{ encrypter: Encrypt
       () => 'is a public key that no secret key matches: create another with "age-keygen"',
     );
   });
-  const mixed = `--recipients ${path} has post-quantum and classic keys, so the backup is not safe from quantum computers: use one kind`;
-  return { encrypter, warnings: kinds.size > 1 ? [...warnings, mixed] : warnings };
+  if (kinds.size === 1) return { encrypter, warnings };
+  throw new StartError(
+    `--recipients ${path} has post-quantum and classic keys, and a quantum computer could open the backup with a classic one: use one kind.`,
+  );
 }
 
 /** Makes a decrypter for one file. @throws {StartError} */

@@ -16,8 +16,7 @@ x-after-redis: &after-redis
 services:
   redis:
     image: ${REDIS_IMAGE:-redis:7}
-    # Redis syncs a confirmed message within a second. Add `--appendfsync always` to sync before confirming.
-    command: ["redis-server", "--protected-mode", "no", "--appendonly", "yes", "--maxmemory-policy", "noeviction"]
+    command: redis-server --protected-mode no --appendonly yes --appendfsync always --maxmemory-policy noeviction
     restart: unless-stopped
     volumes: ["redis:/data"]
     networks: [store]

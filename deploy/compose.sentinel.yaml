@@ -11,8 +11,8 @@ x-cluster: &cluster
   MUFAKAT_QUEUE_STORE: redis
   MUFAKAT_CACHE_STORE: redis
   MUFAKAT_REDIS: redis+sentinel://sentinel1,sentinel2,sentinel3/main
-  # With 1, publishing goes on while one server is down. With 2, no failover loses a confirmed message.
-  MUFAKAT_REDIS_WAIT: ${MUFAKAT_REDIS_WAIT:-1}
+  # With 2, no failover loses a confirmed message. With 1, one can, but publishing goes on while a server is down.
+  MUFAKAT_REDIS_WAIT: ${MUFAKAT_REDIS_WAIT:-2}
 x-after-redis: &after-redis
   sentinel1: { condition: service_healthy }
 
@@ -24,7 +24,8 @@ x-redis: &redis
     - -c
     - >-
       [ -f /data/redis.conf ] || echo "$$FIRST_ROLE" > /data/redis.conf;
-      exec redis-server /data/redis.conf --protected-mode no --appendonly yes --maxmemory-policy noeviction
+      exec redis-server /data/redis.conf --protected-mode no --appendonly yes --appendfsync always
+      --maxmemory-policy noeviction
   environment: { FIRST_ROLE: "replicaof ${REDIS_NET:-172.30.33}.201 6379" }
   restart: unless-stopped
   mem_limit: 1g

@@ -86,7 +86,7 @@ services:
     volumes: ["node3:/var/lib/mufakat", "keys:/keys"]
   redis:
     image: ${REDIS_IMAGE:-redis:7}
-    command: ["redis-server", "--protected-mode", "no", "--appendonly", "yes", "--maxmemory-policy", "noeviction"]
+    command: redis-server --protected-mode no --appendonly yes --appendfsync always --maxmemory-policy noeviction
     healthcheck:
       test: redis-cli ping | grep -q PONG
       interval: 2s

@@ -24,7 +24,7 @@ export const readMetrics = operation({
 
 export const downloadBackup = operation({
   name: "cluster.backup",
-  summary: "Download a backup of the cluster for `mufakat restore`. It contains secrets.",
+  summary: "Download a backup of the cluster for `mufakat restore`. It contains secrets, and no data from Redis.",
   input: z.strictObject({
     /** Back up only this group. A node uses this to fetch the groups that it does not replicate. */
     group: integer(0, limits.maxShards).optional(),

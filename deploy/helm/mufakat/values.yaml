@@ -76,8 +76,10 @@ redis:
   # Give either the URL, or a Secret that has it under the key `url`. Use the Secret if the URL has a password.
   url: ""
   existingSecret: ""
-  # The replicas of Redis that must confirm a write. A cache under Sentinel or in a Cluster needs a number here.
+  # The replicas of Redis that must confirm a write. A Redis with replicas, under Sentinel or in a Cluster needs a number here.
   wait: null
+  # Accept a Redis that loses confirmed writes in a crash or a failover.
+  allowLoss: false
 
 # The nightly backup; see docs/operating/kubernetes-backups.md.
 backup:
@@ -88,6 +90,8 @@ backup:
   keep: 14
   # The Secret with backup.token and ca.pem. The default is NAME-backup.
   existingSecret: ""
+  # Accept that the backups lack the queues, which are in Redis with `redis.queues`. Back up Redis yourself.
+  withoutRedis: false
   # The public keys of age for which each backup is encrypted. See docs/operating/backup.md.
   recipients: []
   # A container that copies /outbox off the site, with at least `image`. A backup counts only once it has succeeded.

@@ -17,9 +17,13 @@ import {
   verifyStored,
 } from "../../node/server/features/backup/save-backup.ts";
 import { STANDARD_STREAM } from "../../api/text/read-file.ts";
+import { truthOfWord } from "../../api/text/truth.ts";
+import { WITHOUT_REDIS_REMEDY, WITHOUT_REDIS_VARIABLE } from "../../node/server/features/backup/backup-caveats.ts";
+import { findVariable } from "../../node/settings/settings.ts";
 import { encryptWith } from "../support/age/encrypt.ts";
 import { readRecipients } from "../support/age/key-files.ts";
 import { chooseNode } from "../support/cluster/choose-node.ts";
+import { hasQueuesInRedis } from "../support/cluster/queue-replicas.ts";
 import { CliError } from "../support/cli-error.ts";
 import { isApiCode, withLeaderAdvice } from "../support/cluster/cluster-client.ts";
 import { exitCode } from "../support/exit-code.ts";
@@ -34,6 +38,7 @@ export const recipientsFlag = textFlag("Encrypt with age, for the public keys in
 
 const flags = {
   recipients: recipientsFlag,
+  withoutRedis: switchFlag(`Accept that the backup lacks queues that are in Redis (or ${WITHOUT_REDIS_VARIABLE}=true)`),
   force: switchFlag("Overwrite an existing file"),
   keep: optionalFlag(
     "Rename FILE after its cluster and time, and keep only N such files of that cluster in its directory",
@@ -64,13 +69,13 @@ export const backupCommand = clientCommand({
   ],
   json: "{file, bytes, cluster, cluster_id, last_index, last_term, taken_at, version, recorded, deleted, warnings}",
   exitCodes:
-    "0 saved, 1 refused (for example during another backup) or the pipe was closed, 64 the output is a terminal, " +
+    "0 saved, 1 refused (for example during another backup, or with queues in Redis) or the pipe was closed, 64 the output is a terminal, " +
     "65 damaged, partial, or of another cluster, 69 node unavailable, 78 the file exists or cannot be written",
   args: [{ brief: "Backup file to write, or - for standard output", placeholder: "FILE" }],
   flags,
   async run(context, file) {
     const { confirm, unconfirmed, keep, recipients } = context.flags;
-    refuseFlags(context);
+    refuseFlags(context, file);
     const keys = recipients === undefined ? undefined : await readRecipients(recipients);
     const encoder = keys && encryptWith(keys.encrypter);
     const target = context.target();
@@ -78,6 +83,7 @@ export const backupCommand = clientCommand({
     try {
       using stream = confirm ? undefined : openOutputStream(context, file);
       refuseStream(context, file, stream);
+      const omissions = confirm ? [] : await checkQueueStore(context);
       const saved = await downloadOrVerify(context, target, { file, stream, encoder }, bar.update);
       bar.end();
       const named = keep === undefined ? file : keptFile(context, file, saved);
@@ -89,7 +95,7 @@ export const backupCommand = clientCommand({
       const warnings = [
         ...saved.warnings,
         ...(keys?.warnings ?? []),
-        ...nameWarnings(context, file, named),
+        ...omissions,
         ...(isSealed ? clearBackupWarnings(dirname(named)) : []),
       ];
       const text = formatSavedBackup(
@@ -109,7 +115,16 @@ export const backupCommand = clientCommand({
   },
 });
 
-function refuseFlags({ flags: { confirm, unconfirmed, keep, recipients, in: directory } }: Context): void {
+function refuseFlags(
+  { flags: { confirm, unconfirmed, keep, recipients, in: directory } }: Context,
+  file: string,
+): void {
+  if (!confirm && recipients === undefined && /\.age$/i.test(file)) {
+    throw new CliError(
+      "usage",
+      `${file} would not be encrypted: add --recipients FILE, or choose a name without .age.`,
+    );
+  }
   if (unconfirmed && (confirm || keep !== undefined)) {
     throw new CliError("usage", "--unconfirmed leaves --confirm and --keep to a later command: give only one.");
   }
@@ -121,12 +136,18 @@ function refuseFlags({ flags: { confirm, unconfirmed, keep, recipients, in: dire
   }
 }
 
-/** @param named the file's name after `--keep` has renamed it */
-function nameWarnings({ flags: { recipients, confirm } }: Context, file: string, named: string): string[] {
-  if (confirm || recipients !== undefined || !/\.age$/i.test(file)) return [];
-  return [
-    `${named} is not encrypted, because a name that ends in .age does not do that: delete it, and add --recipients FILE`,
-  ];
+/**
+ * Refuses a cluster whose queues are in Redis, unless the operator accepts a backup without them. The command checks
+ * this itself, so that it also holds for nodes of earlier releases.
+ *
+ * @returns the warnings about what the backup will lack
+ */
+async function checkQueueStore(context: Context): Promise<string[]> {
+  const { flags, environment } = context;
+  if (!hasQueuesInRedis(await context.call("cluster.status", { consistency: "local" }))) return [];
+  const variable = findVariable(environment, WITHOUT_REDIS_VARIABLE)?.text.toLowerCase() ?? "false";
+  if (flags.withoutRedis || truthOfWord(variable) === true) return ["the backup lacks the queues, which are in Redis"];
+  throw new CliError("refused", `the backup would lack the queues, which are in Redis: ${WITHOUT_REDIS_REMEDY}.`);
 }
 
 function keptFile({ flags: { recipients, in: directory } }: Context, file: string, { head }: SavedBackup): string {

@@ -156,9 +156,15 @@ export const nodeSettings = {
     placeholder: "N",
     range: [0, 16],
     default: 0,
+    unset: "none",
     up: "flag",
     brief: "Redis replicas that must confirm a publish or cache write",
-    note: "With fewer replicas, these requests fail. A cache under Sentinel or in a Cluster needs this setting, even if it is 0.",
+    note: "With fewer replicas, these requests fail. A Redis with replicas, under Sentinel or in a Cluster needs this setting. 0 accepts that a failover loses writes.",
+  },
+  redisAllowLoss: {
+    type: "switch",
+    up: "flag",
+    brief: "Accept a Redis that loses confirmed writes in a crash or a failover",
   },
   redisTlsName: {
     type: "text",

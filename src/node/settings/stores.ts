@@ -35,7 +35,6 @@ function readRedis(settings: StoreSettings, environment: Environment): NonNullab
   if (topology?.type === "cluster" && options.db !== 0) {
     throw new StartError(`${source} names database ${options.db}, but a Redis Cluster has only database 0: omit it.`);
   }
-  const wait = settings.value("redisWait");
   const tlsName = settings.find("redisTlsName");
   const cert = settings.findNonEmpty("redisCert");
   const key = settings.findNonEmpty("redisKey");
@@ -53,7 +52,8 @@ function readRedis(settings: StoreSettings, environment: Environment): NonNullab
     ...(topology?.type === "sentinel" && { topology: { ...topology, credentials } }),
     ...(tlsName && { tlsName: tlsName.text }),
     ...(cert && { certificateFiles: { cert: cert.text, key: (key ?? cert).text } }),
-    ...(wait > 0 && { wait }),
+    ...(settings.find("redisWait") && { wait: settings.value("redisWait") }),
+    ...(settings.value("redisAllowLoss") && { allowsLoss: true }),
   };
 }
 
@@ -93,14 +93,7 @@ function readBackend(settings: StoreSettings, environment: Environment): CacheCo
         `${origin.source} and ${settings.source("cacheStore")} conflict: the cache can have only one backend.`,
       );
     }
-    const address = readRedis(settings, environment);
-    if (address.topology !== undefined && settings.find("redisWait") === undefined) {
-      throw new StartError(
-        "A failover of Redis can undo confirmed writes, and the cache then serves older values. " +
-          "Set --redis-wait to the number of replicas of each primary, or to 0 to accept that.",
-      );
-    }
-    return { type: "redis", address };
+    return { type: "redis", address: readRedis(settings, environment) };
   }
   if (origin === undefined) return undefined;
   if (/^file:/i.test(origin.text)) return { type: "file", path: origin.text.slice("file:".length) };

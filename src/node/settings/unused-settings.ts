@@ -19,7 +19,7 @@ export function unusedForStores(settings: StoreSettings): Unused<keyof typeof fo
   const forSentinels = ["redisSentinelUser", "redisSentinelPassword"] as const;
   if (settings.value("queueStore") !== "redis" && settings.value("cacheStore") !== "redis") {
     unused.push({
-      names: ["redis", "redisWait", "redisTlsName", "redisCert", "redisKey", ...forSentinels],
+      names: ["redis", "redisWait", "redisAllowLoss", "redisTlsName", "redisCert", "redisKey", ...forSentinels],
       remedy: "add --queue-store redis or --cache-store redis",
     });
   } else if (!/^rediss?\+sentinel:/i.test(settings.value("redis"))) {

@@ -15,6 +15,7 @@ export const CLIENT_VARIABLES: readonly string[] = [
   "MUFAKAT_TOKEN",
   "MUFAKAT_TOKEN_FILE",
   "MUFAKAT_CONFIG",
+  "MUFAKAT_BACKUP_WITHOUT_REDIS",
   "MUFAKAT_NEXT_NAMESPACE",
   "MUFAKAT_NEXT_NEAR_CACHE_MB",
   // `lock run` sets these for its command, which may be a node.

@@ -54,8 +54,8 @@ describe.skipIf(!available)("Compose brings up", () => {
   test.each([
     ["compose.four.yaml", 4, 4, "majority_disk"],
     ["compose.five.yaml", 5, 5, "majority_disk"],
-    ["compose.redis.yaml", 3, 4, "redis_everysec"],
-    ["compose.sentinel.yaml", 3, 9, "redis_everysec"],
+    ["compose.redis.yaml", 3, 4, "redis_always"],
+    ["compose.sentinel.yaml", 3, 9, "redis_always"],
   ])(
     "%s: %i nodes that grant a lock and deliver a message",
     async (file, nodes, services, durability) => {

@@ -17,6 +17,7 @@ const PREFERRED = "preferredDuringSchedulingIgnoredDuringExecution";
 const EVERYTHING = [
   "replicas=5,queueReplicas=5,ledger.enabled=true,backup.enabled=true,podMonitor.enabled=true,prometheusRule.enabled=true",
   "spread.machines=preferred,spread.zones=required,storage.className=fast,tls.issuerRef.name=ca,tls.clientSecret=site",
+  "redis.allowLoss=true,backup.withoutRedis=true",
   "redis.queues=true,redis.existingSecret=redis,redis.wait=0,sqs.url=https://sqs.test,sqs.encryptedDisks=true,hosts={a.test}",
   "imagePullSecrets[0].name=pull,tolerations[0].operator=Exists,nodeSelector.pool=a,priorityClassName=high,podLabels.a=b",
   "extraEnv[0].name=TZ,extraVolumes[0].name=a,extraVolumeMounts[0].name=a,extraVolumeMounts[0].mountPath=/a",
@@ -205,6 +206,8 @@ describe.if(has("helm"))("the chart", () => {
     ["storage.size=10GB", "size"],
     ["redis.queues=true", "redis.url"],
     ["redis.url=redis://redis", "redis.queues"],
+    ["redis.queues=true,redis.url=redis://redis,backup.enabled=true", "backup.withoutRedis"],
+    ["backup.enabled=true,backup.recipients={age1a,age1pq1a}", "post-quantum"],
     [`fullnameOverride=${"a".repeat(46)}`, "at most 45"],
   ])("refuses %s", async (values, cause) => {
     expect(await helm(values, "template", "shop")).toMatchObject({ code: 1, stderr: expect.stringContaining(cause) });

@@ -20,6 +20,7 @@ const inRedis = (url: string) => [
   "redis",
   "--redis-wait",
   "0",
+  "--redis-allow-loss",
   "--redis",
   url,
 ];
@@ -80,11 +81,11 @@ describe.if(has("redis-server"))("a node", () => {
     await using server = await RedisServer.start();
     await using next = await RedisServer.start();
     let url = server.url;
-    const flags = ["--queue-store", "redis", "--cache-store", "redis"];
+    const flags = ["--queue-store", "redis", "--cache-store", "redis", "--redis-allow-loss"];
     await using cluster = await ProcessCluster.start({ size: 1, flags, environment: () => ({ MUFAKAT_REDIS: url }) });
     await cluster.stop("node1");
     await server.ask("FLUSHALL");
-    for (const each of [server, next]) await each.ask("HSET", "test:cache:", "id", `another at ${each.port}`);
+    await server.ask("HSET", "test:cache:", "id", "another");
 
     const message = "is not the Redis that this node has used";
     expect(await run([...cluster.command("node1"), "--check", "--redis", url])).toEqual({
@@ -107,14 +108,6 @@ describe.if(has("redis-server"))("a node", () => {
     cluster.startNode("node1");
     await cluster.ready("node1");
     await write(cluster, "node1");
-  }, 120_000);
-
-  test("shows in the status that another node follows other sentinels", async () => {
-    await using one = await SentinelSet.start({ ...CALM, replicas: 1, sentinels: 1 });
-    await using other = await SentinelSet.start({ ...CALM, replicas: 1, sentinels: 1 });
-    const environment = (id: string) => ({ MUFAKAT_REDIS: (id === "node1" ? one : other).url });
-    await using cluster = await ProcessCluster.start({ size: 2, flags: ["--queue-store", "redis"], environment });
-    expect(await statusOf(cluster)).toContain("Redis problem: The nodes use different primaries");
   }, 120_000);
 });
 

@@ -52,6 +52,8 @@ export interface ClusterOptions {
   readonly flags?: readonly string[];
   /** Extra environment variables for a node. */
   readonly environment?: (id: string) => Readonly<Record<string, string>>;
+  /** Makes the nodes refuse a Redis that can lose writes, as they do by default. Most tests use a disposable one. */
+  readonly checksRedis?: boolean;
   /** Makes every node a ledger validator. */
   readonly ledger?: boolean;
   /** Requires TLS on all ports, and tokens. Clients need {@link ProcessCluster.credentials}. */
@@ -230,15 +232,18 @@ export class ProcessCluster implements AsyncDisposable {
     // A fault that is still in progress would otherwise leave a process behind.
     if (this.isDisposed) return;
     const node = this.node(id);
+    const inputs = this.inputs(id, changed);
+    const variables = this.options.environment?.(id) ?? {};
     const child = this.launcher.launch({
       id,
       program: this.network.programAt(id, this.program),
-      inputs: this.inputs(id, changed),
+      inputs,
       write: (text) => void (node.output = (node.output + text).slice(-MAX_OUTPUT)),
       environment: {
         ...cleanEnvironment(),
         ...(this.launcher === realLauncher && TIMEOUTS),
-        ...this.options.environment?.(id),
+        ...(this.options.checksRedis !== true && usesRedis(inputs, variables) && { MUFAKAT_REDIS_ALLOW_LOSS: "true" }),
+        ...variables,
       },
     });
     node.process = child;
@@ -403,6 +408,10 @@ export class ProcessCluster implements AsyncDisposable {
     else if (network !== undefined) this.network = network(this.nodes);
     else if (proxied === true) this.network = new ProxyNetwork(this.nodes);
   }
+}
+
+function usesRedis(inputs: readonly string[], variables: Readonly<Record<string, string>>): boolean {
+  return /[-_]store[ =]redis\b/i.test([...inputs, ...Object.entries(variables).flat()].join(" "));
 }
 
 /** The environment without anything that would configure a node or colour its output. */

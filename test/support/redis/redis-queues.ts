@@ -31,7 +31,7 @@ export async function openRedisQueues(url: string, options: OpenOptions = {}) {
     nonce: randomNonce,
     wallMs: () => Date.now(),
     ...options,
-    address: { ...address, ...options.address },
+    address: { ...address, allowsLoss: true, ...options.address },
   });
   await parts.start().catch(async (error: unknown) => {
     await parts.close();

@@ -11,6 +11,7 @@ import {
 import { ControlMachine } from "../../../src/core/control/control-machine.ts";
 import { backupFile } from "../../support/cluster/backup-file.ts";
 import { cli, type CliRun } from "../../support/cli/cli-context.ts";
+import { fakeNode } from "../../support/cli/fake-node.ts";
 import { commandEntries, exclusive, registration, threeNodes } from "../../support/cluster/node-data.ts";
 import { has } from "../../support/needs.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
@@ -104,11 +105,12 @@ describe("an encrypted backup", () => {
   });
 });
 
-test("a clear backup is restored with --identity too, with a warning", async () => {
+test("a clear backup is refused with --identity, so that a rehearsal notices it", async () => {
   expect(await restore(file("clear", CLEAR))).toMatchObject({
-    code: 0,
+    code: 65,
     stderr: expect.stringContaining("not encrypted"),
   });
+  expect(existsSync(join(folder.path, "data"))).toBe(false);
 });
 
 describe("a key file", () => {
@@ -255,34 +257,29 @@ describe.each<[string, (text: string) => string | Uint8Array, string | undefined
   });
 });
 
-test("post-quantum recipients get a warning only beside classic ones", async () => {
+test("post-quantum recipients are refused only beside classic ones", async () => {
   const hybrid = await identityToRecipient(await generateHybridIdentity());
-  expect(JSON.parse((await stage(hybrid)).stdout).warnings).toEqual([]);
-  expect(JSON.parse((await stage(`${hybrid}\n${PUBLIC}`)).stdout).warnings).toEqual([
-    expect.stringContaining("post-quantum"),
-  ]);
+  expect(await stage(`${hybrid}\n${PUBLIC}`)).toMatchObject({
+    code: 78,
+    stderr: expect.stringContaining("post-quantum"),
+  });
+  expect((await stage(hybrid)).code).toBe(0);
 });
 
 describe("a downloaded backup", () => {
   async function download(name: string, ...flags: string[]): Promise<CliRun> {
-    await using node = Bun.serve({ hostname: "127.0.0.1", port: 0, fetch: () => new Response(CLEAR.slice()) });
+    await using node = fakeNode(() => new Response(CLEAR.slice()));
     return await cli(["backup", join(folder.path, name), "--unconfirmed", "--url", node.url.origin, ...flags]);
   }
 
-  test.each(["x.age", "x.AGE"])("named %s is saved without --recipients, with a warning", async (name) => {
-    const { code, stderr } = await download(name);
-    expect(code).toBe(0);
-    expect(stderr).toContain("not encrypted");
+  test.each(["x.age", "x.AGE"])("named %s is refused without --recipients", async (name) => {
+    expect(await download(name)).toMatchObject({ code: 64, stderr: expect.stringContaining("--recipients") });
+    expect(readdirSync(folder.path)).toEqual([]);
   });
 
-  test("has that warning in its JSON", async () => {
-    const { warnings } = JSON.parse((await download("x.age", "--json")).stdout);
-    expect(warnings).toContainEqual(expect.stringContaining("not encrypted"));
-  });
-
-  test("has no such warning if it is encrypted, or has another name", async () => {
-    expect((await download("x.age", "--recipients", file("recipients", PUBLIC))).stderr).not.toContain("not encrypted");
-    expect((await download("x.backup")).stderr).not.toContain("not encrypted");
+  test("is saved if it is encrypted, or has another name", async () => {
+    expect((await download("x.age", "--recipients", file("recipients", PUBLIC))).code).toBe(0);
+    expect((await download("x.backup")).code).toBe(0);
   });
 
   test("has the warnings of its recipients", async () => {

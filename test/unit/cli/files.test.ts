@@ -7,6 +7,7 @@ import { backupFile } from "../../support/cluster/backup-file.ts";
 import { cli, cliContext, type CliRun } from "../../support/cli/cli-context.ts";
 import { commandsUnder } from "../../support/cli/command-tree.ts";
 import { sourceProgram } from "../../support/cluster/process-cluster.ts";
+import { fakeNode } from "../../support/cli/fake-node.ts";
 import { runCommand } from "../../support/cli/run-command.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
 
@@ -15,11 +16,7 @@ const path = (name: string): string => join(folder.path, name);
 const whole = backupFile([Uint8Array.from({ length: 300_000 }, (_, i) => (i * 7) % 251)]);
 const damaged = whole.with(-1, 255 - whole.at(-1)!);
 const bodies: Readonly<Record<string, Uint8Array>> = { "Bearer cut": whole.slice(0, -9), "Bearer damaged": damaged };
-const node = Bun.serve({
-  hostname: "127.0.0.1",
-  port: 0,
-  fetch: ({ headers }) => new Response((bodies[headers.get("authorization") ?? ""] ?? whole).slice()),
-});
+const node = fakeNode(({ headers }) => new Response((bodies[headers.get("authorization") ?? ""] ?? whole).slice()));
 const url = node.url.origin;
 
 beforeAll(async () => {

@@ -234,9 +234,11 @@ describe("the queue store", () => {
     expect(refusal({ ...flags, redisKey: "a.key" })).toContain("--redis-key needs its certificate");
     expect(refusal({ queueStore: "redis", redisCert: "a.pem" })).toContain("--redis-cert needs TLS");
     expect(refusal({ queueStore: "redis", redis: "redis+cluster://a/1" })).toContain("only database 0");
-    const cache = { cacheStore: "redis", redis: "redis+cluster://a" };
-    expect(refusal(cache)).toContain("Set --redis-wait");
-    expect(configure({ ...cache, redisWait: "0" }).cache?.behind?.type).toBe("redis");
+  });
+
+  test("tells an explicit --redis-wait 0 from none", () => {
+    expect(configure({ queueStore: "redis", redisWait: "0" }).redis?.wait).toBe(0);
+    expect(configure({ queueStore: "redis" }).redis?.wait).toBeUndefined();
   });
 
   test("falls back to REDIS_HOST and REDIS_PORT", () => {

@@ -72,6 +72,9 @@
 {{- if not (kindIs "invalid" .wait) }}
 - { name: MUFAKAT_REDIS_WAIT, value: {{ quote .wait }} }
 {{- end }}
+{{- if .allowLoss }}
+- { name: MUFAKAT_REDIS_ALLOW_LOSS, value: "true" }
+{{- end }}
 {{- else if or .url .existingSecret }}
 {{- fail "Nothing would use this Redis. Set redis.queues, redis.cache or both." }}
 {{- end }}

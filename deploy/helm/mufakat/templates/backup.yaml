@@ -10,6 +10,9 @@ resources: {{- toYaml .Values.backup.resources | nindent 2 }}
 env:
   - name: MUFAKAT_URL
     value: {{ join "," $urls | quote }}
+  {{- if .Values.backup.withoutRedis }}
+  - { name: MUFAKAT_BACKUP_WITHOUT_REDIS, value: "true" }
+  {{- end }}
   {{- if not .Values.insecure }}
   - { name: MUFAKAT_CA, value: /etc/mufakat/ca.pem }
   - { name: MUFAKAT_TOKEN_FILE, value: /etc/mufakat/backup.token }
@@ -52,6 +55,13 @@ affinity: {{- toYaml . | nindent 2 }}
 {{- if .Values.backup.enabled -}}
 {{- $name := print (include "mufakat.name" .) "-backup" -}}
 {{- $recipients := .Values.backup.recipients -}}
+{{- if and .Values.redis.queues (not .Values.backup.withoutRedis) -}}
+{{- fail "The backups would lack the queues, which are in Redis. Back up Redis yourself, and set backup.withoutRedis." -}}
+{{- end -}}
+{{- $postQuantum := regexFindAll "(?m)^age1(tag)?pq1" (join "\n" $recipients) -1 -}}
+{{- if and $postQuantum (lt (len $postQuantum) (len $recipients)) -}}
+{{- fail "backup.recipients has post-quantum and classic keys, and a quantum computer could open a backup with a classic one. Use one kind." -}}
+{{- end -}}
 {{- $isStaged := or $recipients .Values.backup.copy -}}
 {{- /* A clear file that will be encrypted never touches the volume. */ -}}
 {{- $new := ternary "/scratch/new.backup" "/backups/new.backup" (not (empty $recipients)) -}}

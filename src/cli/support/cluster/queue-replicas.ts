@@ -21,6 +21,10 @@ export function weakQueuesOf(status: ClusterStatus): string {
     : weakQueuesText(status.members.length, countOf(status));
 }
 
-export function hasQueuesInRedis({ members }: ClusterStatus): boolean {
+export function hasQueuesInRedis({
+  members,
+}: {
+  readonly members: readonly { readonly queue_store?: string | undefined }[];
+}): boolean {
   return members.some(({ queue_store: store = "embedded" }) => store !== "embedded");
 }

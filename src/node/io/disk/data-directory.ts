@@ -41,7 +41,10 @@ export interface Abandonment {
   readonly keepsIncarnation: boolean;
 }
 
-export type InspectedDirectory = Pick<DataDirectory, "path" | "identity" | "hasMet" | "knownIncarnation">;
+export type InspectedDirectory = Pick<
+  DataDirectory,
+  "path" | "identity" | "hasMet" | "knownIncarnation" | "peerIncarnations"
+>;
 
 /** A node's persistent state, locked for exclusive use by this process. */
 export interface DataDirectory {
@@ -62,6 +65,8 @@ export interface DataDirectory {
   /** Records this node's replica id and the cluster membership. Durable on return. */
   settle(replica: ReplicaId, membership: Configuration): void;
   knownIncarnation(replica: ReplicaId): number | undefined;
+  /** The incarnations of all the peers that this node has met. */
+  peerIncarnations(): number[];
   /** Durable on return. */
   rememberIncarnation(replica: ReplicaId, incarnation: number): void;
   /** Durable on return. */
@@ -174,6 +179,7 @@ function openLocked(path: string, options: DataDirectoryOptions): DataDirectory 
         identity = settled;
       },
       knownIncarnation: (replica) => peers.known(replica),
+      peerIncarnations: () => peers.all,
       rememberIncarnation: (replica, found) => {
         peers.remember(replica, found);
         removeDurably(path, [UNUSED_MARK]);
@@ -296,7 +302,13 @@ export function inspectDataDirectory(dataDirectory: string, wanted: WantedIdenti
     checkVersion(path, false);
     const identity = claimIdentity(path, wanted, undefined);
     const peers = new PeerIncarnations(join(path, PEERS_FILE), identity.membership?.facts?.nodes);
-    return { path, identity, hasMet: peers.hasMet, knownIncarnation: (replica) => peers.known(replica) };
+    return {
+      path,
+      identity,
+      hasMet: peers.hasMet,
+      knownIncarnation: (replica) => peers.known(replica),
+      peerIncarnations: () => peers.all,
+    };
   } catch (error) {
     throw refuseDirectory(path, error);
   }

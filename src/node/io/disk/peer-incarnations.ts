@@ -43,6 +43,10 @@ export class PeerIncarnations {
     return this.kept.alone;
   }
 
+  get all(): number[] {
+    return [...this.kept.incarnations.values()];
+  }
+
   known(replica: ReplicaId): number | undefined {
     return this.kept.incarnations.get(replica);
   }

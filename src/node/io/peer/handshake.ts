@@ -44,7 +44,8 @@ export function encodeGreeting(greeting: Greeting): Uint8Array {
     writer.varint(greeting.processId);
     writer.string(greeting.targetRecord?.incarnation ?? "");
     writePositions(writer, greeting.targetRecord?.positions ?? []);
-    if (greeting.readsCrc32 === true) writer.u8(1);
+    writer.u8(Number(greeting.readsCrc32 === true));
+    writer.string(greeting.redisInstance ?? "");
   }
   return writer.copy();
 }
@@ -70,6 +71,7 @@ export function decodeGreeting(body: Uint8Array, self: PeerIdentity): Greeting |
     const settingDigests = (reader.remaining > 0 && reader.string()) || undefined;
     const settings = { queueStore, sqsKey, settingDigests, ...(reader.remaining > 0 && readHistory(reader)) };
     const abilities = reader.remaining > 0 && reader.u8() === 1 && { readsCrc32: true };
+    const redisInstance = reader.remaining > 0 && printable(reader.string(), MAX_NAME_CHARACTERS);
     // Ignore trailing bytes, so later versions can add fields.
     return {
       clusterId,
@@ -81,6 +83,7 @@ export function decodeGreeting(body: Uint8Array, self: PeerIdentity): Greeting |
       clientAddress,
       ...settings,
       ...abilities,
+      ...(redisInstance && { redisInstance }),
     };
   });
 }
@@ -93,6 +96,16 @@ function readHistory(reader: ByteReader): Pick<Greeting, "processId" | "targetRe
 function readOptionalAddress(reader: ByteReader): HostPort | undefined {
   const address = readAddress(reader);
   return address.host === "" ? undefined : address;
+}
+
+/** The body of a ping. */
+export function encodePing({ redisInstance = "" }: PeerIdentity): Uint8Array {
+  return Buffer.from(redisInstance);
+}
+
+/** @returns the sender's `redisInstance` */
+export function decodePing(body: Uint8Array): string | undefined {
+  return Buffer.from(body.subarray(0, MAX_NAME_CHARACTERS)).toString() || undefined;
 }
 
 export function isRefusal(outcome: object): outcome is Refusal {

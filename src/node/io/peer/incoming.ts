@@ -1,7 +1,15 @@
 import type { Socket } from "bun";
 import { AcceptedSocket } from "./accepted-socket.ts";
 import { FrameDecoder, frameTypes } from "./frames.ts";
-import { decodeGreeting, decodeRefusal, encodeGreeting, encodeRefusal, isRefusal, type Refusal } from "./handshake.ts";
+import {
+  decodeGreeting,
+  decodePing,
+  decodeRefusal,
+  encodeGreeting,
+  encodeRefusal,
+  isRefusal,
+  type Refusal,
+} from "./handshake.ts";
 import type { Greeting, PeerContext, PeerMember } from "./options.ts";
 import type { PeerFault } from "./refusals.ts";
 import { FrameWriter } from "./writer.ts";
@@ -108,9 +116,10 @@ export class IncomingConnection {
       this.context.statistics.framesReceived++;
       return this.events.onFrame(member, body);
     }
+    if (type !== frameTypes.ping) return type === frameTypes.refusal && this.onRefusal(member, body);
+    member.redisInstance = decodePing(body);
     // A pong can be dropped when the buffer is full: the unread bytes ahead of it prove liveness too.
-    if (type === frameTypes.ping) this.writer.send(frameTypes.pong, NO_BYTES);
-    else return type === frameTypes.refusal && this.onRefusal(member, body);
+    this.writer.send(frameTypes.pong, NO_BYTES);
     return true;
   }
 

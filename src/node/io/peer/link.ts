@@ -1,13 +1,20 @@
 import type { HostPort } from "../../../api/text/addresses.ts";
 import { FrameDecoder, type FrameType, frameTypes } from "./frames.ts";
-import { decodeGreeting, decodeRefusal, encodeGreeting, encodeRefusal, isRefusal, type Refusal } from "./handshake.ts";
+import {
+  decodeGreeting,
+  decodeRefusal,
+  encodeGreeting,
+  encodePing,
+  encodeRefusal,
+  isRefusal,
+  type Refusal,
+} from "./handshake.ts";
 import type { Greeting, PeerContext, PeerMember } from "./options.ts";
 import type { PeerFault } from "./refusals.ts";
 import { codeOrMessage, type PeerSocket, rethrow, sinkOf } from "./socket.ts";
 import { CertifiedPeer, dialOptions, verifyPeer } from "./tls.ts";
 import { FrameWriter } from "./writer.ts";
 
-const NO_BYTES = new Uint8Array(0);
 /**
  * How long a connection stays open after this node has rejected the peer's certificate. An immediate reset would
  * discard this node's certificate in transit, and the peer could not log what is wrong with it.
@@ -121,7 +128,7 @@ export class OutgoingLink {
     this.unanswered++;
     if (this.unanswered > this.context.timings.unansweredKeepalives) this.end("the peer stopped answering");
     else if (this.peer?.isTrustedBy(this.context.tls?.credentials()) === false) this.end("its CA was removed");
-    else if (this.bufferedBytes === 0) this.send(frameTypes.ping, NO_BYTES);
+    else if (this.bufferedBytes === 0) this.send(frameTypes.ping, encodePing(this.context.self()));
   }
 
   /** Closes gracefully, so bytes already in the kernel still reach the peer. Emits no event. */

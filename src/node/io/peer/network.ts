@@ -306,6 +306,7 @@ export class TcpPeerNetwork implements PeerNetwork {
     member.admitted = greeting.incarnation;
     member.queueStore = greeting.queueStore;
     member.sqsKey = greeting.sqsKey;
+    member.redisInstance = greeting.redisInstance;
     this.learnAddress(member, greeting.peerAddress);
     this.options.deps.onSqsKey?.(greeting.nodeId, greeting.sqsKey);
     this.options.deps.onSettingDigests?.(greeting.nodeId, greeting.settingDigests);

@@ -84,6 +84,11 @@ export interface PeerIdentity {
   readonly sqsKey?: string | undefined;
   /** Digests of further settings that must match on all nodes. Releases up to 0.4.0 neither send nor read them. */
   readonly settingDigests?: string | undefined;
+  /**
+   * Identifies the Redis server that the node uses, once it has reached one. It can change, so each ping repeats it.
+   * Releases up to 0.7.0 neither send nor read it.
+   */
+  readonly redisInstance?: string | undefined;
 }
 
 /** What a node remembers of a peer's logs (rule M5). */
@@ -129,6 +134,7 @@ export interface PeerMember {
   admitted?: string | undefined;
   queueStore?: string | undefined;
   sqsKey?: string | undefined;
+  redisInstance?: string | undefined;
 }
 
 /** The network's interface to the node that hosts it. */

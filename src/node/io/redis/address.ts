@@ -44,8 +44,13 @@ export interface RedisAddress {
   readonly certificateFiles?: { readonly cert: string; readonly key: string };
   /** Returns the current contents of `certificateFiles`, which change when the certificate is renewed. */
   readonly certificate?: () => ClientCertificate;
-  /** `--redis-wait`: how many replicas must confirm a write before it succeeds, so that a failover does not lose it. */
+  /**
+   * `--redis-wait`: how many replicas must confirm a write before it succeeds, so that a failover does not lose it.
+   * Undefined if the operator has not chosen a number.
+   */
   readonly wait?: number;
+  /** `--redis-allow-loss`: the operator accepts that a crash or a failover loses confirmed writes. */
+  readonly allowsLoss?: boolean;
 }
 
 /** The options for one of the address's servers. */

@@ -122,11 +122,17 @@ export class RedisConnection {
   /** The WAIT that has not been sent yet. */
   private nextWait: Promise<number> | undefined;
 
-  /** Starts to connect. @param onChange runs when the state or its reason changes */
+  /**
+   * Starts to connect.
+   *
+   * @param isInService whether the node already uses this Redis, so that a setting which can lose data is only reported
+   * @param onChange runs when the state or its reason changes
+   */
   constructor(
     private readonly options: RedisOptions,
     readonly server: HostPort,
     private readonly recognizer: Recognizer,
+    private readonly isInService: () => boolean,
     private readonly onChange: (isBack: boolean) => void,
   ) {
     const { shown, topology } = options.address;
@@ -203,7 +209,8 @@ export class RedisConnection {
    */
   get isRefused(): boolean {
     const { health } = this;
-    return health?.refusal !== undefined && !(health.isTransient && this.options.address.topology !== undefined);
+    if (health?.refusal === undefined || health.awaitsPeers === true) return false;
+    return !(health.isTransient && this.options.address.topology !== undefined);
   }
 
   /**
@@ -306,7 +313,7 @@ export class RedisConnection {
     let isAgain = true;
     try {
       const before = this.health;
-      const found = await examine(redis, shown, options.address.topology?.type);
+      const found = await examine(redis, shown, options.address);
       const allowed = this.isAllowed ? found : await permitted(redis, found, shown, options);
       const health = await this.admitted(allowed);
       // The cast undoes type narrowing: the connection may have been closed during the await.
@@ -316,8 +323,10 @@ export class RedisConnection {
       this.isAdmitted = health.refusal === undefined;
       this.health = health;
       this.isTried = this.hasAnswered = true;
-      if (health.refusal !== undefined) this.onUnhealthy(health.refusal, before?.refusal);
-      else this.onRecovered(before);
+      if (health.refusal === undefined) this.onRecovered(before);
+      // The node is only waiting for its first peer. That is no outage, so a request gets the whole grace period.
+      else if (health.awaitsPeers === true && health.isForeign !== true) this.awaySinceMs = performance.now();
+      else this.onUnhealthy(health.refusal, before?.refusal);
       isAgain = this.shortage !== undefined || (health.isTransient && !this.isRefused);
     } catch (error) {
       this.failed(asError(error));
@@ -330,23 +339,25 @@ export class RedisConnection {
 
   private async admitted(health: ServerHealth): Promise<ServerHealth> {
     if (health.refusal !== undefined) return health;
-    const refusal = await this.recognizer.admit(this.redis, this.server, this.shown, this.isAdmitted);
-    // Marking the refusal as transient lets the node start. The right server may come back, and locks do not need
-    // Redis.
-    return refusal === undefined ? health : { ...health, refusal, isTransient: true, isForeign: true };
+    const { losses = [] } = health;
+    if (losses.length > 0 && !this.isInService()) return { ...health, refusal: losses.join(" "), losses: [] };
+    return { ...health, ...(await this.recognizer.admit(this.redis, this.server, this.shown, this.isAdmitted)) };
   }
 
   private onRecovered(before: ServerHealth | undefined): void {
-    const { log } = this.options;
+    const { log, address } = this.options;
     const { durability } = this;
-    if (before?.durability !== durability && durability === "redis_memory") {
+    const findingsOf = (health: ServerHealth | undefined): string[] =>
+      health === undefined || health.refusal !== undefined ? [] : [...health.notices, ...(health.losses ?? [])];
+    const isUnknown = durability === "redis_memory" && address.allowsLoss !== true && this.health?.losses?.length === 0;
+    if (isUnknown && !this.isUsable) {
       log.warn(
-        { redis: this.shown, durability },
-        "this Redis may lose acknowledged writes when it stops: set appendonly yes, appendfsync always or everysec, and no-appendfsync-on-rewrite no",
+        { redis: this.shown },
+        "this Redis hides its settings, so check yourself that it keeps writes in a crash",
       );
     }
-    for (const notice of this.health?.notices ?? [])
-      if (before?.notices.includes(notice) !== true) log.warn({ redis: this.shown }, notice);
+    for (const finding of findingsOf(this.health))
+      if (!findingsOf(before).includes(finding)) log.warn({ redis: this.shown }, finding);
     if (this.shortage !== undefined && before?.replicas !== this.health?.replicas)
       log.warn({ redis: this.shown }, this.shortage);
     if (this.awaySinceMs === Number.POSITIVE_INFINITY) return;

@@ -1,6 +1,7 @@
 /** Decides which layouts belong to the Redis deployment that a node has used (rule U7). */
 import { formatHostPort, type HostPort, isSameAddress } from "../../../api/text/addresses.ts";
 import type { RedisTopology } from "./address.ts";
+import type { ClusterLink } from "./ownership.ts";
 import type { RedisShard, ServerPlace } from "./probe-connections.ts";
 
 /** What a node remembers about its deployment, which is the Redis installation that it has used. */
@@ -23,6 +24,10 @@ export interface DeploymentMemory {
   known: KnownDeployment;
   /** If true, the node never writes the key that identifies the deployment, and only reads it. */
   readonly isReadOnly: boolean;
+  /** A running node has just reported `known`, so an empty Redis is not that deployment after a loss of its data. */
+  readonly isCurrent?: boolean;
+  /** Without it, the node does not check whose data Redis holds. */
+  readonly cluster?: ClusterLink;
 }
 
 /**

@@ -28,7 +28,7 @@ export interface RedisReport {
   readonly replaced: number;
   /** The unreachable primaries, or why none is known. */
   readonly outages: readonly string[];
-  /** What makes requests fail, now or after a failover. */
+  /** What makes requests fail or can lose data, now or after a failover. */
   readonly problems: readonly string[];
   /** How many of the problems are servers of another Redis deployment, or sentinels that disagree. */
   readonly conflicts: number;
@@ -87,7 +87,12 @@ export class RedisHealth {
     const { options, primaries, durability, replaced, reason, serverProblems } = this.router;
     const { shown, topology, wait = 0 } = options.address;
     const { problems, warnings } = this.findings();
-    const own = primaries.flatMap(({ health, shortage }) => [...(health?.notices ?? []), health?.refusal, shortage]);
+    const own = primaries.flatMap(({ health, shortage }) => [
+      ...(health?.notices ?? []),
+      ...(health?.losses ?? []),
+      health?.refusal,
+      shortage,
+    ]);
     const away = primaries.filter(({ isUsable, health }) => !isUsable && health?.refusal === undefined);
     const conflicts = serverProblems.filter(({ kind }) => kind === "conflict").length;
     const outageOf = (each: RedisConnection): string =>
@@ -130,6 +135,7 @@ export class RedisHealth {
     for (const [replica, found] of this.replicas) {
       if (typeof found === "string") warnings.push(`${replica} is unreachable: ${found}.`);
       else if (found.refusal !== undefined) problems.push(found.refusal);
+      else if (found.losses?.length) problems.push(...found.losses);
       else if (weakest(found.durability, durability) !== durability) {
         warnings.push(`${replica} would offer only ${found.durability}: give it the settings of its primary.`);
       }
@@ -154,7 +160,7 @@ export class RedisHealth {
     const shown = `The Redis replica at ${formatHostPort(replica)}`;
     try {
       const health = await probes.query(optionsFor(address, replica), async (redis) => {
-        const found = await examine(redis, shown, address.topology?.type);
+        const found = await examine(redis, shown, address);
         // `examine` refuses every replica, as a transient problem. Clear that refusal, so that the permissions are
         // checked too.
         return permitted(

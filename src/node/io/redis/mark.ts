@@ -1,6 +1,10 @@
 /**
- * The mark is the key by which nodes recognize their Redis deployment. It is a hash with a random `id`. It has one more
- * field for the id of each earlier deployment that this one replaces, so that nodes which remember that id accept it.
+ * The mark is the key by which nodes recognize their Redis deployment. It is a hash with these fields:
+ *
+ * - `id` is random. Nodes remember it, and write it again if Redis loses its data.
+ * - The id of each earlier deployment that this one replaces is a field, so that nodes which remember that id accept it.
+ * - `owner` lists the nodes of the cluster that the data belongs to (ownership.ts), or is `none`.
+ * - `instance` is random too, but no node carries it to another server. Nodes compare it to see that they share a Redis.
  */
 import type { Redis } from "ioredis";
 import { nodeLimits } from "../../limits.ts";
@@ -14,12 +18,21 @@ export interface FoundMark {
   readonly isListed: boolean;
   /** The server has no mark, and no data from before its start. A deployment that has lost its data looks like this. */
   readonly isBlank: boolean;
+  /** Empty if any cluster may take the data. Undefined if the field is missing. */
+  readonly owners: readonly string[] | undefined;
+  readonly instance: string | undefined;
 }
 
+const NO_OWNER = "none";
+
 const WRITE = `
-if not redis.call('HMGET', KEYS[1], 'id')[1] then redis.call('HSET', KEYS[1], 'id', ARGV[1]) end
+local id, owner = unpack(redis.call('HMGET', KEYS[1], 'id', 'owner'))
+if not id then redis.call('HSET', KEYS[1], 'id', ARGV[1], 'owner', owner or '${NO_OWNER}') end
 if ARGV[2] == '1' then redis.call('HSET', KEYS[1], ARGV[1], '1') end
 return redis.call('HMGET', KEYS[1], 'id')[1]`;
+
+const COMPARE_AND_SET = `
+if (redis.call('HMGET', KEYS[1], ARGV[1])[1] or '') == ARGV[2] then redis.call('HSET', KEYS[1], ARGV[1], ARGV[3]) end`;
 
 /**
  * The mark is stored where the empty cache key would be, which no client can use. An ACL that allows only the cache's
@@ -35,9 +48,10 @@ export function markKey(clusterName: string): string {
  */
 export async function readMark(redis: Redis, key: string, own: string | undefined): Promise<FoundMark | undefined> {
   const read = async (isBlank: boolean): Promise<FoundMark> => {
-    const [id, listed] = await redis.hmget(key, "id", own ?? "id");
+    const [id, listed, owner, instance] = await redis.hmget(key, "id", own ?? "id", "owner", "instance");
     const isListed = own !== undefined && (id === own || listed !== null);
-    return { id: id ?? undefined, isListed, isBlank: isBlank && id === null };
+    const owners = owner === NO_OWNER ? [] : owner?.split(" ");
+    return { id: id ?? undefined, isListed, isBlank: isBlank && id === null, owners, instance: instance ?? undefined };
   };
   try {
     const found = await read(false);
@@ -63,6 +77,22 @@ export async function writeMark(redis: Redis, key: string, own: string | undefin
     (id) => own ?? String(id),
     () => undefined,
   );
+}
+
+/** Sets the instance if the mark has none. Does nothing if Redis refuses the write. */
+export async function writeInstance(redis: Redis, key: string, instance: string): Promise<void> {
+  await redis.eval(COMPARE_AND_SET, 1, key, "instance", "", instance).catch(() => {});
+}
+
+/** Sets the owners if they are still those of `found`. Does nothing if Redis refuses the write. */
+export async function writeOwners(redis: Redis, key: string, found: FoundMark, owners: string[]): Promise<void> {
+  const expected = found.owners === undefined ? "" : found.owners.join(" ") || NO_OWNER;
+  await redis.eval(COMPARE_AND_SET, 1, key, "owner", expected, owners.join(" ")).catch(() => {});
+}
+
+/** The command with which an operator lets the next cluster take over the data. */
+export function releaseCommand(key: string): string {
+  return `HSET ${key} owner ${NO_OWNER}`;
 }
 
 /**

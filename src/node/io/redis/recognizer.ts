@@ -1,5 +1,5 @@
 import type { Redis } from "ioredis";
-import { formatHostPort, type HostPort } from "../../../api/text/addresses.ts";
+import { formatHostPort, type HostPort, isSameAddress } from "../../../api/text/addresses.ts";
 import { messageOf } from "../../../core/kernel/thrown.ts";
 import { optionsFor } from "./address.ts";
 import { readSlots, slotOf } from "./cluster-slots.ts";
@@ -16,8 +16,12 @@ import {
   serversOf,
 } from "./deployment.ts";
 import type { ProbeConnections, RedisShard } from "./probe-connections.ts";
-import { type FoundMark, markKey, readMark, writeMark } from "./mark.ts";
-import { factsOfPairs, ifAllowed } from "./server-checks.ts";
+import { type FoundMark, markKey, readMark, releaseCommand, writeInstance, writeMark, writeOwners } from "./mark.ts";
+import { isOfAnotherCluster, opposingPeers, ownersWithSelf } from "./ownership.ts";
+import { factsOfPairs, ifAllowed, type ServerHealth } from "./server-checks.ts";
+
+/** Why a server whose settings are suitable must not be used. */
+export type Objection = Pick<ServerHealth, "refusal" | "isTransient" | "isForeign" | "awaitsPeers">;
 
 /**
  * Tells this node's Redis deployment from others (rule U7). It is asked about each list of shards that a sentinel or
@@ -29,6 +33,8 @@ export class Recognizer {
   warning: string | undefined;
   private readonly memory: DeploymentMemory;
   private readonly key: string;
+  /** The latest result for the primary that holds a Cluster's mark. It applies to the other primaries too. */
+  private objection: Objection | undefined;
 
   constructor(
     private readonly options: RedisOptions,
@@ -96,30 +102,89 @@ export class Recognizer {
    * @returns why the server must not be used, or undefined
    * @throws if Redis is temporarily unable to answer
    */
-  async admit(redis: Redis, server: HostPort, shown: string, wasAdmitted: boolean): Promise<string | undefined> {
+  async admit(redis: Redis, server: HostPort, shown: string, wasAdmitted: boolean): Promise<Objection | undefined> {
     const { topology } = this.options.address;
-    if (topology?.type === "cluster") return this.admitToCluster(redis, server, shown);
+    if (topology?.type === "cluster") return this.admitToCluster(redis, server, shown, wasAdmitted);
     const found = await this.read(redis);
     if (found === undefined) return undefined;
     const recognition = this.recognitionOf(found);
     const isFlushed = wasAdmitted && found.id === undefined;
     const isInPlace = topology === undefined || isKnownServer(this.memory.known, server);
     const isRefused = recognition === "foreign" || (recognition === "blank" && !isInPlace);
-    if (isRefused && !isFlushed) return `${this.foreignSentence(shown)}.`;
-    await this.mark(redis, found, shown);
-    return undefined;
+    if (isRefused && !isFlushed) return foreignServer(`${this.foreignSentence(shown)}.`);
+    return this.claim(redis, found, shown, wasAdmitted);
   }
 
-  private async admitToCluster(redis: Redis, server: HostPort, shown: string): Promise<string | undefined> {
+  private async admitToCluster(
+    redis: Redis,
+    server: HostPort,
+    shown: string,
+    wasAdmitted: boolean,
+  ): Promise<Objection | undefined> {
     const { shards } = await readSlots(redis, server);
     const { recognition } = await this.inspect(server, shards);
-    if (recognition !== "own") return `${shown} is not part of the Redis Cluster that this node has used.`;
+    if (recognition !== "own")
+      return foreignServer(`${shown} is not part of the Redis Cluster that this node has used.`);
     const holder = this.holderOfMark(shards);
-    if (holder === undefined || formatHostPort(holder) !== formatHostPort(server)) return undefined;
-    // Ignore a failed read, because the key's slot may be moving. The next periodic check tries again.
-    const found = await this.read(redis).catch(() => undefined);
-    if (found !== undefined) await this.mark(redis, found, shown);
-    return undefined;
+    if (holder === undefined) return this.objection;
+    const check = async (atHolder: Redis): Promise<void> => {
+      const found = await this.read(atHolder);
+      const place = `Redis at ${formatHostPort(holder)}`;
+      this.objection = found && (await this.claim(atHolder, found, place, wasAdmitted));
+    };
+    const checked = isSameAddress(holder, server)
+      ? check(redis)
+      : this.probes.query(optionsFor(this.options.address, holder), check);
+    // Ignore a failure, because the key's slot may be moving or its shard be down. The next periodic check tries again.
+    await checked.catch(() => {});
+    return this.objection;
+  }
+
+  /** Checks that the data belongs to this node's cluster and that its peers use this Redis, and completes the mark. */
+  private async claim(
+    redis: Redis,
+    first: FoundMark,
+    shown: string,
+    wasAdmitted: boolean,
+  ): Promise<Objection | undefined> {
+    const { key, memory } = this;
+    const { cluster, isReadOnly } = memory;
+    if (cluster !== undefined && isOfAnotherCluster(first, cluster.view())) return this.anotherCluster(shown);
+    await this.mark(redis, first, shown);
+    if (cluster === undefined || isReadOnly) return undefined;
+    let found = first;
+    if (found.instance === undefined) {
+      // After a FLUSHALL the server is the same, and its old instance keeps the peers in agreement.
+      await writeInstance(redis, key, (wasAdmitted ? cluster.instance : undefined) ?? crypto.randomUUID());
+      found = (await this.read(redis)) ?? found;
+    }
+    cluster.instance = found.instance;
+    const view = cluster.view();
+    const opposing = opposingPeers(found.instance, view);
+    if (opposing.length > 0) {
+      const refusal = `${shown} is not the Redis of ${opposing.join(", ")}: give all nodes a --redis that leads to the same server and database.`;
+      return { ...foreignServer(refusal), awaitsPeers: true };
+    }
+    const owners = ownersWithSelf(found, view);
+    if (owners === undefined) return undefined;
+    if (!view.hasContact) {
+      return {
+        refusal: `This node uses ${shown} only once it has reached its peers.`,
+        isTransient: true,
+        awaitsPeers: true,
+      };
+    }
+    // Another cluster may claim the data at any time, so check before the write and after it.
+    if (!isOfAnotherCluster(found, view)) await writeOwners(redis, key, found, owners);
+    return isOfAnotherCluster((await this.read(redis)) ?? found, view) ? this.anotherCluster(shown) : undefined;
+  }
+
+  private anotherCluster(shown: string): Objection {
+    const refusal =
+      `${shown} holds the data of another cluster named "${this.options.clusterName}": give this cluster its own database in --redis, or its own --cluster name. ` +
+      `If the other cluster is gone for good, as after a restore, take over its data by running "${releaseCommand(this.key)}" there. ` +
+      "A member that has lost its data directory needs --join instead.";
+    return { refusal, isTransient: false, isForeign: true };
   }
 
   private async read(redis: Redis): Promise<FoundMark | undefined> {
@@ -147,7 +212,7 @@ export class Recognizer {
   private recognitionOf(found: FoundMark | undefined): Recognition {
     if (found === undefined || this.memory.known.markId === undefined) return "new";
     if (found.isListed) return "own";
-    return found.isBlank ? "blank" : "foreign";
+    return found.isBlank && this.memory.isCurrent !== true ? "blank" : "foreign";
   }
 
   private holderOfMark(shards: readonly RedisShard[]): HostPort | undefined {
@@ -159,4 +224,9 @@ export class Recognizer {
     const command = `HSET ${this.key} ${this.memory.known.markId} 1`;
     return `${server} is not the Redis that this node has used: correct --redis, or accept it as the successor by running ${command} there`;
   }
+}
+
+/** The refusal is transient, which lets the node start. The right server may come back, and locks do not need Redis. */
+function foreignServer(refusal: string): Objection {
+  return { refusal, isTransient: true, isForeign: true };
 }

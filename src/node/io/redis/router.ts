@@ -21,7 +21,7 @@
  *    pure functions: deployment.ts accepts layouts, and primary-decision.ts chooses when sentinels disagree.
  * 3. The router opens a `RedisConnection` to each primary of the accepted layout.
  * 4. Before its first request, and periodically afterwards, a connection *examines* its server. It checks the settings
- *    (server-checks.ts), the ACL (permissions.ts) and the mark. heartbeat.ts closes a connection that hangs.
+ *    (server-checks.ts), the ACL (permissions.ts), the mark and its owners (ownership.ts). heartbeat.ts closes a connection that hangs.
  *
  * A request enters through `run` or `query`. The router picks the connection for its key, waits through a short outage,
  * and follows a Cluster's redirections. failures.ts turns an error into either a definite failure or `outcome_unknown`.
@@ -94,6 +94,8 @@ export class RedisRouter {
   private locateAtMs = 0;
   private timer: ReturnType<typeof setInterval> | undefined;
   private isClosed = false;
+  /** Set once all primaries have been usable together. */
+  private isInService = false;
   private readonly waiting = new Set<() => void>();
   private readonly listeners: ((isBack: boolean) => void)[] = [];
 
@@ -150,7 +152,9 @@ export class RedisRouter {
       this.primaries.length === 0 ? this.serverProblems.find(({ kind }) => kind === "refusal") : undefined;
     if (refused !== undefined) throw new StartError(`${address.shown} is unusable, because ${refused.text}.`);
     for (const { misconfiguration } of this.primaries) if (misconfiguration) throw new StartError(misconfiguration);
-    const away = this.primaries.filter(({ isUsable, health }) => !isUsable && health?.isForeign !== true);
+    const away = this.primaries.filter(
+      ({ isUsable, health }) => !isUsable && health?.isForeign !== true && health?.awaitsPeers !== true,
+    );
     for (const { shown, reason } of this.primaries.length === 0 ? [{ ...address, reason: this.reason }] : away) {
       log.warn(
         { redis: shown, reason },
@@ -320,7 +324,14 @@ export class RedisRouter {
   private connectionTo(server: HostPort): RedisConnection {
     const key = formatHostPort(server);
     const connection =
-      this.connections.get(key) ?? new RedisConnection(this.options, server, this.recognizer, (is) => this.tell(is));
+      this.connections.get(key) ??
+      new RedisConnection(
+        this.options,
+        server,
+        this.recognizer,
+        () => this.isInService,
+        (is) => this.tell(is),
+      );
     this.connections.set(key, connection);
     return connection;
   }
@@ -336,6 +347,7 @@ export class RedisRouter {
   }
 
   private tell(isBack: boolean): void {
+    this.isInService ||= this.primaries.length > 0 && this.primaries.every(({ isUsable }) => isUsable);
     for (const resolve of this.waiting) resolve();
     if (!this.isClosed) for (const listener of this.listeners) listener(isBack);
   }

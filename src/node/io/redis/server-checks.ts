@@ -1,6 +1,6 @@
 import type { Redis } from "ioredis";
 import { limits } from "../../../core/kernel/limits.ts";
-import type { RedisTopology } from "./address.ts";
+import type { RedisAddress, RedisTopology } from "./address.ts";
 
 /** What Redis's persistence settings guarantee for a confirmed write. A failover may still lose it. */
 export type RedisDurability = "redis_always" | "redis_everysec" | "redis_memory";
@@ -18,8 +18,15 @@ export interface ServerHealth {
   readonly refusal: string | undefined;
   /** The refusal may be temporary, because a replica can be promoted. */
   readonly isTransient: boolean;
-  /** The refusal says that the server belongs to another deployment. */
+  /** The refusal says that the server belongs to another deployment or cluster. */
   readonly isForeign?: boolean;
+  /** The refusal depends on what the node hears from its peers, so it may end at any moment. */
+  readonly awaitsPeers?: boolean;
+  /**
+   * The ways in which the server can lose confirmed writes that the operator has not accepted, each with its remedy.
+   * They keep a node from starting, but do not stop one that already uses Redis.
+   */
+  readonly losses?: readonly string[];
   /** Non-fatal configuration problems, each with its remedy. */
   readonly notices: readonly string[];
   /** Risks under Sentinel or in a Cluster that an operator may accept. */
@@ -46,7 +53,7 @@ const OLDEST_IN_CLUSTER = [7, 0] as const;
 const MAX_LAG_SECONDS = 2;
 const SETTINGS = [
   ...["maxmemory-policy", "appendonly", "appendfsync", "no-appendfsync-on-rewrite"],
-  ...["client-output-buffer-limit", "save", "cluster-require-full-coverage"],
+  ...["client-output-buffer-limit", "cluster-require-full-coverage"],
 ] as const;
 /** The smallest `client-output-buffer-limit` that is safe. Several pipelined replies can be in the buffer at once. */
 const REPLY_BYTES = 4 * limits.maxReceiveBytes;
@@ -57,7 +64,7 @@ const REPLY_BYTES = 4 * limits.maxReceiveBytes;
  *
  * @throws if Redis is temporarily unable to answer
  */
-export async function examine(redis: Redis, shown: string, topology: Topology): Promise<ServerHealth> {
+export async function examine(redis: Redis, shown: string, address: RedisAddress): Promise<ServerHealth> {
   const requestedAtMs = Date.now();
   const [greeting, info, ...settings] = await Promise.all([
     ifAllowed(redis.call("HELLO") as Promise<readonly unknown[]>),
@@ -69,7 +76,45 @@ export async function examine(redis: Redis, shown: string, topology: Topology): 
   if (facts["loading"] === "1") throw new Error("it is still loading its data");
   const clockMs = Number(facts["server_time_usec"]) / 1_000;
   const aheadMs = Number.isNaN(clockMs) ? undefined : { least: clockMs - Date.now(), most: clockMs - requestedAtMs };
-  return { ...healthOf(facts, shown, topology), aheadMs };
+  return { ...healthOf(facts, shown, address.topology?.type), losses: lossesOf(facts, shown, address), aheadMs };
+}
+
+/** The settings with which a crash loses more than the last second, each with the value that it should have. */
+const LOSSY_SETTINGS = [
+  { name: "appendonly", lossy: "no", safe: "yes" },
+  { name: "appendfsync", lossy: "no", safe: "always" },
+  { name: "no-appendfsync-on-rewrite", lossy: "yes", safe: "no" },
+] as const;
+
+/**
+ * Lists how the server can lose confirmed writes, unless the operator has accepted that (rule U2). Settings that the
+ * server hides do not count, because a managed service may keep its data in its own way.
+ */
+export function lossesOf(
+  facts: RedisFacts,
+  shown: string,
+  { topology, wait, allowsLoss }: Pick<RedisAddress, "topology" | "wait" | "allowsLoss">,
+): string[] {
+  if (allowsLoss === true) return [];
+  const losses: string[] = [];
+  const lines = LOSSY_SETTINGS.filter(({ name, lossy }) => facts[name] === lossy).map(
+    ({ name, safe }) => `${name} ${safe}`,
+  );
+  if (lines.length > 0) {
+    // CONFIG SET comes first, because a Redis that is merely restarted with `appendonly yes` ignores its snapshot.
+    const commands = lines.map((line) => `"CONFIG SET ${line}"`).join(" and ");
+    losses.push(
+      `${shown} loses confirmed writes in a crash: run ${commands} there and put the same into its configuration, or accept the loss with --redis-allow-loss.`,
+    );
+  }
+  const replicas = onlineReplicas(facts).length;
+  const isPrimary = facts["role"] === "master";
+  if (wait === undefined && isPrimary && (topology !== undefined || replicas > 0)) {
+    losses.push(
+      `${shown} can lose confirmed writes in a failover: set --redis-wait to the number of its replicas, now ${replicas}, or to 0 to accept the loss.`,
+    );
+  }
+  return losses;
 }
 
 export function healthOf(facts: RedisFacts, shown: string, topology?: Topology): ServerHealth {
@@ -84,21 +129,20 @@ export function healthOf(facts: RedisFacts, shown: string, topology?: Topology):
   return { durability, refusal, isTransient: false, notices, warnings, replicas: replicasOf(facts) };
 }
 
+/** The lines of INFO about the replicas that follow this server. A client that only fetches a snapshot is not among them. */
+function onlineReplicas(facts: RedisFacts): string[] {
+  const all = Array.from({ length: Number(facts["connected_slaves"] ?? 0) }, (_, at) => facts[`slave${at}`] ?? "");
+  return all.filter((replica) => replica.includes("state=online"));
+}
+
 function replicasOf(facts: RedisFacts): number | undefined {
   if (facts["connected_slaves"] === undefined) return undefined;
-  const all = Array.from({ length: Number(facts["connected_slaves"]) }, (_, at) => facts[`slave${at}`] ?? "");
-  return all.filter((replica) => Number(/state=online,.*lag=(\d+)/.exec(replica)?.[1]) <= MAX_LAG_SECONDS).length;
+  return onlineReplicas(facts).filter((replica) => Number(/lag=(\d+)/.exec(replica)?.[1]) <= MAX_LAG_SECONDS).length;
 }
 
 function warningsOf(facts: RedisFacts, shown: string, topology: Topology): string[] {
-  const warnings: string[] = [];
-  if (facts["appendonly"] === "no" && facts["save"] === "") {
-    warnings.push(`${shown} has no persistence, so a quick restart would empty its replicas too: set appendonly yes.`);
-  }
-  if (topology === "cluster" && facts["cluster-require-full-coverage"] === "yes") {
-    warnings.push(`${shown} stops when any shard is down: set cluster-require-full-coverage no.`);
-  }
-  return warnings;
+  if (topology !== "cluster" || facts["cluster-require-full-coverage"] !== "yes") return [];
+  return [`${shown} stops when any shard is down: set cluster-require-full-coverage no.`];
 }
 
 /** The durability of a write that Redis has acknowledged (rule U2). */

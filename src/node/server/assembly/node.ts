@@ -126,7 +126,7 @@ class Node implements RunningNode {
     const peers = this.listenForPeers(directory);
     const http = this.listenForClients();
     const self = await bootstrap.settle(directory, peers.facts());
-    const stores = await openStores(configuration, directory.identity.clusterName, log, onClose);
+    const stores = await openStores(configuration, directory, peers, log, onClose);
 
     // The initial members are used until the log or a snapshot provides the current membership.
     const initialMembers = directory.identity.membership ?? bootstrap.first;

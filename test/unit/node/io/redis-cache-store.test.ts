@@ -13,7 +13,7 @@ const text = (value: string, contentType = "text/plain") => ({ body: new TextEnc
 
 async function openStore(server: RedisServer, timings: Partial<RedisTimings> = {}) {
   const connection = new RedisRouter({
-    address: parseRedisUrl(server.url)!,
+    address: { ...parseRedisUrl(server.url)!, allowsLoss: true },
     name: "test",
     log,
     timings,

@@ -19,7 +19,7 @@ const ALL = { prefix: "", after: "", limit: 100 };
 const TICK = { id: "tick", cron: "* * * * * *", zone: "UTC", missed: "once", message: message("tick") } as const;
 
 const check = (url: string, more: Partial<RedisAddress> = {}) =>
-  probeRedis({ ...parseRedisUrl(url)!, ...more }, "test", "queues");
+  probeRedis({ ...parseRedisUrl(url)!, allowsLoss: true, ...more }, "test", "queues");
 const refusal = (text: string) => ({ code: "store_unavailable", message: expect.stringContaining(text) });
 
 /** Finds a name with this prefix whose key is on `primary`, or on another primary if `isOn` is false. */

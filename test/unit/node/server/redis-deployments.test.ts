@@ -25,7 +25,7 @@ const CALM = { downAfterMs: 60_000 };
 const VALUE = { body: new Uint8Array([1]), contentType: "a/b" };
 const QUEUES = Array.from({ length: 20 }, (_, at) => `q${at}`);
 
-const check = (url: string) => probeRedis(parseRedisUrl(url)!, "test", "queues");
+const check = (url: string) => probeRedis({ ...parseRedisUrl(url)!, allowsLoss: true }, "test", "queues");
 const publish = ({ queues }: Node, queue = "q") => queues.publish(queue, [message("a")]);
 const publishes = (node: Node, queue?: string) => eventually(() => publish(node, queue), { what: "it publishes" });
 const problemsOf = ({ parts }: Node): string => new RedisHealth(parts.router).report().problems.join("\n");
@@ -173,7 +173,7 @@ describe.if(has("redis-server"))("a node with one Redis server", () => {
     await using server = await RedisServer.start();
     const commands = ["eval", "evalsha", "time", "hdel", "hmget", "hset", "persist", "pexpire", "pttl"];
     await server.ask("ACL", "SETUSER", "u", "on", ">p", "~test:cache:*", ...commands.map((name) => `+${name}`));
-    const address = parseRedisUrl(server.url.replace("//", "//u:p@"))!;
+    const address = { ...parseRedisUrl(server.url.replace("//", "//u:p@"))!, allowsLoss: true };
     const log = { debug() {}, info() {}, warn() {}, error() {} };
     const router = new RedisRouter({ address, name: "n", log, keeps: "cached values", clusterName: "test", ...QUICK });
     await using _closing = { [Symbol.asyncDispose]: () => router.close() };

@@ -32,7 +32,7 @@ describe.if(has("redis-server"))("a Redis with access control lists", () => {
     return { user, url: `redis://${user}:a%25b@127.0.0.1:${server.port}` };
   }
 
-  const check = (url: string) => probeRedis(parseRedisUrl(url)!, "test", "queues");
+  const check = (url: string) => probeRedis({ ...parseRedisUrl(url)!, allowsLoss: true }, "test", "queues");
 
   test("serves a waiting consumer even without channel permissions", async () => {
     // New users in Redis 7 have no channels.
@@ -56,7 +56,7 @@ describe.if(has("redis-server"))("a Redis with access control lists", () => {
     const docs = readFileSync(join(projectRoot, "docs/operating/redis.md"), "utf8");
     const rules = /ACL SETUSER mufakat (.*)/.exec(docs)?.[1]?.split(" ") ?? [];
     await allow("mufakat", ...rules);
-    const address = parseRedisUrl(`redis://mufakat:PASSWORD@127.0.0.1:${server.port}/2`)!;
+    const address = { ...parseRedisUrl(`redis://mufakat:PASSWORD@127.0.0.1:${server.port}/2`)!, allowsLoss: true };
     for (const keeps of ["queues", "cached values"] as const) {
       expect(await probeRedis(address, "mufakat", keeps)).toEqual({ state: "healthy", detail: "redis_memory" });
     }

@@ -20,7 +20,7 @@ const LONG = { ...NOW, waitMs: 60_000 };
 const CALM = { replicas: 1, sentinels: 1, downAfterMs: 60_000 };
 
 const check = (url: string, more: Partial<RedisAddress> = {}) =>
-  probeRedis({ ...parseRedisUrl(url)!, ...more }, "test", "queues");
+  probeRedis({ ...parseRedisUrl(url)!, allowsLoss: true, ...more }, "test", "queues");
 const sentinelOf = (port: number, ...lines: string[]) =>
   RedisServer.startWith({ lines: [`sentinel monitor main 127.0.0.1 ${port} 1`, ...lines] }, "--sentinel");
 const urlOf = (...sentinels: { port: number }[]) =>
@@ -51,7 +51,8 @@ describe.if(has("redis-server"))("Redis under Sentinel", () => {
   test("follows the highest epoch, and goes back once every sentinel has given up that primary", async () => {
     await using stale = await RedisServer.start();
     await using current = await RedisServer.start();
-    for (const server of [stale, current]) await server.ask("HSET", "test:cache:", "id", "one deployment");
+    for (const server of [stale, current])
+      await server.ask("HSET", "test:cache:", "id", "one deployment", "owner", "none");
     await using behind = await sentinelOf(stale.port);
     await using ahead = await sentinelOf(current.port, "sentinel config-epoch main 5");
     await using node = await openRedisQueues(urlOf(behind, ahead), { timings: { beatMs: 50, recheckDelayMs: 50 } });
@@ -74,7 +75,8 @@ describe.if(has("redis-server"))("Redis under Sentinel", () => {
     async (_name, others) => {
       await using old = await RedisServer.start();
       await using promoted = await RedisServer.start();
-      for (const server of [old, promoted]) await server.ask("HSET", "test:cache:", "id", "one deployment");
+      for (const server of [old, promoted])
+        await server.ask("HSET", "test:cache:", "id", "one deployment", "owner", "none");
       // Without this command, no sentinel can demote the promoted server before the test is over.
       await promoted.ask("ACL", "SETUSER", "default", "-slaveof", "-replicaof");
       await using leader = await sentinelOf(promoted.port, "sentinel config-epoch main 1");
@@ -113,7 +115,8 @@ describe.if(has("redis-server"))("Redis under Sentinel", () => {
       const stack = new AsyncDisposableStack();
       const old = stack.use(await RedisServer.start());
       const promoted = stack.use(await RedisServer.start());
-      for (const server of [old, promoted]) await server.ask("HSET", "test:cache:", "id", "one deployment");
+      for (const server of [old, promoted])
+        await server.ask("HSET", "test:cache:", "id", "one deployment", "owner", "none");
       await promoted.ask("ACL", "SETUSER", "default", "-slaveof", "-replicaof");
       const lines = [
         "sentinel config-epoch main 1",
@@ -125,7 +128,8 @@ describe.if(has("redis-server"))("Redis under Sentinel", () => {
       const open = async () => {
         const url = urlOf(first, second);
         const configuration = { redis: parseRedisUrl(url), dataDirectory: directory.path };
-        const { memory } = (await openRedisAccess(configuration as never, console, false))!;
+        const alone = { redisInstance: undefined, redisView: () => ({ hasContact: true, peerInstances: new Map() }) };
+        const { memory } = (await openRedisAccess(configuration as never, console, undefined, alone))!;
         const node = await openRedisQueues(url, {
           memory,
           timings: { beatMs: 50, recheckDelayMs: 50, examineMs: 100 },

@@ -16,7 +16,7 @@ const ALWAYS = ["--appendonly", "yes", "--appendfsync", "always"];
 const NO_INFO = ["--rename-command", "INFO", ""];
 const NO_CONFIG = ["--rename-command", "CONFIG", ""];
 
-const check = (url: string) => probeRedis(parseRedisUrl(url)!, "test", "queues");
+const check = (url: string) => probeRedis({ ...parseRedisUrl(url)!, allowsLoss: true }, "test", "queues");
 
 describe.if(has("redis-server"))("a Redis", () => {
   test.each<[string, string[], Durability]>([
@@ -96,7 +96,7 @@ describe.if(has("redis-server"))("a Redis", () => {
     await using server = await RedisServer.start(...tls, "--tls-cert-file", certificateFile, "--tls-key-file", keyFile);
     await eventually(() => server.ask("PING"), { what: "it is there" });
     for (const host of ["127.0.0.1", "localhost"]) {
-      const address = parseRedisUrl(`rediss://${host}:${port}`)!;
+      const address = { ...parseRedisUrl(`rediss://${host}:${port}`)!, allowsLoss: true };
       // Trust the test's own certificate.
       const options = { ...address.options, tls: { ...address.options.tls, ca: certificate } };
       expect(await probeRedis({ ...address, options }, "test", "queues")).toMatchObject({ state: "healthy" });

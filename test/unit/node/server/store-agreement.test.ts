@@ -21,15 +21,12 @@ describe("the queue store of a cluster", () => {
     expect(agreement("embedded", odd, { nodeId: "node4" }).stores.conflict()).toBeUndefined();
   });
 
-  test("may be one Redis under two names, which gives one warning", () => {
+  test("may be one Redis under two names", () => {
     const { stores, said } = agreement(HERE, { nodeId: "node2", queueStore: "redis://10.0.0.1:6379" });
     expect(stores.conflict()).toBeUndefined();
     stores.heard("node2", "redis://10.0.0.1:6379");
-    stores.heard("node2", "redis://10.0.0.1:6379");
-    stores.heard("node3", HERE);
-    expect(said).toHaveLength(1);
-    expect(said[0]).toStartWith("warn: messages will be lost unless both addresses are the same Redis");
+    expect(said).toEqual([]);
     stores.heard("node2", "embedded");
-    expect(said[1]).toStartWith("error: queues are unavailable");
+    expect(said).toEqual([expect.stringContaining("error: queues are unavailable")]);
   });
 });

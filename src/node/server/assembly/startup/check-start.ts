@@ -2,6 +2,7 @@ import type { Logger } from "../../../../core/kernel/logger.ts";
 import { unwritableDirectory } from "../../../io/disk/data-directory.ts";
 import type { NodeConfiguration } from "../configuration.ts";
 import { signerOf } from "../../features/audit/keys.ts";
+import { WITHOUT_REDIS_REMEDY } from "../../features/backup/backup-caveats.ts";
 import { openCacheStore } from "../../features/cache/open-store.ts";
 import { planStart, type StartPlan } from "./cluster-bootstrap.ts";
 import { memoryWarnings } from "../../plumbing/memory/open.ts";
@@ -41,7 +42,12 @@ export async function checkStart(configuration: NodeConfiguration): Promise<Star
     await (await openCacheStore(cache.behind, { clusterName, nodeId, log })).close();
   }
   if (security !== undefined && security.tokens !== "off") signerOf(configuration, log);
-  const probes = await probeStores(configuration, clusterName, log);
+  if (configuration.redis !== undefined) {
+    warn(
+      `A backup lacks the queues in Redis, so by default it is refused, also the nightly one: ${WITHOUT_REDIS_REMEDY}.`,
+    );
+  }
+  const probes = await probeStores(configuration, clusterName, plan.directory, log);
   warnings.push(...new Set([probes.queues, probes.cache].flatMap((probe) => probe?.found?.warnings ?? [])));
   return { plan, probes, warnings };
 }

@@ -46,6 +46,8 @@ export interface StartPlan {
    * that node does not yet.
    */
   readonly state: "new" | "exists" | "joins" | "awaited";
+  /** Set if the node would resume from its data directory. */
+  readonly directory?: InspectedDirectory;
 }
 
 /**
@@ -172,7 +174,7 @@ export class ClusterBootstrap {
       const members = readMembership(directory.path) ?? membership ?? this.first;
       await this.confirm(directory, members);
       if (ledger !== undefined) checkLedger(directory, ledger);
-      return { clusterName: name, members: this.addressesOf(members), state: "exists" };
+      return { clusterName: name, members: this.addressesOf(members), state: "exists", directory };
     }
     if (url === undefined) return { clusterName, members: this.addressesOf(this.first), state: "new" };
     const own = [nodeId, peerAddress] as const;

@@ -14,6 +14,7 @@ import type { RevertedError } from "../../../../core/raft/reverted-error.ts";
 import type { NodeFacts, ReplicaId } from "../../../../core/raft/types.ts";
 import type { NodeConfiguration } from "../configuration.ts";
 import type { HostedGroups } from "../../plumbing/groups/hosted-groups.ts";
+import type { RedisPeers } from "../../plumbing/redis/redis-access.ts";
 import { StoreAgreement } from "../../features/queues/store-agreement.ts";
 import { KeyAgreement } from "../../features/sqs/key.ts";
 import { whileRunning } from "../../plumbing/telemetry/logging.ts";
@@ -38,7 +39,8 @@ export interface NodePeersDependencies {
 }
 
 /** A node's peer port: what the node tells its peers about itself, and what it remembers about them. */
-export class NodePeers {
+export class NodePeers implements RedisPeers {
+  redisInstance: string | undefined;
   readonly network: TcpPeerNetwork;
   readonly stores: StoreAgreement;
   readonly sqsKeys: KeyAgreement;
@@ -127,6 +129,20 @@ export class NodePeers {
     this.owner.log.info({}, `the data directory is new: ${wait}. ${remedy}`);
   }
 
+  redisView(): ReturnType<RedisPeers["redisView"]> {
+    const { directory } = this;
+    const peers = [...this.network.connectedPeers()];
+    const isAlone =
+      (directory.identity.membership?.voters.length === 1 && !directory.hasMet) ||
+      this.owner.control()?.followMembers().replicas.size === 1;
+    return {
+      hasContact: isAlone || (peers.length > 0 && this.firstContact?.holdsFrames !== true),
+      peerInstances: new Map(
+        peers.flatMap(({ nodeId, redisInstance }) => (redisInstance ? [[nodeId, redisInstance]] : [])),
+      ),
+    };
+  }
+
   /**
    * Permanently takes this node out of its cluster, because its data was rolled back (rule M5).
    *
@@ -163,6 +179,7 @@ export class NodePeers {
       queueStore: this.stores.own,
       sqsKey: this.owner.files.sqsKey?.fingerprint,
       settingDigests: this.settings.own,
+      redisInstance: this.redisInstance,
     };
   }
 

@@ -3,6 +3,7 @@ import { networkInterfaces } from "node:os";
 import type { HostPort } from "../../../../api/text/addresses.ts";
 import type { Logger } from "../../../../core/kernel/logger.ts";
 import { systemClock } from "../../../io/clocks.ts";
+import type { InspectedDirectory } from "../../../io/disk/data-directory.ts";
 import { systemResolve } from "../../../io/peer/addresses.ts";
 import { RedisHealth } from "../../../io/redis/health.ts";
 import type { NodeConfiguration } from "../configuration.ts";
@@ -16,7 +17,7 @@ import { openRedisQueues } from "../../features/queues/redis/redis-queues.ts";
 import { randomNonce } from "../../plumbing/base/random-id.ts";
 import type { OnClose } from "../../plumbing/subsystem/subsystem.ts";
 import type { AssemblyContext } from "../subsystems.ts";
-import { openRedisAccess } from "../../plumbing/redis/redis-access.ts";
+import { openRedisAccess, type RedisPeers } from "../../plumbing/redis/redis-access.ts";
 import type { OtlpTracer } from "../../plumbing/telemetry/tracing/otlp-tracer.ts";
 
 /** Loads OpenTelemetry only if tracing is on. */
@@ -35,13 +36,14 @@ export async function openTracer(
 /** @throws {StartError} if a store is misconfigured */
 export async function openStores(
   configuration: NodeConfiguration,
-  clusterName: string,
+  directory: InspectedDirectory,
+  peers: RedisPeers,
   log: Logger,
   onClose: OnClose,
 ): Promise<Pick<AssemblyContext, "queueStore" | "cacheStore" | "redisHealth">> {
   const { nodeId, redis, cache } = configuration;
-  const access = await openRedisAccess(configuration, log, false);
-  const user = { clusterName, nodeId, log };
+  const access = await openRedisAccess(configuration, log, directory, peers);
+  const user = { clusterName: directory.identity.clusterName, nodeId, log };
   const wallMs = (): number => systemClock.wallMs();
   const queueStore = redis && access && (await openRedisQueues({ ...user, ...access, nonce: randomNonce, wallMs }));
   onClose(() => queueStore?.close());

@@ -15,6 +15,10 @@ export const UNAUDITED_HEADER = "Mufakat-Backup-Missing-Audit";
 
 export const NO_MOMENT = `is not one moment of the cluster, which needs feature level ${capability.consistentBackups}, so it may lack a message that moved between queues while it was taken, and ledger entries that its node had missed`;
 
+/** The variable lets an installed nightly job accept such a backup, and the command of 0.7.0 ignores it. */
+export const WITHOUT_REDIS_VARIABLE = "MUFAKAT_BACKUP_WITHOUT_REDIS";
+export const WITHOUT_REDIS_REMEDY = `back up Redis yourself, and give "mufakat backup" the flag --without-redis or the variable ${WITHOUT_REDIS_VARIABLE}=true`;
+
 /**
  * Says what a partial backup leaves out.
  * @returns undefined for a whole backup

@@ -29,15 +29,12 @@ export class StoreAgreement {
     return undefined;
   }
 
-  /** Records a peer's store. A different Redis address is only a warning, because one server may have several names. */
+  /** Logs a peer with another kind of store. Whether two addresses lead to one Redis is checked in `ownership.ts`. */
   heard(nodeId: string, queueStore: string): void {
     if (this.told.get(nodeId) === queueStore) return;
     this.told.set(nodeId, queueStore);
-    if (queueStore === this.own) return;
-    const sentence = this.sentence(nodeId, queueStore);
-    if (kindOf(queueStore) !== kindOf(this.own))
-      this.log.error({ peer: nodeId }, `queues are unavailable: ${sentence}`);
-    else this.log.warn({ peer: nodeId }, `messages will be lost unless both addresses are the same Redis: ${sentence}`);
+    if (kindOf(queueStore) === kindOf(this.own)) return;
+    this.log.error({ peer: nodeId }, `queues are unavailable: ${this.sentence(nodeId, queueStore)}`);
   }
 
   private sentence(nodeId: string, queueStore: string): string {

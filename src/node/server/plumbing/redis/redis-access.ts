@@ -9,8 +9,10 @@ import type { Logger } from "../../../../core/kernel/logger.ts";
 import { readFileIfThere, writeFileDurably } from "../../../io/disk/durable-file.ts";
 import type { ClientCertificate, RedisAddress } from "../../../io/redis/address.ts";
 import { type DeploymentMemory, type KnownDeployment, NO_DEPLOYMENT } from "../../../io/redis/deployment.ts";
+import type { ClusterLink, ClusterView } from "../../../io/redis/ownership.ts";
+import type { InspectedDirectory } from "../../../io/disk/data-directory.ts";
 import { type HostPort, isSameAddress } from "../../../../api/text/addresses.ts";
-import { ExistingCluster } from "../groups/join-cluster.ts";
+import { type ClusterStatus, ExistingCluster } from "../groups/join-cluster.ts";
 import type { BaseConfiguration } from "../base/configuration.ts";
 import { joinCredentials } from "../outgoing/credentials.ts";
 import { parseRedisUrl } from "./redis-url.ts";
@@ -26,15 +28,26 @@ export interface RedisAccess {
   readonly memory: DeploymentMemory;
 }
 
+/** What a running node's peer port knows about the other nodes. */
+export interface RedisPeers {
+  /** The instance that this node announces to them. */
+  redisInstance: string | undefined;
+  redisView(): Pick<ClusterView, "hasContact" | "peerInstances">;
+}
+
+const NO_PEERS = { hasContact: false, peerInstances: new Map<string, string>() };
+
 /**
- * @param isReadOnly nothing is written to the data directory or to Redis
+ * @param directory undefined if the node has no data directory yet
+ * @param peers undefined for a check, which writes nothing to the data directory or to Redis
  * @returns undefined if neither the queues nor the cache use Redis
  * @throws {StartError} if the certificate is unusable
  */
 export async function openRedisAccess(
   configuration: BaseConfiguration,
   log: Logger,
-  isReadOnly: boolean,
+  directory: InspectedDirectory | undefined,
+  peers?: RedisPeers,
 ): Promise<RedisAccess | undefined> {
   const { redis, cache, dataDirectory } = configuration;
   const given = redis ?? (cache?.behind?.type === "redis" ? cache.behind.address : undefined);
@@ -42,8 +55,31 @@ export async function openRedisAccess(
   const files = given.certificateFiles;
   const address = files === undefined ? given : { ...given, certificate: followCertificate(files, log) };
   const path = join(dataDirectory, FILE);
-  const known = readKnown(path, address, log) ?? (await queryCluster(configuration, log));
-  return { address, memory: isReadOnly ? { known, isReadOnly } : new StoredMemory(path, address.shown, known, log) };
+  const stored = readStored(path, address, log);
+  const joined = stored === undefined ? await queryCluster(configuration, log) : undefined;
+  const reported = joined?.redis_identity && toKnownDeployment(joined.redis_identity);
+  const known = stored?.known ?? reported ?? NO_DEPLOYMENT;
+  const cluster: ClusterLink = {
+    view: () => ({
+      incarnation: directory && String(directory.identity.incarnation),
+      peerIncarnations: [
+        ...(directory?.peerIncarnations().map(String) ?? []),
+        ...Object.values(joined?.incarnations ?? {}),
+      ],
+      isJoiner: configuration.join !== undefined || directory?.identity.membership?.voters.length === 0,
+      formerMarkId: stored?.formerMarkId,
+      ...(peers?.redisView() ?? NO_PEERS),
+    }),
+    get instance() {
+      return peers?.redisInstance;
+    },
+    set instance(instance) {
+      if (peers !== undefined) peers.redisInstance = instance;
+    },
+  };
+  if (peers !== undefined)
+    return { address, memory: new StoredMemory(path, address.shown, known, reported !== undefined, cluster, log) };
+  return { address, memory: { known, cluster, isReadOnly: true, isCurrent: reported !== undefined } };
 }
 
 function toKnownDeployment({ mark, shards }: z.output<typeof RedisIdentity>): KnownDeployment {
@@ -63,16 +99,20 @@ function followCertificate(files: NonNullable<RedisAddress["certificateFiles"]>,
 }
 
 /** Reads the stored record of the node's Redis deployment. @returns undefined if there is no usable record */
-function readKnown(path: string, address: RedisAddress, log: Logger): KnownDeployment | undefined {
+function readStored(
+  path: string,
+  address: RedisAddress,
+  log: Logger,
+): { readonly known: KnownDeployment; readonly formerMarkId?: string | undefined } | undefined {
   try {
     const text = readFileIfThere(path);
     if (text === undefined) return undefined;
     const stored = Stored.parse(JSON.parse(text));
     const former = parseRedisUrl(stored.url);
     if (former !== undefined && namesSameDeployment(former, address))
-      return { ...toKnownDeployment(stored), epoch: stored.epoch };
-    log.info({ former: stored.url, redis: address.shown }, "--redis names other servers now, so this node moves there");
-    return NO_DEPLOYMENT;
+      return { known: { ...toKnownDeployment(stored), epoch: stored.epoch } };
+    log.warn({}, `This node moves from ${stored.url} to ${address.shown}, which must be the Redis of all nodes.`);
+    return { known: NO_DEPLOYMENT, formerMarkId: stored.mark };
   } catch {
     log.warn({}, `${path} is unreadable, so this node cannot check that Redis is the one that it has used`);
     return undefined;
@@ -92,13 +132,9 @@ function namesSameDeployment(former: RedisAddress, present: RedisAddress): boole
  * Asks the cluster which Redis deployment it uses. A joining node stores that answer as its own Redis deployment, even
  * if its own URL leads to another deployment.
  */
-async function queryCluster(configuration: BaseConfiguration, log: Logger): Promise<KnownDeployment> {
-  if (configuration.join === undefined) return NO_DEPLOYMENT;
-  const cluster = new ExistingCluster(configuration.join.split(","), log, undefined, () =>
-    joinCredentials(configuration),
-  );
-  const identity = (await cluster.detailsIfReachable())?.redis_identity;
-  return identity === undefined ? NO_DEPLOYMENT : toKnownDeployment(identity);
+async function queryCluster(configuration: BaseConfiguration, log: Logger): Promise<ClusterStatus | undefined> {
+  const urls = configuration.join?.split(",");
+  return urls && new ExistingCluster(urls, log, undefined, () => joinCredentials(configuration)).detailsIfReachable();
 }
 
 /** Stores in the data directory what the node knows about its Redis deployment. */
@@ -111,9 +147,16 @@ class StoredMemory implements DeploymentMemory {
     private readonly path: string,
     private readonly url: string,
     private latest: KnownDeployment,
+    private readonly wasReported: boolean,
+    readonly cluster: ClusterLink,
     private readonly log: Logger,
   ) {
     this.known = latest;
+  }
+
+  /** Once the node has used its Redis, that may lose its data like any other. */
+  get isCurrent(): boolean {
+    return this.wasReported && this.cluster.instance === undefined;
   }
 
   get known(): KnownDeployment {

@@ -36,13 +36,13 @@ const FIGURES: readonly RedisFigure[] = [
   [
     "mufakat_redis_problems",
     "gauge",
-    "Findings that fail requests, now or after a failover.",
+    "Findings that fail requests or can lose data, now or after a failover.",
     (r) => r.problems.length,
   ],
   [
     "mufakat_redis_conflicts",
     "gauge",
-    "Those problems that are a foreign server, or sentinels that disagree.",
+    "Those problems that are a foreign server, another cluster's data, or sentinels that disagree.",
     (r) => r.conflicts,
   ],
   ["mufakat_redis_warnings", "gauge", "Other findings, such as an unreachable sentinel.", (r) => r.warnings.length],

@@ -1,6 +1,7 @@
 import type { Logger } from "../../../../../core/kernel/logger.ts";
 import type { RedisAddress } from "../../../../io/redis/address.ts";
-import { type KnownDeployment, NO_DEPLOYMENT } from "../../../../io/redis/deployment.ts";
+import type { InspectedDirectory } from "../../../../io/disk/data-directory.ts";
+import { type DeploymentMemory, NO_DEPLOYMENT } from "../../../../io/redis/deployment.ts";
 import { RedisHealth } from "../../../../io/redis/health.ts";
 import type { RedisUse } from "../../../../io/redis/permissions.ts";
 import { RedisRouter } from "../../../../io/redis/router.ts";
@@ -30,11 +31,12 @@ export interface RedisProbes {
 export async function probeStores(
   configuration: BaseConfiguration,
   clusterName: string,
+  directory: InspectedDirectory | undefined,
   log: Logger,
 ): Promise<RedisProbes> {
   const { redis, cache } = configuration;
-  const access = await openRedisAccess(configuration, log, true);
-  const probe = (keeps: RedisUse) => access && probeRedis(access.address, clusterName, keeps, access.memory.known);
+  const access = await openRedisAccess(configuration, log, directory);
+  const probe = (keeps: RedisUse) => access && probeRedis(access.address, clusterName, keeps, access.memory);
   const [queues, values] = await Promise.all([
     redis && probe("queues"),
     cache?.behind?.type === "redis" ? probe("cached values") : undefined,
@@ -47,9 +49,10 @@ export async function probeRedis(
   address: RedisAddress,
   clusterName: string,
   keeps: RedisUse,
-  known: KnownDeployment = NO_DEPLOYMENT,
+  remembered: DeploymentMemory = { known: NO_DEPLOYMENT, isReadOnly: true },
 ): Promise<RedisProbe> {
-  const memory = { known, isReadOnly: true };
+  // A copy, because the probes of the two stores run at the same time and must not learn from each other.
+  const memory = { ...remembered };
   const router = new RedisRouter({ address, memory, name: "check", log: silent, keeps, clusterName });
   try {
     await router.start();

@@ -19,7 +19,7 @@ import { type LostReply, LostDeliveries } from "./lost-deliveries.ts";
 export interface RedisQueuesDependencies {
   readonly address: RedisAddress;
   readonly memory?: DeploymentMemory | undefined;
-  /** The key prefix: clusters with the same name share their queues. */
+  /** The key prefix. */
   readonly clusterName: string;
   readonly nodeId: string;
   readonly log: Logger;
@@ -75,6 +75,7 @@ export class RedisParts {
       if (!isBack) return;
       this.receivers.reregister();
       this.index.doubt();
+      void this.calls.defaultBounds.refresh();
       void this.schedules.load();
     });
   }

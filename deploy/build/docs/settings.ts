@@ -55,7 +55,10 @@ The first source that has a setting wins:
 
 Whitespace and one pair of quotes around a value are ignored. Choices such as \`info\` are case-insensitive. Relative
 paths start at the working directory, even in the file; if that directory was deleted, \`data\` must be absolute.
-\`restore\` and \`recover\` resolve \`id\` and \`data\` the same way as \`serve\`.
+\`restore\`, \`recover\` and \`audit\` resolve \`id\` and \`data\` the same way as \`serve\`.
+
+An unknown \`MUFAKAT_\` variable gets a warning. It is an error if it misspells a setting that protects data or access, such as
+\`data\`, \`peers\` or \`tokens\`, and the node would run without that.
 
 ## The configuration file
 

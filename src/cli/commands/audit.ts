@@ -22,14 +22,13 @@ import { openInput } from "../support/streams/input.ts";
 import { plain, printExactly } from "../support/streams/output.ts";
 import { pause } from "../support/pause.ts";
 import { command, type CommandContext, type FlagValues, warnOfUnused } from "../support/definition/command.ts";
-import { StartError } from "../../core/kernel/start-error.ts";
 import { loadSettings } from "../../node/settings/load-settings.ts";
 import { dataDirectoryOf } from "../../node/settings/node-configuration.ts";
 
 const FOLLOW_MS = 250;
 const logFlags = {
-  id: nameFlag("--id", "Name of the node (default: MUFAKAT_ID, or node1)", "ID"),
-  data: textFlag("The node's data directory (default: MUFAKAT_DATA, or .mufakat/ID)", "DIR"),
+  id: nameFlag("--id", "Name of the node (default: as for serve)", "ID"),
+  data: textFlag("The node's data directory (default: as for serve)", "DIR"),
 };
 
 const tailCommand = command({
@@ -180,36 +179,18 @@ function reportText({ valid, node, first, last, anchored, findings }: AuditRepor
  * that was copied from another node would then pass verification.
  */
 async function locateAuditLog({
-  flags,
+  flags: { id, data: given },
   environment,
-  warn,
 }: CommandContext<FlagValues<typeof logFlags>>): Promise<{ node: string; folder: string }> {
-  const node = flags.id ?? findVariable(environment, "MUFAKAT_ID")?.text ?? "node1";
-  const data = flags.data ?? findVariable(environment, "MUFAKAT_DATA")?.text ?? `.mufakat/${node}`;
-  const configured = configuredNode(flags, environment);
-  if (configured !== undefined && (configured.node !== node || configured.data !== data)) {
-    warn(
-      `This command ignores MUFAKAT_CONFIG, and reads ${data} as ${node}: give --id ${configured.node} --data ${configured.data}.`,
-    );
-  }
+  // With both flags the configuration file is not needed, and this user may not be allowed to read it.
+  const { settings } = loadSettings(
+    "serve",
+    { id, data: given },
+    id === undefined || given === undefined ? environment : {},
+  );
+  const data = dataDirectoryOf(settings);
   await explainReadErrors(`--data ${data}`, () => readdirSync(data));
-  return { node, folder: join(data, AUDIT_FOLDER) };
-}
-
-/** The node that `serve` would run with the file in MUFAKAT_CONFIG, unless that file is unusable. */
-function configuredNode(
-  { id, data }: FlagValues<typeof logFlags>,
-  environment: Environment,
-): { node: string; data: string } | undefined {
-  try {
-    const { settings, configurationFile } = loadSettings("serve", { id, data }, environment);
-    return configurationFile === undefined
-      ? undefined
-      : { node: settings.value("id"), data: dataDirectoryOf(settings) };
-  } catch (error) {
-    if (error instanceof StartError) return undefined;
-    throw error;
-  }
+  return { node: settings.value("id"), folder: join(data, AUDIT_FOLDER) };
 }
 
 async function explainReadErrors<T>(what: string, read: () => T | Promise<T>): Promise<T> {

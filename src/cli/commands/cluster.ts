@@ -24,7 +24,8 @@ import { clientCommand } from "../support/definition/client-command.ts";
 
 const REPEAT_MS = 500;
 const LEDGER_COST =
-  "If the node is a validator of the ledger, the command says how many faults the ledger still tolerates, and how to repair it.";
+  "If the node is a validator of the ledger, the command says how many faults the ledger still tolerates, and how to repair it. It refuses to take the ledger's quorum away.";
+const acceptLossFlag = switchFlag("Go on although the ledger loses its quorum");
 
 const clusterAddCommand = clientCommand({
   brief: "Add a node to the cluster",
@@ -67,11 +68,15 @@ const clusterRemoveCommand = clientCommand({
   ],
   json: "{status, node_id, replica}",
   args: [{ brief: "Node to remove", placeholder: "NODE" }],
-  flags: { wait: switchFlag("Keep trying while the node hands over its queues, for up to an hour") },
+  flags: {
+    wait: switchFlag("Keep trying while the node hands over its queues, for up to an hour"),
+    acceptLoss: acceptLossFlag,
+  },
   async run(context, node) {
     const target = await chooseNode(context.target(), node);
     const doubts: string[] = [];
-    const warning = await validatorWarning(target, node, "remove", (doubt) => doubts.push(doubt));
+    const intent = { change: "remove", acceptsLoss: context.flags.acceptLoss } as const;
+    const warning = await validatorWarning(target, node, intent, (doubt) => doubts.push(doubt));
     const removed = await repeatWhileBusy(
       () => submitChange(target, "cluster.remove", { node_id: node }),
       context.flags.wait ? nodeLimits.maxRemovalWaitMs : 0,
@@ -120,6 +125,7 @@ const clusterReplaceCommand = clientCommand({
       fieldParser("--at", addNode.input.shape.peer_address),
     ),
     ifDown: switchFlag("Change nothing if the node is up, as it is after an earlier run of this command"),
+    acceptLoss: acceptLossFlag,
   },
   async run(context, node) {
     const target = await chooseNode(context.target(), node);
@@ -129,7 +135,8 @@ const clusterReplaceCommand = clientCommand({
       return context.print({ status: "unchanged", node_id: node, replica: replicaUp }, text);
     }
     const doubts: string[] = [];
-    const warning = await validatorWarning(target, node, "replace", (doubt) => doubts.push(doubt));
+    const intent = { change: "replace", acceptsLoss: context.flags.acceptLoss } as const;
+    const warning = await validatorWarning(target, node, intent, (doubt) => doubts.push(doubt));
     const replaced = await submitChange(target, "cluster.add", {
       node_id: node,
       replace: true,

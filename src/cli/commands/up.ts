@@ -14,7 +14,7 @@ import { checkPortsAreFree, type ClusterPlan, planCluster, withLedger } from "./
 import { findLeader, greeting, readyLine } from "./up/readiness.ts";
 import { type CacheSeed, readSeed, seedCache } from "./up/seed-cache.ts";
 import { Cluster } from "./up/supervisor.ts";
-import { forwardWarnings, nodeEnvironment } from "./up/forward.ts";
+import { forwardWarnings, nodeEnvironment, refuseProtection } from "./up/forward.ts";
 import { command, type CommandContext, warningLine } from "../support/definition/command.ts";
 import { supervisedFlag } from "../support/definition/flags.ts";
 
@@ -48,6 +48,7 @@ export const upCommand = command({
   checksVariables: true,
   async run(context) {
     const { settings } = loadSettings("up", context.flags, context.environment);
+    refuseProtection(context.environment);
     // Print warnings even with --json. Standard error then carries the nodes' logs, so no script parses it.
     for (const text of forwardWarnings(settings, context.environment)) context.process.stderr.write(warningLine(text));
     readQueueRedis(settings, context.environment);

@@ -29,7 +29,7 @@ import { checkWorkingDirectory } from "./working-directory.ts";
 import { capability, supports } from "../../core/kernel/feature-level.ts";
 import { isPresent } from "../../api/text/read-file.ts";
 import { unusedNodeSettings } from "./unused-settings.ts";
-import { misplacedVariables, unknownVariables } from "./variables.ts";
+import { misplacedVariables, refuseMistakenVariables, unknownVariables } from "./variables.ts";
 import { replicaCountOf } from "../../core/kernel/replica-count.ts";
 
 /** The flags of `serve` that configure the node. */
@@ -73,6 +73,9 @@ export function nodeConfiguration(flags: NodeFlags, environment: Environment): C
     throw new StartError(`${settings.source("data")} must be the path of a directory.`);
   }
   checkWorkingDirectory(data);
+  // A node that already has its data there must be able to restart, and gets a warning.
+  const mistake = mistakenDataPath(data);
+  if (mistake !== undefined && !hasNodeData(data)) throw new StartError(mistake);
   const advertise = readAdvertise(settings, listen, members?.get(nodeId));
   const peerHost = isWildcard(peerListen.host) ? advertise.host : peerListen.host;
   const peerAddress = members?.get(nodeId) ?? { host: peerHost, port: peerListen.port };
@@ -105,6 +108,8 @@ export function nodeConfiguration(flags: NodeFlags, environment: Environment): C
     ...(traces.url !== undefined && { tracesUrl: traces.url }),
   };
   checkTimes(configuration, settings);
+  refuseMistakenVariables(environment, riskyDefaults(configuration, settings));
+  checkAccessFile(configuration, settings);
   return {
     configuration,
     settings,
@@ -261,6 +266,34 @@ function checkTimes({ heartbeatIntervalMs, electionTimeoutMs }: NodeConfiguratio
   );
 }
 
+/** The settings that are not set, and without which this node may be less safe than its operator meant it to be. */
+function riskyDefaults({ dataDirectory, security, redis, cache }: NodeConfiguration, settings: NodeSettings): string[] {
+  const names = [
+    ...(["data", "holdLevel"] as const),
+    ...(["peerTls", "clientTls", "tokens"] as const).filter((step) => security?.[step] !== "require"),
+    // Without both, the node would create a cluster of its own.
+    ...(hasNodeData(dataDirectory) ? [] : (["peers", "join"] as const)),
+    ...(redis !== undefined || cache?.behind?.type === "redis" ? (["redis"] as const) : []),
+  ];
+  return names.filter((name) => settings.find(name) === undefined);
+}
+
+/** An access file looks like protection, but on loopback it turns nothing on. */
+function checkAccessFile({ security, insecure }: NodeConfiguration, settings: NodeSettings): void {
+  const access = settings.findNonEmpty("access");
+  if (access === undefined || insecure || security?.tokens !== "off" || settings.find("tokens") !== undefined) return;
+  throw new StartError(
+    `${access.source} is set, but on loopback a node checks no tokens by default: add --tokens require, or --tokens off.`,
+  );
+}
+
+/** Says how the path of the data directory differs from what was evidently meant, if it does. */
+function mistakenDataPath(path: string): string | undefined {
+  if (/\s#/.test(path)) return `The data directory is "${path}": a comment in an environment file needs its own line.`;
+  if (!/^~(?:\/|$)/.test(path)) return undefined;
+  return 'The data directory is a folder named "~" in the working directory: only a shell expands ~, and not after "=". Give the full path.';
+}
+
 function storeNotices(
   { redis, cache, members, nodeId }: NodeConfiguration,
   settings: NodeSettings,
@@ -309,16 +342,8 @@ function notices(configuration: NodeConfiguration, settings: NodeSettings, envir
         `give --peer-listen 0.0.0.0:${self.port} unless something forwards that port.`,
     );
   }
-  if (/\s#/.test(configuration.dataDirectory)) {
-    said.push(
-      `The data directory is "${configuration.dataDirectory}": a comment in an environment file needs its own line.`,
-    );
-  }
-  if (/^~(?:\/|$)/.test(configuration.dataDirectory)) {
-    said.push(
-      `The data directory is a folder named "~" in the working directory: only a shell expands ~, and not after "=". Give the full path.`,
-    );
-  }
+  const mistake = mistakenDataPath(configuration.dataDirectory);
+  if (mistake !== undefined) said.push(mistake);
   const behind = configuration.cache?.behind;
   if (behind?.type === "url" && /\{(?!key\})\w+\}/.test(behind.url)) {
     said.push(`${settings.source("cacheOrigin")} has an unknown placeholder: only {key} is replaced.`);

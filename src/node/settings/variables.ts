@@ -1,5 +1,6 @@
 /** Finds the `MUFAKAT_…` variables that a command ignores. */
 import { closestSpelling, didYouMean } from "../../api/text/spelling.ts";
+import { StartError } from "../../core/kernel/start-error.ts";
 import { clusterSettings, nodeSettings } from "./definitions.ts";
 import { variableName } from "./setting.ts";
 import { type Environment, isLinkAddress } from "./settings.ts";
@@ -34,6 +35,36 @@ export function misplacedVariables(command: "serve" | "up", environment: Environ
     if (!KNOWN.includes(name) || CLIENT_VARIABLES.includes(name)) return [];
     return [`${name} is a setting of "${other}", not of "${command}", and is ignored.`];
   });
+}
+
+/**
+ * Refuses an ignored variable that was evidently meant for one of these settings, because the node would be less safe
+ * than its operator believes. Other unknown names only get a warning, since Compose and scripts use the same prefix.
+ *
+ * @param unset the settings that have no value, and whose default puts data or access at risk
+ * @throws {StartError}
+ */
+export function refuseMistakenVariables(environment: Environment, unset: readonly string[]): void {
+  const guarded = unset.map(variableName);
+  for (const name of givenNames(environment)) {
+    const [link] = guarded.includes(name) ? mistakenForLink(name, environment) : [];
+    if (link !== undefined) throw new StartError(link);
+    const meant = KNOWN.includes(name) ? undefined : meantVariable(name);
+    if (meant !== undefined && guarded.includes(meant)) {
+      throw new StartError(`${name} is not a setting: rename it to ${meant}, or remove it.`);
+    }
+  }
+}
+
+/** The known variable that the name misspells, perhaps with a word too many, as in MUFAKAT_DATA_DIR. */
+function meantVariable(name: string): string | undefined {
+  const suffix = name.slice(PREFIX.length).replace(/_(?:DIR|PATH|URLS?)$/i, "");
+  const meant = closestSpelling(
+    suffix,
+    KNOWN.map((known) => known.slice(PREFIX.length)),
+    4,
+  );
+  return meant && PREFIX + meant;
 }
 
 export function unknownVariables(environment: Environment): string[] {

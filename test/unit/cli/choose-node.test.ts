@@ -126,13 +126,26 @@ describe.each(["replace", "remove"])("cluster %s", (command) => {
     ["node4", { reachable: 3 }, "now tolerates no more failures."],
   ])("warns that the validator %s never signs again, given %j", async (id, changes, outlook) => {
     const url = node("node1", { ledger: { ...healthy, ...changes } });
-    const { code, stdout, stderr } = await cli(["cluster", command, id, "--json", "--url", url]);
+    const { code, stdout, stderr } = await cli(["cluster", command, id, "--json", "--accept-loss", "--url", url]);
     expect([code, JSON.parse(stdout)]).toEqual([0, { node_id: "node3", replica: 5 }]);
     expect(stderr).toStartWith(`warning: ${id} is a validator of the ledger and will never sign again`);
     expect(stderr).toContain(outlook);
     const step = outlook.includes("left without") ? "continue" : `${command === "replace" ? "rotate" : "remove"} ${id}`;
     expect(stderr).toEndWith(`"mufakat ledger ${step}".\n`);
   });
+
+  test.each<[number, string, object]>([
+    [1, "node3", without("node2")],
+    [0, "node3", {}],
+    [0, "node3", without("node3")],
+    [0, "node3", { ...without("node2"), reachable: 2 }],
+  ])(
+    "exits with %d for the validator %s, given %j, so that it never ends the ledger's quorum",
+    async (code, id, changes) => {
+      const url = node("node1", { ledger: { ...healthy, ...changes } });
+      expect((await cli(["cluster", command, id, "--url", url])).code).toBe(code);
+    },
+  );
 
   test("does not warn of another node, without the ledger's status, or if nothing changed", async () => {
     const stderrOf = async (id: string, options: NodeOptions): Promise<string> =>

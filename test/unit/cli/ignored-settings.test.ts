@@ -22,8 +22,8 @@ test.each<[string, NodeFlags, Environment]>([
   ["--redis-wait, --redis-cert are set but unused", { redisWait: "banana", redisCert: "c" }, {}],
   ["--redis-sentinel-password is set but unused", { queueStore: "redis", redisSentinelPassword: "secret" }, {}],
   ["--cache-absent-ttl is set but unused", { cacheAbsentTtl: "5", cacheOrigin: "file:x" }, {}],
-  ["--tls, --access are set but unused", { tls: "t", access: "a" }, {}],
-  ["--access is set but unused", { tls: "t", access: "a", peerTls: "require" }, {}],
+  ["--tls, --access are set but unused", { tls: "t", access: "a", tokens: "off" }, {}],
+  ["--access is set but unused", { tls: "t", access: "a", peerTls: "require", tokens: "off" }, {}],
   ["--tls is set but unused: --insecure turns off", { ...wildcard, tls: "t" }, {}],
   ["OTEL_EXPORTER_OTLP_PROTOCOL is ignored", tracing, { OTEL_EXPORTER_OTLP_PROTOCOL: "grpc" }],
   ["OTEL_TRACES_SAMPLER_ARG is ignored", tracing, { OTEL_TRACES_SAMPLER_ARG: "0.1" }],
@@ -35,11 +35,38 @@ test.each<[string, NodeFlags, Environment]>([
   ["only {key} is replaced", { cacheOrigin: "https://api.example/{id}?k=secret" }, {}],
   ['MUFAKAT_PORT is a setting of "up"', {}, { MUFAKAT_PORT: "8005" }],
   ["MUFAKAT_PEER_PORT is not a setting", {}, { MUFAKAT_PEER_PORT: "9005" }],
-  ["MUFAKAT_JOIN is ignored", {}, { MUFAKAT_JOIN: "tcp://a:8001" }],
+  ["MUFAKAT_ADVERTISE is ignored", {}, { MUFAKAT_ADVERTISE: "tcp://a:8001" }],
+  ["MUFAKAT_LOG_LEVLE is not a setting", {}, { MUFAKAT_LOG_LEVLE: "debug" }],
+  ["MUFAKAT_MEMORY is not a setting", {}, { MUFAKAT_MEMORY: "1g" }],
+  ["MUFAKAT_DATA_DIR is not a setting", { data: "given" }, { MUFAKAT_DATA_DIR: "/data" }],
+  ["MUFAKAT_REDIS_URL is not a setting", {}, { MUFAKAT_REDIS_URL: "redis://db" }],
 ])("serve warns once: %s", (text, flags, environment) => {
   const { notices } = nodeConfiguration(flags, environment);
   expect(notices).toEqual([expect.stringContaining(text)]);
   expect(notices[0]).not.toContain("secret");
+});
+
+test.each<[string, NodeFlags, Environment]>([
+  ["MUFAKAT_TOKENS", {}, { MUFAKAT_TOKNES: "require" }],
+  ["MUFAKAT_CLIENT_TLS", {}, { mufakat_client_tls: "require" }],
+  ["MUFAKAT_DATA", {}, { MUFAKAT_DATA_DIR: "/data" }],
+  ["MUFAKAT_PEERS", {}, { MUFAKAT_PEER: "node1=a:9001" }],
+  ["MUFAKAT_JOIN", {}, { MUFAKAT_JOIN_URL: "a:8001" }],
+  ["MUFAKAT_JOIN", {}, { MUFAKAT_JOIN: "tcp://a:8001" }],
+  ["MUFAKAT_HOLD_LEVEL", {}, { MUFAKAT_HOLDLEVEL: "17" }],
+  ["MUFAKAT_REDIS", { queueStore: "redis" }, { MUFAKAT_REDIS_URL: "redis://db" }],
+  ["--tokens require", { access: "access.json" }, {}],
+  ["full path", {}, { MUFAKAT_DATA: "~/locks" }],
+  ["its own line", {}, { MUFAKAT_DATA: "/data # on the SSD" }],
+])("serve refuses to be less safe than it was asked to be, and names %s", (remedy, flags, environment) => {
+  expect(() => nodeConfiguration(flags, environment)).toThrow(remedy);
+});
+
+test.each(["MUFAKAT_TOKENS=require", "MUFAKAT_HOLD_LEVEL=17"])("up refuses to ignore %s", async (assignment) => {
+  const [name = "", value] = assignment.split("=");
+  // The port is refused too, so no node could start.
+  const refused = await cli(["up", "--port=65535"], { environment: { [name]: value } });
+  expect(refused.stderr).toStartWith(`mufakat: "up" would ignore ${name}`);
 });
 
 test.each<[string, NodeFlags, Environment]>([
@@ -77,11 +104,11 @@ test.each([
 });
 
 test("up names what it does not pass on to its nodes", async () => {
-  const environment = { ...forCommands, MUFAKAT_HOLD_LEVEL: "14", MUFAKAT_NODES: "3", MUFAKAT_TOKENS: "" };
+  const environment = { ...forCommands, MUFAKAT_STOP_WAIT: "14", MUFAKAT_NODES: "3", MUFAKAT_TOKENS: "" };
   // The port is refused, so no node starts.
   const { stderr } = await cli(["up", "--port=65535", "--redis=db", "--memory-mib=0"], { environment });
   expect(stderr.match(/^warning: \S+/gm)).toEqual([
-    "warning: MUFAKAT_HOLD_LEVEL",
+    "warning: MUFAKAT_STOP_WAIT",
     "warning: --redis",
     "warning: --memory-mib",
   ]);

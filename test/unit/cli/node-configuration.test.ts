@@ -269,8 +269,7 @@ describe("a notice", () => {
     expect(said({ peers: "node1=127.0.0.1:9001,node2=127.0.0.1:9002" })).toContain("an odd number is better");
   });
 
-  test("warns of an unexpanded tilde", () => {
-    expect(said({}, { MUFAKAT_DATA: "~/locks" })).toContain('a folder named "~" in the working directory');
+  test("does not warn of a tilde inside a path", () => {
     expect(said({ data: "/srv/~/locks" })).toBe("");
   });
 
@@ -289,7 +288,7 @@ describe("a notice", () => {
   });
 
   test("names an unknown variable", () => {
-    expect(said({}, { MUFAKAT_PEER: "x" })).toContain("MUFAKAT_PEER is not a setting");
+    expect(said({}, { MUFAKAT_HOST: "x" })).toContain("MUFAKAT_HOST is not a setting");
   });
 
   test("warns when the node does not listen on its peer address", () => {

@@ -133,10 +133,9 @@ test("init --if-missing names what it has not written", async () => {
   expect(await warnings(same)).toEqual(saying("node1.tls.pem", "access.json"));
 });
 
-test("audit warns that it does not read the configuration file", async () => {
+test("audit finds the node's directory in the configuration file", async () => {
   using directory = temporaryDirectory();
   const environment = { MUFAKAT_CONFIG: join(directory.path, "mufakat.toml") };
-  writeFileSync(environment.MUFAKAT_CONFIG, 'id = "node2"');
-  expect(await warnings("audit verify --data absent", environment)).toEqual(saying("give --id node2"));
-  expect(await warnings("audit verify --data absent --id node1", environment)).toEqual([]);
+  writeFileSync(environment.MUFAKAT_CONFIG, 'data = "configured"');
+  expect((await cli(["audit", "tail"], { environment })).stderr).toContain("configured cannot be read");
 });

@@ -1,8 +1,9 @@
 /** Hands the settings of `up` to its nodes, which validate them. */
+import { StartError } from "../../../core/kernel/start-error.ts";
 import { clusterSettings, forwardedSettings } from "../../../node/settings/definitions.ts";
 import { nodeVariables } from "../../../node/settings/node-configuration.ts";
 import { kebabCase, variableName } from "../../../node/settings/setting.ts";
-import type { ClusterSettings, Environment } from "../../../node/settings/settings.ts";
+import { type ClusterSettings, type Environment, findVariable } from "../../../node/settings/settings.ts";
 import { redisUrl } from "../../../node/settings/stores.ts";
 import { jitSettings } from "./jit-settings.ts";
 import { describeUnused, unusedForStores } from "../../../node/settings/unused-settings.ts";
@@ -38,6 +39,15 @@ export function nodeEnvironment(settings: ClusterSettings, environment: Environm
       return setting === undefined ? [] : [[variableName(name), setting.text] as const];
     });
   return { ...Object.fromEntries([...kept, ...forwarded]), ...jitSettings(environment) };
+}
+
+/** Refuses a variable that asks for TLS, tokens or a held level, which the nodes of `up` would run without. */
+export function refuseProtection(environment: Environment): void {
+  for (const name of ["peerTls", "clientTls", "tokens", "holdLevel"]) {
+    const variable = findVariable(environment, variableName(name));
+    if (variable === undefined || variable.text.toLowerCase() === "off") continue;
+    throw new StartError(`"up" would ignore ${variable.source}: start each node with "serve", or remove the variable.`);
+  }
 }
 
 /**

@@ -236,11 +236,11 @@ test("--join ignores reply fields that a later release has added", async () => {
   expect(directory.identity.clusterName).toBe("test");
 });
 
-test("a start and its check warn of a data directory inside another, as after a restore into the parent", async () => {
+test("a start and its check refuse a new data directory inside another, as after a restore into the parent", async () => {
   const outer = await begun();
   const data = join(outer, "node1");
-  const warning = `${data} is inside another data directory, ${outer},`;
-  expect(await checkOn(data, {})).toContain(warning);
-  expect(await startOn(data, {})).toContain(warning);
+  const refusal = `${data} is inside another data directory, ${outer},`;
+  expect(() => bootstrap({ data })).toThrow(refusal);
+  await expect(checkOn(data, {})).rejects.toThrow(refusal);
   expect(await startOn(outer, {})).toBe("");
 });

@@ -86,10 +86,9 @@ export class ClusterBootstrap {
     }
     // If a backup was restored into the parent directory by mistake, the node would otherwise silently start empty.
     const outer = resolve(dataDirectory, "..");
-    if (hasIdentity(outer)) {
-      log.warn(
-        {},
-        `${dataDirectory} is inside another data directory, ${outer}, whose data this node does not use. If you restored a backup there, restore it into the node's own directory instead.`,
+    if (hasIdentity(outer) && !hasNodeData(dataDirectory)) {
+      throw new StartError(
+        `${dataDirectory} is inside another data directory, ${outer}, whose data this node would not use. If you restored a backup there, restore it into the node's own directory instead. Otherwise choose another --data.`,
       );
     }
   }

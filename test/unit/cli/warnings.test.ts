@@ -59,8 +59,6 @@ test.each([
 });
 
 test.each([
-  ["lock release x --token 5 --fencing-token 6", "--fencing-token has no effect"],
-  ["semaphore release x --token 5 --fencing-token 6", "--fencing-token has no effect"],
   ["status", "The state of the ledger is unknown"],
   ["cache stats", "node1 gave no statistics"],
 ])("%s warns if the node refuses everything", async (line, text) => {

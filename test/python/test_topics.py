@@ -80,7 +80,7 @@ def test_a_listener_gets_only_its_keys(topic, keys, expected):
 def test_a_position_continues_inside_a_page(topic, convert, taken):
     topic.publish_batch({"data": number} for number in range(4))
     with topic.listen(after="start") as first:
-        take(first, taken)
+        take(first, taken + 1)
     second = topic.listen(after=convert(first.position), on_gap=pytest.fail)
     assert next(second).data == taken
 
@@ -94,15 +94,23 @@ def test_a_gap_is_reported_before_the_events_behind_it(topic, dropped):
     assert seen == [Gap(dropped), "kept", "later"]
 
 
-def test_a_listener_that_falls_behind_the_retention_logs_the_gap(topic, caplog):
+def test_the_position_stays_before_an_event_whose_handling_has_failed(topic):
+    positions = topic.publish_batch([{"data": 1}, {"data": 0}, {"data": 2}])
+    with pytest.raises(ZeroDivisionError), topic.listen(after="start") as listener:
+        [1 / next(listener).data for _ in positions]
+    assert listener.position == positions[0]
+
+
+def test_without_on_gap_a_listener_that_falls_behind_the_retention_stops_at_the_gap(topic):
     topic.configure(retention=1)
     listener = topic.listen()
     topic.publish("missed")
     eventually(lambda: topic.stats().events == 0)
     topic.configure(retention=600)
     topic.publish("kept")
-    assert next(listener).data == "kept"
-    assert "may have missed events" in caplog.text
+    for _ in range(2):
+        with pytest.raises(MufakatError, match=r"^gap"):
+            next(listener)
 
 
 def test_a_gap_stays_until_its_callback_has_succeeded(topic, dropped):
@@ -242,9 +250,10 @@ def test_an_unreadable_event_raises_once_and_hides_no_other(nodes, connect, name
     events = f"['1', {json.dumps(text)}, '2'].map((text) => ({{ data: new RawJson(text) }}))"
     nodes.ask("javascript", f"cluster.topic('{name}').publishBatch({events})")
     listener = connect(loads=int).topic(name).listen(after="start")
-    assert next(listener).data == 1
+    first = next(listener)
     with pytest.raises(MufakatError, match=r"bad_reply.*unreadable event"):
         next(listener)
+    assert listener.position == first.position
     assert next(listener).data == 2
 
 

@@ -56,7 +56,13 @@ async function relay(topic, lastId, stream) {
     else if (key === "token") await stream.writeSSE({ id: String(position), data: JSON.stringify(data) });
   };
   try {
-    await topic.listen(onEvent, { after: lastId || "start", onGap: () => finish("gap"), signal: stop.signal });
+    await topic.listen(onEvent, {
+      after: lastId || "start",
+      signal: stop.signal,
+      onGap: () => finish("gap"),
+      // An outage has no event. If a token cannot be sent, the stream closes, and the browser resumes before that token.
+      onError: (_error, event) => event && finish(),
+    });
     return await ended;
   } finally {
     stop.abort();

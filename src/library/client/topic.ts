@@ -68,11 +68,16 @@ export interface Topic<Data = unknown> {
 
   /**
    * Calls the handler for each event, one at a time and in the order that all listeners see. Once this resolves, the
-   * handler gets every later event once, or `onGap` is called.
+   * handler gets every later event once. The listener stops at a gap unless it has `onGap`, and at an error of the
+   * handler unless it has `onError`.
    *
    * @example
    * ```ts
-   * const listener = await cluster.topic("orders").listen((order, { key }) => console.log(key, order), { keys: ["paid"] });
+   * const listener = await cluster.topic("orders").listen((order, { key }) => console.log(key, order), {
+   *   keys: ["paid"],
+   *   onGap: () => console.log("reloading all orders"),
+   *   onError: (error) => console.error(error),
+   * });
    * await listener.close();
    * ```
    */

@@ -339,7 +339,7 @@ class Listener(_Facade[aio.Listener]):
 
     @property
     def position(self) -> int:
-        """The `after` with which another listener would continue this one. It passes an event as the loop gets it."""
+        """The `after` with which another listener would continue. It passes an event when the loop asks for the next."""
         return self._twin.position
 
     def close(self) -> None:
@@ -376,7 +376,7 @@ class Topic(_Facade[aio.Topic]):
     ) -> Listener:
         """Starts a listener, which yields each later event once and in order, or calls `on_gap` in its place.
 
-        `after` is a position, or "start" for all events that are kept. Without `on_gap`, a gap is logged as a warning.
+        `after` is a position, or "start" for all events that are kept. Without `on_gap`, the loop raises at a gap.
         """
         return Listener(run(self._twin.listen(after=after, keys=keys, on_gap=on_gap)))
 

@@ -54,10 +54,12 @@ class Listener:
         self._client = client
         self._topic = topic
         self._key = key
-        self._on_gap = on_gap or self._warn_of_gap
+        self._on_gap = on_gap or self._stop_at_gap
         self._closed = Signal()
         self._is_in_use = False
         self._position = 0
+        self._taken: int | None = None
+        """The position of the event that the loop is handling."""
         self._has_gap = False
         self._events: deque[Fields] = deque()
         """The rest of the last page."""
@@ -67,7 +69,7 @@ class Listener:
 
     @property
     def position(self) -> int:
-        """The `after` with which another listener would continue this one. It passes an event as the loop gets it."""
+        """The `after` with which another listener would continue. It passes an event when the loop asks for the next."""
         return self._position
 
     def close(self) -> None:
@@ -102,6 +104,8 @@ class Listener:
         self._accept(page)
 
     async def _next(self) -> Event:
+        if self._taken is not None:
+            self._position, self._taken = self._taken, None
         failures = 0
         while not self._closed.is_set:
             if self._has_gap:
@@ -143,26 +147,26 @@ class Listener:
         self._has_gap, self._events, self._page_end = page["gap"], deque(page["events"]), page["next"]
 
     def _take(self) -> Event:
-        """An event that cannot be read counts as taken. Otherwise no listener could get past it."""
+        """An event that cannot be read counts as taken. Otherwise no loop could get past it."""
         event = self._events.popleft()
-        self._position = position = event["position"]
+        self._taken = position = event["position"]
         try:
             if "data" not in event:
                 raise MufakatError("bad_reply", "Python cannot parse its JSON.")
             data = self._client.serializer.to_value(event["data"])
         except MufakatError as error:
-            message = f"The listener of topic {self._topic!r} has passed an unreadable event. {error.message}"
+            message = f"The listener of topic {self._topic!r} has stopped at an unreadable event. {error.message}"
             raise MufakatError("bad_reply", message, details={"position": position}) from error
         published_at = datetime.fromtimestamp(event["published_at_ms"] / 1000, UTC)
         return Event(data, event.get("key"), position, published_at)
 
-    def _warn_of_gap(self, gap: Gap) -> None:
-        log.warning(
-            "A listener of topic %r may have missed events after position %d: it fell behind the topic's retention, "
-            "or the cluster was restored. Pass `on_gap` to catch up from your database.",
-            self._topic,
-            gap.after,
+    def _stop_at_gap(self, gap: Gap) -> None:
+        message = (
+            f"The listener of topic {self._topic!r} has stopped, because events after position {gap.after} may be "
+            "missing: it fell behind the topic's retention, or the cluster was restored. "
+            "Pass `on_gap` to catch up and go on."
         )
+        raise MufakatError("gap", message, details={"after": gap.after})
 
 
 class Listening:

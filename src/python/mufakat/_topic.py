@@ -86,7 +86,7 @@ class Topic:
     ) -> Listening:
         """Starts a listener, which yields each later event once and in order, or calls `on_gap` in its place.
 
-        `after` is a position, or "start" for all events that are kept. Without `on_gap`, a gap is logged as a warning.
+        `after` is a position, or "start" for all events that are kept. Without `on_gap`, the loop raises at a gap.
         """
         if on_gap is not None:
             self._client.waiter.check_function("on_gap", on_gap)

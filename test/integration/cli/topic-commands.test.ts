@@ -111,16 +111,24 @@ describe("listen", () => {
     expect((await run(`listen T --after ${first!.position} --count 2`)).stdout).toBe("2\n3\n");
   });
 
-  test("reports a gap on standard error, and goes on", async () => {
+  test("fails at a gap, and prints no event behind it", async () => {
     const after = await positionBeforeGap();
-    const { stdout, stderr } = await run(`listen T --after ${after} --count 1`);
+    const { code, stdout, stderr } = await run(`listen T --after ${after} --count 1 --json`);
+    expect(code).toBe(1);
+    expect(stdout).toBe("");
+    expect(JSON.parse(stderr)).toMatchObject({ error: { details: { gap: { after } } } });
+  });
+
+  test("with --skip-gaps reports a gap on standard error, and goes on", async () => {
+    const after = await positionBeforeGap();
+    const { stdout, stderr } = await run(`listen T --after ${after} --count 1 --skip-gaps`);
     expect(stderr).toContain(`missing after position ${after}`);
     expect(stdout).toBe('"kept"\n');
   });
 
-  test("reports a gap with --json too", async () => {
+  test("with --skip-gaps reports a gap with --json too", async () => {
     const after = await positionBeforeGap();
-    const { stderr } = await run(`listen T --after ${after} --count 1 --json`);
+    const { stderr } = await run(`listen T --after ${after} --count 1 --json --skip-gaps`);
     expect(JSON.parse(stderr)).toEqual({ gap: { after } });
   });
 

@@ -123,7 +123,7 @@ const pulses: Readonly<Partial<Record<Load, (tools: Tools) => Round>>> = {
       const topic = cluster.topic<number>(name);
       if (!listening.has(name)) {
         await topic.subscribe(`copied-${name}`);
-        await topic.listen((each) => arrived.add(`heard ${name} ${each}`), { onError() {} });
+        await topic.listen((each) => arrived.add(`heard ${name} ${each}`), { onError() {}, onGap() {} });
         listening.add(name);
       }
       // A further event would wake a subscription or a listener that has stalled, and hide the stall.

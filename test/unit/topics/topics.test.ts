@@ -110,7 +110,7 @@ describe("a listener (rule E2)", () => {
     expect(late.seen).toEqual(["gap", "second"]);
   });
 
-  test("goes on after its handler has thrown, and may close itself", async () => {
+  test("with onError goes on after its handler has thrown, and may close itself", async () => {
     await using cluster = memoryCluster();
     const published = await cluster.topic("t").publishBatch([{ data: "bad" }, { data: "last" }, { data: "late" }]);
     const failed: unknown[] = [];
@@ -124,6 +124,46 @@ describe("a listener (rule E2)", () => {
     await listener.closed;
     expect(failed).toEqual(['"bad"']);
     expect(listener.position).toBe(published[1]!.position);
+  });
+
+  test.each<[string, ListenOptions]>([
+    ["without onError", {}],
+    ["whose onError throws", { onError: (error) => Promise.reject(error) }],
+  ])("%s stops before the event at which its handler has thrown", async (_, options) => {
+    await using cluster = memoryCluster();
+    const published = await cluster.topic("t").publishBatch([{ data: "good" }, { data: "bad" }, { data: "late" }]);
+    const seen: unknown[] = [];
+    const failure = new Error("broken");
+    const handler = (data: unknown) => (data === "bad" ? Promise.reject(failure) : seen.push(data));
+    const listener = await cluster.topic("t").listen(handler, { after: "start", ...options });
+    expect(await listener.closed.catch((error: unknown) => error)).toBe(failure);
+    expect(seen).toEqual(["good"]);
+    expect(listener.position).toBe(published[0]!.position);
+  });
+
+  test.each<[string, ListenOptions, object]>([
+    ["without onGap", {}, { code: "gap", details: { after: 5 } }],
+    ["with only onError", { onError() {} }, { code: "gap" }],
+    ["whose onGap throws", { onGap: () => Promise.reject(new Error("no reload")) }, { message: "no reload" }],
+  ])("%s stops before a gap", async (_, options, error) => {
+    await using cluster = memoryCluster();
+    await cluster.topic("t").publish("behind the gap");
+    const seen: unknown[] = [];
+    const listener = await cluster.topic("t").listen((data) => seen.push(data), { after: 5, ...options });
+    expect(await listener.closed.catch((thrown: unknown) => thrown)).toMatchObject(error);
+    expect(seen).toEqual([]);
+    expect(listener.position).toBe(5);
+  });
+
+  test("that is closed while its handler fails keeps its position before that event", async () => {
+    await using cluster = memoryCluster();
+    const { position } = await cluster.topic("t").publish("seen");
+    await cluster.topic("t").publish("cut off");
+    const stop = new AbortController();
+    const handler = () => (stop.abort(), stop.signal.throwIfAborted());
+    const listener = await cluster.topic("t").listen(handler, { after: position, signal: stop.signal, onError() {} });
+    await listener.closed;
+    expect(listener.position).toBe(position);
   });
 
   test("shares its request with the client's other listeners, of which a slow one holds up none", async () => {

@@ -5,7 +5,7 @@ import type { Output } from "../../../library/client/operations.ts";
 import { CliError } from "../../support/cli-error.ts";
 import { clientCommand, type ClientContext } from "../../support/definition/client-command.ts";
 import { type FlagValues, warningLine } from "../../support/definition/command.ts";
-import { fieldFlag, integerBetween, optionalFlag } from "../../support/definition/flags.ts";
+import { fieldFlag, integerBetween, optionalFlag, switchFlag } from "../../support/definition/flags.ts";
 import { exitCode } from "../../support/exit-code.ts";
 import { pause } from "../../support/pause.ts";
 import { jsonLine, plain, printExactly } from "../../support/streams/output.ts";
@@ -24,6 +24,7 @@ const listenFlags = {
   ),
   keys: keysFlag,
   count: optionalFlag("Exit after this many events", "N", integerBetween("--count", 1, MAX_COUNT)),
+  skipGaps: switchFlag("Go on where events may be missing, and report that on standard error"),
 };
 
 type ListenContext = ClientContext<FlagValues<typeof listenFlags>>;
@@ -34,11 +35,11 @@ export const listenCommand = clientCommand({
   details: [
     "Prints each event as one line, once and in order, until SIGINT, SIGTERM or --count. Once it has started, it " +
       "outlasts failovers and outages.",
-    "If events may be missing, it reports the gap on standard error and goes on. With --json, that line is " +
+    "Where events may be missing, it fails. With --skip-gaps it goes on, and with --json that report is " +
       '{"gap":{"after":POSITION}}.',
   ],
   json: "lines of {position, key, published_at_ms, data}",
-  exitCodes: "0 stopped by a signal, --count or a closed pipe, 1 refused, 69 cluster unavailable at the start",
+  exitCodes: "0 stopped by a signal, --count or a closed pipe, 1 refused or a gap, 69 cluster unavailable at the start",
   args: [topicParameter],
   flags: listenFlags,
   async run(context, topic) {
@@ -65,7 +66,7 @@ async function listen(context: ListenContext, topic: string, signal: AbortSignal
   let position = typeof after === "number" ? after : (page.events[0]?.position ?? page.next + 1) - 1;
   if (!context.json) context.process.stderr.write(plain`listening to ${topic} after position ${position}\n`);
   for (let remaining = count; ; page = await readAfter(context, topic, position, signal)) {
-    if (page.gap) reportGap(context, topic, position);
+    if (page.gap) passGap(context, topic, position);
     const events = page.events.slice(0, remaining);
     const lines = events.map((event) => (context.json ? jsonLine(event, { data: true }) : jsonLine(event.data)));
     if (lines.length > 0) printExactly(context, `${lines.join("\n")}\n`);
@@ -82,7 +83,9 @@ async function readAfter(context: ListenContext, topic: string, after: number, s
     try {
       return await callTopics(context, "topics.read", input, { signal });
     } catch (error) {
-      if (signal.aborted || !(error instanceof CliError) || error.exitCode !== exitCode.unavailable) throw error;
+      if (signal.aborted || !(error instanceof CliError)) throw error;
+      // After a failover, the remaining nodes may have no room for all listeners at once.
+      if (error.exitCode !== exitCode.unavailable && error.code !== "limit") throw error;
       // Write directly, because `context.warn` prints each sentence only once and would hide a second outage.
       if (failures === 0 && !context.json) {
         context.process.stderr.write(warningLine(`waiting for the cluster: ${error.message}`));
@@ -92,10 +95,18 @@ async function readAfter(context: ListenContext, topic: string, after: number, s
   }
 }
 
-/** Warns that events were missed. Unlike other warnings, it also appears with `--json`, because scripts need it too. */
-function reportGap({ json, process }: ListenContext, topic: string, after: number): void {
+/**
+ * Unlike other warnings, that of a gap also appears with `--json`, because scripts need it too.
+ *
+ * @throws {CliError} without `--skip-gaps`
+ */
+function passGap({ flags, json, process }: ListenContext, topic: string, after: number): void {
   const sentence =
     `events of ${shownName(topic)} may be missing after position ${after}: ` +
     "the topic has dropped them, or the cluster was restored.";
+  if (!flags.skipGaps) {
+    const remedy = `To go on without them, pass --after ${after} --skip-gaps.`;
+    throw new CliError("refused", `${sentence} ${remedy}`, { details: { gap: { after } } });
+  }
   process.stderr.write(json ? `${jsonLine({ gap: { after } })}\n` : warningLine(sentence));
 }

@@ -5,6 +5,7 @@ import { sleep } from "../clock.ts";
 import { bindContext } from "../context.ts";
 import { asyncDispose } from "../dispose.ts";
 import { closedError, MufakatError } from "../errors.ts";
+import { readClosingOptions } from "../options.ts";
 import { failureWarning, warn } from "../warnings.ts";
 import type { Page, SharedReads } from "./shared-reads.ts";
 
@@ -29,9 +30,12 @@ export interface ListenOptions extends RequestOptions {
   readonly after?: number | "start" | (string & {}) | undefined;
   /** Keys, or prefixes that end in `*`. Without them, the listener gets every event. */
   readonly keys?: readonly string[] | undefined;
-  /** Called and awaited at the point in the stream where events may be missing. Defaults to a warning. */
+  /** Called and awaited where events may be missing. Without it, the listener stops there with the error `gap`. */
   readonly onGap?: ((gap: Gap) => unknown) | undefined;
-  /** Gets a handler's error with its event, or the cause of an outage. The listener goes on. Defaults to a warning. */
+  /**
+   * Gets the error of the handler with its event, or that of `onGap`, and the listener goes on. Without it, or if it
+   * throws, the listener stops before that event. It also gets the cause of an outage, which never stops a listener.
+   */
   readonly onError?: ((error: unknown, event?: TopicEvent) => unknown) | undefined;
   /** Closes the listener. */
   readonly signal?: AbortSignal | undefined;
@@ -40,7 +44,10 @@ export interface ListenOptions extends RequestOptions {
 export interface Listener extends AsyncDisposable {
   /** Pass this as `after` to let another listener continue from here. It advances when an event's handler has ended. */
   readonly position: number;
-  /** Resolves when the listener is closed and its last handler has ended. */
+  /**
+   * Resolves when the listener is closed and its last handler has ended. Rejects if an error or a gap has stopped it,
+   * which is an unhandled rejection unless you await or catch it.
+   */
   readonly closed: Promise<void>;
 
   /**
@@ -102,13 +109,18 @@ class TopicListener<Data> implements Listener {
     caller.closers.workers.add(closer);
     const stopListening = onAbort(signal, () => this.stop.abort());
     if (signal?.aborted) this.stop.abort();
+    // Nothing catches a rejection here, so that the process does not keep running with a dead listener.
     this.closed = this.run(first).finally(() => {
+      this.stop.abort();
       stopListening();
       caller.closers.workers.delete(closer);
     });
   }
 
-  readonly close = async (): Promise<void> => this.stop.abort();
+  readonly close = async (given: object = {}): Promise<void> => {
+    readClosingOptions("listener.close", given, {});
+    this.stop.abort();
+  };
 
   [asyncDispose](): Promise<void> {
     return this.close();
@@ -121,7 +133,7 @@ class TopicListener<Data> implements Listener {
     for (let page: Page | undefined = first; page !== undefined && !signal.aborted;) {
       // Fetch the next page while this one is being handled.
       const next = this.readAfter(page.next);
-      if (page.gap) await this.reportGap();
+      if (page.gap && !(await this.passGap())) return;
       for (const { data, position, key, published_at_ms: publishedAtMs } of page.events) {
         if (signal.aborted) return;
         const event = { position, key, publishedAtMs, raw: data.text };
@@ -129,7 +141,7 @@ class TopicListener<Data> implements Listener {
           const result = this.request.handler(this.caller.parse(data) as Data, event);
           if (result !== undefined) await (result as Promise<unknown>);
         } catch (error) {
-          await this.reportError(error, event);
+          if (!(await this.passError(error, event))) return;
         }
         this.position = position;
       }
@@ -147,35 +159,50 @@ class TopicListener<Data> implements Listener {
         return await this.reads.read(topic, key, position, signal);
       } catch (error) {
         if (signal.aborted || (error instanceof MufakatError && error.code === "closed")) break;
-        void this.reportError(error);
+        void this.reportOutage(error);
         await sleep(this.caller.clock, PAUSE_MS, signal).catch(() => {});
       }
     }
     return undefined;
   }
 
-  private async reportGap(): Promise<void> {
-    const { onGap = () => this.warnOfGap() } = this.request;
+  /** @returns whether the listener goes on behind the gap */
+  private async passGap(): Promise<boolean> {
+    const { onGap, topic } = this.request;
+    const gap = { after: this.position };
+    if (onGap === undefined) {
+      const message =
+        `The listener of topic ${JSON.stringify(topic)} has stopped, because events after position ${gap.after} may be ` +
+        "missing: it fell behind the topic's retention, or the cluster was restored. Pass `onGap` to catch up and go on.";
+      throw new MufakatError("gap", message, { details: gap });
+    }
     try {
-      await onGap({ after: this.position });
+      await onGap(gap);
+      return true;
     } catch (error) {
-      await this.reportError(error);
+      return this.passError(error);
     }
   }
 
-  private warnOfGap(): void {
-    warn(
-      `a listener of topic ${JSON.stringify(this.request.topic)} may have missed events: it fell behind the topic's ` +
-        "retention, or the cluster was restored. Pass `onGap` to catch up from your database.",
-    );
+  /**
+   * A closed listener stops without rejecting, because a shutdown often makes its last handler fail.
+   *
+   * @returns whether the listener goes on behind the event or gap that has failed
+   */
+  private async passError(error: unknown, event?: TopicEvent): Promise<boolean> {
+    const { onError, topic } = this.request;
+    const isClosed = this.stop.signal.aborted;
+    if (onError !== undefined) await onError(error, event);
+    else if (isClosed) warn(`the last handler of a closed listener of topic ${JSON.stringify(topic)} failed:`, error);
+    else throw error;
+    return !isClosed;
   }
 
-  private async reportError(error: unknown, event?: TopicEvent): Promise<void> {
-    const { onError, topic } = this.request;
+  private async reportOutage(error: unknown): Promise<void> {
+    const { onError } = this.request;
     try {
-      if (onError !== undefined) await onError(error, event);
-      else if (event === undefined) warnOfFailure("a listener of a topic has failed, and goes on", error);
-      else warn(`the handler of topic ${JSON.stringify(topic)} failed at position ${event.position}:`, error);
+      if (onError === undefined) warnOfFailure("a listener of a topic waits for the cluster", error);
+      else await onError(error);
     } catch (failure) {
       warn(`a listener's onError failed: ${messageOf(failure)}`);
     }

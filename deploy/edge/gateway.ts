@@ -3,6 +3,7 @@ import { createApp } from "../../routes/app.ts";
 import { bearerToken, challenge } from "../../routes/http/guard.ts";
 import { errorResponse } from "../../routes/http/replies.ts";
 import { ApiError } from "../../src/api/errors.ts";
+import { parseUrl } from "../../src/library/client/addresses.ts";
 import { clusterRun, forwardCacheRequest } from "./cluster-run.ts";
 import type { Upstream } from "./forward.ts";
 
@@ -19,14 +20,16 @@ const CACHE = /^(?:\/v1)?\/cache(?:-fill)?(?:\/|$)/;
  * Creates a stateless gateway that serves the HTTP API: it validates each request and forwards it to a cluster. It
  * needs only `fetch` and Web Crypto, so it runs on serverless platforms.
  */
-export function createGateway({ token: given, hosts, ...upstream }: GatewayOptions): Hono {
+export function createGateway({ token: given, hosts, nodes, clusterToken }: GatewayOptions): Hono {
+  const secrets = { hasCa: false, hasToken: clusterToken !== undefined };
+  const upstream = { nodes: nodes.map((node) => parseUrl(node.trim(), secrets)), clusterToken };
   // A header cannot carry the line break with which a secret's file may end.
   const token = given.trim();
   if (token === "") throw new Error("GATEWAY_TOKEN must not be empty.");
-  if (upstream.clusterToken === token) {
+  if (clusterToken === token) {
     throw new Error("GATEWAY_TOKEN must differ from GATEWAY_CLUSTER_TOKEN, or clients could bypass the gateway.");
   }
-  if (!/^[!-~]*$/.test(upstream.clusterToken ?? ""))
+  if (!/^[!-~]*$/.test(clusterToken ?? ""))
     throw new Error("GATEWAY_CLUSTER_TOKEN must hold one token and nothing else.");
   const copies = new WeakMap<Request, Request>();
   const app = createApp({ run: clusterRun(upstream, copies), allowedHosts: hosts });

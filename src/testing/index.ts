@@ -118,7 +118,7 @@ export function memoryCluster(options?: MemoryClusterOptions): MemoryCluster {
   const addClient = (given?: MemoryOptions): Cluster => {
     checkOpen();
     const own = readOptions("connect", given, connectOptions);
-    const client = connect(formatHostPort(ADDRESS), {
+    const client = connect(`http://${formatHostPort(ADDRESS)}`, {
       ...own,
       ...network,
       clock: own.clock ?? clock,

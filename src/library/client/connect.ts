@@ -1,3 +1,4 @@
+import { DEFAULT_URL, isPlainRemote, parseUrl } from "./addresses.ts";
 import { limits } from "./api/limits.ts";
 import { type ClientSettings, withBackendAccess } from "./backend-access.ts";
 import { Caller, type TraceHook } from "./caller.ts";
@@ -13,7 +14,7 @@ import type { NearCacheOptions } from "./near-cache.ts";
 import { type OptionReaders, readOptions } from "./options.ts";
 import { perRequest } from "./per-request.ts";
 import { processName } from "./process-name.ts";
-import { type Fetch, isServerRuntime, isWorkerd, networkOf, variable } from "./runtime.ts";
+import { type Fetch, isServerRuntime, isWorkerd, networkOf, runtime, variable } from "./runtime.ts";
 import { type SocketClass, socketTransport } from "./socket-transport.ts";
 import type { Link, Transport } from "./transport.ts";
 import { isPromise, readFlag, readHook, readNumber, readText, wrongValue } from "./values.ts";
@@ -22,9 +23,12 @@ import { warn, warnOnce } from "./warnings.ts";
 export interface ConnectOptions {
   /** Shows operators which process holds a lock or works on a queue. Defaults to `HOST:PID`. */
   readonly name?: string | undefined;
-  /** A bearer token, or the contents of its file. Defaults to MUFAKAT_TOKEN. */
+  /** A bearer token, or the contents of its file. Defaults to MUFAKAT_TOKEN, then to the file in MUFAKAT_TOKEN_FILE. */
   readonly token?: FileContents | undefined;
-  /** The contents of the cluster's `ca.pem`, to trust instead of the public CAs. Node, Bun and Deno support it. */
+  /**
+   * The contents of the cluster's `ca.pem`, to trust instead of the public CAs. Defaults to the file in MUFAKAT_CA.
+   * Node, Bun and Deno support it.
+   */
   readonly ca?: FileContents | undefined;
   /** How long a call may take with its retries, on top of any wait that it asks for. Defaults to 15,000. */
   readonly timeoutMs?: number | undefined;
@@ -53,7 +57,7 @@ export interface ConnectOptions {
   readonly clock?: Clock | undefined;
 }
 
-/** The options after `token` and `ca` have been decoded to text. */
+/** The options with `token` and `ca` as text. */
 type Settings = ConnectOptions & { readonly token?: string | undefined; readonly ca?: string | undefined };
 
 /** How often a WebSocket is tried before falling back to HTTP. The first try may have hit a node that was starting. */
@@ -64,8 +68,6 @@ const FIRST_SOCKET_TRIES = 2;
  * HTTP.
  */
 const KNOWN_SOCKET_TRIES = 8;
-const DEFAULT_URL = "http://127.0.0.1:8001";
-const LOOPBACK = /^(localhost|127[.\d]+|\[::1])$/;
 export const connectOptions: OptionReaders<ConnectOptions> = {
   name: readText,
   token: readFileText,
@@ -93,7 +95,8 @@ export const connectOptions: OptionReaders<ConnectOptions> = {
  * Creates a client. It connects on first use, finds the other nodes and fails over by itself. One client serves a whole
  * process.
  *
- * @param urls node addresses, as a list or separated by commas. Defaults to MUFAKAT_URL, then to 127.0.0.1:8001
+ * @param urls node addresses, as a list or separated by commas. Defaults to MUFAKAT_URL, then to 127.0.0.1:8001. One
+ * without a scheme uses TLS if the client has a CA, or would send a token to another machine.
  * @example
  * ```ts
  * const local = connect("127.0.0.1:8001,127.0.0.1:8002", { timeoutMs: 5_000 });
@@ -109,21 +112,20 @@ export function connect(
 ): Cluster {
   const isOptions = isOptionsObject(first);
   if (isOptions && second) throw badOption("connect takes its addresses first, and then its options in one object.");
-  const options = readOptions("connect", isOptions ? first : second, connectOptions, next) as Settings;
-  const urls = parseUrls(addressText((isOptions ? undefined : first) ?? variable("MUFAKAT_URL") ?? DEFAULT_URL));
-  const { clock = systemClock, ca, trace, closeTimeoutMs, onClusterReplaced = warnOfReplacement } = options;
-  if (ca !== undefined && urls.some((url) => url.startsWith("http:")))
-    throw badOption("`ca` needs https:// addresses.");
+  const given = readOptions("connect", isOptions ? first : second, connectOptions, next) as Settings;
+  const addresses = addressText((isOptions ? undefined : first) ?? variable("MUFAKAT_URL") ?? DEFAULT_URL);
+  const { urls, ...credentials } = accessOf(addresses.match(/[^\s,]+/g) ?? [addresses], given);
+  const options = { ...given, ...credentials };
+  const { clock = systemClock, trace, closeTimeoutMs, onClusterReplaced = warnOfReplacement } = options;
   if (closeTimeoutMs !== undefined) inRange("closeTimeoutMs", closeTimeoutMs, 0, limits.maxVisibilityMs);
   if (options.nearCache && !isServerRuntime) warnOnce("the near cache is off, because it needs Node, Bun or Deno.");
-  const settings = portableSettings(urls, options);
-  if (settings) warnOfAccess({ ...settings, token: options.token ?? settings.token });
   const create = (isShared?: boolean, views?: RecentViews): Caller => {
     const caller = new Caller({
       ...options,
       urls,
       clock,
       name: nameOf(options),
+      hasToken: options.token !== undefined,
       namesCalls: true,
       onSkipped: warnOfSkipped,
       // On workerd, a WebSocket that is not closed stays open after its request.
@@ -145,21 +147,39 @@ export function connect(
     defer: (run) => caller.clock.defer(run),
     flush: () => caller.nodes.flush(),
     closeAfter: (work) => caller.closeAfter(work),
-    settings: () => settings,
+    settings: () => portableSettings(urls, options),
     retain: (onFailure) => caller.retainForJobs(onFailure),
   });
 }
 
 function portableSettings(urls: readonly string[], options: Settings): ClientSettings | undefined {
-  const { ca, timeoutMs, transport, discover, followLeaders } = options;
+  const { token, timeoutMs, transport, discover, followLeaders } = options;
   // An in-memory cluster has a `.invalid` host name, which no other process can reach.
   if (typeof transport === "function" || urls.some((url) => new URL(url).hostname.endsWith(".invalid")))
     return undefined;
-  return { urls, token: tokenOf(options), ca, timeoutMs, transport, discover, followLeaders };
+  // As an option, a CA would be refused beside a plain address. It came from MUFAKAT_CA, which a sandbox inherits.
+  const ca = urls.some((url) => url.startsWith("http:")) ? undefined : options.ca;
+  return { urls, token, ca, timeoutMs, transport, discover, followLeaders };
 }
 
-function tokenOf({ token }: Settings): string | undefined {
-  return (token ?? variable("MUFAKAT_TOKEN"))?.trim() || undefined;
+/**
+ * Completes the addresses and credentials. The variables that name files do not apply to a cluster on this machine
+ * without TLS, because a shell may have them set for a remote cluster while it also uses a local one.
+ */
+function accessOf(addresses: readonly string[], given: Settings): Pick<ClientSettings, "urls" | "token" | "ca"> {
+  const urlsWith = (hasCa: boolean, hasToken: boolean): string[] => [
+    ...new Set(addresses.map((address) => parseUrl(address, { hasCa, hasToken }))),
+  ];
+  const candidates = urlsWith(given.ca !== undefined, true);
+  if (given.ca !== undefined && candidates.some((url) => url.startsWith("http:"))) {
+    throw badOption("`ca` needs https:// addresses.");
+  }
+  const mayUseTls = candidates.some((url) => url.startsWith("https:"));
+  const files = mayUseTls || candidates.some(isPlainRemote) ? runtime.files : undefined;
+  const ca = given.ca ?? (mayUseTls && isSet("MUFAKAT_CA") ? files?.readCa() : undefined);
+  const named = given.token ?? variable("MUFAKAT_TOKEN") ?? (isSet("MUFAKAT_TOKEN_FILE") ? files?.readToken() : "");
+  const token = named?.trim() || undefined;
+  return { urls: urlsWith(ca !== undefined, token !== undefined), token, ca };
 }
 
 /** This check is strict, because an address that is mistaken for options would send the client to the default one. */
@@ -197,9 +217,8 @@ function warnOfSkipped({ code, message }: MufakatError): void {
 }
 
 function transportOf(options: Settings, clock: Clock, views: RecentViews | undefined): Transport {
-  const { transport } = options;
+  const { transport, token } = options;
   if (typeof transport === "function") return transport;
-  const token = tokenOf(options);
   if (token !== undefined && !/^[ -~]+$/.test(token)) throw badOption("The token must be printable ASCII.");
   const { fetch, WebSocket } = networkOf(options);
   const http = httpTransport({ clock, fetch, token, views });
@@ -246,42 +265,8 @@ function withFallback(socket: Transport | undefined, http: Transport): Transport
   };
 }
 
-function parseUrls(text: string): string[] {
-  const items = text.split(/[\s,]+/).filter((item) => item !== "");
-  return [...new Set((items.length === 0 ? [text] : items).map(parseUrl))];
-}
-
-/** Accepts `HOST:PORT` too. A bare host is refused, because it could mean port 80 or 8001. */
-function parseUrl(text: string): string {
-  if (text.includes("@")) throw badOption("A node's address must not contain credentials: use the `token` option.");
-  const full = /^[^/]+:\d+\/?$/.test(text) ? `http://${text}` : text.replace(/^ws/i, "http");
-  if (!/^https?:\/\/[^?#]+$/i.test(full) || !URL.canParse(full)) {
-    throw badOption(`${JSON.stringify(text)} is not a node's address, such as ${DEFAULT_URL}.`);
-  }
-  return new URL(full).href.replace(/\/(connect)?$/, "");
-}
-
 interface Globals {
   readonly Deno?: { readonly permissions?: { querySync?(what: object): { readonly state: string } } };
-}
-
-/** Warns if a client reaches its cluster with less protection than its user seems to expect. */
-function warnOfAccess({ urls, token }: ClientSettings): void {
-  // Skip loopback addresses: a shell may have the variables set for a remote cluster while it also uses a local one.
-  const remote = urls.filter((url) => !LOOPBACK.test(new URL(url).hostname));
-  const plain = remote.find((url) => url.startsWith("http:"));
-  if (plain && urls.some((url) => url.startsWith("https:"))) {
-    warnOnce(`requests go to ${plain} without TLS, although another address has it. Begin the address with https://.`);
-  } else if (plain && isSet("MUFAKAT_CA")) {
-    warnOnce(
-      `requests go to ${plain} without TLS: connect() does not read MUFAKAT_CA. Begin the address with https://, and pass the file's contents as \`ca\`.`,
-    );
-  }
-  if (remote.length > 0 && token === undefined && isSet("MUFAKAT_TOKEN_FILE")) {
-    warnOnce(
-      "the client sends no token: connect() does not read MUFAKAT_TOKEN_FILE. Pass the file's contents as `token`.",
-    );
-  }
 }
 
 /** Skips a variable that Deno may not read yet, because Deno would stop the program to ask for the permission. */

@@ -1,4 +1,5 @@
 import { shardOf } from "../../core/ring/shard-of.ts";
+import { mayGetToken } from "./addresses.ts";
 import { type Clock, settles } from "./clock.ts";
 import { closedError, connectionError, MufakatError } from "./errors.ts";
 import { type KeyHomes, keyHomes } from "./key-homes.ts";
@@ -11,6 +12,8 @@ export interface NodeOptions {
   readonly transport: Transport;
   readonly clock: Clock;
   readonly discover?: boolean | undefined;
+  /** The transport sends an access token, which limits the addresses that the client may discover. */
+  readonly hasToken?: boolean | undefined;
   readonly followLeaders?: boolean | undefined;
   /** Called if a configured address has a permanent fault while another node works, since no call would report it. */
   readonly onSkipped?: (fault: MufakatError) => void;
@@ -236,7 +239,7 @@ export class Nodes {
   }
 
   private discover(view: ClusterView): void {
-    const { urls } = this.options;
+    const { urls, hasToken } = this.options;
     // If any configured address is https, use TLS for all discovered ones. Otherwise a view received without TLS could
     // make the client send its token unencrypted to any address.
     const isSecure = urls.some((url) => url.startsWith("https:"));
@@ -247,6 +250,7 @@ export class Nodes {
     for (const node of left) node.drop(connectionError(node.url, "it has left the cluster", "unknown"));
     this.nodes = this.nodes.filter((node) => !left.includes(node));
     for (const [url, id] of ids) {
+      if (hasToken === true && !mayGetToken(url, urls)) continue;
       const known = this.nodes.find((node) => node.url === url);
       if (known?.isOpen === false) known.id = id;
       else if (known === undefined && !this.nodes.some((node) => node.id === id && node.failure === undefined)) {

@@ -22,6 +22,8 @@ interface Runtime {
   os: { hostname(): string } | undefined;
   /** Creates a network whose sockets can be destroyed, and which trusts `ca` instead of the public CAs. */
   network?: (ca: string | undefined) => Network;
+  /** Reads the files that MUFAKAT_CA and MUFAKAT_TOKEN_FILE name. */
+  files?: { readCa(): string | undefined; readToken(): string | undefined };
 }
 
 interface Globals {

@@ -267,7 +267,8 @@ class Nodes:
         for member in view["members"]:
             if member["address"]:
                 address = re.sub(r"\d+$", lambda port: str(int(port[0]) + offset), member["address"])
-                members[parse_url(address, is_secure)] = member["node_id"]
+                if self._settings.may_discover(url := parse_url(address, is_secure)):
+                    members[url] = member["node_id"]
         nodes = [node for node in self.all if node.works or node.url in members or node.url in self._settings.urls]
         for node in nodes:
             node.id = node.id or members.get(node.url)

@@ -16,7 +16,7 @@ from ._serializer import PLAIN, CustomSerializer, Dumps, Loads
 from ._values import Duration, flag, seconds
 
 DEFAULT_URL = "http://127.0.0.1:8001"
-_REMOTE_PLAIN_URL = re.compile(r"http://(?!(localhost|127[.\d]+|\[::1])([:/]|$))")
+_REMOTE_PLAIN_URL = re.compile(r"(?i)http://(?!(localhost\.?|127(\.\d{1,3}){1,3}|\[::1])([:/]|$))")
 
 
 class Settings:
@@ -38,15 +38,11 @@ class Settings:
         given = urls if urls is not None else os.environ.get("MUFAKAT_URL") or DEFAULT_URL
         listed = ",".join(map(str, given)) if isinstance(given, Iterable) and not isinstance(given, str) else str(given)
         addresses = re.findall(r"[^\s,]+", listed) or [""]
-        self.urls = list(dict.fromkeys(parse_url(address, self.ca is not None) for address in addresses))
+        self.token = _read_token(token)
+        self.urls = list(dict.fromkeys(parse_url(address, self._needs_tls(address)) for address in addresses))
         if ca is not None and any(url.startswith("http:") for url in self.urls):
             raise bad_request("ca needs https:// addresses.")
         self.is_secure = any(url.startswith("https:") for url in self.urls)
-        # A shell may have MUFAKAT_CA for one cluster while it also uses a local one.
-        if (self.ca or self.is_secure) and (plain := next(filter(_REMOTE_PLAIN_URL.match, self.urls), None)):
-            despite = "MUFAKAT_CA is set" if self.ca else "another address has it"
-            warn_once(f"Requests go to {plain} without TLS, although {despite}. Begin the address with https://.")
-        self.token = _read_token(token)
         self.timeout = seconds("timeout", timeout, 1, limits.MAX_RETRY_MS)
         self.discover = flag("discover", discover)
         most = limits.MAX_CLIENT_NAME_BYTES
@@ -55,6 +51,14 @@ class Settings:
         self._name = name
         if self.ca is not None:
             self.new_tls_context()
+
+    def _needs_tls(self, address: str) -> bool:
+        """Applies to an address without a scheme. A token leaves the machine without TLS only if a URL says http://."""
+        return self.ca is not None or (self.token is not None and bool(_REMOTE_PLAIN_URL.match(f"http://{address}")))
+
+    def may_discover(self, url: str) -> bool:
+        """A plain address on this machine, such as the end of an SSH tunnel, says nothing about the other nodes."""
+        return self.token is None or not _REMOTE_PLAIN_URL.match(url) or any(map(_REMOTE_PLAIN_URL.match, self.urls))
 
     def process_name(self) -> str:
         default = re.sub("[^ -~]", "?", f"{socket.gethostname()}:{os.getpid()}")

@@ -18,7 +18,7 @@ export interface ClusterTarget extends Credentials {
   readonly warn?: ((sentence: string) => void) | undefined;
 }
 
-/** With a CA, an address without a scheme means https. @throws {StartError} */
+/** @throws {StartError} */
 export function clusterTarget(
   flags: TargetFlags,
   environment: Environment,
@@ -29,8 +29,9 @@ export function clusterTarget(
     findVariable(environment, "MUFAKAT_CA")?.text ??
     (isLocal(flags, environment) ? localTlsFile(loadLocalSettings(environment)) : undefined);
   const ca = caFile === undefined ? undefined : readCaFile(caFile);
-  const urls = nodeUrls(flags.url, environment, ca === undefined ? "http" : "https");
-  const target = { urls, ca, token: tokenOf(flags, environment), warn };
+  const token = tokenOf(flags, environment);
+  const urls = nodeUrls(flags.url, environment, { hasCa: ca !== undefined, hasToken: token !== undefined });
+  const target = { urls, ca, token, warn };
   for (const sentence of addressWarnings(target, flags, environment)) warn?.(sentence);
   return target;
 }

@@ -8,7 +8,6 @@ import { connect, MufakatError, type Transport } from "../../../../src/library/c
 import { readVariables } from "../../../../src/library/client/node/variables.ts";
 import { tlsFailure } from "../../../../src/library/client/tls.ts";
 import { forgetWarnings, warnOnce } from "../../../../src/library/client/warnings.ts";
-import { memoryCluster } from "../../../../src/testing/index.ts";
 import { scripted } from "../../../support/client/scripted-nodes.ts";
 
 const { env } = process;
@@ -127,26 +126,6 @@ describe("a given address", () => {
 });
 
 describe("connect", () => {
-  /** The client takes this form of the loopback address for another machine. No test here connects to it. */
-  const REMOTE = "[::ffff:7f00:1]:1";
-
-  test("names the commands' variables only where a remote cluster goes without them", async () => {
-    process.env = { MUFAKAT_CA: "secret", MUFAKAT_TOKEN_FILE: "secret" };
-    await memoryCluster().close();
-    await connect("127.0.0.1:1,localhost:1,[::1]:1").close();
-    await connect(`https://${REMOTE}`, { token: "secret" }).close();
-    expectWarnings();
-    await connect(REMOTE).close();
-    expectWarnings("does not read MUFAKAT_CA", "does not read MUFAKAT_TOKEN_FILE");
-  });
-
-  test("names a plain address beside one with TLS", async () => {
-    await connect(REMOTE).close();
-    expectWarnings();
-    await connect(["https://127.0.0.1:1", REMOTE]).close();
-    expectWarnings(`http://${REMOTE} without TLS`);
-  });
-
   test("names an empty token file", () => {
     process.env = { MUFAKAT_URL: "127.0.0.1:1", MUFAKAT_TOKEN_FILE: "/dev/null" };
     readVariables();

@@ -21,6 +21,23 @@ const queued = (cluster: Cluster, name: string, count: number) =>
 
 type Check = (title: string, body: (cluster: Cluster, name: string, other: Cluster) => Promise<void>) => void;
 
+const HOLDS = [
+  ["lock", "locks.release", "lock_name", (cluster: Cluster, name: string) => cluster.lock(name)],
+  [
+    "set of locks",
+    "locks.release",
+    "lock_name",
+    (cluster: Cluster, name: string) => cluster.lockAll([`${name}-2`, name]),
+  ],
+  [
+    "permit",
+    "semaphores.release",
+    "semaphore",
+    (cluster: Cluster, name: string) => cluster.semaphore(name, 2).acquire(),
+  ],
+  ["term", "locks.release", "lock_name", (cluster: Cluster, name: string) => cluster.election(name).campaign("me")],
+] as const;
+
 export function describeArea(subject: ClientSubject): void {
   const check: Check = (title, body) =>
     test(title, async () => {
@@ -198,6 +215,26 @@ function losing(check: Check): void {
   check("withLock reports a loss that only the release reveals", async (cluster, lock_name) => {
     const run = cluster.withLock(lock_name, ({ owner }) => cluster.call("locks.release", { lock_name, owner }));
     expect(await failure(run)).toMatchObject({ code: "lock_lost", outcome: "unknown" });
+  });
+
+  for (const [kind, operation, field, take] of HOLDS) {
+    check(`await using throws if its ${kind} was lost`, async (cluster, name) => {
+      const run = async (): Promise<void> => {
+        await using held = await take(cluster, name);
+        await cluster.call(operation, { [field]: name, owner: held.owner } as never);
+      };
+      expect(await failure(run())).toMatchObject({ code: "lock_lost", outcome: "unknown" });
+    });
+  }
+
+  check("await using does not hide the error of assertHeld behind its own", async (cluster, lock_name) => {
+    const run = async (): Promise<void> => {
+      await using lock = await cluster.lock(lock_name);
+      await cluster.call("locks.release", { lock_name, owner: lock.owner });
+      await cluster.lock(lock_name);
+      lock.assertHeld();
+    };
+    expect(await failure(run())).toMatchObject({ code: "lock_lost" });
   });
 
   check("a renewal reveals an operator's release", async (cluster, lock_name, other) => {

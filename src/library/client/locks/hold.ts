@@ -1,4 +1,5 @@
 import { asyncDispose } from "../dispose.ts";
+import { MufakatError } from "../errors.ts";
 import type { LockRequest } from "./lease-target.ts";
 import type { Lease } from "./lease.ts";
 import type { Lock, LockSet, Permits } from "./types.ts";
@@ -17,6 +18,8 @@ export interface Part extends LockRequest {
 
 /** The user's handle on a lease. */
 export class Hold implements Lock, LockSet, Permits {
+  private hasThrown = false;
+
   constructor(
     readonly id: string,
     readonly name: string,
@@ -49,7 +52,9 @@ export class Hold implements Lock, LockSet, Permits {
   }
 
   readonly assertHeld = (): void => {
-    if (!this.check()) throw this.lease.reason();
+    if (this.check()) return;
+    this.hasThrown = true;
+    throw this.lease.reason();
   };
 
   readonly release = (): Promise<boolean> => {
@@ -59,6 +64,14 @@ export class Hold implements Lock, LockSet, Permits {
 
   async [asyncDispose](): Promise<void> {
     await this.release();
+    // If `assertHeld` has reported the loss, a second error would hide the first inside a `SuppressedError`.
+    if (!this.hasThrown) this.throwIfLost();
+  }
+
+  /** Reports a loss after the work has run, so the error's outcome is unknown. @param failure is that of the work */
+  throwIfLost(failure?: { readonly cause: unknown }): void {
+    const { loss } = this.lease;
+    if (loss) throw new MufakatError(loss.code, loss.message, { cause: loss.cause, ...failure, outcome: "unknown" });
   }
 
   /** Returns only a summary, because a logger must not serialize the client, whose options include its token. */

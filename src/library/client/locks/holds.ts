@@ -148,9 +148,7 @@ export class Holds implements LeaseDependencies {
     else await lease.releaseInTime(options.signal);
     this.handlers.delete(lease);
     if (this.handlers.size === 0) this.onHandlersDone?.();
-    const { loss } = lease;
-    // The handler has run, so the call may have had an effect.
-    if (loss) throw new MufakatError(loss.code, loss.message, { cause: loss.cause, ...outcome, outcome: "unknown" });
+    hold.throwIfLost("cause" in outcome ? outcome : undefined);
     if ("cause" in outcome) throw outcome.cause;
     return outcome.result;
   }

@@ -39,7 +39,7 @@ export interface HandlerOptions {
   readonly backgroundRelease?: boolean | undefined;
 }
 
-/** Locks or permits. They renew themselves until they are released or lost. */
+/** Locks or permits. They renew themselves until they are released or lost. After a loss, `await using` throws. */
 export interface Held extends AsyncDisposable {
   /** The holder in `mufakat lock ls`: the client's name, `~` and a unique id. */
   readonly owner: string;

@@ -1,11 +1,14 @@
 // The public interface of `mufakat/hono`. It imports only types from Hono.
 import type { Context, MiddlewareHandler } from "./hono/types.ts";
+import { onAbort } from "./abort.ts";
 import { limits } from "./api/limits.ts";
 import { sleep, systemClock } from "./clock.ts";
 import type { Cluster } from "./cluster.ts";
 import { inRange, MufakatError } from "./errors.ts";
 import { outlastVisitor } from "./hono/outlast.ts";
-import { MIN_TTL_MS } from "./locks/lease.ts";
+import { BodyCopy, watchResponse } from "./hono/streamed-body.ts";
+import type { Hold } from "./locks/hold.ts";
+import { DEFAULT_TTL_MS, MIN_TTL_MS } from "./locks/lease.ts";
 import { withLockOptions } from "./locks/options.ts";
 import type { HandlerOptions, Lock, LockOptions } from "./locks/types.ts";
 import { readOptions } from "./options.ts";
@@ -28,7 +31,7 @@ const clients = new WeakMap<Lock, Cluster>();
 
 /**
  * Runs the rest of the route under the lock `c.var.lock`. It answers 423 if the wait times out, and replaces the
- * response with 500 if the lock was lost.
+ * response with 500 if the lock was lost. A streamed body keeps the lock until its end, and breaks off after a loss.
  *
  * @example
  * ```ts
@@ -44,27 +47,38 @@ export function withLock(
   readObject(cluster, "The cluster");
   const nameOf = readNameOf(name, "The lock's name");
   options = readOptions("withLock", options, middlewareLockOptions);
-  inRange("ttlMs", options.ttlMs ?? MIN_TTL_MS, MIN_TTL_MS, limits.maxTtlMs);
+  const ttlMs = inRange("ttlMs", options.ttlMs ?? DEFAULT_TTL_MS, MIN_TTL_MS, limits.maxTtlMs);
   inRange("waitMs", options.waitMs ?? 0, 0, Infinity);
   return async (c, next) => {
     const lockName = await nameOf(c);
     const outer = c.get("lock");
     const within = clients.get(outer) === cluster ? outer : undefined;
     let held: Lock | undefined;
-    const handler = (lock: Lock): Promise<void> => {
+    const streaming = Promise.withResolvers<void>();
+    const handler = async (lock: Lock): Promise<void> => {
       held = lock;
       clients.set(lock, cluster);
       c.set("lock", lock);
-      return next().finally(() => c.set("lock", outer ?? lock));
+      const isStreamed = watchResponse(c);
+      await next().finally(() => c.set("lock", outer ?? lock));
+      const { lease } = lock as Hold;
+      if (!(await isStreamed()) || !lease.check()) return;
+      const copy = new BodyCopy(c.res.body as ReadableStream<Uint8Array>, ttlMs);
+      // The signal also aborts if the route releases the lock early, which does not end its body.
+      onAbort(lock.signal, () => lease.loss && copy.cancel(lease.loss));
+      copy.endAfter(locked);
+      c.res = new Response(copy.body, c.res);
+      streaming.resolve();
+      await copy.run();
     };
     const before = c.newResponse(null).headers;
     const { signal } = c.req.raw;
-    const locked = cluster.withLock(lockName, handler, { ...options, within, signal });
+    const locked: Promise<void> = cluster.withLock(lockName, handler, { ...options, within, signal });
     // After an abort, and with `backgroundRelease`, the call ends before its release does.
     const released = (): unknown => held?.release() ?? (signal.aborted && sleep(systemClock, WITHDRAW_MS));
     outlastVisitor(c, locked.then(released, released));
     try {
-      return await locked;
+      return await Promise.race([locked, streaming.promise]);
     } catch (error) {
       if (held === undefined) return refuse(c, error);
       if (!(error instanceof MufakatError) || !/^(lock_lost|closed)$/.test(error.code)) throw error;

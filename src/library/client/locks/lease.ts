@@ -9,7 +9,7 @@ import { warnOfOutage } from "../warnings.ts";
 import type { Grant, LeaseTarget } from "./lease-target.ts";
 import { Withdrawal, waitInQueue } from "./waiting.ts";
 
-const DEFAULT_TTL_MS = 30_000;
+export const DEFAULT_TTL_MS = 30_000;
 /** A shorter lease would not survive an election. */
 export const MIN_TTL_MS = 1_000;
 /** The leader's clock may run 1 % fast, and this one 1 % slow (rule T2). */

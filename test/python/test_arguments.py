@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 
 import mufakat
+from mufakat._settings import Settings
 from support import free_port, holders
 
 
@@ -103,6 +104,29 @@ def test_connect_refuses(arguments, cause):
     assert (error.code, cause in error.message, "secret" in error.message) == ("bad_request", True, False)
 
 
+@pytest.mark.parametrize(
+    ("address", "token", "url"),
+    [
+        ("db.invalid:1", "secret", "https://db.invalid:1"),
+        ("192.0.2.1:1", "secret", "https://192.0.2.1:1"),
+        ("http://db.invalid:1", "secret", "http://db.invalid:1"),
+        ("db.invalid:1", None, "http://db.invalid:1"),
+        ("LOCALHOST:1", "secret", "http://localhost:1"),
+        ("127.0.0.2:1", "secret", "http://127.0.0.2:1"),
+        ("[::1]:1", "secret", "http://[::1]:1"),
+    ],
+)
+def test_a_token_leaves_the_machine_only_over_tls_unless_the_url_says_http(address, token, url):
+    assert Settings(address, token, None, None, 1, True, None, None).urls == [url]
+
+
+@pytest.mark.parametrize(
+    ("given", "meant"), [("false", False), (" Off", False), ("0", False), ("yes", True), (1, True)]
+)
+def test_a_flag_in_text_means_what_it_says(given, meant):
+    assert Settings("127.0.0.1:1", None, None, None, 1, given, None, None).discover is meant
+
+
 ODD_CALLS = {
     "must be text, not NoneType": lambda cluster: cluster.lock(None),
     "must be text, not bytes": lambda cluster: cluster.cache().get(b"a"),
@@ -127,6 +151,16 @@ ODD_CALLS = {
     "an escaped path": lambda cluster: cluster.request("GET", "/a b\r\n"),
     "cannot be named ack": lambda cluster: cluster.queue("ack").publish(1),
     "shared must be True or False": lambda cluster: cluster.lock("a", shared="false"),
+    "fail_open must be True or False": lambda cluster: cluster.cache(fail_open="sometimes"),
+    "certificate must be True or False": lambda cluster: cluster.ledger.submit({}, certificate="without"),
+    "did you mean 'attempts'": lambda cluster: cluster.job_queue("a").add("a", 1, atempts=2),
+    "backoff has no option": lambda cluster: cluster.job_queue("a").add("a", 1, backoff={"delayMs": 5}),
+    "limit has no option": lambda cluster: cluster.job_queue("a").add("a", 1, group={"id": 1, "limit": {"per": 1}}),
+    "limiter has no option": lambda cluster: cluster.job_queue("a").worker(print, limiter={"max": 1, "window": 1}),
+    "group has no option": lambda cluster: cluster.job_queue("a").worker(print, group={"id": "a"}),
+    "not '5s'": lambda _: mufakat.RetryLaterError("busy", "5s"),
+    "0 to 2592000 seconds": lambda _: mufakat.RetryLaterError("busy", 1_800_000_000),
+    "a message first": lambda _: mufakat.RetryLaterError(60),
     "identity must be": lambda cluster: cluster.ledger.submit({}, identity="me"),
 }
 

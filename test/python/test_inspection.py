@@ -23,6 +23,6 @@ def parameters(function):
 def test_a_blocking_method_is_a_plain_function_like_its_twin(kind, method):
     own, twin = (getattr(getattr(module, kind), method) for module in (mufakat, mufakat.aio))
     assert (parameters(own), own.__doc__) == (parameters(twin), twin.__doc__)
-    assert inspect.getfullargspec(own).args == inspect.getfullargspec(twin).args
+    assert inspect.getfullargspec(own).args == inspect.getfullargspec(inspect.unwrap(twin)).args
     assert inspect.getsource(own).lstrip().startswith((f"def {method}(", f"def {method}["))
     assert not isinstance(getattr(mock.Mock(spec=getattr(mufakat, kind)), method), mock.AsyncMock)

@@ -3,6 +3,7 @@ import enum
 import random
 import time
 from datetime import UTC, datetime
+from unittest import mock
 
 import pytest
 
@@ -56,7 +57,7 @@ def test_a_failed_claim_is_given_back(connect, relay, other, name, background):
 
 
 def test_a_job_may_name_a_type_that_only_the_type_checker_imports(other, name):
-    @other.once(name, every=3600)
+    @other.once(name, every=3600, ignore="amount")
     def report(amount: Decimal = 1):  # noqa: F821
         return amount
 
@@ -94,6 +95,49 @@ def test_arguments_in_the_name_keep_jobs_apart(other, name, clock):
         sync(object())
     with pytest.raises(mufakat.MufakatError, match="no such parameter"):
         other.once("{user}", every=60)(sync)
+
+
+@pytest.mark.parametrize(
+    "job", [lambda tenant: 1, lambda tenant=1: 1, lambda *tenant: 1, lambda **tenant: 1, lambda self, tenant: 1]
+)
+def test_a_parameter_that_the_name_omits_is_refused(other, job):
+    with pytest.raises(mufakat.MufakatError, match="omits the parameter tenant"):
+        other.once("invoice", every=3600)(job)
+
+
+def test_calls_that_differ_only_in_self_or_an_ignored_parameter_count_as_one(other, name, clock):
+    job = other.once(name + ":{tenant.real}", every=60, ignore=["database"])(lambda self, tenant, database: tenant)
+    assert [job("a", 1, "a"), job("b", 1, "b"), job("a", 2, "a")] == [1, None, 2]
+
+
+def test_ignoring_a_parameter_that_the_job_lacks_is_refused(other):
+    with pytest.raises(mufakat.MufakatError, match="no such parameter"):
+        other.once("invoice", every=60, ignore="tenant")(lambda: 1)
+
+
+@pytest.mark.parametrize(
+    "call",
+    [
+        lambda cluster: cluster.claim("a", keep=1),
+        lambda cluster: cluster.try_lock("a"),
+        lambda cluster: cluster.lock("a"),
+        lambda cluster: cluster.rate_limit("a", limit=1, window=1).take("a"),
+    ],
+)
+def test_a_condition_that_lacks_its_await_raises(run, call):
+    async def main(cluster):
+        with pytest.raises(mufakat.MufakatError, match="await"):
+            bool(call(cluster))
+
+    run(main)
+
+
+def test_a_claim_is_still_a_coroutine_for_tasks_and_mocks(run, name):
+    async def main(cluster):
+        return await asyncio.create_task(cluster.claim(name, keep=1))
+
+    assert run(main) is True
+    assert asyncio.run(mock.create_autospec(mufakat.aio.Cluster, instance=True).claim("a", keep=1))
 
 
 def test_an_async_job_needs_the_async_client(nodes, other, name, clock):

@@ -1,14 +1,12 @@
-"""The client logs a warning where it ignores an input, or goes on after a failure."""
+"""The client logs a warning where it goes on after a failure."""
 
 import asyncio
-from datetime import timedelta
 
 import pytest
 
 import mufakat
 from mufakat import MufakatError, _errors
 from mufakat._cache import Store
-from mufakat._delivery import describe_failure
 from mufakat._nodes import Nodes
 from mufakat._routes import COMPLETE_FILL
 from mufakat._settings import Settings
@@ -29,32 +27,11 @@ def view(cluster_id):
     return {"cluster_id": cluster_id, "node_id": "a", "groups": [{"leader": "a"}]}
 
 
-def test_a_plain_address_beside_tls_is_named(nodes, monkeypatch, caplog):
-    settings("a.invalid:1")
-    settings("https://a.invalid:1,b.invalid:1")
-    monkeypatch.setenv("MUFAKAT_CA", nodes.ca)
-    settings("http://127.0.0.1:1,http://localhost:1,http://[::1]:1,c.invalid:1")
-    settings("http://d.invalid:1")
-    mixed, ignored = caplog.messages
-    assert "http://b.invalid:1 without TLS, although another address has it" in mixed
-    assert "http://d.invalid:1 without TLS, although MUFAKAT_CA is set" in ignored
-
-
 def test_an_empty_token_file_is_named(tmp_path, monkeypatch, caplog):
     (tmp_path / "token").write_text("\n")
     monkeypatch.setenv("MUFAKAT_TOKEN_FILE", str(tmp_path / "token"))
     assert settings("127.0.0.1:1").token is None
     assert "MUFAKAT_TOKEN_FILE is empty" in caplog.text
-
-
-def test_text_that_counts_as_true_is_named_once(caplog):
-    with mufakat.connect("127.0.0.1:1", discover="false") as cluster:
-        for value in [True, 0, "", "True", "1"]:
-            cluster.cache(fail_open=value)
-        assert len(caplog.messages) == 1
-        cluster.cache(fail_open="no")
-        cluster.cache_namespace("a", fail_open="no")
-    assert [message.split()[0] for message in caplog.messages] == ["discover", "fail_open"]
 
 
 def test_a_loaded_value_that_is_not_stored_is_logged_once(other, name, monkeypatch, caplog):
@@ -95,14 +72,6 @@ def test_leaders_logs_an_outage(background, caplog):
         watching = background(list, cluster.election("a").leaders())
         eventually(lambda: "The leader of 'a' is unknown" in caplog.text)
     assert watching.result(DEADLINE) == []
-
-
-@pytest.mark.parametrize(
-    ("delay", "count"), [(None, 0), ("5", 0), (-1, 0), (timedelta(30), 0), ("5s", 1), (timedelta(31), 1)]
-)
-def test_a_delay_that_cannot_apply_is_logged(caplog, delay, count):
-    describe_failure(mufakat.RetryLaterError("busy", delay))
-    assert caplog.text.count("delay of a RetryLaterError") == count
 
 
 def test_a_loss_is_logged_if_the_loop_of_on_lost_has_closed(nodes, name, caplog):

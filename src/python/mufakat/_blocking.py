@@ -339,7 +339,7 @@ class Listener(_Facade[aio.Listener]):
 
     @property
     def position(self) -> int:
-        """The `after` with which another listener would continue. It passes an event when the loop asks for the next."""
+        """The `after` with which another listener would continue. It passes an event once the next is requested."""
         return self._twin.position
 
     def close(self) -> None:
@@ -504,12 +504,15 @@ class Cluster(_Facade[aio.Cluster]):
     def ledger(self) -> Ledger:
         return Ledger(self._twin.ledger)
 
-    def once[**P, T](self, name: str, *, every: Duration) -> Callable[[Callable[P, T]], Callable[P, T | None]]:
+    def once[**P, T](
+        self, name: str, *, every: Duration, ignore: str | Iterable[str] = ()
+    ) -> Callable[[Callable[P, T]], Callable[P, T | None]]:
         """Decorates a scheduled job, so that it runs at most once in each period. The other calls return None.
 
-        The name may have the job's parameters in braces, as in `"sync:{tenant}"`.
+        The name has the job's parameters in braces, as in `"sync:{tenant}"`. List any other parameter in `ignore`:
+        calls that differ only in those count as the same job.
         """
-        once = Once(self._twin._client, name, every)
+        once = Once(self._twin._client, name, every, ignore)
 
         def decorate(job: Callable[P, T]) -> Callable[P, T | None]:
             run_once = once.wrap(job)

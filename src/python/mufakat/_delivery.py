@@ -7,11 +7,11 @@ from typing import Any
 
 from . import _limits as limits
 from ._attempt import Attempt, Ending, Handler
-from ._errors import MufakatError, warn_once
+from ._errors import MufakatError, bad_request
 from ._leases import Keeper, now
 from ._routes import ACK, EXTEND, NACK, Fields
 from ._serializer import Serializer
-from ._values import Duration
+from ._values import Duration, seconds
 from ._waiting import Waiter
 
 
@@ -24,7 +24,11 @@ class RetryLaterError(Exception):
 
     def __init__(self, message: str, delay: Duration | None = None) -> None:
         super().__init__(message)
+        if isinstance(message, int | float | timedelta):
+            raise bad_request('RetryLaterError takes a message first, as in RetryLaterError("busy", delay=60).')
         self.delay = delay
+        if (number := _to_seconds(delay)) is not None:
+            seconds("delay", number, 0, limits.MAX_DELAY_MS)
 
 
 class Delivery(Attempt):
@@ -95,13 +99,16 @@ def describe_failure(error: BaseException) -> Fields:
     if isinstance(error, DeadLetterError):
         fields["dead_letter"] = True
     elif isinstance(error, RetryLaterError):
-        delay = error.delay.total_seconds() if isinstance(error.delay, timedelta) else error.delay
-        # `Retry-After` arrives as text. NaN and other values leave the queue's back-off.
-        delay = int(delay) if isinstance(delay, str) and delay.isdecimal() else delay
-        if isinstance(delay, int | float) and delay == delay:
-            fields["delay"] = min(max(0, delay), limits.MAX_DELAY_MS / 1000)
-            if delay > fields["delay"]:
-                warn_once("The delay of a RetryLaterError is cut to 30 days. Pass the seconds to wait, not a time.")
-        elif delay is not None:
-            warn_once("The delay of a RetryLaterError is not a number, so the queue's back-off applies. Pass seconds.")
+        delay = _to_seconds(getattr(error, "delay", None))
+        if isinstance(delay, int | float):
+            fields["delay"] = min(delay, limits.MAX_DELAY_MS / 1000)
     return fields
+
+
+def _to_seconds(given: object) -> object:
+    """`Retry-After` arrives as text, or names a time that has just passed. NaN leaves the queue's back-off."""
+    delay = given.total_seconds() if isinstance(given, timedelta) else given
+    delay = int(delay) if isinstance(delay, str) and delay.isdecimal() else delay
+    if not isinstance(delay, int | float):
+        return delay
+    return max(0, delay) if delay == delay else None

@@ -27,7 +27,7 @@ from ._job_types import (
 )
 from ._job_worker import JobWorker
 from ._routes import Fields, Route
-from ._values import Duration, Name, text, wait_seconds
+from ._values import Duration, Name, flag, text, wait_seconds
 from ._worker import Worker
 
 RESULT_POLL = 30.0
@@ -98,7 +98,8 @@ class JobQueue:
 
     async def retry(self, job: JobRef, *, reset_attempts: bool = False) -> None:
         """Runs a failed or completed job again."""
-        await self._call(routes.RETRY_JOB, {"id": _id_of(job), "reset_attempts": reset_attempts})
+        fields = {"id": _id_of(job), "reset_attempts": flag("reset_attempts", reset_attempts)}
+        await self._call(routes.RETRY_JOB, fields)
 
     async def promote(self, job: JobRef) -> None:
         """Ends a job's delay."""
@@ -137,7 +138,8 @@ class JobQueue:
 
         `visibility` is how long a dead worker keeps its jobs. `limiter` and `group` apply across all workers.
         """
-        terms = {"max_stalls": max_stalls, "limiter": to_plain("limiter", limiter), "group": to_plain("group", group)}
+        limits = {"limiter": to_plain("limiter", limiter), "group": to_plain("group", group, GroupLimits)}
+        terms = {"max_stalls": max_stalls, **limits}
         return JobWorker(self._client, self._name, handler, concurrency, visibility, handler_timeout, terms)
 
     async def _call(self, route: Route, fields: Fields, wait: float = 0) -> Fields:

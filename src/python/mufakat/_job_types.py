@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import difflib
 from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
@@ -134,6 +135,15 @@ JobRef = AddedJob | JobInfo | Name
 """A job, or its id."""
 
 _TIMES = ("start_at", "end_at", "since", "until")
+_NESTED: dict[str, type] = {
+    "backoff": Backoff,
+    "deduplication": Deduplication,
+    "group": Group,
+    "limit": StartLimit,
+    "limiter": StartLimit,
+    "remove_on_complete": Retention,
+    "remove_on_fail": Retention,
+}
 
 
 def to_fields(kind: type, options: object, serializer: Serializer) -> Fields:
@@ -142,8 +152,7 @@ def to_fields(kind: type, options: object, serializer: Serializer) -> Fields:
         raise bad_request(f'A job must be a dict such as {{"name": …, "data": …}}, not {type(options).__name__}.')
     fields: Fields = {}
     for name, value in options.items():
-        if name not in kind.__annotations__:
-            raise bad_request(f"{name!r} is not one of the options {', '.join(sorted(kind.__annotations__))}.")
+        _check_name("The call", kind, name)
         if name == "data":
             fields[name] = serializer.to_data(value)
         elif value is not None and name in _TIMES:
@@ -155,15 +164,27 @@ def to_fields(kind: type, options: object, serializer: Serializer) -> Fields:
     return fields
 
 
-def to_plain(name: str, value: object) -> object:
-    """Replaces the types of Python that options may have."""
+def to_plain(name: str, value: object, kind: type | None = None) -> object:
+    """Replaces the types of Python that options may have, and checks the names in a dict of options."""
     if isinstance(value, Mapping):
-        return {key: to_plain(key, member) for key, member in value.items() if member is not None}
+        members = {key: member for key, member in value.items() if member is not None}
+        if kind := kind or _NESTED.get(name):
+            for key in members:
+                _check_name(name, kind, key)
+        return {key: to_plain(key, member) for key, member in members.items()}
     if isinstance(value, ZoneInfo):
         return value.key
     if isinstance(value, timedelta):
         return value.total_seconds()
     return text(name, value) if name == "id" or isinstance(value, UUID) else value
+
+
+def _check_name(owner: str, kind: type, name: object) -> None:
+    known = kind.__annotations__
+    if name not in known:
+        close = difflib.get_close_matches(str(name), known, n=1, cutoff=0.8)
+        advice = f" (did you mean {close[0]!r}?)" if close else f". It has {', '.join(sorted(known))}"
+        raise bad_request(f"{owner} has no option {name!r}{advice}.")
 
 
 def to_job_info(job: Fields, serializer: Serializer) -> JobInfo:

@@ -14,7 +14,7 @@ from ._client import Client
 from ._clock import time
 from ._errors import MufakatError, bad_request
 from ._routes import SUBMIT
-from ._values import integer, random_id, text
+from ._values import flag, integer, random_id, text
 
 MAX_NAMES = 8
 """The names that one submission tries while other processes' timestamps conflict with its own."""
@@ -72,6 +72,7 @@ class Ledger:
 
         `certificate=False` saves the work for the proof. You then trust the answering node.
         """
+        certificate = flag("certificate", certificate)
         body = self._client.serializer.dump(dict(operation) if isinstance(operation, Mapping) else operation)
         if self._identities.pid != os.getpid():
             self._identities = _Identities()

@@ -69,7 +69,7 @@ class Listener:
 
     @property
     def position(self) -> int:
-        """The `after` with which another listener would continue. It passes an event when the loop asks for the next."""
+        """The `after` with which another listener would continue. It passes an event once the next is requested."""
         return self._position
 
     def close(self) -> None:

@@ -4,15 +4,15 @@ from __future__ import annotations
 
 import contextlib
 import weakref
-from collections.abc import AsyncIterator, Callable, Coroutine, Generator
+from collections.abc import AsyncIterator, Callable
 from dataclasses import dataclass
-from typing import Any
 
 from . import _limits as limits
 from ._caller import Call
 from ._client import Client
 from ._errors import MufakatError, bad_request, log
 from ._hold import Hold
+from ._pending import Pending
 from ._routes import ACQUIRE_LOCK, ACQUIRE_PERMITS, INSPECT_LOCK, Fields, Route
 from ._values import Duration, Name, integer, seconds, text, wait_seconds
 from ._waiting import BLOCKING, Waiter
@@ -92,23 +92,8 @@ class Lock(Held):
         await self._hold.leave(self._waiter, raised)
 
 
-class Acquiring(Coroutine[Any, Any, Lock]):
+class Acquiring(Pending[Lock]):
     """Await it for the lock, or use it in `async with`."""
-
-    def __init__(self, work: Coroutine[Any, Any, Lock]) -> None:
-        self._work = work
-
-    def __await__(self) -> Generator[Any, None, Lock]:
-        return self._work.__await__()
-
-    def send(self, value: Any) -> Any:
-        return self._work.send(value)
-
-    def throw(self, *error: Any) -> Any:
-        return self._work.throw(*error)
-
-    def close(self) -> None:
-        self._work.close()
 
     async def __aenter__(self) -> Lock:
         self._lock = await self._work

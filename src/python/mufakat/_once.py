@@ -8,7 +8,7 @@ import inspect
 import math
 import re
 import string
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from contextvars import ContextVar
 from datetime import UTC, date, datetime
 from enum import Enum
@@ -64,10 +64,13 @@ class _NameFormatter(string.Formatter):
 
 
 class Once:
-    def __init__(self, client: Client, name: str, every: Duration) -> None:
+    def __init__(self, client: Client, name: str, every: Duration, ignore: str | Iterable[str]) -> None:
         self._client = client
         self._name = text("The job's name", name)
         self._every = seconds("every", every, 1_000, limits.MAX_TTL_MS)
+        if not isinstance(ignore, Iterable):
+            raise bad_request('ignore must list the names of parameters, as in ignore=["database"].')
+        self._ignored = [ignore] if isinstance(ignore, str) else list(ignore)
 
     def wrap(self, job: Callable[..., Any]) -> Callable[..., Any]:
         """Returns a coroutine function."""
@@ -102,9 +105,19 @@ class Once:
             fields = [field for _, field, _, _ in string.Formatter().parse(self._name) if field is not None]
         except ValueError as error:
             raise bad_request(f"The job's name is no format string: {error}.") from None
-        for field in fields:
-            if re.split(r"[.[]", field)[0] not in signature.parameters:
+        named = [re.split(r"[.[]", field)[0] for field in fields]
+        for field, parameter in zip(fields, named, strict=True):
+            if parameter not in signature.parameters:
                 raise bad_request(f"The job's name has {{{field}}}, but the job has no such parameter.")
+        for parameter in self._ignored:
+            if parameter not in signature.parameters:
+                raise bad_request(f"ignore has {parameter!r}, but the job has no such parameter.")
+        for parameter in signature.parameters:
+            if parameter not in (*named, *self._ignored, "self", "cls"):
+                raise bad_request(
+                    f"The job's name omits the parameter {parameter}, so one call would suppress those with other "
+                    f'values. Name it "{self._name}:{{{parameter}}}", or pass ignore=["{parameter}"] if that is meant.'
+                )
 
     async def _claim_period(self, name: str) -> datetime | None:
         """Follows the application's clock, as the scheduler does, so that a test can choose the period."""

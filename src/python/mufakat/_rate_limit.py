@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from . import _limits as limits
 from ._caller import Call
 from ._client import Client
+from ._pending import decides
 from ._routes import RESET, TAKE
 from ._values import Duration, Name, integer, seconds, text
 
@@ -36,6 +37,7 @@ class RateLimit:
             "window": seconds("window", window, 1, limits.MAX_RATE_LIMIT_WINDOW_MS),
         }
 
+    @decides
     async def take(self, key: Name, cost: int = 1) -> RateDecision:
         """Counts a call, unless it exceeds the key's limit. It is not sent again after an unknown outcome."""
         fields = {**self._fields, "key": text("The key", key), "cost": integer("cost", cost, 0, self._limit)}

@@ -13,7 +13,7 @@ from enum import Enum
 from typing import Any
 from uuid import UUID
 
-from ._errors import bad_request, is_from_signal, log, warn_once
+from ._errors import bad_request, is_from_signal, log
 
 Duration = float | timedelta
 """Seconds, or a timedelta."""
@@ -45,9 +45,13 @@ def integer(name: str, value: object, least: int, most: int) -> int:
 
 
 def flag(name: str, value: object) -> bool:
-    if isinstance(value, str) and value and value.strip().lower() not in ("true", "yes", "on", "1"):
-        warn_once(f"{name} is text, so it counts as True. Pass True or False.")
-    return bool(value)
+    """Also takes text such as "false", because an environment variable has no other type."""
+    word = value.strip().lower() if isinstance(value, str) else value
+    if word in (True, "true", "yes", "on", "1"):
+        return True
+    if word in (False, None, "", "false", "no", "off", "0"):
+        return False
+    raise bad_request(f"{name} must be True or False, not {reprlib.repr(value)}.")
 
 
 def text(name: str, value: object) -> str:

@@ -19,6 +19,7 @@ from ._listener import Listener
 from ._locks import Acquiring, Election, Lock, OnLost, Semaphore, acquire
 from ._namespace import CacheNamespace
 from ._once import Once, claim
+from ._pending import decides
 from ._queue import Queue
 from ._rate_limit import RateLimit
 from ._routes import ACQUIRE_LOCK, CHECK_FENCE, Route
@@ -86,6 +87,7 @@ class Cluster:
         fields = {"lock_name": text("The lock's name", name), "lock_type": "shared" if shared else None}
         return Acquiring(acquire(self._client, ACQUIRE_LOCK, fields, ttl, wait, on_lost))
 
+    @decides
     async def try_lock(
         self, name: Name, *, ttl: Duration = 30, wait: Duration = 0, shared: bool = False, on_lost: OnLost | None = None
     ) -> Lock | None:
@@ -107,18 +109,20 @@ class Cluster:
         fields = {"resource": text("The resource", resource), "token": integer("The token", token, 1, 2**53 - 1)}
         await self._client.call(Call(CHECK_FENCE, fields))
 
+    @decides
     async def claim(self, name: Name, *, keep: Duration) -> bool:
         """Returns True for the first call with this name, and False for all others until `keep` has passed."""
         return await claim(self._client, name, keep)
 
     def once[**P, T](
-        self, name: str, *, every: Duration
+        self, name: str, *, every: Duration, ignore: str | Iterable[str] = ()
     ) -> Callable[[Callable[P, Awaitable[T]]], Callable[P, Coroutine[Any, Any, T | None]]]:
         """Decorates a scheduled job, so that it runs at most once in each period. The other calls return None.
 
-        The name may have the job's parameters in braces, as in `"sync:{tenant}"`.
+        The name has the job's parameters in braces, as in `"sync:{tenant}"`. List any other parameter in `ignore`:
+        calls that differ only in those count as the same job.
         """
-        once = Once(self._client, name, every)
+        once = Once(self._client, name, every, ignore)
         return once.wrap
 
     def cache(self, *, fail_open: bool = False) -> Cache:

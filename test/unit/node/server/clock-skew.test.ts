@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { skewOf } from "../../../../src/node/server/features/cluster/clock-skew.ts";
-import { medianOffset } from "../../../../src/node/server/plumbing/groups/majority-clock.ts";
+import { majorityOffset } from "../../../../src/node/server/plumbing/groups/majority-clock.ts";
 
 test.each([
   ["no peer", [], undefined],
@@ -12,11 +12,14 @@ test.each([
 ])("the skew against %s", (_, aheadMs, expected) => expect(skewOf(aheadMs)).toBe(expected!));
 
 test.each([
-  ["no peer", 600, [], 600],
-  ["the later of two", 600, [0], 0],
-  ["the earlier of two", 0, [600], 0],
-  ["a right clock among three", 1, [0, 600], 1],
-  ["a clock that is ahead among three", 600, [0, 1], 1],
-  ["a clock that is behind among three", -600, [0, 1], 0],
-  ["a wrong clock among five, with two wrong", 600, [0, 1, 2, 600], 2],
-])("the majority's time for %s", (_, own, peers, expected) => expect(medianOffset(own, peers)).toBe(expected));
+  ["a single node", 600, [], 1, 600],
+  ["one of two nodes", 600, [0], 2, 600],
+  ["a node of three that has heard only one peer", 600, [0], 3, 600],
+  ["a right clock among three", 1, [0, 600], 3, 1],
+  ["a clock that is ahead among three", 600, [0, 1], 3, 1],
+  ["a clock that is behind among three", -600, [0, 1], 3, 0],
+  ["a wrong clock among five, with two wrong", 600, [0, 1, 2, 600], 5, 2],
+  ["a wrong clock among five, with one peer unheard", 600, [0, 1, 2], 5, 2],
+])("the majority's time for %s", (_, own, peers, nodes, expected) =>
+  expect(majorityOffset(own, peers, nodes)).toBe(expected),
+);

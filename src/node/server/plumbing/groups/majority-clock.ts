@@ -26,20 +26,22 @@ interface Sample {
 }
 
 /**
- * The median of this node's offset and its peers'. Of two middle values it takes the earlier, because a late job does
- * less harm than an early one.
+ * This node's offset, unless a majority of all nodes is on one side of it. Then it is the nearest offset of that
+ * majority. With a sample from every peer of an odd number of nodes, that is the median.
  *
- * @param peers in ascending order
+ * @param peers the offsets that are known, in ascending order
+ * @param nodes the size of the cluster
  */
-export function medianOffset(own: number, peers: readonly number[]): number {
-  const middle = Math.floor(peers.length / 2);
-  return Math.min(Math.max(own, peers[middle - 1] ?? -Infinity), peers[middle] ?? Infinity);
+export function majorityOffset(own: number, peers: readonly number[], nodes: number): number {
+  const majority = Math.floor(nodes / 2) + 1;
+  return Math.min(Math.max(own, peers[peers.length - majority] ?? -Infinity), peers[majority - 1] ?? Infinity);
 }
 
 export class MajorityClock implements NodeClock {
   /** A member that is down keeps its last sample, which then decides between two nodes that disagree. */
   private readonly samples = new Map<ReplicaId, Sample>();
   private offsets: readonly number[] = [];
+  private nodes = 1;
   private queriedAtMs = -Infinity;
 
   constructor(
@@ -96,6 +98,7 @@ export class MajorityClock implements NodeClock {
     this.queriedAtMs = nowMs;
     const peers = new Set(engine.peers());
     for (const peer of samples.keys()) if (!peers.has(peer)) samples.delete(peer);
+    this.nodes = peers.size + 1;
     this.sortOffsets();
     for (const peer of peers) {
       if (engine.features.knows(peer, capability.clockProbes)) engine.send(peer, { type: "clock", id: nowMs });
@@ -106,7 +109,7 @@ export class MajorityClock implements NodeClock {
   private correctionOf(ownMs: number): number {
     if (this.offsets.length === 0) return 0;
     const offsetMs = ownMs - this.own.monotonicMs();
-    const correctionMs = medianOffset(offsetMs, this.offsets) - offsetMs;
+    const correctionMs = majorityOffset(offsetMs, this.offsets, this.nodes) - offsetMs;
     return Math.abs(correctionMs) < WRONG_CLOCK_MS ? 0 : Math.round(correctionMs);
   }
 

@@ -20,26 +20,6 @@ export interface StoredOptions {
   readonly group?: (Group & { readonly id: string | number }) | undefined;
 }
 
-/**
- * The option `computedIn` of a scheduler's job says how its due time was computed, so that a node can compute the next
- * one. It is a time zone, or this value. BullMQ has no such option, and never sees it.
- */
-export const BY_REPEAT_STRATEGY = "repeatStrategy";
-
-/** Whether a cron pattern has an `H`, which stands for a value that spreads the load. */
-export function hasHash(pattern: string | undefined): boolean {
-  return /\bH\b/.test(pattern ?? "");
-}
-
-/** Without a seed, BullMQ's cron library picks a new value for `H` at each run, so a daily job can run twice a day. */
-export function withHashSeed<Repeat extends { readonly pattern?: string | undefined }>(
-  repeat: Repeat,
-  queueKey: string,
-  scheduler: string,
-): Repeat {
-  return hasHash(repeat.pattern) ? { hashSeed: `${queueKey}:${scheduler}`, ...repeat } : repeat;
-}
-
 export type Rule = { count?: unknown; age?: unknown; limit?: unknown };
 type Kept = Pick<CommandOf<"finish">, "keepCount" | "keepMs" | "keepLimit">;
 

@@ -31,6 +31,7 @@ import type { BackendOptions } from "./options.ts";
 import { type Dependencies, Reads } from "./reads.ts";
 import { parseJobKey, RemoteQueue } from "./remote-queue.ts";
 import type { Retention } from "./retention.ts";
+import { ensureRepeatStrategy } from "./repeat-strategy.ts";
 import { Schedulers } from "./schedulers.ts";
 import type { Session } from "./session.ts";
 import { BatchClaims } from "./batch-claims.ts";
@@ -80,7 +81,7 @@ export class JobBackend extends EventEmitter implements IQueueBackend {
     this.qualifiedName = this.queue.qualifiedName;
     this.reads = new Reads(this.queue, this);
     this.writes = new Writes(this.queue);
-    this.schedulers = new Schedulers(this.queue, Boolean(options.settings?.repeatStrategy));
+    this.schedulers = new Schedulers(this.queue, ensureRepeatStrategy(options));
     const slots = new Slots(options.concurrency ?? 1);
     const batchClaims = new BatchClaims(this.queue, slots);
     this.fetches = new Fetches(this.queue, options, this, slots, batchClaims);

@@ -1,6 +1,7 @@
-import type { JobsOptions, RepeatableOptions } from "bullmq";
+import type { JobsOptions, RepeatableOptions, RepeatOptions } from "bullmq";
 import { toIntegerIfSet, toNonNegativeInteger } from "../../api/job-options/numbers.ts";
-import { BY_REPEAT_STRATEGY, toJobGroup, toPriority, withHashSeed } from "../../api/job-options/stored.ts";
+import { BY_REPEAT_STRATEGY, hasHash, withHashSeed } from "../../api/job-options/repeat-times.ts";
+import { toJobGroup, toPriority } from "../../api/job-options/stored.ts";
 import { isOn } from "../client/values.ts";
 import type { CommandOf } from "../../core/jobs/commands.ts";
 import type { AnswerOf } from "../../core/jobs/queries.ts";
@@ -10,7 +11,9 @@ import { overLimit } from "./errors.ts";
 import { checkJobOptions, checkSchedule, stringifyOptions } from "./job-options.ts";
 import { toRanks } from "./listing.ts";
 import { expected, type RemoteQueue } from "./remote-queue.ts";
+import { repeatStrategy, zoneOf } from "./repeat-strategy.ts";
 
+type WithRepeat = JobsOptions & { readonly repeat?: RepeatOptions };
 type Iteration = Omit<CommandOf<"advanceScheduler">, "type" | "producer">;
 
 /** The methods of job schedulers. BullMQ computes the due times for cron patterns, and the cluster for intervals. */
@@ -31,7 +34,9 @@ export class Schedulers {
     checkSchedule(schedule);
     checkJobOptions(templateOpts);
     const { name, every, offset, startDate, endDate, limit, pattern, tz } = schedule;
-    const iteration = this.toIteration(id, nextMillis, jobOpts);
+    const firstMs = this.seededTime(id, nextMillis, jobOpts);
+    const firstOpts = firstMs === undefined ? jobOpts : { ...jobOpts, prevMillis: firstMs };
+    const iteration = this.toIteration(id, firstMs ?? nextMillis, firstOpts);
     const data = encodeText(templateData);
     const details = encodeJson({ endDate, limit, pattern, tz, opts: unlessEmpty(stringifyOptions(templateOpts)) });
     if (data.length + details.length + iteration.options.length > limits.maxJobBytes) throw overLimit("maxJobBytes");
@@ -98,6 +103,14 @@ export class Schedulers {
     return (await this.queue.query({ type: "schedulers", queue: this.queue.name, id, ...toRanks() })).schedulers;
   }
 
+  /** BullMQ has picked the first time of a pattern with `H` at random. @returns the time with the scheduler's seed */
+  private seededTime(id: string, pickedMs: number, { repeat }: WithRepeat): number | undefined {
+    const nowMs = Date.now();
+    // With `immediately`, the first job is due at once.
+    if (this.hasRepeatStrategy || !repeat || !hasHash(repeat.pattern) || pickedMs <= nowMs) return undefined;
+    return repeatStrategy(nowMs, withHashSeed(repeat, this.queue.qualifiedName, id));
+  }
+
   private toIteration(id: string, nextMillis: number, opts: JobsOptions): Iteration {
     return {
       queue: this.queue.name,
@@ -112,13 +125,13 @@ export class Schedulers {
   }
 
   /** Adds what the job's claimer needs to keep the times of a pattern, even if it is a node in another time zone. */
-  private withMethod(id: string, opts: JobsOptions & { readonly repeat?: RepeatableOptions }): JobsOptions {
+  private withMethod(id: string, opts: WithRepeat): JobsOptions {
     const { repeat } = opts;
     if (!repeat?.pattern) return opts;
     const own = this.hasRepeatStrategy
       ? { computedIn: BY_REPEAT_STRATEGY }
       : {
-          computedIn: repeat.tz || Intl.DateTimeFormat().resolvedOptions().timeZone,
+          computedIn: zoneOf(repeat),
           repeat: withHashSeed(repeat, this.queue.qualifiedName, id),
         };
     return { ...opts, ...own };

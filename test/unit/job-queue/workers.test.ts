@@ -336,11 +336,12 @@ describe("a scheduler", () => {
     expect(await dueTimes(jobs, 2)).toEqual([4, 5, 6].map((day) => `2031-04-0${day}T23:00:00.000Z`));
   });
 
-  test("goes on across a change of the clocks by half an hour", async () => {
+  test.each(["a node", "BullMQ"])("goes on across a change of the clocks by half an hour with %s", async (claimer) => {
     await using jobs = new JsonJobs();
     const fields = { cron: "0 3 * * *", zone: "Australia/Lord_Howe", start_at_ms: startDate };
     await jobs.call("setScheduler", { scheduler: "s", ...fields });
-    expect(await dueTimes(jobs, 2)).toEqual([
+    const worker = claimer === "BullMQ" ? jobs.bullmq.worker(async () => {}) : undefined;
+    expect(await dueTimes(jobs, 2, worker)).toEqual([
       "2031-04-04T16:00:00.000Z",
       "2031-04-05T16:30:00.000Z",
       "2031-04-06T16:30:00.000Z",
@@ -366,8 +367,7 @@ describe("a scheduler", () => {
     if (author === "JSON") await jobs.call("setScheduler", { scheduler: "s", cron: "H H * * *" });
     else await jobs.bullmq.queue().upsertJobScheduler("s", { pattern: "H H * * *" });
     const worker = claimer === "BullMQ" ? jobs.bullmq.worker(async () => {}) : undefined;
-    // BullMQ picks the first time at random, before the backend sees the scheduler.
-    const times = (await dueTimes(jobs, 5, worker)).slice(author === "JSON" ? 0 : 1);
+    const times = await dueTimes(jobs, 5, worker);
     expect(new Set(times.map((time) => time.slice(11))).size).toBe(1);
   });
 

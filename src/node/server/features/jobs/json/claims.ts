@@ -28,6 +28,8 @@ const UPKEEP_MS = 5_000;
 const MIN_UPKEEP_MS = 50;
 /** How long a job that needs a BullMQ Worker is delayed: a tenth of the time that it is overdue, within this range. */
 const LEFT_MS = { min: 250, max: 30_000 } as const;
+/** How many warnings a node remembers, so that it logs each only once. */
+const MAX_LOGGED_WARNINGS = 1_000;
 
 type ClaimInput = OperationInput<typeof claimJobs>;
 
@@ -37,12 +39,17 @@ interface Held {
 }
 
 export function claimOperation(register: Register, open: OpenJobQueue, log: Logger): void {
+  const logged = new Set<string>();
   register(claimJobs, async (input, context) => {
     const request = requestOf(claimJobs, input, context);
     const queue = await open(input.queue);
     const poll = new Poll(queue, input, input.wait > 0 ? context.signal : undefined);
     const held = await poll.run(request);
-    for (const warning of poll.warnings) log.warn({ queue: queue.key }, warning);
+    for (const warning of poll.warnings.difference(logged)) {
+      if (logged.size >= MAX_LOGGED_WARNINGS) logged.clear();
+      logged.add(warning);
+      log.warn({ queue: queue.key }, warning);
+    }
     return {
       queue: queue.key,
       jobs: held.map(({ view, token }) => ({ ...showJob(queue.prefix, view), token })),

@@ -4,8 +4,7 @@
  * differs at daylight saving.
  */
 import { CronExpressionParser } from "cron-parser";
-import { BY_REPEAT_STRATEGY, hasHash } from "../../../../../api/job-options/stored.ts";
-import { nextInstantOf } from "../../queues/schedules/next-instant.ts";
+import { BY_REPEAT_STRATEGY, hasHash, nextInZone } from "../../../../../api/job-options/repeat-times.ts";
 import type { BullmqOptions, Repeat } from "./options.ts";
 
 /**
@@ -16,16 +15,15 @@ import type { BullmqOptions, Repeat } from "./options.ts";
  */
 export function nextTimeOf(repeat: Repeat, zone: string, afterMs: number): number | undefined {
   const { pattern = "", hashSeed, startDate = 0, endDate } = repeat;
-  const fromMs = Math.max(afterMs, startDate);
-  const times = CronExpressionParser.parse(pattern, { tz: zone, currentDate: fromMs, ...(hashSeed && { hashSeed }) });
-  let nextMs: number | undefined;
-  try {
-    nextMs = times.next().getTime();
-  } catch {
-    // cron-parser 5.12 still gives up where the clocks go back by half an hour, as in Australia/Lord_Howe. This branch
-    // can go once the test of that zone passes without it.
-    nextMs = nextInstantOf(times.stringify(true), zone)(fromMs);
-  }
+  const next = (currentDate: number, tz: string): number | undefined => {
+    const times = CronExpressionParser.parse(pattern, { tz, currentDate, ...(hashSeed && { hashSeed }) });
+    try {
+      return times.next().getTime();
+    } catch {
+      return undefined;
+    }
+  };
+  const nextMs = nextInZone(next, Math.max(afterMs, startDate), zone);
   return nextMs === undefined || nextMs > (endDate || Infinity) ? undefined : nextMs;
 }
 

@@ -4,7 +4,8 @@
  */
 import { ApiError, badField } from "../../../../../api/errors.ts";
 import { toIntegerIfSet, toNonNegativeInteger } from "../../../../../api/job-options/numbers.ts";
-import { toJobGroup, toPriority, withHashSeed } from "../../../../../api/job-options/stored.ts";
+import { withHashSeed } from "../../../../../api/job-options/repeat-times.ts";
+import { toJobGroup, toPriority } from "../../../../../api/job-options/stored.ts";
 import { listJobSchedulers, removeJobScheduler, setJobScheduler } from "../../../../../api/job-queue/schedulers.ts";
 import { shownName } from "../../../../../api/names.ts";
 import type { OperationInput, OperationOutput } from "../../../../../api/operation.ts";

@@ -1,0 +1,28 @@
+import * as bullmq from "bullmq";
+import type { RepeatOptions } from "bullmq";
+import { nextInZone } from "../../api/job-options/repeat-times.ts";
+import type { BackendOptions } from "./options.ts";
+
+export function zoneOf({ tz }: Pick<RepeatOptions, "tz">): string {
+  return tz || Intl.DateTimeFormat().resolvedOptions().timeZone;
+}
+
+/** BullMQ's default strategy, except that it gets past every change of the clocks. */
+export function repeatStrategy(afterMs: number, repeat: RepeatOptions): number | undefined {
+  const startMs = Math.max(afterMs, new Date(repeat.startDate || 0).getTime() || 0);
+  const zone = zoneOf(repeat);
+  const next = (fromMs: number, tz: string): number | undefined =>
+    bullmq.defaultRepeatStrategy(fromMs, tz === zone ? repeat : { ...repeat, tz });
+  return nextInZone(next, startMs, zone);
+}
+
+/**
+ * Sets {@link repeatStrategy}, unless the application has its own.
+ *
+ * @param options the copy that a Queue or Worker keeps, and later passes to its `JobScheduler`
+ * @returns whether the application has its own
+ */
+export function ensureRepeatStrategy(options: BackendOptions): boolean {
+  if (!options.settings?.repeatStrategy) options.settings = { ...options.settings, repeatStrategy };
+  return options.settings.repeatStrategy !== repeatStrategy;
+}

@@ -95,7 +95,7 @@ const bulk = {
   output: z.strictObject({
     queue: z.string(),
     dry_run: z.boolean(),
-    /** The jobs that this request has changed, or would have. */
+    /** The matches that this request has changed, or would have. Children that go with them are not counted. */
     count: z.int(),
     /**
      * The matches that were left alone: running jobs and their parents, a scheduler's next job, jobs that have just

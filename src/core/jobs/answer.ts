@@ -5,7 +5,7 @@ import { hasWork, nextDue } from "./claim.ts";
 import { findDeduplication } from "./deduplicate.ts";
 import type { JobState } from "./fields.ts";
 import { keyOfLink, NO_VALUE } from "./flows.ts";
-import { countAwaited } from "./guarded-removal.ts";
+import { findAwaited } from "./guarded-removal.ts";
 import { readList } from "./listing.ts";
 import { lockTimeMs } from "./lock-grace.ts";
 import { readMetrics } from "./metrics.ts";
@@ -109,7 +109,7 @@ const readers: {
 
   search,
 
-  awaited: countAwaited,
+  awaited: findAwaited,
 
   job(queue, { type, id }) {
     const job = queue.job(id);

@@ -12,9 +12,10 @@ import type { Queue } from "./queue.ts";
 import type { Job } from "./records.ts";
 import { removalFault, removeOne } from "./remove.ts";
 import { type JobResult, refuse } from "./results.ts";
-import { removeTree } from "./tree-removal.ts";
+import { search } from "./search.ts";
+import { removeTreeSafely } from "./tree-removal.ts";
 
-/** How many ancestors a dry run checks. A client can create a cycle of parents. */
+/** How many ancestors of a match are checked. A client can create a cycle of parents. */
 const MAX_ANCESTORS = 16;
 
 /** The job's parent, if it is unfinished and still waits for the job. */
@@ -32,7 +33,7 @@ export function removeJob(queue: Queue, job: Job, { letsParentRun }: { readonly 
   if (isAwaited && !letsParentRun) return refuse("awaitedByParent");
 
   let result: JobResult = { type: "ids", ids: [], more: false };
-  if (hasLinks(queue, job)) result = removeTree(queue, { type: "remove", queue: queue.name, id, what: "tree" });
+  if (hasLinks(queue, job)) result = removeTreeSafely({ queue, job });
   else removeOne(queue, { queue: queue.name, id });
 
   const parent = isAwaited && queue.job(id) === undefined ? locate(queue, head.parent) : undefined;
@@ -70,18 +71,40 @@ export function removeMatches(queue: Queue, command: CommandOf<"removeMatches">)
   return { type: "removed", count, awaited: spared.filter((id) => queue.job(id) !== undefined).length, handled };
 }
 
-/** Counts the jobs that {@link removeMatches} would spare only for their parents' sake. */
-export function countAwaited(queue: Queue, { type, ids }: QueryOf<"awaited">): AnswerOf<"awaited"> {
-  const named = new Set(ids);
-  const isSpared = (job: Job | undefined): boolean => {
-    let parent = job && removalFault(queue, job) === undefined ? waitingParent(queue, job) : undefined;
-    if (parent === undefined) return false;
-    for (let depth = 0; parent !== undefined && depth < MAX_ANCESTORS; depth++) {
-      const goes = parent.queue === queue && named.has(parent.job.id) && !waitingParent(queue, parent.job);
-      if (goes) return false;
-      parent = locate(queue, parent.job.head.parent);
-    }
-    return true;
+/**
+ * Finds the jobs among a search's matches that {@link removeMatches} would spare for their parents' sake. A match is
+ * `covered` instead if it goes with an ancestor that matches too, perhaps in another step.
+ */
+export function findAwaited(queue: Queue, query: QueryOf<"awaited">): AnswerOf<"awaited"> {
+  const { type, ids, filter, arrival } = query;
+  const cursor = { arrival, position: { type: "start" } } as const;
+  const lookup = {
+    type: "search",
+    queue: queue.name,
+    wanted: "places",
+    isNewestFirst: false,
+    limit: 1,
+    cursor,
+  } as const;
+  const known = new Map<string, boolean>();
+  const isRemoved = ({ queue: home, job }: Located): boolean => {
+    if (home !== queue || filter.id !== undefined || waitingParent(queue, job) !== undefined) return false;
+    const matches =
+      known.get(job.id) ?? search(queue, { ...lookup, filter: { ...filter, id: job.id } }).places.length > 0;
+    known.set(job.id, matches);
+    return matches;
   };
-  return { type, count: ids.filter((id) => isSpared(queue.job(id))).length };
+  const covered: string[] = [];
+  let count = 0;
+  for (const id of ids) {
+    const job = queue.job(id);
+    let above = job && removalFault(queue, job) === undefined ? waitingParent(queue, job) : undefined;
+    if (above === undefined) continue;
+    for (let depth = 0; above !== undefined && !isRemoved(above); depth++) {
+      above = depth < MAX_ANCESTORS ? locate(queue, above.job.head.parent) : undefined;
+    }
+    if (above === undefined) count++;
+    else covered.push(id);
+  }
+  return { type, count, covered };
 }

@@ -85,8 +85,8 @@ export const jobQuery = union([
     limit: between(1, MAX),
     cursor: optional(searchCursor),
   }),
-  // How many of these jobs a removal would spare because their parents wait for them.
-  onQueue(112, "awaited", { ids: list(id, 0, MAX) }),
+  // Which of a search's matches a removal would spare because their parents wait for them.
+  onQueue(112, "awaited", { ids: list(id, 0, MAX), filter: jobFilter, arrival: varint }),
   // One job, with the number of the queue's latest event.
   onQueue(97, "job", { id }),
   // For the JSON API: the job, if this token holds its lock. The node needs the job's options to complete or fail the
@@ -217,7 +217,7 @@ export const jobAnswer = union([
   // `stallsInMs` is the time until `recoverStalled` would find a job. `listedMs` is the time until the worker's
   // registration expires.
   answer(99, "upkeep", { stallsInMs: optional(varint), listedMs: varint }),
-  answer(112, "awaited", { count: varint }),
+  answer(112, "awaited", { count: varint, covered: list(string) }),
 ]);
 
 export type JobQuery = ValueOf<typeof jobQuery>;

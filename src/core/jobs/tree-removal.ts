@@ -2,7 +2,7 @@ import { assert } from "../kernel/assert.ts";
 import type { CommandOf } from "./commands.ts";
 import type { JobKey } from "./fields.ts";
 import { isSame, keyOfLink, linkId, locate, type Located, unlink } from "./flows.ts";
-import { isLocked } from "./moves.ts";
+import { isLocked, update } from "./moves.ts";
 import { type Queue, Queues } from "./queue.ts";
 import type { TaskOf } from "./records.ts";
 import { type Link, releaseOrphaned, remove, removalFault, removeOne } from "./remove.ts";
@@ -28,6 +28,14 @@ interface Visit {
   offset: number;
 }
 
+/** Why a job fails if its removal has deleted some of its children, and has then met one that is running. */
+const PARTLY_REMOVED = "a removal has deleted some of its children";
+
+/** Like `remove` of a tree. If that takes several steps, no job can run without the children that it has lost. */
+export function removeTreeSafely(root: Located): JobResult {
+  return step(root, true, root.queue.limits.maxJobStepGapMs, true);
+}
+
 export function removeTree(queue: Queue, command: CommandOf<"remove">): JobResult {
   const job = queue.table.runsMaintenance && command.what !== "job" ? queue.job(command.id) : undefined;
   if (job === undefined) return remove(queue, command);
@@ -42,8 +50,9 @@ export function resumeRemoval(table: JobTable, id: string, bookmark: Bookmark): 
   const queues = new Queues(table, bookmark.prefix, table.deps.nowMs);
   const queue = queues.open(bookmark.root.queue);
   const root = locate(queue, bookmark.root);
-  if (root !== undefined && bookmarkId(root, bookmark.isWhole) === id) step(root, bookmark.isWhole, 0);
-  else {
+  if (root !== undefined && bookmarkId(root, bookmark.isWhole) === id) {
+    step(root, bookmark.isWhole, 0, root.job.head.deferredFailure === PARTLY_REMOVED);
+  } else {
     table.tables.tasks.delete(0, id);
     releaseOrphaned(findBookmarked(queue, bookmark));
   }
@@ -51,7 +60,7 @@ export function resumeRemoval(table: JobTable, id: string, bookmark: Bookmark): 
 }
 
 /** @param waitMs how long the shard waits for the sender's next step before it continues by itself */
-function step(root: Located, isWhole: boolean, waitMs: number): JobResult {
+function step(root: Located, isWhole: boolean, waitMs: number, failsSurvivors = false): JobResult {
   const { queue, job } = root;
   const id = bookmarkId(root, isWhole);
   const bookmark = queue.table.task("removal", id);
@@ -79,9 +88,21 @@ function step(root: Located, isWhole: boolean, waitMs: number): JobResult {
       { type: "removal", prefix: queue.siblings.prefix, root: toKey(root), isWhole, ...place },
       waitMs,
     );
+    if (failsSurvivors) markPartlyRemoved(queue, toKey(at), depth);
   } else if (isWhole) removeOne(queue, toKey(root));
   if (bookmark?.serial !== serial) releaseOrphaned(findBookmarked(queue, bookmark));
   return { type: "ids", ids: [], more: stop !== undefined };
+}
+
+/** Marks a job and its ancestors up to the root, which is `depth` levels above it. */
+function markPartlyRemoved(queue: Queue, key: JobKey, depth: number): void {
+  let found = locate(queue, key);
+  // An earlier step has marked all jobs above a marked one.
+  for (let left = depth; found && left >= 0 && found.job.head.deferredFailure !== PARTLY_REMOVED; left--) {
+    const { parent } = found.job.head;
+    update(found.queue, found.job, { deferredFailure: PARTLY_REMOVED });
+    found = locate(queue, parent);
+  }
 }
 
 function bookmarkId({ job }: Located, isWhole: boolean): string {

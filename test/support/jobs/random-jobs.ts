@@ -100,7 +100,7 @@ export class RandomJobs {
       { type: "list", queue, of, ...ranks, cursor },
       this.search(queue),
       { type: "job", queue, id },
-      { type: "awaited", queue, ids: [id, this.id()] },
+      { type: "awaited", queue, ids: [id, this.id()], filter: this.search(queue).filter, arrival: this.count() },
       { type: "attempt", queue, id, token: "t" },
       { type: "upkeep", queue, client: id },
       { type: "export", queue, ids: [id, this.id()], scheduler: "s" },

@@ -78,8 +78,6 @@ test.each([
   "edit q 1 2",
   "promote q 1",
   "cancel q 1",
-  "pause q",
-  "resume q",
   "schedulers ls q",
   "schedulers set q s --every 1",
   "schedulers rm q s",

@@ -103,11 +103,26 @@ describe("removing all matching parents", () => {
     expect(await jobs.call("stats")).toMatchObject({ waiting: 0 });
   });
 
-  test.each([true, false])("counts a matching child that goes with its parent (dry run: %p)", async (dry_run) => {
+  test("fails a parent that has lost some children before a running one stopped its removal", async () => {
     await using jobs = new JsonJobs();
-    const child = { ...node("pay0", "mail"), name: "order" };
-    await jobs.bullmq.flows().add(node("order0", "mail", [child]));
-    expect(await removeAll(jobs, { name: "order", dry_run })).toEqual({ count: 2, skipped: 0, awaited: 0 });
+    const children = Array.from({ length: 1_500 }, (_, at) => node(`pay${at}`, at < 1_499 ? "idle" : "mail"));
+    await jobs.bullmq.flows().add(node("order0", "ship", children));
+    const running = await jobs.take();
+    expect(await removeAll(jobs, { queue: "ship", name: "order" })).toMatchObject({ count: 0, skipped: 1 });
+    await jobs.call("complete", running);
+    await removeAll(jobs, { queue: "idle", name: "pay", let_parent_run: true });
+    expect((await jobs.call("claim", { queue: "ship" })).jobs).toEqual([]);
+    expect(await orders(jobs)).toMatchObject({ failed: 1 });
+  });
+
+  test("does not count a matching child as left if its parent matches in another step", async () => {
+    await using jobs = new JsonJobs();
+    const flow = (at: number) => node(`order${at}`, "mail", [node(`order${10_000 + at}`, "mail")]);
+    await jobs.bullmq.flows().addBulk(Array.from({ length: 1_200 }, (_, at) => flow(at)));
+    for (const dry_run of [true, false]) {
+      expect(await removeAll(jobs, { name: "order", dry_run })).toEqual({ count: 1_200, skipped: 0, awaited: 0 });
+    }
+    expect(await jobs.call("stats")).toMatchObject({ waiting: 0, waiting_children: 0 });
   });
 });
 

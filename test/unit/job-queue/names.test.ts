@@ -50,6 +50,12 @@ test.each(["queues.purge", "queues.redrive", "queues.resume"])("%s of a missing 
   expect(await listed(jobs)).toEqual([]);
 });
 
+test("resuming a missing job queue creates none", async () => {
+  await using jobs = new JsonJobs();
+  await jobs.call("resume");
+  expect(await jobs.call("stats")).toMatchObject({ exists: false });
+});
+
 test.each([
   ["jobs:mail", false],
   ["jobs:bull:mail", true],

@@ -4,7 +4,7 @@ import type { JobStateName } from "../../../api/job-queue/fields.ts";
 import { changeJobBound } from "../../../api/jobs.ts";
 import { CliError } from "../../support/cli-error.ts";
 import { checkJobQueueName } from "../../support/cluster/unknown-queues.ts";
-import { clientCommand } from "../../support/definition/client-command.ts";
+import { clientCommand, type ClientContext } from "../../support/definition/client-command.ts";
 import { fieldParser, numberFlag, optionalFlag, switchFlag } from "../../support/definition/flags.ts";
 import { plain } from "../../support/streams/output.ts";
 import { follow } from "../search/follow.ts";
@@ -67,11 +67,12 @@ export const purgeCommand = clientCommand({
       return context.print({ queue, purged }, plain`deleted ${purged} events from ${queue}\n`);
     }
     const fields = { queue, state: state.replace("-", "_") as JobStateName, all: true };
+    const let_parent_run = letParentRun || (await hasParents(context, queue, state)) ? letParentRun : undefined;
     const done = { purged: 0, awaited: 0 };
     await follow(context, {
       step: "deleting",
       request: (after) =>
-        callJobs(context, "jobs.removeMatches", { ...fields, let_parent_run: letParentRun || undefined, after }),
+        callJobs(context, "jobs.removeMatches", { ...fields, let_parent_run, after }).catch(explainUnknownGuard),
       take({ count, awaited = 0 }) {
         done.purged += count;
         done.awaited += awaited;
@@ -83,3 +84,17 @@ export const purgeCommand = clientCommand({
     context.print({ queue, state, purged, awaited: awaited || undefined }, `${summary}${awaitedText(awaited)}\n`);
   },
 });
+
+/** Nodes before feature level 18 would let these parents run, and refuse a request that asks them not to. */
+async function hasParents(context: ClientContext, queue: string, state: string): Promise<boolean> {
+  return state !== "completed" && (await callJobs(context, "jobs.stats", { queue })).waiting_children > 0;
+}
+
+function explainUnknownGuard(error: unknown): never {
+  if (!(error instanceof CliError) || !(error.code === "feature_level" || error.message.includes("let_parent_run")))
+    throw error;
+  throw new CliError(
+    "feature_level",
+    "Purging a queue with flows needs feature level 18: upgrade all nodes, and remove --hold-level.",
+  );
+}

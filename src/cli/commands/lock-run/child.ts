@@ -67,7 +67,7 @@ export class Child {
     const { signalCode, exitCode: code } = this.running;
     if (typeof signalCode === "string") return signalExitCode(signalCode);
     // This process too can exit only with 8 bits, so a failure whose low bits are 0 needs another code.
-    const isHiddenFailure = code === 0 && this.wholeExitCode !== undefined && this.wholeExitCode() !== 0;
+    const isHiddenFailure = code === 0 && (this.wholeExitCode?.() ?? 0) !== 0;
     return code === null || isHiddenFailure ? exitCode.failure : code;
   }
 

@@ -118,6 +118,8 @@ export async function checkJobQueueName(
   { expects = "any", create }: Expectation = {},
 ): Promise<void> {
   if (create === true || (context.json && expects === "new")) return;
+  // The list of job queues needs every shard, so an outage elsewhere must not keep an existing queue from being paused.
+  if (expects === "existing" && (await context.call("jobs.stats", { queue })).exists) return;
   const missing = await lookUp(expects, (options) => findMissingJobQueue(context, queue, options));
   if (missing === undefined) return;
   const { meant, messageQueue } = missing;

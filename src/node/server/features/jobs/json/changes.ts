@@ -52,6 +52,7 @@ export function changeOperations(register: Register, open: OpenJobQueue): void {
     register(operation, async (input, context) => {
       const queue = await open(input.queue);
       const paused = operation === pauseJobs;
+      if (!paused && !(await queue.exists())) return { queue: queue.key, paused };
       await queue.run({ type: "pause", paused }, requestOf(operation, input, context));
       return { queue: queue.key, paused };
     });

@@ -108,6 +108,11 @@ export class JobQueue {
     return this.submit([command], request, memo);
   }
 
+  async exists(): Promise<boolean> {
+    const query = { type: "queues", startsWith: this.key, after: "", limit: 1, wallMs: 0 } as const;
+    return (await this.shards.query(this.prefix, query)).queues[0]?.name === this.key;
+  }
+
   /** False until an upgrade from 0.7.0 has finished. */
   hasGuards(): Promise<boolean> {
     return this.shards.hasLevel(this.prefix, capability.guardedJobChanges);

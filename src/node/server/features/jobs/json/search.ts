@@ -1,6 +1,7 @@
 /**
  * Listings, searches and bulk actions (rule J11). A request runs paced steps for a while, and then returns a cursor.
  */
+import { ApiError } from "../../../../../api/errors.ts";
 import type { ShownJob } from "../../../../../api/job-queue/fields.ts";
 import {
   browseJobs,
@@ -56,6 +57,8 @@ export function searchOperations(register: Register, open: OpenJobQueue, pacer: 
     const request = requestOf(removeMatchingJobs, input, context);
     const search = await begin(input);
     const hasGuards = await search.queue.hasGuards();
+    // Without the field, a cluster that is still being upgraded removes as 0.7.0 did.
+    if (!hasGuards && input.let_parent_run === false) throw new ApiError("feature_level");
     const { let_parent_run: letsParentRun = false } = input;
     if (input.dry_run) return search.count({ sparesChildren: hasGuards && !letsParentRun });
     return hasGuards ? search.remove(letsParentRun, request) : search.act("remove", request);
@@ -102,11 +105,10 @@ class Search {
     let arrival = 0;
     const progress = await this.scan("places", limits.maxJobsPerStep, async (answer) => {
       ({ arrival } = answer);
-      tally.matches += answer.places.length;
+      const { places, awaited } = await this.ownMatches(answer, removal?.sparesChildren === true);
+      tally.matches += places.length;
+      tally.awaited += awaited;
       if (removal !== undefined) tally.skipped += answer.spared;
-      if (removal?.sparesChildren === true && answer.places.length > 0) {
-        tally.awaited += (await queue.peek({ type: "awaited", ids: answer.places.map(({ id }) => id) })).count;
-      }
       return limits.maxJobsPerStep;
     });
     const skipped = tally.skipped + tally.awaited;
@@ -122,7 +124,7 @@ class Search {
 
   async remove(letsParentRun: boolean, request: JobRequest): Promise<BulkReply> {
     const commandFor = (places: readonly JobPlace[]) => ({ type: "removeMatches", places, letsParentRun }) as const;
-    const { result, step, places } = await this.runStep(commandFor, request);
+    const { result, step, places } = await this.runStep(commandFor, request, !letsParentRun);
     // The retry of a request that a node answered before the upgrade had finished gets that node's result.
     if (result.type !== "removed") return this.reply(step, result);
     const total = { ...result };
@@ -146,11 +148,12 @@ class Search {
   private async runStep(
     commandFor: (places: readonly JobPlace[]) => Parameters<JobQueue["run"]>[0],
     request: JobRequest,
+    sparesChildren = false,
   ): Promise<{ result: JobResult; step: Step; places: readonly JobPlace[] }> {
     let places: readonly JobPlace[] = [];
     let from = "";
-    const progress = await this.scan("places", limits.maxJobsPerStep, (answer, cursor) => {
-      ({ places } = answer);
+    const progress = await this.scan("places", limits.maxJobsPerStep, async (answer, cursor) => {
+      ({ places } = await this.ownMatches(answer, sparesChildren));
       from = cursorText(cursor ?? { arrival: answer.arrival, position: { type: "start" } });
       return places.length === 0 ? limits.maxJobsPerStep : 0;
     });
@@ -160,6 +163,23 @@ class Search {
       : this.queue.run(commandFor(places), request, JSON.stringify(step)));
     if (receipt === undefined) return { result: counted(0), step, places };
     return { result: receipt.result, step: JSON.parse(receipt.memo) as Step, places };
+  }
+
+  /** Leaves out the awaited children that go with a matching ancestor, so that they count neither as removed nor as left. */
+  private async ownMatches(
+    { places, arrival }: AnswerOf<"search">,
+    sparesChildren: boolean,
+  ): Promise<{ places: readonly JobPlace[]; awaited: number }> {
+    if (!sparesChildren || places.length === 0) return { places, awaited: 0 };
+    const ids = places.map(({ id }) => id);
+    const { count, covered } = await this.queue.peek({ type: "awaited", ids, filter: this.filter, arrival });
+    const left = new Set(covered);
+    return { places: places.filter(({ id }) => !left.has(id)), awaited: count };
+  }
+
+  private get filter(): QueryOf<"search">["filter"] {
+    const { input } = this;
+    return { states: listsOf(input.state), id: input.id, name: input.name, content: toContentFilter(input) };
   }
 
   private reply({ matches, scanned, next }: Step, result: JobResult): BulkReply {
@@ -175,8 +195,7 @@ class Search {
     firstLimit: number,
     take: (answer: AnswerOf<"search">, from: SearchCursor | undefined) => number | Promise<number>,
   ): Promise<Progress> {
-    const { queue, input } = this;
-    const filter = { states: listsOf(input.state), id: input.id, name: input.name, content: toContentFilter(input) };
+    const { queue, input, filter } = this;
     const isNewestFirst = input.order === "newest";
     let cursor = input.after;
     let limit = firstLimit;

@@ -294,7 +294,8 @@ export class EmbeddedQueues implements QueueBackend {
     if (message === undefined) return "not_found";
     const isGuarded = state !== undefined && (await hasLevel(this.shard(queue), capability.guardedDrops));
     // During an upgrade, the check is a step of its own.
-    if (state !== undefined && !isGuarded && (await this.message(queue, id))?.state !== state) return "not_found";
+    if (state !== undefined && !isGuarded && ((await this.message(queue, id))?.state ?? state) !== state)
+      return "not_found";
     const { end } = await (isGuarded
       ? this.commands.execute(dropMessageIn, { queue, message, state }, options)
       : this.commands.execute(dropMessage, { queue, message }, options));

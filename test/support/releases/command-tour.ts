@@ -10,10 +10,13 @@ import { writeAgeKeys } from "./age-keys.ts";
 import { currentLibrary, keyPairOf, sqsAt } from "./clients.ts";
 import { adoptKeys } from "./recorded-data.ts";
 import { executableOf, isAtLeast, type Release } from "./releases.ts";
+import { storeDeadLetters } from "./sample-dead-letters.ts";
 import { storeJobs } from "./sample-jobs.ts";
+import { storeJsonJobs } from "./sample-json-jobs.ts";
 import { storeMoves } from "./sample-moves.ts";
 import { Endpoint, PUSH_SECRET, PUSH_TO, storeFailingPush } from "./sample-push.ts";
 import { storeSqs } from "./sample-sqs.ts";
+import { storeTopic } from "./sample-topics.ts";
 import { type CommandRun, runCommand } from "../cli/run-command.ts";
 
 export type Commands = (words: readonly string[], variables: Readonly<Record<string, string>>) => Promise<CommandRun>;
@@ -131,6 +134,13 @@ export async function commandTour(release: Release, commands: Commands, nodes: P
   if (isAtLeast(release, "0.6.0")) {
     await boundAndPurgeJobs(shell);
     await changeReplicas(shell);
+  }
+  if (isAtLeast(release, "0.7.0")) {
+    await useTopics(shell);
+    await repairJobs(shell);
+    await scheduleJobs(shell);
+    await searchMessages(shell);
+    await useConveniences(shell);
   }
   await operate(shell);
   if (isAtLeast(release, "0.3.0")) await keepBackups(shell);
@@ -287,6 +297,81 @@ async function changeReplicas(shell: Shell): Promise<void> {
   expect(await shell.exits(0, "cluster replicas all --wait")).toMatchObject({ queue_replicas: "all" });
   await shell.succeed("status", "cluster replicas 3 --wait");
   await shell.exits(64, "cluster replicas 4");
+}
+
+async function useTopics(shell: Shell): Promise<void> {
+  const { cluster } = shell;
+  await shell.succeed("topic configure news --retention 1h --max-bytes 1000000", "topic configure news");
+  await shell.succeed("topic subscribe news sport-desk --keys sport,match.*", "topic publish news 1 --key sport");
+  expect(await shell.exits(0, "topic listen news --after start --keys sport --count 1")).toMatchObject({ data: 1 });
+  expect(await shell.exits(0, "queue receive sport-desk --ack --wait 10")).toMatchObject({ data: 1 });
+  await shell.succeed("topic unsubscribe news sport-desk");
+  await shell.exits(1, "topic unsubscribe news other");
+  await shell.exits(65, "topic publish news {");
+  const { token } = await shell.exits(0, "token create --role writer --allow topics:news");
+  await shell.exits(0, "topic publish news 2", token);
+  await shell.exits(1, "topic publish other 2", token);
+
+  await using client = currentLibrary.connect(cluster.url("node1"), cluster.credentials);
+  await storeTopic(client, "orders");
+  expect(await shell.prints("topic stats orders")).toContain("orders-full");
+  expect(await shell.prints("topic ls --prefix ord")).toContain("orders");
+  await shell.succeed("topic unsubscribe orders orders-full --drop-backlog");
+}
+
+async function repairJobs(shell: Shell): Promise<void> {
+  const { cluster } = shell;
+  await using client = currentLibrary.connect(cluster.url("node1"), cluster.credentials);
+  await storeJsonJobs(client, "pdf");
+  await shell.succeed('jobs add pdf {"order":5} --id later --name render --delay 1h --attempts 3 --backoff 5s');
+  await shell.exits(65, "jobs add pdf {");
+  expect(await shell.exits(0, "jobs show pdf later")).toMatchObject({ state: "delayed", attempts: 3 });
+  await shell.exits(1, "jobs show pdf unknown");
+  expect(await shell.prints("jobs wait pdf completed")).toContain("1.pdf");
+  await shell.exits(1, "jobs wait pdf failed");
+  await shell.succeed("jobs logs pdf failed --append refilled");
+  expect(await shell.prints("jobs logs pdf failed")).toContain("refilled");
+  expect(await shell.prints("jobs errors pdf")).toContain("out of paper");
+  await shell.succeed('jobs edit pdf failed {"order":6}');
+  expect(await shell.exits(0, "jobs search pdf --field order=6")).toMatchObject({ jobs: [{ id: "failed" }] });
+  await shell.succeed("jobs retry pdf --error paper --dry-run", "jobs retry pdf --error paper --reset-attempts");
+  expect(await shell.exits(0, "jobs show pdf failed")).toMatchObject({ state: "waiting", attempts_made: 0 });
+  await shell.exits(1, "jobs retry pdf waiting");
+  await shell.exits(64, "jobs retry pdf");
+  await shell.succeed("jobs promote pdf later", "jobs cancel pdf active --reason obsolete");
+  await shell.succeed("jobs pause pdf", "jobs resume pdf", "jobs rm pdf later", "jobs rm pdf --state completed --all");
+  for (const id of ["later", "completed"]) await shell.exits(1, `jobs show pdf ${id}`);
+  await shell.exits(1, "queue pause bull:pdf");
+}
+
+async function scheduleJobs(shell: Shell): Promise<void> {
+  await shell.succeed(
+    "jobs schedulers set reports yearly 1 --cron @yearly --zone Asia/Jakarta",
+    "jobs schedulers set reports hourly 2 --every 1h --limit 3",
+    "jobs schedulers rm reports hourly",
+  );
+  expect(await shell.prints("jobs schedulers ls reports")).toContain("Asia/Jakarta");
+}
+
+async function searchMessages(shell: Shell): Promise<void> {
+  const { cluster } = shell;
+  await using client = currentLibrary.connect(cluster.url("node1"), cluster.credentials);
+  await storeDeadLetters(client, "letters");
+  expect(await shell.exits(0, "queue search letters --state dead --text first --since 1h")).toMatchObject({
+    data: "first",
+  });
+  expect(await shell.prints("queue errors letters")).toContain("cannot handle last");
+  await shell.succeed("queue redrive letters --error first --dry-run", "queue redrive letters --error first");
+  await shell.succeed("queue drop letters --error last");
+  expect(await shell.exits(0, "queue stats letters")).toMatchObject({ ready: 2, dead: 0 });
+}
+
+/** `list`, durations with units, completion, and the option `freeMisses` of a push. */
+async function useConveniences(shell: Shell): Promise<void> {
+  await shell.succeed("queue list", "queue publish later 1 --delay 5m", "completion bash");
+  await using endpoint = new Endpoint();
+  await shell.succeed(`queue push set patient ${endpoint.url} --secret-file ${shell.file("secret")} --free-misses 3`);
+  expect(await shell.exits(0, "queue push show patient")).toMatchObject({ push: { free_misses: 3 } });
 }
 
 /** Encrypts one backup as it is downloaded, and another as the nightly job does for its off-site copy. */

@@ -72,6 +72,8 @@ const OWN_TESTS: [what: string, since: string, file: string, names: string][] = 
   ["bounds of queues", "0.5.0", "queues/queue-bounds", "a default bound outlasts|concurrent publishes"],
   ["a failing push", "0.5.0", "serverless/push", "every node shows a failing push"],
   ["the replica count", "0.6.0", "cluster/replica-count", "a node joins with a template"],
+  ["topics", "0.7.0", "topics/topic-failures", "while each node is killed in turn"],
+  ["jobs as JSON", "0.7.0", "jobs/json-jobs", "four nodes with tokens"],
 ];
 
 const withClient = releases.filter((release) => isAtLeast(release, "0.2.0"));

@@ -1,6 +1,12 @@
 /** The clients with which the tests of releases reach a cluster: those of a release, or those of this version. */
-import { withBackend } from "bullmq";
-import { backend, moveJobs } from "../../../src/library/bullmq/index.ts";
+import { withBackend, type Worker } from "bullmq";
+import {
+  backend,
+  batchWorker,
+  type BatchProcessor,
+  type BatchWorkerOptions,
+  moveJobs,
+} from "../../../src/library/bullmq/index.ts";
 import { type Cluster, connect } from "../../../src/library/client/index.ts";
 import { type KeyPair, signed, sqsHeaders } from "../sqs/signer.ts";
 import type { SqsReply } from "../sqs/sqs-requests.ts";
@@ -14,18 +20,37 @@ export interface Library {
   readonly bullmq: (cluster: Cluster) => Bullmq;
   /** Releases before 0.4.0 lack it. */
   readonly moveJobs: typeof moveJobs;
+  /** Releases before 0.7.0 lack it. */
+  batchWorker<Data>(
+    cluster: Cluster,
+    name: string,
+    run: BatchProcessor<Data>,
+    options: BatchWorkerOptions,
+  ): Worker<Data>;
 }
 
-export const currentLibrary: Library = { connect, bullmq: (cluster) => withBackend(backend(cluster)), moveJobs };
+interface JobModule {
+  readonly backend: typeof backend;
+  readonly moveJobs: typeof moveJobs;
+  readonly batchWorker: typeof batchWorker;
+}
+
+function libraryFrom(client: Pick<Library, "connect">, jobs: JobModule): Library {
+  return {
+    connect: client.connect,
+    bullmq: (cluster) => withBackend(jobs.backend(cluster)),
+    moveJobs: jobs.moveJobs,
+    batchWorker: (cluster, name, run, options) => jobs.batchWorker(name, run, options, jobs.backend(cluster)),
+  };
+}
+
+export const currentLibrary: Library = libraryFrom({ connect }, { backend, moveJobs, batchWorker });
 
 /** The library of a release that has jobs. */
 export async function libraryOf(release: Release): Promise<Library> {
   const client = await importFrom<{ connect: typeof connect }>(release, "src/library/client/index.ts");
-  const jobs = await importFrom<{ backend: typeof backend; moveJobs: typeof moveJobs }>(
-    release,
-    "src/library/bullmq/index.ts",
-  );
-  return { connect: client.connect, bullmq: (cluster) => withBackend(jobs.backend(cluster)), moveJobs: jobs.moveJobs };
+  const jobs = await importFrom<JobModule>(release, "src/library/bullmq/index.ts");
+  return libraryFrom(client, jobs);
 }
 
 /** @throws unless the action succeeds */

@@ -6,21 +6,28 @@ import { type NodeClient, success } from "../../cluster/node-client.ts";
 import type { ProcessCluster } from "../../cluster/process-cluster.ts";
 import { currentLibrary, type Library, type Sqs } from "../clients.ts";
 import { DEFAULT_BOUNDS, expectBounds, finishBounds, storeBounds } from "../sample-bounds.ts";
+import { expectDeadLetters, storeDeadLetters } from "../sample-dead-letters.ts";
 import { expectFlows, finishFlows, storeFlows } from "../sample-flows.ts";
 import { expectJobBound, finishJobBound, storeJobBound } from "../sample-job-bound.ts";
 import { expectJobs, finishJobs, storeJobs } from "../sample-jobs.ts";
+import { expectJsonJobs, finishJsonJobs, storeJsonJobs } from "../sample-json-jobs.ts";
 import { expectMoves, finishMoves, storeMoves } from "../sample-moves.ts";
 import { finishOrder, storeOrder } from "../sample-order.ts";
 import {
   type Endpoint,
   expectFailingPush,
+  expectMissedPush,
   expectPush,
   finishFailingPush,
+  finishMissedPush,
   finishPush,
   storeFailingPush,
+  storeMissedPush,
   storePush,
 } from "../sample-push.ts";
+import { expectReplies, storeReplies } from "../sample-replies.ts";
 import { drainSqs, expectSqs, storeSqs } from "../sample-sqs.ts";
+import { expectTopic, finishTopic, storeTopic } from "../sample-topics.ts";
 import { DEADLINE_MS } from "./load.ts";
 
 export interface Handles {
@@ -51,6 +58,20 @@ export function retryingCaller(node: NodeClient) {
   };
 }
 
+/**
+ * The cluster forgets an idempotency key after ten minutes, which a trip on a busy machine can outlast.
+ *
+ * @returns a function that tells whether a key that is first used now can still be checked
+ */
+function remembered(name: string): () => boolean {
+  const keptUntilMs = performance.now() + limits.idempotencyKeyKeepMs - 60_000;
+  return () => {
+    if (performance.now() < keptUntilMs) return true;
+    console.warn(`The idempotency key ${name} is too old to be checked again.`);
+    return false;
+  };
+}
+
 /** A session with a lock, a grant under an idempotency key, a delivery, dedupe ids, a delay and a schedule. */
 export async function basicHandles(node: NodeClient, name: string): Promise<Handles> {
   const call = retryingCaller(node);
@@ -59,8 +80,7 @@ export async function basicHandles(node: NodeClient, name: string): Promise<Hand
   const { fencing_token } = await call<{ fencing_token: number }>("POST", `/lock/${name}`, { session });
   const acquireOnce = () =>
     call<{ session: string }>("POST", `/lock/${name}-keyed`, { ttl: HOUR }, { "Idempotency-Key": name });
-  // The cluster forgets the key after ten minutes, which a trip on a busy machine can outlast.
-  const keptUntilMs = performance.now() + limits.idempotencyKeyKeepMs - 60_000;
+  const isRemembered = remembered(name);
   const keyed = await acquireOnce();
   await call("PUT", `${queue}/settings`, { dedupe_window: HOUR, visibility: HOUR });
   const publish = (data: string) => call<Message>("POST", `${queue}?group=g&dedupe_id=${data}`, data);
@@ -73,8 +93,7 @@ export async function basicHandles(node: NodeClient, name: string): Promise<Hand
     async check() {
       await call("PUT", `/session/${session}`);
       expect(await call("GET", `/lock/${name}`)).toMatchObject({ fencing_token });
-      if (performance.now() < keptUntilMs) expect((await acquireOnce()).session).toBe(keyed.session);
-      else console.warn(`The idempotency key ${name} is too old to be checked again.`);
+      if (isRemembered()) expect((await acquireOnce()).session).toBe(keyed.session);
       await call("POST", "/queue/extend", { ack_token, visibility: HOUR });
       expect(await publish("second")).toMatchObject({ id: second.id, duplicate: true });
       expect(await call("GET", `${queue}/browse?state=in_flight`)).toMatchObject({ messages: [{ id: first.id }] });
@@ -238,5 +257,52 @@ export async function orderHandles(
   const order = await through(cluster, released, (client) => storeOrder(released.bullmq(client), sqs, `order-${name}`));
   return {
     spend: () => through(cluster, currentLibrary, (client) => finishOrder(currentLibrary.bullmq(client), sqs, order)),
+  };
+}
+
+/**
+ * A topic with backlogs, jobs and schedulers as JSON, dead letters and remembered claims. The release's library stores
+ * them, both libraries read them, and today's finishes them.
+ *
+ * @param client a number for request ids, which no other handles use
+ */
+export async function topicAndJsonHandles(
+  cluster: ProcessCluster,
+  released: Library,
+  name: string,
+  client: number,
+): Promise<Handles> {
+  const isRemembered = remembered(`replies-${name}`);
+  const { topic, jobs, letters, replies } = await through(cluster, released, async (writer) => ({
+    replies: await storeReplies(writer, `replies-${name}`, client),
+    topic: await storeTopic(writer, `topic-${name}`),
+    jobs: await storeJsonJobs(writer, `json-${name}`),
+    letters: await storeDeadLetters(writer, `dead-${name}`),
+  }));
+  return {
+    async check() {
+      for (const library of [released, currentLibrary]) {
+        await through(cluster, library, async (reader) => {
+          if (isRemembered()) await expectReplies(reader, replies);
+          await expectTopic(reader, topic);
+          await expectJsonJobs(reader, jobs);
+          await expectDeadLetters(reader, letters);
+        });
+      }
+    },
+    spend: () =>
+      through(cluster, currentLibrary, async (reader) => {
+        await finishTopic(reader, topic, false);
+        await finishJsonJobs(reader, jobs);
+      }),
+  };
+}
+
+/** A pushed message that has used up its free misses. */
+export async function missedPushHandles(cluster: ProcessCluster, endpoint: Endpoint, name: string): Promise<Handles> {
+  const push = await through(cluster, currentLibrary, (client) => storeMissedPush(client, endpoint, `missed-${name}`));
+  return {
+    check: () => through(cluster, currentLibrary, (client) => expectMissedPush(client, push)),
+    spend: () => through(cluster, currentLibrary, (client) => finishMissedPush(client, endpoint, push)),
   };
 }

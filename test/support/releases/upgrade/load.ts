@@ -1,5 +1,6 @@
 /** The clients that keep working while a cluster changes its version. */
 import { expect } from "bun:test";
+import type { BatchProcessor } from "../../../../src/library/bullmq/index.ts";
 import type * as Client from "../../../../src/library/client/index.ts";
 import { eventually } from "../../eventually.ts";
 import { faultsOf } from "../../locks/lock-history.ts";
@@ -23,6 +24,8 @@ export interface Load {
 export const DEADLINE_MS = 90_000;
 /** The pause between a client's requests, which leaves processor time for the nodes that start. */
 const PAUSE_MS = 250;
+/** The pause in the loads that run twice, once in each direction between the versions. */
+const PAIRED_PAUSE_MS = 2 * PAUSE_MS;
 
 export async function startLoads(cluster: ProcessCluster, release: Release): Promise<Load[]> {
   const urls = cluster.ids.map((id) => cluster.url(id));
@@ -37,29 +40,19 @@ export async function startLoads(cluster: ProcessCluster, release: Release): Pro
 
 /** The release's backend for BullMQ adds jobs under ids of their own, and its worker runs them. */
 export function jobLoad(cluster: ProcessCluster, library: Library): Load {
-  const urls = cluster.ids.map((id) => cluster.url(id));
-  const client = library.connect(urls, { ...cluster.credentials, timeoutMs: DEADLINE_MS });
+  const client = clientOf(cluster, library);
   const { Queue, Worker } = library.bullmq(client);
   const queue = new Queue("load", { connection: {} });
-  const added: number[] = [];
   const ran: number[] = [];
   const options = { connection: {}, lockDuration: DEADLINE_MS };
   const worker = new Worker<number>("load", async ({ data }) => void ran.push(data), options);
   worker.on("error", () => {});
-  const stopping = new AbortController();
-  const running = (async () => {
-    for (let number = 0; !stopping.signal.aborted; number++) {
-      await queue.add("count", number, { jobId: `job-${number}` });
-      added.push(number);
-      await Bun.sleep(PAUSE_MS);
-    }
-  })();
+  const stop = count((number) => queue.add("count", number, { jobId: `job-${number}` }));
   return {
     name: "jobs",
     done: () => ran.length,
     async finish() {
-      stopping.abort();
-      await running;
+      const added = await stop();
       const isDrained = async () => (await queue.getCompletedCount()) >= added.length;
       await eventually(isDrained, { deadlineMs: DEADLINE_MS, what: "the worker has completed every job" });
       await Promise.all([worker.close(), queue.close()]);
@@ -69,28 +62,118 @@ export function jobLoad(cluster: ProcessCluster, library: Library): Load {
   };
 }
 
+/** The libraries at the two ends of a topic or a job queue. */
+interface Ends {
+  readonly name: string;
+  readonly producer: Library;
+  readonly consumer: Library;
+}
+
+function clientOf(cluster: ProcessCluster, { connect }: Library): Client.Cluster {
+  const urls = cluster.ids.map((id) => cluster.url(id));
+  return connect(urls, { ...cluster.credentials, timeoutMs: DEADLINE_MS });
+}
+
+/** Sends 0, 1, 2 and so on. @returns a function that stops, and lists the numbers that were sent */
+function count(send: (number: number) => Promise<unknown>, pauseMs = PAUSE_MS): () => Promise<number[]> {
+  const sent: number[] = [];
+  const stopping = new AbortController();
+  const running = (async () => {
+    for (; !stopping.signal.aborted; await Bun.sleep(pauseMs)) {
+      await send(sent.length);
+      sent.push(sent.length);
+    }
+  })();
+  return async () => {
+    stopping.abort();
+    await running;
+    return sent;
+  };
+}
+
+/** A listener must hear each event once and in order, and a subscribed queue must get each once, for a batch worker. */
+export async function topicLoad(cluster: ProcessCluster, { name, ...ends }: Ends): Promise<Load> {
+  const producer = clientOf(cluster, ends.producer);
+  const consumer = clientOf(cluster, ends.consumer);
+  const topic = consumer.topic<number>(name);
+  const queue = consumer.queue<number>(`${name}-subscribed`);
+  // On a busy machine, a restart can outlast the default retention.
+  await topic.configure({ retentionMs: 3_600_000 });
+  await topic.subscribe(queue.name);
+  const heard: unknown[] = [];
+  const listener = await topic.listen((number) => void heard.push(number), {
+    onGap: () => void heard.push("a gap"),
+    onError: () => {},
+  });
+  /** The number in each message, by the message's id. A worker may see a message twice. */
+  const handled = new Map<string, number>();
+  const worker = queue.workBatch((batch) => batch.forEach(({ id, data }) => handled.set(id, data)), {
+    size: 3,
+    waitMs: 4 * PAUSE_MS,
+    onError: () => {},
+  });
+  const stop = count((number) => producer.topic(name).publish(number), PAIRED_PAUSE_MS);
+  return {
+    name: `the topic ${name}`,
+    done: () => Math.min(heard.length, handled.size),
+    async finish() {
+      const published = await stop();
+      const isDrained = async () => heard.includes(published.at(-1)) && (await queue.stats()).acked >= published.length;
+      await eventually(isDrained, { deadlineMs: DEADLINE_MS, what: `every event of ${name} has arrived` });
+      await listener.close();
+      await worker.stop();
+      await Promise.all([producer.close(), consumer.close()]);
+      expect(heard).toEqual(published);
+      expect([...handled.values()].toSorted((a, b) => a - b)).toEqual(published);
+    },
+  };
+}
+
+/** `cluster.jobQueue` adds jobs without ids of their own and awaits their results, and a batch worker runs them. */
+export function batchJobLoad(cluster: ProcessCluster, { name, ...ends }: Ends): Load {
+  const producer = clientOf(cluster, ends.producer);
+  const consumer = clientOf(cluster, ends.consumer);
+  const queue = producer.jobQueue<number, number>(name);
+  const ran: number[] = [];
+  const run: BatchProcessor<number> = async (batch) => {
+    for (const job of batch.getBatch()) {
+      ran.push(job.data);
+      job.setResult(job.data);
+    }
+  };
+  const options = { connection: {}, lockDuration: DEADLINE_MS, batch: { size: 3, minSize: 2, timeout: 4 * PAUSE_MS } };
+  const worker = ends.consumer.batchWorker(consumer, name, run, options).on("error", () => {});
+  const results: Promise<unknown>[] = [];
+  const stop = count(async (number) => {
+    const job = await queue.add("count", number);
+    results.push(queue.result(job, { waitMs: 2 * DEADLINE_MS }).catch((error: unknown) => error));
+  }, PAIRED_PAUSE_MS);
+  return {
+    name: `the batches of jobs ${name}`,
+    done: () => ran.length,
+    async finish() {
+      const added = await stop();
+      const returned = await Promise.all(results);
+      await worker.close();
+      await Promise.all([producer.close(), consumer.close()]);
+      expect(returned).toEqual(added);
+      expect(ran.toSorted((a, b) => a - b)).toEqual(added);
+    },
+  };
+}
+
 /** Publishes numbers to a queue that the cluster pushes to `endpoint`. A number may arrive twice. */
 export async function pushLoad(cluster: ProcessCluster, library: Library, endpoint: Endpoint): Promise<Load> {
-  const urls = cluster.ids.map((id) => cluster.url(id));
-  const client = library.connect(urls, { ...cluster.credentials, timeoutMs: DEADLINE_MS });
+  const client = clientOf(cluster, library);
   const queue = client.queue<number>("pushed");
   await queue.push({ url: endpoint.url, secret: PUSH_SECRET, timeoutMs: 5_000 });
   const arrived = () => new Set(endpoint.acked.get("pushed"));
-  const published = new Set<unknown>();
-  const stopping = new AbortController();
-  const running = (async () => {
-    for (let number = 0; !stopping.signal.aborted; number++) {
-      await queue.publish(number);
-      published.add(number);
-      await Bun.sleep(PAUSE_MS);
-    }
-  })();
+  const stop = count((number) => queue.publish(number));
   return {
     name: "push",
     done: () => arrived().size,
     async finish() {
-      stopping.abort();
-      await running;
+      const published = new Set<unknown>(await stop());
       const isDrained = async () => (await queue.stats()).acked >= published.size;
       await eventually(isDrained, { deadlineMs: DEADLINE_MS, what: "the endpoint has acked every message" });
       await client.close();

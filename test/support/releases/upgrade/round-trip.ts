@@ -3,7 +3,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { FEATURE_LEVEL } from "../../../../src/core/kernel/feature-level.ts";
 import { bearerHeaders } from "../../../../src/node/server/plumbing/access/secret.ts";
-import { keyPairOf, type Library, libraryOf, type Sqs, sqsAt } from "../clients.ts";
+import { currentLibrary, keyPairOf, type Library, libraryOf, type Sqs, sqsAt } from "../clients.ts";
 import {
   commandsOf,
   type Commands,
@@ -34,15 +34,17 @@ import {
   type Handles,
   jobBoundHandles,
   jobHandles,
+  missedPushHandles,
   moveHandles,
   orderHandles,
   pushHandles,
   sqsHandles,
   tokenHandles,
+  topicAndJsonHandles,
   workerHandles,
 } from "./handles.ts";
 import { expectInstalled, expectLoaded, jobShard, outrunStoppedReplica } from "./job-shard.ts";
-import { DEADLINE_MS, jobLoad, type Load, pushLoad, sqsLoad, startLoads } from "./load.ts";
+import { batchJobLoad, DEADLINE_MS, jobLoad, type Load, pushLoad, sqsLoad, startLoads, topicLoad } from "./load.ts";
 
 /**
  * Upgrades a cluster of `release` under a held level, rolls it back, and upgrades it for good (rule R7). The nodes restart
@@ -50,6 +52,7 @@ import { DEADLINE_MS, jobLoad, type Load, pushLoad, sqsLoad, startLoads } from "
  * under both versions; with embedded queues, the cluster also has a continued ledger, jobs and SQS queues. From 0.4.0 on,
  * each version loads and installs the other's snapshots of the jobs. From 0.5.0 on, queues have bounds throughout.
  * From 0.6.0 on, job queues have one too, and each version sets a replica count that the other must keep.
+ * From 0.7.0 on, there are topics with listeners, jobs as JSON and batch workers.
  */
 export async function roundTrip(release: Release, options: Pick<ClusterOptions, "size" | "flags">): Promise<void> {
   const earlier = [executableOf(release)];
@@ -172,6 +175,15 @@ class Trip {
     this.clients = { library, sqs: nodes[0]! };
     this.loads.push(jobLoad(cluster, library), await sqsLoad(nodes));
     if (isAtLeast(release, "0.4.0")) this.loads.push(await pushLoad(cluster, library, this.endpoint));
+    if (!isAtLeast(release, "0.7.0")) return;
+    // Each version's clients produce for the other's.
+    for (const [name, producer, consumer] of [
+      ["released", library, currentLibrary],
+      ["current", currentLibrary, library],
+    ] as const) {
+      const ends = { name: `from-${name}`, producer, consumer };
+      this.loads.push(await topicLoad(cluster, ends), batchJobLoad(cluster, ends));
+    }
   }
 
   /** Gives a validator a new key, unless the release is too old to support that. */
@@ -206,7 +218,11 @@ class Trip {
     if (!isAtLeast(this.release, "0.5.0")) return;
     handles.push(await failingPushHandles(cluster, this.endpoint, name));
     handles.push(await orderHandles(cluster, library, sqs, name));
-    if (isAtLeast(this.release, "0.6.0")) handles.push(await jobBoundHandles(cluster, library, name));
+    if (!isAtLeast(this.release, "0.6.0")) return;
+    handles.push(await jobBoundHandles(cluster, library, name));
+    if (!isAtLeast(this.release, "0.7.0")) return;
+    handles.push(await topicAndJsonHandles(cluster, library, name, handles.length));
+    handles.push(await missedPushHandles(cluster, this.endpoint, name));
   }
 
   /**

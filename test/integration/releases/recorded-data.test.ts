@@ -26,7 +26,7 @@ import { expectJobBound, finishJobBound } from "../../support/releases/sample-jo
 import { expectJobs, finishJobs } from "../../support/releases/sample-jobs.ts";
 import { expectJsonJobs, finishJsonJobs, TOTALS } from "../../support/releases/sample-json-jobs.ts";
 import { expectMoves, finishMoves } from "../../support/releases/sample-moves.ts";
-import { expectOldRules } from "../../support/releases/sample-old-rules.ts";
+import { expectOldRules, finishOldRules } from "../../support/releases/sample-old-rules.ts";
 import { finishOrder } from "../../support/releases/sample-order.ts";
 import {
   Endpoint,
@@ -183,6 +183,7 @@ async function finishSamples(
     await finishTopic(clients.admin, samples.topic, isRestored);
     await finishJsonJobs(clients.admin, samples.jsonJobs);
     await finishMissedPush(clients.admin, endpoint, samples.missedPush);
+    if (samples.oldRules !== undefined) await finishOldRules(clients.admin, samples.oldRules);
   }
   return ids;
 }

@@ -70,3 +70,10 @@ export async function expectOldRules(client: Cluster, name: string): Promise<voi
   }
   expect(await client.jobQueue(`${name}-edited`).get("done")).toMatchObject({ state: "completed", data: "after" });
 }
+
+/** A dead letter that had outlived its retention at level 17 must survive a redrive at today's level. */
+export async function finishOldRules(client: Cluster, name: string): Promise<void> {
+  const queue = client.queue(`${name}-retention`);
+  await queue.redrive();
+  expect(await queue.stats()).toMatchObject({ ready: 1, dead: 0 });
+}

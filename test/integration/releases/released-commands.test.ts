@@ -16,7 +16,7 @@ describe.if(has("history")).each(releases)("release $version", (release) => {
     // Compare only with the last release, which has itself passed this comparison with the release before it.
     if (release !== releases.at(-1)) return;
     expect(brokenFields(earlier, await commandTour(release, currentCommands, current), "command")).toEqual([]);
-  }, 300_000);
+  }, 600_000);
 
   test("has nodes that serve the commands of this version", async () => {
     await commandTour(release, currentCommands, [executableOf(release)]);

@@ -53,6 +53,14 @@ export async function libraryOf(release: Release): Promise<Library> {
   return libraryFrom(client, jobs);
 }
 
+/** The fields that this version adds to the samples' replies. After a rollback, the nodes leave them out again. */
+const UNRELEASED_FIELDS = ["version"];
+
+/** A reply as plain JSON, with the fields that the nodes of the last release give too. */
+export function releasedPart(reply: object): object {
+  return JSON.parse(JSON.stringify(reply, (name, value) => (UNRELEASED_FIELDS.includes(name) ? undefined : value)));
+}
+
 /** @throws unless the action succeeds */
 export type Sqs = (action: string, input: object) => Promise<Omit<SqsReply, "error"> & Pick<SqsReply, "Messages">>;
 

@@ -1,6 +1,7 @@
 /** Dead letters with their times, of which a search has redriven one and dropped another. */
 import { expect } from "bun:test";
 import type { Cluster } from "../../../src/library/client/index.ts";
+import { releasedPart } from "./clients.ts";
 
 /** Describes the stored dead letters. It is plain JSON, so that a recording can hold it. */
 export interface SampleDeadLetters {
@@ -20,7 +21,7 @@ export async function addDeadLetter(client: Cluster, name: string, data: string)
 }
 
 async function read(client: Cluster, queue: string): Promise<object[]> {
-  return JSON.parse(JSON.stringify((await client.call("queues.search", { queue })).messages)) as object[];
+  return (await client.call("queues.search", { queue })).messages.map(releasedPart);
 }
 
 export async function storeDeadLetters(client: Cluster, queue: string): Promise<SampleDeadLetters> {

@@ -1,6 +1,7 @@
 /** Jobs and schedulers of the JSON API, and their queue's totals, which one version stores and another must serve. */
 import { expect } from "bun:test";
 import type { Cluster } from "../../../src/library/client/index.ts";
+import { releasedPart } from "./clients.ts";
 
 /** Describes the stored jobs. It is plain JSON, so that a recording can hold it. */
 export interface SampleJsonJobs {
@@ -54,7 +55,7 @@ async function read(client: Cluster, queue: string): Promise<object> {
     log: (await client.call("jobs.logs", { queue, id: "failed" })).rows,
     schedulers: [await schedulersOf("cron"), await schedulersOf("every")],
   };
-  return JSON.parse(JSON.stringify(seen)) as object;
+  return releasedPart(seen);
 }
 
 /** Checks that the jobs, the schedulers and the totals still read as they did. It changes nothing. */
@@ -82,7 +83,7 @@ async function runScheduledJob(client: Cluster, queue: string) {
   const [next] = await Array.fromAsync(client.jobQueue(queue).search());
   if (next!.state === "delayed") await client.call("jobs.promote", { queue, id: next!.id });
   const { jobs } = await client.call("jobs.claim", { queue });
-  expect(JSON.parse(JSON.stringify(jobs))).toMatchObject([{ name: "report", data: { pages: 3 }, attempts: 3 }]);
+  expect(releasedPart(jobs)).toMatchObject([{ name: "report", data: { pages: 3 }, attempts: 3 }]);
   const [scheduler] = (await client.call("jobs.schedulers", { queue })).schedulers;
   expect(scheduler!.iterations).toBe(2);
   return scheduler!;

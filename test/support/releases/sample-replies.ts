@@ -4,6 +4,7 @@
  */
 import { expect } from "bun:test";
 import type { Cluster } from "../../../src/library/client/index.ts";
+import { releasedPart } from "./clients.ts";
 import { HALF_DAY } from "./sample-json-jobs.ts";
 
 /** Describes the remembered replies. It is plain JSON, so that a recording can hold it. */
@@ -27,7 +28,7 @@ async function send(client: Cluster, { name, client: number }: Omit<SampleReplie
     byRequestId: await client.call("jobs.claim", { ...claim, request_id: `${number}:1:1` }),
     published: await client.call("topics.publish", { topic: name, data: "once" }, keyed("publish")),
   };
-  return JSON.parse(JSON.stringify(replies)) as object;
+  return releasedPart(replies);
 }
 
 function claimAndForget(client: Cluster, queue: string) {

@@ -2,6 +2,7 @@
 import { expect } from "bun:test";
 import type { Cluster } from "../../../src/library/client/index.ts";
 import { eventually } from "../eventually.ts";
+import { releasedPart } from "./clients.ts";
 
 /** Describes the stored topic. It is plain JSON, so that a recording can hold it. */
 export interface SampleTopic {
@@ -47,7 +48,7 @@ export async function storeTopic(client: Cluster, name: string): Promise<SampleT
 
 async function eventsOf(client: Cluster, topic: string): Promise<SampleTopic["events"]> {
   const { events } = await client.call("topics.read", { topic, after: "start" });
-  return JSON.parse(JSON.stringify(events)) as SampleTopic["events"];
+  return releasedPart(events) as SampleTopic["events"];
 }
 
 async function waitingIn(client: Cluster, queue: string): Promise<unknown[]> {

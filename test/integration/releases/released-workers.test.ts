@@ -35,14 +35,15 @@ function application(library: Library, url: string) {
 }
 
 withHistory(
-  "Workers of 0.3.0, 0.4.0, 0.5.0, 0.6.0 and this version share a queue, and run every job once",
+  "Workers of 0.3.0 to 0.7.0 and of this version share a queue, and run every job once",
   async () => {
     await using nodes = await ProcessCluster.start({ size: 3 });
     await nodes.featureLevelRaised();
     await using oldest = application(await libraryOf(release("0.3.0")), nodes.url("node1"));
     await using older = application(await libraryOf(release("0.4.0")), nodes.url("node2"));
     await using old = application(await libraryOf(release("0.5.0")), nodes.url("node3"));
-    await using latest = application(await libraryOf(release("0.6.0")), nodes.url("node1"));
+    await using recent = application(await libraryOf(release("0.6.0")), nodes.url("node1"));
+    await using latest = application(await libraryOf(release("0.7.0")), nodes.url("node2"));
     await using current = new BullmqApp(connect(nodes.url("node3")));
     const started: string[] = [];
     const gate = Promise.withResolvers<void>();
@@ -54,22 +55,23 @@ withHistory(
       oldest.work(processor, SLOTS),
       older.work(processor, SLOTS),
       old.work(processor, SLOTS),
+      recent.work(processor, SLOTS),
       latest.work(processor, SLOTS),
       current.worker(processor, { concurrency: SLOTS }),
     ];
     await Promise.all(workers.map((worker) => once(worker, "drained")));
 
     const queue = current.queue();
-    await queue.addBulk(jobs(100));
+    await queue.addBulk(jobs(workers.length * SLOTS));
     await eventually(() => started.length === workers.length * SLOTS, { what: "each Worker fills its slots" });
     gate.resolve();
-    for (const app of [oldest, older, old, latest]) await app.queue.addBulk(jobs(100));
-    await eventually(async () => (await queue.getCompletedCount()) === 500, { what: "every job completes" });
+    for (const app of [oldest, older, old, recent, latest]) await app.queue.addBulk(jobs(100));
+    await eventually(async () => (await queue.getCompletedCount()) === 620, { what: "every job completes" });
 
-    expect(started.toSorted()).toEqual(ids(500).toSorted());
+    expect(started.toSorted()).toEqual(ids(620).toSorted());
     for (const job of await queue.getCompleted()) expect([job.attemptsStarted, job.stalledCounter]).toEqual([1, 0]);
     expect(current.sent("claimBatch")).not.toBeEmpty();
-    expect([oldest, older, old, latest, current].flatMap(({ errors }) => errors)).toEqual([]);
+    expect([oldest, older, old, recent, latest, current].flatMap(({ errors }) => errors)).toEqual([]);
   },
   LIMIT_MS,
 );

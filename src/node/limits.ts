@@ -35,6 +35,9 @@ export const nodeLimits = {
    */
   redisRestartMs: 60_000,
 
+  /** The lifetime of an origin's value that has no expiry, and the longest that `Last-Modified` gives one, in ms. */
+  originTtlMs: 120_000,
+  maxHeuristicTtlMs: 86_400_000,
   /** How long the cache may remember that its origin has no value, in ms. */
   maxAbsentTtlMs: 60_000,
   /** How many keys a node remembers an origin failure for. A read of any other key waits for the origin. */

@@ -31,7 +31,11 @@ export class FileOrigin implements CacheStore {
     }
     const body = this.values.get(key);
     if (body === undefined) return undefined;
-    return { value: { body, contentType: "application/json" }, version: undefined, expiresInMs: undefined };
+    return {
+      value: { body, contentType: "application/json" },
+      version: undefined,
+      expiresInMs: nodeLimits.originTtlMs,
+    };
   }
 
   private refresh(): void {

@@ -1,5 +1,6 @@
 import { cacheDirectives, deltaSeconds } from "../../../api/text/cache-control.ts";
 import { limits } from "../../../core/kernel/limits.ts";
+import { nodeLimits } from "../../limits.ts";
 
 /** Response headers by lower-case name. Repeated headers are arrays or comma-separated. */
 export type ReplyHeaders = Readonly<Record<string, string | readonly string[] | undefined>>;
@@ -7,11 +8,13 @@ export type ReplyHeaders = Readonly<Record<string, string | readonly string[] | 
 export interface Freshness {
   /** How long the reply stays fresh. Undefined if the origin does not specify it. */
   readonly lifeMs: number | undefined;
+  /** How long a value stays fresh if `lifeMs` is undefined. */
+  readonly heuristicMs: number;
   /** How long the stale reply may be served while the origin fails. Undefined if unspecified. */
   readonly staleMs: number | undefined;
 }
 
-const UNUSABLE: Freshness = { lifeMs: 0, staleMs: 0 };
+const UNUSABLE: Freshness = { lifeMs: 0, heuristicMs: 0, staleMs: 0 };
 
 /**
  * Computes how long a shared cache may use a reply (RFC 9111 §3, §4.2; RFC 5861 §4). An invalid lifetime counts as
@@ -27,7 +30,16 @@ export function freshnessOf(headers: ReplyHeaders, nowMs: number, tookMs: number
   const ageSeconds = (deltaSeconds(headerList(headers, "age")[0]) ?? 0) + Math.floor(tookMs / 1000);
   const leftMs = lifetimeMs && Math.max(0, lifetimeMs - ageSeconds * 1000);
   const lifeMs = leftMs && Math.min(leftMs, limits.maxCacheTtlMs);
-  return { lifeMs, staleMs: staleOf(directives) };
+  const heuristicMs = Math.max(0, heuristicOf(headers, nowMs) - ageSeconds * 1000);
+  return { lifeMs, heuristicMs, staleMs: staleOf(directives) };
+}
+
+/** A tenth of the time for which the value has not changed (RFC 9111 §4.2.2), or a fixed time if that is unknown. */
+function heuristicOf(headers: ReplyHeaders, nowMs: number): number {
+  const modifiedAtMs = httpDate(headerText(headers, "last-modified"));
+  if (modifiedAtMs === undefined) return nodeLimits.originTtlMs;
+  const unchangedMs = (httpDate(headerText(headers, "date")) ?? nowMs) - modifiedAtMs;
+  return Math.min(Math.floor(unchangedMs / 10), nodeLimits.maxHeuristicTtlMs);
 }
 
 type Directives = ReturnType<typeof cacheDirectives>;
@@ -52,7 +64,7 @@ function lifetimeOf(directives: Directives, headers: ReplyHeaders, nowMs: number
   for (const name of ["s-maxage", "max-age"]) {
     if (directives.has(name)) return (deltaSeconds(directives.get(name)) ?? 0) * 1000;
   }
-  // An HTTP/1.0 origin may send only `Pragma: no-cache`. Its reply would otherwise be cached until it is deleted.
+  // An HTTP/1.0 origin may send only `Pragma: no-cache`.
   if (headers["expires"] === undefined)
     return headerText(headers, "pragma").toLowerCase() === "no-cache" ? 0 : undefined;
   const expiresAtMs = httpDate(headerText(headers, "expires"));

@@ -68,7 +68,7 @@ export class UrlOrigin implements CacheStore {
     // 203 is a 200 that a proxy has transformed.
     if (status !== 200 && status !== 203) throw failure(status);
     const value = await valueOf(reply);
-    const { lifeMs, staleMs = this.options.staleMs ?? 0 } = freshness;
+    const { lifeMs = freshness.heuristicMs, staleMs = this.options.staleMs ?? 0 } = freshness;
     return { value, version: undefined, expiresInMs: lifeMs, staleMs };
   }
 

@@ -94,3 +94,15 @@ test.each<[directives: string, stale: number | undefined]>([
   const { staleMs } = freshnessOf(control(directives), nowMs, 0);
   expect(staleMs).toBe(stale === undefined ? undefined : stale * 1000);
 });
+
+/** In seconds. */
+test.each<[headers: ReplyHeaders, life: number]>([
+  [{}, 120],
+  [{ age: "100" }, 20],
+  [{ "last-modified": "Mon, 01 Jun 2026 11:00:00 GMT", date }, 360],
+  [{ "last-modified": "Mon, 01 Jun 2020 11:00:00 GMT" }, 86_400],
+  [{ "last-modified": inAMinute, date }, 0],
+  [{ "last-modified": "yesterday" }, 120],
+])("a value with %p and no expiry may be used for %p s", (headers, life) => {
+  expect(freshnessOf(headers, nowMs, 3).heuristicMs).toBe(life * 1000);
+});

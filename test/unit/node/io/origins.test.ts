@@ -236,7 +236,7 @@ describe("an origin at a URL", () => {
     );
     await at(
       () => new Response("x"),
-      async (origin) => expect(valueOf(await origin.load("x"))?.expiresInMs).toBeUndefined(),
+      async (origin) => expect(valueOf(await origin.load("x"))?.expiresInMs).toBeWithin(1, nodeLimits.originTtlMs + 1),
     );
     await at(
       () => new Response("", { status: 404, headers: { "Cache-Control": "max-age=3600" } }),

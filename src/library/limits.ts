@@ -41,8 +41,8 @@ export const libraryLimits = {
   /** The longest name of a cache namespace in bytes, and the most tags of one entry or one invalidation. */
   maxCacheNamespaceBytes: 256,
   maxCacheTags: 10_000,
-  /** How long an entry's tags are kept after it was written, in ms. Without them, the entry misses. */
-  maxTaggedTtlMs: 604_800_000,
+  /** How many fields of one context variable `cached()` compares. */
+  maxComparedFields: 1_000,
   /**
    * How many keys a Keyv store may be deleting at once because writes to them have failed. Beyond that, it clears its
    * whole namespace.
@@ -54,6 +54,11 @@ export const libraryLimits = {
   maxWaitingKeyvCalls: 100_000,
   /** The largest cache entry of Next.js, in bytes. */
   maxNextEntryBytes: 64 * 1024 * 1024,
+  /**
+   * How long an entry of Next.js lasts beyond its `revalidate`, or in all if it has none, in ms. Each deployment leaves
+   * its entries behind, so they must expire.
+   */
+  maxTaggedTtlMs: 604_800_000,
   /** For how many tags a Next.js server keeps retrying a failed invalidation. Beyond that, it clears its namespace. */
   maxRetriedTags: 10_000,
   /**

@@ -63,6 +63,8 @@ async def one_key(unrelated, cache, key, count, divisor):
             return await done(cache.get_or_load(key, load if IS_ASYNC else lambda: run(load()), wait=None))
         except ZeroDivisionError:
             return "failed"
+        except mufakat.MufakatError as error:
+            return "failed" if error.code == "load_failed" else error
 
     results = await crowd(count, ask)
     return len(loads), set(results)

@@ -4,6 +4,7 @@ import threading
 import pytest
 
 from mufakat import LockHeldError, MufakatError
+from mufakat._errors import warn_once
 from support import DEADLINE, eventually
 
 
@@ -80,6 +81,29 @@ def test_the_clock_has_the_ttl_that_tells_its_age(cluster, nodes, name):
     cluster.cache_namespace(name).invalidate("x")
     left_ms = nodes.ask("javascript", f"cluster.cache({json.dumps(name + ':~clock')}).read()")["expiresInMs"]
     assert 0 <= 14 * 86_400_000 - left_ms < 3_600_000
+
+
+def test_the_tags_of_an_entry_last_as_long_as_its_ttl(cluster, nodes, name):
+    pages, month = cluster.cache_namespace(name), 30 * 86_400
+    pages.invalidate("old")
+    pages.set("a", 1, tags=["new", "old"], ttl=month)
+    pages.get_or_load("b", lambda: 1, tags="given", more_tags=lambda _: "added", ttl=month)
+    for tag in ("new", "old", "given", "added"):
+        assert nodes.ask("javascript", f"cluster.cache('{name}:~tag:{tag}').read()")["expiresInMs"] > month * 1000
+
+
+def test_a_loader_that_hangs_gives_its_key_up(cluster, other, name, background, stack, monkeypatch, caplog):
+    monkeypatch.setattr("mufakat._cache.FILL_LEASE", 1)
+    monkeypatch.setattr("mufakat._cache.MIN_HOLD", 1)
+    warn_once.cache_clear()
+    loading, may_end = threading.Event(), threading.Event()
+    stack.callback(may_end.set)
+    hung = background(other.cache().get_or_load, name, lambda: loading.set() or may_end.wait(), wait=1)
+    assert loading.wait(DEADLINE)
+    assert cluster.cache().get_or_load(name, lambda: "next", wait=DEADLINE) == "next"
+    may_end.set()
+    assert hung.result(DEADLINE) is True
+    assert "was not stored" in caplog.text
 
 
 def test_more_tags_than_one_batch_holds(cluster, name):

@@ -336,14 +336,25 @@ def test_followers_share_the_first_failure_of_the_cluster(run, name, cache_waits
     assert ({error.code for error in errors}, len(cache_waits), len(set(map(id, errors)))) == ({"no_connection"}, 1, 9)
 
 
-def test_followers_get_their_own_copies_of_a_loader_s_error(run, name):
-    def load():
-        error = mufakat.StaleTokenError("stale_token", "Another call has failed.")
-        error.__notes__ = ["The application has added this."]
-        raise error
+@pytest.mark.parametrize("kind", ["cache", "namespace"])
+@pytest.mark.parametrize("make", [PermissionError, lambda text: mufakat.MufakatError("forbidden", text)])
+def test_no_caller_gets_another_caller_s_error(run, name, kind, make):
+    raised = {}
 
-    errors = run(lambda cluster: crowd(9, cluster.cache(), name, load))
-    assert (set(map(type, errors)), len(set(map(id, errors)))) == ({mufakat.StaleTokenError}, 9)
+    def load(user):
+        raise raised.setdefault(user, make(f"403 for token-of-{user}"))
+
+    def main(cluster):
+        cache = cluster.cache() if kind == "cache" else cluster.cache_namespace(name)
+        calls = (cache.get_or_load(name, lambda user=user: load(user)) for user in range(9))
+        return asyncio.gather(*calls, return_exceptions=True)
+
+    others = [error for user, error in enumerate(run(main)) if error is not raised.get(user)]
+    assert len(raised) == 2
+    assert {(getattr(error, "code", None), error.__cause__, error.__context__) for error in others} == {
+        ("load_failed", None, None)
+    }
+    assert "token-of" not in str(others)
 
 
 def test_followers_load_again_after_a_first_failure_that_follows_a_wait(run, other, name, cache_waits):

@@ -214,8 +214,8 @@ export const documentedLimits: Readonly<Record<string, Rows>> = {
     maxFillMs: ["the lifetime of a fill token", INVALID],
     maxCacheNamespaceBytes: ["the name of a cache namespace", "its methods throw"],
     maxCacheTags: ["the tags of an entry, or of one invalidation", "the call throws"],
-    maxTaggedTtlMs: ["the lifetime of an entry with tags", "it may be loaded again"],
     maxRecentEntryReads: ["the tagged entries whose reads a node remembers", "an outdated one may count as a hit"],
+    maxComparedFields: ["the fields of a variable that `cached()` compares", "the deepest ones are ignored"],
     maxRunningKeyvCalls: ["the reads that a Keyv store runs at once; a write counts for four", "further calls wait"],
     maxWaitingKeyvCalls: ["the calls that wait in a Keyv store", "the oldest starts, and may time out"],
     maxDroppedKeyvValues: [
@@ -223,6 +223,7 @@ export const documentedLimits: Readonly<Record<string, Rows>> = {
       "it clears its namespace",
     ],
     maxNextEntryBytes: ["a page or other entry of Next.js", "it is not cached"],
+    maxTaggedTtlMs: ["an entry of Next.js after its `revalidate`, or without one", "it is loaded again"],
     maxRetriedTags: ["the failed invalidations that a Next.js server retries", "it clears its namespace"],
     maxRememberedMarks: ["the invalidations during one render of Next.js", "its result is not cached"],
     maxBucketPaths: [
@@ -239,6 +240,8 @@ export const documentedLimits: Readonly<Record<string, Rows>> = {
       "more replies follow; an idle near cache drops its copies",
     ],
     slowClientMs: ["the time that a slow client goes without its near cache", "it gets copies again"],
+    originTtlMs: ["an origin's value without an expiry or `Last-Modified`", "it is loaded again"],
+    maxHeuristicTtlMs: ["an origin's value with `Last-Modified` and no expiry", "it is loaded again"],
     maxAbsentTtlMs: ["`--cache-absent-ttl`", "exit code 78"],
     maxOriginFileBytes: ["an origin file", "the file is refused"],
     maxSeedFileBytes: ["a seed file", "the file is refused"],

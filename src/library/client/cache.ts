@@ -1,6 +1,7 @@
 import { cacheRoutes } from "./api/cache.ts";
 import { limits } from "./api/limits.ts";
 import type { Loader } from "./cache/fill.ts";
+import { readLastOptions } from "./cache/last-options.ts";
 import { type LoadOptions, loadOptions, Loads } from "./cache/loads.ts";
 import { CacheBreaker } from "./cache/breaker.ts";
 import { requireJsonValue, unlessMiss } from "./cache/replies.ts";
@@ -11,7 +12,7 @@ import { type CacheNamespace, cacheNamespace } from "./namespace.ts";
 import { Cells } from "./namespace/cells.ts";
 import { NearHits } from "./namespace/near-hits.ts";
 import { nearCache, type NearCacheOptions, type NearCacheStats } from "./near-cache.ts";
-import { type OptionReaders, readOptions, requestOptions, warnOfOptions } from "./options.ts";
+import { type OptionReaders, requestOptions, refuseOptions } from "./options.ts";
 import { readFlag, readNumber, readText } from "./values.ts";
 
 export interface CacheEntry<T> {
@@ -45,7 +46,7 @@ export interface CacheKey<T> {
    *
    * @example
    * ```ts
-   * console.log((await cluster.cache<number>("visits").get()) ?? 0);
+   * console.log(await cluster.cache<number>("price:7").get());
    * ```
    */
   get(options?: RequestOptions): Promise<T | undefined>;
@@ -55,9 +56,9 @@ export interface CacheKey<T> {
    *
    * @example
    * ```ts
-   * const visits = cluster.cache<number>("visits");
-   * const entry = await visits.read();
-   * await visits.set((entry?.value ?? 0) + 1, { ifVersion: entry?.version ?? "none" });
+   * const price = cluster.cache<number>("price:7");
+   * const entry = await price.read();
+   * await price.set(995, { ifVersion: entry?.version ?? "none" });
    * ```
    */
   read(options?: RequestOptions): Promise<CacheEntry<T> | undefined>;
@@ -67,7 +68,7 @@ export interface CacheKey<T> {
    *
    * @example
    * ```ts
-   * const { version } = await cluster.cache("cart:7").set({ items: 3 }, { ttlMs: 60_000 });
+   * const { version } = await cluster.cache("price:7").set({ cents: 995 }, { ttlMs: 60_000 });
    * console.log(version);
    * ```
    */
@@ -79,7 +80,7 @@ export interface CacheKey<T> {
    * @returns whether there was a value
    * @example
    * ```ts
-   * await cluster.cache("cart:7").delete({ repeatable: true });
+   * await cluster.cache("price:7").delete({ repeatable: true });
    * ```
    */
   delete(options?: CacheDeleteOptions): Promise<boolean>;
@@ -87,7 +88,8 @@ export interface CacheKey<T> {
   /**
    * Returns the value. On a miss, one caller in the cluster runs its loader and the others wait. The result is stored
    * unless it is undefined or the key was written or deleted meanwhile. If the load leaves no value, the callers that
-   * waited in one process share the result or the error of one more load.
+   * waited in one process share the result of one more load, or fail with `load_failed`. A loader's own error reaches
+   * only its caller.
    *
    * @example
    * ```ts
@@ -104,8 +106,8 @@ export interface CacheMethods {
    *
    * @example
    * ```ts
-   * const cart = cluster.cache<{ items: number }>("cart:7");
-   * await cart.set({ items: 3 });
+   * const price = cluster.cache<{ cents: number }>("price:7");
+   * await price.set({ cents: 995 });
    * ```
    */
   cache<T = unknown>(key: string): CacheKey<T>;
@@ -156,11 +158,11 @@ export function cacheMethods(caller: Caller, options?: NearCacheOptions): CacheM
   const nearHits = near && new NearHits(caller, near);
   return {
     cacheNamespace(name, extra?: unknown) {
-      warnOfOptions("cacheNamespace", extra);
+      refuseOptions("cacheNamespace", extra);
       return cacheNamespace({ caller, loads, cells, nearHits }, name);
     },
     cache<T>(given: string, extra?: unknown) {
-      warnOfOptions("cache", extra);
+      refuseOptions("cache", extra);
       try {
         const key = readText(given, "The key");
         return (near ? near.handle(key) : plain(key)) as CacheKey<T>;
@@ -176,16 +178,16 @@ export function cacheMethods(caller: Caller, options?: NearCacheOptions): CacheM
 
 function cacheKey<T>(caller: Caller, loads: Loads, key: string): CacheKey<T> {
   return {
-    async read(given) {
-      const options = readOptions("cache.read", given, requestOptions);
+    async read(given, surplus?: unknown) {
+      const options = readLastOptions("cache.read", given, requestOptions, surplus);
       const found = await caller.call("cache.read", { key }, options).catch(unlessMiss);
       if (found === undefined) return undefined;
       const json = requireJsonValue(found);
       const value = caller.parse(json) as T;
       return { value, text: json.text, version: found.version, expiresInMs: found.expires_in_ms };
     },
-    async get(given) {
-      const options = readOptions("cache.get", given, requestOptions);
+    async get(given, surplus?: unknown) {
+      const options = readLastOptions("cache.get", given, requestOptions, surplus);
       try {
         const route = caller.hasParser ? undefined : parsedRead;
         const found = await caller.call("cache.read", { key }, { ...options, route });
@@ -196,8 +198,8 @@ function cacheKey<T>(caller: Caller, loads: Loads, key: string): CacheKey<T> {
         return unlessMiss(error as MufakatError);
       }
     },
-    async set(value, given) {
-      const options = readOptions("cache.set", given, setOptions);
+    async set(value, given, surplus?: unknown) {
+      const options = readLastOptions("cache.set", given, setOptions, surplus);
       // Pass on only `signal` and `timeoutMs`. Another option of `call`, such as `repeatable`, could make the write run
       // twice.
       const { signal, timeoutMs } = options;
@@ -206,13 +208,13 @@ function cacheKey<T>(caller: Caller, loads: Loads, key: string): CacheKey<T> {
       const route = input.data.text.length < SCAN_LENGTH ? parsedWrite : undefined;
       return { version: (await caller.call("cache.write", input, { signal, timeoutMs, route })).version };
     },
-    async delete(given) {
-      const options = readOptions("cache.delete", given, deleteOptions);
+    async delete(given, surplus?: unknown) {
+      const options = readLastOptions("cache.delete", given, deleteOptions, surplus);
       const { status } = await caller.call("cache.delete", { key, if_version: options.ifVersion }, options);
       return status === "deleted";
     },
-    async getOrLoad(loader, given) {
-      const options = readOptions("cache.getOrLoad", given, loadOptions);
+    async getOrLoad(loader, given, surplus?: unknown) {
+      const options = readLastOptions("cache.getOrLoad", given, loadOptions, surplus);
       const found = await loads.getOrLoad(key, loader, ttlOf(options), options);
       // The loader's caller also gets the parsed JSON, so that a Date has the same type on a miss as on a hit.
       return (found && caller.parse(requireJsonValue(found))) as T;

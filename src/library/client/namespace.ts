@@ -1,6 +1,7 @@
 import { limits } from "./api/limits.ts";
 import { type FailOpenOptions, type LoadOptions, loadOptions, readLoader, reportFailOpen } from "./cache/loads.ts";
 import { FAIL_OPEN_MS } from "./cache/breaker.ts";
+import { readLastOptions } from "./cache/last-options.ts";
 import type { RequestOptions } from "./caller.ts";
 import { inRange, type MufakatError } from "./errors.ts";
 import type { RawJson } from "./json.ts";
@@ -10,7 +11,7 @@ import { NamespaceKeys, readKey, readTags } from "./namespace/keys.ts";
 import { counts, type NamespaceMark, type PresentMark, Stamps, VOID_MARK } from "./namespace/stamps.ts";
 import { type NamespaceDependencies, TaggedLoad, type TaggedLoader, type Tags } from "./namespace/tagged-load.ts";
 import { type OptionReaders, readOptions, requestOptions } from "./options.ts";
-import { readFlag, readForHandle, readListener, readNumber, readText } from "./values.ts";
+import { readFlag, readForHandle, readHook, readNumber, readText } from "./values.ts";
 
 export interface NamespaceReadOptions extends RequestOptions, FailOpenOptions {}
 
@@ -19,7 +20,7 @@ export interface MarkOptions extends NamespaceReadOptions {
 }
 
 export interface NamespaceSetOptions extends MarkOptions {
-  /** Defaults to one day. An entry with tags may be loaded again after a week. */
+  /** Defaults to one day. */
   readonly ttlMs?: number | undefined;
   /** What `mark()` returned before the value was read. Without it, the value counts as read during the `set`. */
   readonly mark?: string | undefined;
@@ -27,7 +28,7 @@ export interface NamespaceSetOptions extends MarkOptions {
 
 export interface NamespaceLoadOptions extends LoadOptions {
   readonly tags?: Tags | undefined;
-  /** Defaults to one day. An entry with tags may be loaded again after a week. */
+  /** Defaults to one day. */
   readonly ttlMs?: number | undefined;
 }
 
@@ -126,7 +127,8 @@ export interface CacheNamespace<T> {
 /** The internal steps of a namespace, on which `mufakat/next` builds. They do not check their arguments. */
 export interface NamespaceProtocol {
   readonly deps: Pick<NamespaceDependencies, "stamps" | "nearHits">;
-  mark(options: MarkOptions): Promise<PresentMark>;
+  /** @param ttl of the entry that will have the tags, in seconds */
+  mark(options: MarkOptions, ttl?: number): Promise<PresentMark>;
   budget(options: NamespaceReadOptions): Budget;
   change<Result>(options: RequestOptions, run: (budget: Budget) => Promise<Result>): Promise<Result>;
 }
@@ -140,7 +142,7 @@ const DEFAULT_TTL_MS = 86_400_000;
 const readingOptions: OptionReaders<NamespaceReadOptions> = {
   ...requestOptions,
   failOpen: readFlag,
-  onFailOpen: readListener,
+  onFailOpen: readHook,
 };
 const markOptions: OptionReaders<MarkOptions> = { ...readingOptions, tags: readTags };
 const setOptions: OptionReaders<NamespaceSetOptions> = { ...markOptions, ttlMs: readNumber, mark: readText };
@@ -150,24 +152,28 @@ export function cacheNamespace<T>(shared: Omit<NamespaceDependencies, "stamps">,
   const open = (given: unknown, what: string): Namespace => new Namespace(shared, readText(given, what));
   const namespace = readForHandle(open, name, "The namespace's name");
   const handle: CacheNamespace<T> & { [PROTOCOL]: () => NamespaceProtocol } = {
-    get: (key, given) =>
-      rejecting(() => namespace().get(readKey(key), readOptions("cacheNamespace.get", given, readingOptions))),
-    set: async (key, value, options) =>
-      namespace().set(readKey(key), value, readOptions("cacheNamespace.set", options, setOptions)),
-    getOrLoad: (key, loader, given) =>
+    get: (key, given, next?: unknown) =>
+      rejecting(() => namespace().get(readKey(key), readOptions("cacheNamespace.get", given, readingOptions, next))),
+    set: async (key, value, given, surplus?: unknown) =>
+      namespace().set(readKey(key), value, readLastOptions("cacheNamespace.set", given, setOptions, surplus)),
+    getOrLoad: (key, loader, given, surplus?: unknown) =>
       rejecting(() => {
-        const options = readOptions("cacheNamespace.getOrLoad", given, taggedLoadOptions);
+        const options = readLastOptions("cacheNamespace.getOrLoad", given, taggedLoadOptions, surplus);
         return namespace().getOrLoad(readKey(key), readLoader(loader), options);
       }),
-    delete: async (key, options) =>
-      namespace().delete(readKey(key), readOptions("cacheNamespace.delete", options, requestOptions)),
-    invalidate: async (tags, options) =>
-      namespace().invalidate(readTags(tags), readOptions("cacheNamespace.invalidate", options, requestOptions)),
-    clear: async (options) => namespace().clear(readOptions("cacheNamespace.clear", options, requestOptions)),
-    mark: async (options) =>
-      printMark(await namespace().mark(readOptions("cacheNamespace.mark", options, markOptions))),
-    isCurrent: async (mark, options) =>
-      namespace().isCurrent(parseMark(mark), readOptions("cacheNamespace.isCurrent", options, markOptions)),
+    delete: async (key, given, next?: unknown) =>
+      namespace().delete(readKey(key), readOptions("cacheNamespace.delete", given, requestOptions, next)),
+    async invalidate(tags, given, next?: unknown) {
+      // Further tags must not pass for the arguments of `forEach`, which are an index or, for a set, the tag again.
+      const read = typeof given === "number" || (given as unknown) === tags ? readOptions : readLastOptions;
+      return namespace().invalidate(readTags(tags), read("cacheNamespace.invalidate", given, requestOptions, next));
+    },
+    clear: async (given, surplus?: unknown) =>
+      namespace().clear(readLastOptions("cacheNamespace.clear", given, requestOptions, surplus)),
+    mark: async (given, surplus?: unknown) =>
+      printMark(await namespace().mark(readLastOptions("cacheNamespace.mark", given, markOptions, surplus))),
+    isCurrent: async (mark, given, surplus?: unknown) =>
+      namespace().isCurrent(parseMark(mark), readLastOptions("cacheNamespace.isCurrent", given, markOptions, surplus)),
     [PROTOCOL]: namespace,
   };
   return handle;
@@ -237,7 +243,7 @@ class Namespace implements NamespaceProtocol {
     const given = options.mark === undefined ? undefined : parseMark(options.mark);
     if (given?.generation === VOID_MARK.generation) return false;
     try {
-      const standing = await stamps.stamp(tags, budget);
+      const standing = await stamps.stamp(tags, budget, ttl);
       // If the caller gave no mark (the time at which it read the value), use the latest of the tags' stamps (their
       // last invalidation times), which saves reading the clock. Any future invalidation of these tags gets a later
       // time.
@@ -281,8 +287,8 @@ class Namespace implements NamespaceProtocol {
     return this.change(options, (budget) => this.deps.stamps.clear(budget));
   }
 
-  mark(options: MarkOptions): Promise<PresentMark> {
-    const marked = this.deps.stamps.mark(tagsOf(options), this.budget(options));
+  mark(options: MarkOptions, ttl?: number): Promise<PresentMark> {
+    const marked = this.deps.stamps.mark(tagsOf(options), this.budget(options), ttl);
     return marked.catch((error: unknown) => survive(options, error) ?? VOID_MARK);
   }
 

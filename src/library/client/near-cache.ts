@@ -5,7 +5,8 @@ import { limits } from "./api/limits.ts";
 import type { CacheEntry, CacheKey } from "./cache.ts";
 import type { Loader } from "./cache/fill.ts";
 import { freezeDeeply } from "./cache/freeze.ts";
-import type { LoadOptions } from "./cache/loads.ts";
+import { readLastOptions } from "./cache/last-options.ts";
+import { type LoadOptions, loadOptions } from "./cache/loads.ts";
 import { requireJsonValue, unlessMiss } from "./cache/replies.ts";
 import { Trackers, momentOf, noteRead } from "./cache/trackers.ts";
 import type { Caller, CallOptions, RequestOptions } from "./caller.ts";
@@ -99,11 +100,11 @@ export class NearCache {
 
   handle(key: string): CacheKey<unknown> {
     return {
-      get: (options) => this.get(key, options),
-      read: (options) => this.read(key, options),
-      set: (value, options) => this.remoteHandle(key).set(value, options),
-      delete: (options) => this.remoteHandle(key).delete(options),
-      getOrLoad: (loader, options) => this.getOrLoad(key, loader, options),
+      get: (options, surplus?: unknown) => this.get(key, options, surplus),
+      read: (options, surplus?: unknown) => this.read(key, options, surplus),
+      set: (...args) => this.remoteHandle(key).set(...args),
+      delete: (...args) => this.remoteHandle(key).delete(...args),
+      getOrLoad: (loader, options, surplus?: unknown) => this.getOrLoad(key, loader, options, surplus),
     };
   }
 
@@ -158,16 +159,22 @@ export class NearCache {
     });
   }
 
-  private async get(key: string, given?: RequestOptions): Promise<unknown> {
-    const options = given ? readOptions("cache.get", given, requestOptions) : undefined;
+  private async get(key: string, given: RequestOptions | undefined, surplus: unknown): Promise<unknown> {
+    const options =
+      (given ?? surplus) === undefined ? undefined : readLastOptions("cache.get", given, requestOptions, surplus);
     const copy = this.find(key, options);
     // This hot path uses `then`, because an `await` slows a function down even when it is not reached.
     if (copy?.value === undefined) return this.fetch(key, options).then((found) => found && this.parse(found));
     return this.afterPause(copy.value, copy) ?? this.parse(copy.value, copy);
   }
 
-  private async read(key: string, given?: RequestOptions): Promise<CacheEntry<unknown> | undefined> {
-    const options = given ? readOptions("cache.read", given, requestOptions) : undefined;
+  private async read(
+    key: string,
+    given: RequestOptions | undefined,
+    surplus: unknown,
+  ): Promise<CacheEntry<unknown> | undefined> {
+    const options =
+      (given ?? surplus) === undefined ? undefined : readLastOptions("cache.read", given, requestOptions, surplus);
     const copy = this.find(key, options);
     const hit = this.withRemainingTtl(copy);
     if (hit !== undefined && this.pause !== undefined) await this.pause;
@@ -175,7 +182,15 @@ export class NearCache {
     return found && { value: this.parse(found, copy), ...found };
   }
 
-  private async getOrLoad(key: string, loader: Loader<unknown>, options?: LoadOptions): Promise<unknown> {
+  private async getOrLoad(
+    key: string,
+    loader: Loader<unknown>,
+    options: LoadOptions | undefined,
+    surplus: unknown,
+  ): Promise<unknown> {
+    // A hit uses no option but `signal`, so it checks only their names. Reading them all would double its cost.
+    if (surplus !== undefined || !hasOnlyKnown(options))
+      readLastOptions("cache.getOrLoad", options, loadOptions, surplus);
     const copy = this.find(key, options);
     if (copy?.value !== undefined) return this.afterPause(copy.value, copy) ?? this.parse(copy.value, copy);
     const value = await this.likeHit(this.remoteHandle(key).getOrLoad(loader, options));
@@ -332,4 +347,10 @@ export class NearCache {
       },
     );
   }
+}
+
+function hasOnlyKnown(options: LoadOptions | undefined): boolean {
+  if (typeof options !== "object") return options === undefined;
+  for (const name in options) if (!(name in loadOptions)) return false;
+  return true;
 }

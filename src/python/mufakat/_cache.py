@@ -20,6 +20,8 @@ from ._values import Duration, Name, flag, seconds, text, wait_seconds
 from ._waiting import Waiter
 
 FILL_LEASE = 10.0
+MIN_HOLD = 60.0
+"""A loader gives its key up after this many seconds, or after its call's `wait` if that is longer."""
 MISSES = ("absent", "lost")
 
 _outages: weakref.WeakKeyDictionary[Caller, Outage] = weakref.WeakKeyDictionary()
@@ -64,7 +66,7 @@ class Store:
                 raise
             return None
 
-    async def share(self, key: Hashable, load: Load, until: float, find: Callable[[], Awaitable[Any]]) -> Any:
+    async def share(self, key: Hashable, load: Load, find: Callable[[], Awaitable[Any]]) -> Any:
         """Returns the data that `find` returns, here or for a concurrent caller with the same key."""
 
         def work(flight: Flight) -> Awaitable[Any]:
@@ -72,13 +74,14 @@ class Store:
             return find()
 
         waiter = self.client.waiter
-        return await self.client.keeper.caller.flights.get(waiter).share(waiter, (key, self.fail_open), until, work)
+        flights = self.client.keeper.caller.flights.get(waiter)
+        return await flights.share(waiter, (key, self.fail_open), load.until, work)
 
-    async def fill(self, key: str, load: Load, ttl: float | None, until: float) -> Cell:
+    async def fill(self, key: str, load: Load, ttl: float | None) -> Cell:
         """Waits for one load of another caller. If that leaves no value, this call runs its own loader."""
         fill_id = None
         while True:
-            wait = 0 if fill_id is None else min(max(0, until - monotonic()), MAX_WAIT)
+            wait = 0 if fill_id is None else min(max(0, load.until - monotonic()), MAX_WAIT)
             try:
                 reply = await self.call(BEGIN_FILL, {"key": key, "lease": FILL_LEASE, "fill_id": fill_id}, wait)
             except MufakatError as error:
@@ -90,14 +93,14 @@ class Store:
                 return await self._load(key, reply["fill_token"], load, ttl)
             if fill_id not in (None, reply.get("fill_id")):
                 break
-            if monotonic() >= until:
+            if monotonic() >= load.until:
                 raise new_error("lock_held", f"Another caller is still loading {key!r} after the wait.")
             # A node names no fill if it has lost several races for the key.
             fill_id = reply.get("fill_id")
         return Cell(await load.run(), None)
 
     async def _load(self, key: str, token: str, load: Load, ttl: float | None) -> Cell:
-        fill = _Fill(self.client.keeper, key, token)
+        fill = _Fill(self.client.keeper, key, token, load.hold)
         is_used = False
         try:
             fill.keeper.add(fill)
@@ -116,6 +119,11 @@ class Store:
                         f"The cache could not store a loaded value ({error.code}), so its loader will run again. "
                         "If this lasts, check `mufakat status`."
                     )
+                elif error.code == "stale_token" and monotonic() > fill.held_until:
+                    warn_once(
+                        f"A loader ran longer than {load.hold:g} s, so its value was not stored. "
+                        f"Raise `wait`, up to {limits.MAX_FILL_MS // 1000}."
+                    )
             return Cell(data, None)
         finally:
             fill.keeper.remove(fill)
@@ -126,8 +134,12 @@ class Store:
 class Load:
     """Runs a loader. A namespace adds steps around a run whose value is to be stored."""
 
-    def __init__(self, client: Client, loader: Callable[[], object]) -> None:
+    def __init__(self, client: Client, loader: Callable[[], object], wait: Duration | None) -> None:
         client.waiter.check_function("The loader", loader)
+        timeout = wait_seconds("wait", wait)
+        self.until = monotonic() + timeout
+        """When the call stops waiting for other loaders."""
+        self.hold = min(max(MIN_HOLD, timeout), limits.MAX_FILL_MS / 1000)
         self._waiter = client.waiter
         self._serializer = client.serializer
         self._loader = loader
@@ -180,14 +192,13 @@ class Cache:
         wait: Duration | None = 60,
     ) -> T:
         """On a miss, one caller in the cluster runs its loader, and the others wait for up to `wait`."""
-        load = Load(self._store.client, loader)
-        until = monotonic() + wait_seconds("wait", wait)
+        load = Load(self._store.client, loader, wait)
         name, lifetime = text("The key", key), read_ttl(ttl)
 
         async def find() -> Any:
-            return (await self._store.fill(name, load, lifetime, until)).data
+            return (await self._store.fill(name, load, lifetime)).data
 
-        value: T = self._serializer.to_value(await self._store.share(name, load, until, find))
+        value: T = self._serializer.to_value(await self._store.share(name, load, find))
         return value
 
     async def delete(self, key: Name) -> bool:
@@ -210,10 +221,11 @@ class _Fill(Lease):
     is_renewed_after_loss = True
     lane = "fills"
 
-    def __init__(self, keeper: Keeper, key: str, token: str) -> None:
+    def __init__(self, keeper: Keeper, key: str, token: str, hold: float = 0) -> None:
         super().__init__(keeper, "A fill token", FILL_LEASE)
         self.fields = {"key": key, "fill_token": token}
-        self._last_renewal = monotonic() + limits.MAX_FILL_MS / 1000 - FILL_LEASE
+        self.held_until = monotonic() + hold
+        self._last_renewal = self.held_until - FILL_LEASE
 
     async def renew(self, waiter: Waiter) -> None:
         """Stops at some time, so that a loader that hangs does not block its key indefinitely."""

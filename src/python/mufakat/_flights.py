@@ -11,7 +11,6 @@ import math
 import threading
 import weakref
 from collections.abc import Awaitable, Callable, Hashable
-from types import TracebackType
 from typing import Any, NamedTuple
 
 from ._clock import monotonic
@@ -32,13 +31,8 @@ class _Failure(NamedTuple):
     moment: int
     """Only callers that arrived before it may get the error."""
     is_outage: bool
-    error: Exception
-    traceback: TracebackType | None
-
-    def to_error(self) -> Exception:
-        """An exception of the application's own class has no safe way to be copied."""
-        copy = copy_error(self.error) if isinstance(self.error, MufakatError) else self.error
-        return (copy if type(copy) is type(self.error) else self.error).with_traceback(self.traceback)
+    error: MufakatError
+    """Each caller raises a copy."""
 
 
 class _Crowd:
@@ -101,7 +95,7 @@ class Flights:
                 return self._serializer.read(json)
             # A first failure may be due to its caller, so the others try once more.
             if failure and arrived < failure.moment and (failure.is_outage or failures > 1):
-                raise failure.to_error()
+                raise copy_error(failure.error)
             own = Flight(crowd)
             try:
                 # After the wait, only the cluster can tell whether the value is there, or is still being loaded.
@@ -132,10 +126,12 @@ class Flights:
             # The end of this caller's wait, like its cancellation, is no reason to fail the others.
             has_given_up = isinstance(error, LockHeldError) and not flight.is_loading
             if crowd.is_shared and not has_given_up and not is_from_signal(error):
-                is_outage = isinstance(error, MufakatError) and error.retryable and not flight.is_loading
+                # A loader's error may name its caller or that caller's credentials, so no other caller gets it.
+                shared = error if isinstance(error, MufakatError) and not flight.is_loading else _load_failed()
+                is_outage = shared.retryable
                 moment = next(_moments) if is_outage else flight.began
                 with self._mutex:
-                    crowd.failure = _Failure(moment, is_outage, error, error.__traceback__)
+                    crowd.failure = _Failure(moment, is_outage, shared)
                     crowd.failures += 1
                 crowd.changed.set()
             raise
@@ -152,3 +148,8 @@ class Flights:
             if crowd.latest in (flight, None):
                 crowd.latest = None
                 crowd.changed.set()
+
+
+def _load_failed() -> MufakatError:
+    message = "This call has waited for another caller's load, which failed. That caller got the error."
+    return MufakatError("load_failed", message)

@@ -10,11 +10,10 @@ from . import _limits as limits
 from ._cache import Cell, Load, Store, read_ttl
 from ._caller import Call
 from ._client import Client
-from ._clock import monotonic
 from ._errors import MufakatError, bad_request
 from ._routes import DELETE_STEP, WRITE, Fields, format_request
 from ._stamps import VOID_MARK, Mark, Stamps
-from ._values import Duration, Name, integer, text, wait_seconds
+from ._values import Duration, Name, integer, text
 from ._waiting import BLOCKING
 
 Tags = Name | Iterable[Name]
@@ -49,10 +48,11 @@ class CacheNamespace:
 
     async def set(self, key: Name, value: Any, *, tags: Tags = (), ttl: Duration = DAY) -> bool:
         """Returns whether the entry counts. The value counts as read now, so prefer `get_or_load` for a query."""
-        fields, names = {"key": self._key(key), "ttl": read_ttl(ttl)}, _read_tags(tags)
+        seconds = read_ttl(ttl)
+        fields, names = {"key": self._key(key), "ttl": seconds}, _read_tags(tags)
         data = self._serializer.to_data(value)
         try:
-            standing = await self._stamps.stamp(names)
+            standing = await self._stamps.stamp(names, seconds)
             # The latest stamp can stand for the present, because the next invalidation of any of the tags is later.
             mark = Mark(standing.generation or VOID_MARK.generation, max(["0", *filter(None, standing.times)]))
             await self._store.call(WRITE, {**fields, "data": _new_entry(mark, names, data)})
@@ -74,11 +74,13 @@ class CacheNamespace:
         wait: Duration | None = 60,
     ) -> T:
         """On a miss, one caller in the cluster runs its loader. `more_tags` derives further tags from its value."""
-        cache_key, seconds, until = self._key(key), read_ttl(ttl), monotonic() + wait_seconds("wait", wait)
-        load = _TaggedLoad(self._store, self._stamps, loader, _read_tags(tags), more_tags)
+        cache_key = self._key(key)
+        load = _TaggedLoad(
+            self._store, self._stamps, loader, tags=_read_tags(tags), more_tags=more_tags, ttl=read_ttl(ttl), wait=wait
+        )
         # A call's own tags can make an entry outdated, so only calls with the same tags share a result.
         entry = await self._store.share(
-            (cache_key, frozenset(load.tags)), load, until, lambda: self._find_or_load(cache_key, load, seconds, until)
+            (cache_key, frozenset(load.tags)), load, lambda: self._find_or_load(cache_key, load)
         )
         value: T = self._serializer.to_value(entry["value"])
         return value
@@ -103,7 +105,7 @@ class CacheNamespace:
         standing = await self._stamps.read(dict.fromkeys([*entry["tags"], *more]))
         return standing.admits(Mark(entry["generation"], entry["since"]))
 
-    async def _find_or_load(self, key: str, load: _TaggedLoad, ttl: float | None, until: float) -> Any:
+    async def _find_or_load(self, key: str, load: _TaggedLoad) -> Any:
         waited_for: Cell | None = None
         # A load that began after this mark is new enough for this call, whatever its stamps say.
         asked = VOID_MARK
@@ -126,7 +128,7 @@ class CacheNamespace:
                 if error.code != "version_mismatch":
                     self._store.survive(error)
                     break
-            waited_for = await self._store.fill(key, load, ttl, until)
+            waited_for = await self._store.fill(key, load, load.ttl)
             if waited_for.version is None:
                 return waited_for.data
         return await load.run()
@@ -138,13 +140,17 @@ class _TaggedLoad(Load):
         store: Store,
         stamps: Stamps,
         loader: Callable[[], object],
+        *,
         tags: list[str],
         more_tags: Callable[[Any], Tags] | None,
+        ttl: float | None,
+        wait: Duration | None,
     ) -> None:
-        super().__init__(store.client, loader)
+        super().__init__(store.client, loader, wait)
         if more_tags is not None:
             BLOCKING.check_function("more_tags", more_tags)
         self.tags = tags
+        self.ttl = ttl
         self.expected: list[str] = []
         """The tags of an outdated entry. Its successor probably has them too, so they are stamped in advance."""
         self._store = store
@@ -155,7 +161,7 @@ class _TaggedLoad(Load):
 
     async def prepare(self) -> None:
         try:
-            self._mark = await self._stamps.mark(dict.fromkeys([*self.tags, *self.expected]))
+            self._mark = await self._stamps.mark(dict.fromkeys([*self.tags, *self.expected]), self.ttl)
         except MufakatError as error:
             self._store.survive(error)
 
@@ -166,7 +172,7 @@ class _TaggedLoad(Load):
 
     async def finish(self) -> bool:
         if self._mark != VOID_MARK and (unstamped := set(self._learned) - {*self.tags, *self.expected}):
-            await self._stamps.stamp(unstamped)
+            await self._stamps.stamp(unstamped, self.ttl)
         return self._mark != VOID_MARK
 
 

@@ -14,7 +14,8 @@ from ._values import random_id
 
 PENDING_TTL = 10
 """After this many seconds, the half-written stamp of a client that has died counts as missing."""
-STAMP_TTL = 2 * limits.MAX_TAGGED_TTL_MS // 1000
+WEEK = 7 * 86_400
+"""A stamp is renewed if it has less time left than a new entry, or than this. It then gets this much in addition."""
 CLOCK_TTL = 14 * 86_400
 """A read tells what is left of this TTL, and so the age of the last tick. All clients must use the same, or none."""
 MAX_ROUNDS = 5
@@ -58,13 +59,14 @@ class Stamps:
     async def read(self, tags: Iterable[str]) -> Standing:
         return _to_standing(await self._read([self.generation, *(self.key("tag", tag) for tag in tags)]))
 
-    async def mark(self, tags: Iterable[str]) -> Mark:
+    async def mark(self, tags: Iterable[str], entry_ttl: float | None = None) -> Mark:
         """Stamps the tags before it reads the clock. Otherwise a new stamp could be later than the mark."""
-        generation = (await self.stamp(tags)).generation
+        generation = (await self.stamp(tags, entry_ttl)).generation
         return VOID_MARK if generation is None else Mark(generation, await self._now())
 
-    async def stamp(self, tags: Iterable[str]) -> Standing:
+    async def stamp(self, tags: Iterable[str], entry_ttl: float | None) -> Standing:
         """Creates the generation and the stamps that are missing, and renews the stamps that would expire too soon."""
+        least_ttl = max(WEEK, entry_ttl or 0)
         keys = [self.generation, *(self.key("tag", tag) for tag in tags)]
         known = dict(zip(keys, await self._read(keys), strict=True))
 
@@ -76,8 +78,9 @@ class Stamps:
         if claims:
             # An invalidation overwrites the claim, so a time from before that invalidation cannot be stored after it.
             stamp = {"state": "stamped", "at": await self._now()}
-            await write([_to_write(key, stamp, cell.version) for key, cell in claims.items()])
-        await write([_to_write(key, cell.data, cell.version) for key, cell in known.items() if cell and _is_old(cell)])
+            await write([_to_write(key, stamp, cell.version, least_ttl) for key, cell in claims.items()])
+        due = {key: cell for key, cell in known.items() if cell and _expires_within(cell, least_ttl)}
+        await write([_to_write(key, cell.data, cell.version, least_ttl) for key, cell in due.items()])
         return _to_standing(list(known.values()))
 
     async def invalidate(self, tags: Iterable[str]) -> None:
@@ -154,12 +157,13 @@ def _stamp(cell: Cell | None) -> dict[str, Any]:
     return cell.data if cell and isinstance(cell.data, dict) else {}
 
 
-def _is_old(cell: Cell) -> bool:
-    return "at" in _stamp(cell) and cell.expires_in_ms is not None and cell.expires_in_ms < limits.MAX_TAGGED_TTL_MS
+def _expires_within(cell: Cell, ttl: float) -> bool:
+    return "at" in _stamp(cell) and cell.expires_in_ms is not None and cell.expires_in_ms < ttl * 1000
 
 
-def _to_write(key: str, stamp: Fields, version: str | None) -> Fields:
-    step = {"op": "set", "key": key, "data": stamp, "ttl": STAMP_TTL if "at" in stamp else PENDING_TTL}
+def _to_write(key: str, stamp: Fields, version: str | None, least_ttl: float = WEEK) -> Fields:
+    ttl = min(least_ttl + WEEK, limits.MAX_CACHE_TTL_MS / 1000) if "at" in stamp else PENDING_TTL
+    step = {"op": "set", "key": key, "data": stamp, "ttl": ttl}
     return step if version is None else {**step, "if_version": version}
 
 

@@ -1,8 +1,9 @@
 import { expect, test } from "bun:test";
 import { AsyncLocalStorage } from "node:async_hooks";
+import { inspect } from "node:util";
 import type { CacheKey } from "../../../src/library/client/cache.ts";
 import type { LoadOptions } from "../../../src/library/client/cache/loads.ts";
-import { RawJson, type TraceHook } from "../../../src/library/client/index.ts";
+import { MufakatError, RawJson, type TraceHook } from "../../../src/library/client/index.ts";
 import { limits } from "../../../src/core/kernel/limits.ts";
 import { eventually } from "../../support/eventually.ts";
 import { type ClientSubject, uniqueName } from "./subject.ts";
@@ -174,8 +175,20 @@ function describeSharedLoads(subject: ClientSubject): void {
     const key = cluster.cache(uniqueName());
     let loads = 0;
     const loader = () => (++loads && kind === "throws" ? Promise.reject(loads) : undefined);
-    const outcomes = await Promise.all(Array.from({ length: 40 }, () => settled(key.getOrLoad(loader))));
-    expect([loads, ...outcomes.slice(0, 2), outcomes[39]]).toEqual(kind === "throws" ? [2, 1, 2, 2] : [2]);
+    await Promise.all(Array.from({ length: 40 }, () => settled(key.getOrLoad(loader))));
+    expect(loads).toBe(2);
+  });
+
+  test.each(["key", "namespace"])("no caller of a %s gets another caller's error", async (kind) => {
+    await using cluster = subject.connect();
+    const name = uniqueName();
+    const load = (loader: () => Promise<never>) =>
+      kind === "key" ? cluster.cache(name).getOrLoad(loader) : cluster.cacheNamespace(name).getOrLoad("k", loader);
+    const errors = Array.from({ length: 20 }, (_, user) => new MufakatError("forbidden", `403 for token-of-${user}`));
+    const outcomes = await Promise.all(errors.map((error) => settled(load(() => Promise.reject(error)))));
+    const ofWaiters = outcomes.filter((outcome, user) => outcome !== errors[user]);
+    expect(new Set(ofWaiters.map((error) => (error as MufakatError).code))).toEqual(new Set(["load_failed"]) as never);
+    expect(inspect(ofWaiters)).not.toMatch(/token-of-\d/);
   });
 
   test("clients that waited for a failed load do not wait for each other", async () => {

@@ -49,6 +49,13 @@ describe("with TLS and tokens", () => {
   });
   afterAll(() => nodes[Symbol.asyncDispose]());
 
+  test("a hit refuses an unknown option too", async () => {
+    await using near = client({ nearCache });
+    const key = near.cache("options");
+    await untilHit(near, () => key.getOrLoad(() => 1));
+    await expect(key.getOrLoad(() => 1, { ttl: 1 } as never)).rejects.toMatchObject({ code: "bad_request" });
+  });
+
   test("get, read, getOrLoad and cached() hit, and each sees the next write", async () => {
     await using near = client({ nearCache });
     await using other = client();

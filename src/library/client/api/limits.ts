@@ -42,7 +42,7 @@ export const limits = {
   maxListenStepMs: 20000,
   maxCacheNamespaceBytes: 256,
   maxCacheTags: 10000,
-  maxTaggedTtlMs: 604800000,
+  maxComparedFields: 1000,
   maxNearCacheBytes: 4294967296,
   maxClientWarnings: 200,
   maxShownName: 100,

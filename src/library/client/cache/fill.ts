@@ -6,7 +6,7 @@ import { bindContext } from "../context.ts";
 import { abortError, closedError, MufakatError } from "../errors.ts";
 import type { RawJson } from "../json.ts";
 import type { Output } from "../operations.ts";
-import { warnOfOutage } from "../warnings.ts";
+import { warnOfOutage, warnOnce } from "../warnings.ts";
 
 /** @param signal aborts if the call is aborted or the client is closed */
 export type Loader<T> = (signal: AbortSignal) => T | RawJson | PromiseLike<T | RawJson>;
@@ -21,6 +21,8 @@ export interface Load {
   /** How long the loaded value stays in the cache, in seconds. */
   readonly ttl: number | undefined;
   readonly leaseMs: number;
+  /** How long the fill token is kept alive, so that a loader that hangs does not block its key for longer. */
+  readonly holdMs: number;
   readonly timeoutMs: number;
   readonly loaderTimeoutMs: number;
   readonly signal: AbortSignal | undefined;
@@ -72,6 +74,7 @@ export function runLoader(caller: Caller, { key, loader, loaderTimeoutMs, signal
 export async function fill(caller: Caller, load: Load, token: string, restMs: number): Promise<Loaded> {
   const input = { key: load.key, fill_token: token };
   const extending = new AbortController();
+  const heldUntilMs = caller.clock.monotonicMs() + load.holdMs;
   let cancelled: Promise<unknown> | undefined;
   const cancel = (): Promise<unknown> =>
     (cancelled ??= caller.call("cache.cancelFill", input, { repeatable: true, timeoutMs: CANCEL_MS }).catch(() => {}));
@@ -82,7 +85,7 @@ export async function fill(caller: Caller, load: Load, token: string, restMs: nu
   };
   const store = (data: unknown): Promise<unknown> =>
     complete(data).catch(async (error: MufakatError) => {
-      if (error.code === "stale_token") return;
+      if (error.code === "stale_token") return caller.clock.monotonicMs() > heldUntilMs ? warnOfSlow(load) : undefined;
       // After a temporary failure, the call still returns the loaded value. A permanent refusal means that the value
       // can never be stored, so the caller gets that error.
       if (error.retryable)
@@ -93,7 +96,7 @@ export async function fill(caller: Caller, load: Load, token: string, restMs: nu
   let refusal: MufakatError | undefined;
   let loaded: Loaded;
   caller.closers.leases.add(cancel);
-  void keepAlive(caller, input, load.leaseMs, extending.signal);
+  void keepAlive(caller, input, load.leaseMs, heldUntilMs, extending.signal);
   try {
     if (load.steps !== undefined) await load.steps.beforeLoad();
     loaded = await runLoader(caller, load);
@@ -106,18 +109,20 @@ export async function fill(caller: Caller, load: Load, token: string, restMs: nu
   return loaded;
 }
 
-/**
- * Keeps extending the fill token. It stops after `maxFillMs`, so that a hanging loader does not block its key
- * indefinitely.
- */
+function warnOfSlow({ holdMs }: Load): void {
+  const remedy = `Raise loaderTimeoutMs, up to ${limits.maxFillMs}`;
+  warnOnce(`a loader ran longer than ${Math.round(holdMs / 1000)} s, so its value was not stored. ${remedy}.`);
+}
+
+/** Keeps extending the fill token, so that it lasts until `heldUntilMs`. */
 async function keepAlive(
   caller: Caller,
   input: { readonly key: string; readonly fill_token: string },
   leaseMs: number,
+  heldUntilMs: number,
   signal: AbortSignal,
 ): Promise<void> {
-  const untilMs = caller.clock.monotonicMs() + limits.maxFillMs - leaseMs;
-  while (caller.clock.monotonicMs() < untilMs) {
+  while (caller.clock.monotonicMs() < heldUntilMs - leaseMs) {
     try {
       await sleep(caller.clock, leaseMs / 3, signal);
       await caller.call("cache.extendFill", { ...input, lease: leaseMs / 1000 }, { signal, repeatable: true });

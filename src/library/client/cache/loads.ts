@@ -3,10 +3,10 @@ import { limits } from "../api/limits.ts";
 import type { Caller, RequestOptions } from "../caller.ts";
 import { settles } from "../clock.ts";
 import { bindContext } from "../context.ts";
-import { abortError, closedError, inRange, MufakatError } from "../errors.ts";
+import { abortError, type ClientErrorCode, closedError, inRange, MufakatError } from "../errors.ts";
 import type { Output } from "../operations.ts";
 import { type OptionReaders, requestOptions } from "../options.ts";
-import { readFlag, readLimit, readListener, readNumber, refuseGenerator } from "../values.ts";
+import { readFlag, readLimit, readHook, readNumber, refuseGenerator } from "../values.ts";
 import { warnOfOutage } from "../warnings.ts";
 import { fill, type Load, type Loaded, type Loader, type LoadSteps, runLoader } from "./fill.ts";
 import { type CacheBreaker, FAIL_OPEN_MS } from "./breaker.ts";
@@ -31,6 +31,7 @@ export interface LoadOptions extends RequestOptions, FailOpenOptions {
   readonly leaseMs?: number | undefined;
   /**
    * How long the loader may run. Then its signal aborts, another caller may load, and the call throws `load_timeout`.
+   * Without it, a loader runs on, but gives its key up after a minute, or after `waitMs` if that is longer.
    */
   readonly loaderTimeoutMs?: number | undefined;
 }
@@ -42,7 +43,7 @@ export const loadOptions: OptionReaders<LoadOptions> = {
   leaseMs: readNumber,
   loaderTimeoutMs: readLimit,
   failOpen: readFlag,
-  onFailOpen: readListener,
+  onFailOpen: readHook,
 };
 
 interface Call extends Load {
@@ -66,8 +67,15 @@ interface Round {
   readonly calls: number;
   readonly dueMs: number;
   readonly reply: Promise<Reply>;
-  /** The load that one of the sharing calls has started after the reply, and that call's signal. */
-  load?: readonly [Promise<Loaded>, AbortSignal | undefined];
+  /** The load that one of the sharing calls has started after the reply. */
+  load?: SharedLoad;
+}
+
+interface SharedLoad {
+  readonly result: Promise<Loaded>;
+  /** The signal of the call that runs it. */
+  readonly signal: AbortSignal | undefined;
+  readonly hasLoaderRun: () => boolean;
 }
 
 export const DEFAULT_WAIT_MS = 60_000;
@@ -82,9 +90,9 @@ const POLL_MS = 2_000;
  * Runs one client's `getOrLoad` calls. On a miss, the cluster grants one caller a *fill token*, the right to load the
  * key, and the others wait. Each call runs its own loop, so a loader runs in its caller's async context.
  *
- * A call waits for at most two loads. If the first leaves no value, the calls that waited for it share the result or
- * error of a second. If another process has the token for that second load, this process runs its own loader in
- * parallel, because it would never see the other's error.
+ * A call waits for at most two loads. If the first leaves no value, the calls that waited for it share the result of a
+ * second, or fail with it. If another process has the token for that second load, this process runs its own loader in
+ * parallel, because it would never learn that the other has failed.
  */
 export class Loads {
   private readonly rounds = new Map<string, Round>();
@@ -121,9 +129,11 @@ export class Loads {
     inRange("timeoutMs", timeoutMs, 1, limits.maxRetryMs);
     const leaseMs = inRange("leaseMs", options.leaseMs ?? DEFAULT_LEASE_MS, limits.minTtlMs, limits.maxFillMs);
     const stepEndMs = caller.clock.monotonicMs();
-    const untilMs = stepEndMs + inRange("waitMs", options.waitMs ?? DEFAULT_WAIT_MS, 0, Infinity);
+    const waitMs = inRange("waitMs", options.waitMs ?? DEFAULT_WAIT_MS, 0, Infinity);
+    const untilMs = stepEndMs + waitMs;
     const loaderTimeoutMs = inRange("loaderTimeoutMs", options.loaderTimeoutMs ?? Infinity, 1, Infinity);
-    return { key, loader, ttl, leaseMs, timeoutMs, loaderTimeoutMs, signal, options, untilMs, stepEndMs };
+    const holdMs = Math.min(Math.max(DEFAULT_WAIT_MS, waitMs, options.loaderTimeoutMs ?? 0), limits.maxFillMs);
+    return { key, loader, ttl, leaseMs, holdMs, timeoutMs, loaderTimeoutMs, signal, options, untilMs, stepEndMs };
   }
 
   private async run(call: Call): Promise<Loaded> {
@@ -165,15 +175,12 @@ export class Loads {
       if (reply.status === "found" && isFresh) return reply;
       const isReplaced = reply.status === "loading" && fillId && reply.fill_id !== fillId;
       if (!round.load && (isReplaced || reply.status === "granted")) {
-        const load =
-          reply.status === "granted" ? fill(caller, call, reply.fill_token, dueMs - nowMs) : runLoader(caller, call);
-        round.load = [load, signal];
-        return load;
+        round.load = this.start(call, reply.status === "granted" ? reply.fill_token : undefined, dueMs - nowMs);
+        return round.load.result;
       }
       if (round.load && hasWaited) {
-        const [load, loadSignal] = round.load;
-        if (!(await follow(load, untilMs))) throw lateError(call, true);
-        if (loadSignal?.aborted !== true) return load;
+        if (!(await follow(round.load.result, untilMs))) throw lateError(call, true);
+        if (round.load.signal?.aborted !== true) return this.resultForWaiter(round.load, call.key);
       }
       hasWaited ||= reply.status !== "found";
       call.fillId = reply.status === "loading" && isFresh ? (reply.fill_id ?? "") : undefined;
@@ -183,6 +190,25 @@ export class Loads {
       if (call.fillId !== undefined && isWaiting && caller.isClosing) throw closedError();
       call.stepEndMs = Math.min(untilMs, clock.monotonicMs() + (call.fillId === undefined ? 0 : POLL_MS));
     }
+  }
+
+  /** Without a fill token, the result is not stored. */
+  private start(call: Call, token: string | undefined, restMs: number): SharedLoad {
+    let hasRun = false;
+    const load: Load = { ...call, loader: (signal) => ((hasRun = true), call.loader(signal)) };
+    const result = token === undefined ? runLoader(this.caller, load) : fill(this.caller, load, token, restMs);
+    return { result, signal: call.signal, hasLoaderRun: () => hasRun };
+  }
+
+  /** A loader's error may name its caller or that caller's credentials, so no other call gets it, even as a cause. */
+  private resultForWaiter({ result, hasLoaderRun }: SharedLoad, key: string): Promise<Loaded> {
+    return result.catch((error: unknown) => {
+      if (!hasLoaderRun() && error instanceof MufakatError) throw error;
+      if (this.caller.isClosing) throw closedError();
+      const shown = JSON.stringify(key.slice(0, limits.maxShownName));
+      const message = `This call has waited for another caller's load of ${shown}, which failed. That caller got the error.`;
+      throw new MufakatError("load_failed" as ClientErrorCode, message);
+    });
   }
 
   private send(lane: string, { key, leaseMs, timeoutMs, signal, options, stepEndMs, fillId }: Call): Round {

@@ -47,8 +47,11 @@ export const VOID_MARK: NamespaceMark = { generation: "none", since: "0" };
 
 /** After this many seconds, the half-written stamp of a client that has died counts as missing. */
 const PENDING_TTL = 10;
-/** A load or write renews a stamp that has less than half of this time left, so that it outlasts the new entry. */
-const STAMP_TTL = (2 * limits.maxTaggedTtlMs) / 1000;
+/**
+ * A stamp must outlast its entries, so a load or write renews one that has less time left than the new entry, or than
+ * this many seconds. It then gets this much in addition, so that renewals are rare.
+ */
+const WEEK = 7 * 86_400;
 /**
  * The TTL of the clock key, in seconds. Each tick resets it, so the remaining TTL reveals the age of the last tick. All
  * clients must use the same TTL, or none.
@@ -109,14 +112,19 @@ export class Stamps {
    * Reads the clock for a load. It first creates the tags' missing stamps, or a new stamp could be later than the
    * returned mark and invalidate the load.
    */
-  async mark(tags: readonly string[], budget: Budget): Promise<PresentMark> {
-    const { generation } = await this.stamp(tags, budget);
+  async mark(tags: readonly string[], budget: Budget, entryTtl?: number): Promise<PresentMark> {
+    const { generation } = await this.stamp(tags, budget, entryTtl);
     return generation === undefined ? VOID_MARK : { generation, ...(await this.now(budget)) };
   }
 
-  /** Creates the generation and the stamps that are missing. */
-  async stamp(tags: readonly string[], budget: Budget): Promise<Standing> {
+  /**
+   * Creates the generation and the stamps that are missing, and renews the stamps that would expire too soon.
+   *
+   * @param entryTtl the TTL of the entry that will have the tags, in seconds
+   */
+  async stamp(tags: readonly string[], budget: Budget, entryTtl: number = 0): Promise<Standing> {
     const { cells } = this;
+    const leastTtl = Math.max(WEEK, entryTtl);
     const keys = [this.keys.generation, ...(await this.keys.stamps(tags))];
     const found = await cells.read(keys, budget);
     const known = new Map(keys.map((key, at) => [key, found[at]]));
@@ -130,9 +138,9 @@ export class Stamps {
       // The write is conditional on the version of the `claimed` placeholder. An invalidation overwrites the
       // placeholder, so a time from before that invalidation cannot be stored after it.
       const stamp: Stamp = { state: "stamped", at: (await this.now(budget)).since };
-      await write(claimed.map((key) => toWrite(key, stamp, known.get(key)?.version)));
+      await write(claimed.map((key) => toWrite(key, stamp, known.get(key)?.version, leastTtl)));
     }
-    await write([...known].flatMap(([key, cell]) => renewalOf(key, cell)));
+    await write([...known].flatMap(([key, cell]) => renewalOf(key, cell, leastTtl)));
     const [generation, ...stamps] = known.values();
     return toStanding(generation, stamps);
   }
@@ -212,10 +220,10 @@ export function requireRound(round: number): void {
   throw new MufakatError("outcome_unknown", "The cache kept losing a tag while it was invalidated.", facts);
 }
 
-function renewalOf(key: string, cell: Cell | undefined): Write[] {
+function renewalOf(key: string, cell: Cell | undefined, leastTtl: number): Write[] {
   const stamp = toStamp(cell);
-  const isDue = stamp?.at !== undefined && (cell?.expiresInMs ?? Infinity) < limits.maxTaggedTtlMs;
-  return isDue ? [toWrite(key, stamp as Stamp, cell?.version)] : [];
+  const isDue = stamp?.at !== undefined && (cell?.expiresInMs ?? Infinity) < leastTtl * 1000;
+  return isDue ? [toWrite(key, stamp as Stamp, cell?.version, leastTtl)] : [];
 }
 
 export function toStanding(generation: Cell | undefined, stamps: readonly (Cell | undefined)[]): Standing {
@@ -235,7 +243,7 @@ function toStampCell<Value extends Stamp>(cell: Cell | undefined): StampCell<Val
   return { stamp: toStamp(cell) as Partial<Value> | undefined, version: cell?.version };
 }
 
-function toWrite(key: string, stamp: Stamp, version?: string): Write {
-  const ttl = stamp.at === undefined ? PENDING_TTL : STAMP_TTL;
+function toWrite(key: string, stamp: Stamp, version?: string, leastTtl: number = WEEK): Write {
+  const ttl = stamp.at === undefined ? PENDING_TTL : Math.min(leastTtl + WEEK, limits.maxCacheTtlMs / 1000);
   return { key, data: new RawJson(JSON.stringify(stamp)), ttl, if_version: version };
 }

@@ -4,7 +4,7 @@ import { DEFAULT_WAIT_MS, type LoadOptions, type Loads } from "../cache/loads.ts
 import type { Caller } from "../caller.ts";
 import { inRange, type MufakatError } from "../errors.ts";
 import type { RawJson } from "../json.ts";
-import { warnOnce } from "../warnings.ts";
+import { warnOfOutage, warnOnce } from "../warnings.ts";
 import type { Budget, Cell, Cells } from "./cells.ts";
 import { type Entry, parseEntry, printEntry, valueOf } from "./entries.ts";
 import { distinctTags, readTags } from "./keys.ts";
@@ -16,7 +16,7 @@ export type Tags = string | readonly string[] | ReadonlySet<string>;
 
 /**
  * @param signal aborts if the call is aborted, its time limit passes or the client is closed
- * @param addTags gives the entry more tags, until the loader has returned
+ * @param addTags gives the entry more tags. A tag that comes after the loader has returned deletes the entry.
  */
 export type TaggedLoader<T> = (
   signal: AbortSignal,
@@ -109,9 +109,9 @@ export class TaggedLoad implements LoadSteps {
   }
 
   async beforeLoad(): Promise<void> {
-    const { tags, newBudget, survive } = this.request;
+    const { tags, ttl, newBudget, survive } = this.request;
     try {
-      this.mark = await this.deps.stamps.mark([...new Set([...tags, ...this.expected])], newBudget());
+      this.mark = await this.deps.stamps.mark([...new Set([...tags, ...this.expected])], newBudget(), ttl);
     } catch (error) {
       survive(error as MufakatError);
     }
@@ -121,7 +121,7 @@ export class TaggedLoad implements LoadSteps {
     const { mark, learned } = this;
     if (mark === VOID_MARK) return false;
     // Like the write of the value, this request goes on after the call's signal has aborted.
-    if (learned.length > 0) await this.deps.stamps.stamp(learned, { ...this.request.newBudget(), signal: undefined });
+    if (learned.length > 0) await this.deps.stamps.stamp(learned, this.unabortableBudget(), this.request.ttl);
     return true;
   }
 
@@ -143,8 +143,9 @@ export class TaggedLoad implements LoadSteps {
     const given = [...this.request.tags];
     let hasReturned = false;
     const value: unknown = await loader(signal, (...more) => {
-      if (hasReturned) warnOnce("addTags was called after its loader had returned, so the entry lacks those tags.");
-      else for (const each of more) given.push(...readTags(each));
+      const added = more.flatMap(readTags);
+      if (!hasReturned) given.push(...added);
+      else if (added.some((tag) => !given.includes(tag))) this.withdraw();
     });
     hasReturned = true;
     if (value === undefined) return undefined;
@@ -152,6 +153,24 @@ export class TaggedLoad implements LoadSteps {
     const stamped = new Set([...this.request.tags, ...this.expected]);
     this.learned = tags.filter((tag) => !stamped.has(tag));
     return printEntry(this.mark, tags, this.deps.caller.stringify(value));
+  }
+
+  /**
+   * Deletes an entry that lacks one of its tags, because an invalidation of that tag would miss it. The delete also
+   * voids the fill token, in case the entry has not been stored yet.
+   */
+  private withdraw(): void {
+    warnOnce("a value is not cached, because addTags was called after its loader had returned. Call it before.");
+    const { caller, cells } = this.deps;
+    caller
+      .closeAfter(
+        cells.remove(this.request.key, { ...this.unabortableBudget(), failOpen: false, requestMs: undefined }),
+      )
+      .catch((error: MufakatError) => warnOfOutage("an entry that lacks a tag could not be deleted", error));
+  }
+
+  private unabortableBudget(): Budget {
+    return { ...this.request.newBudget(), signal: undefined };
   }
 
   private toValue(text: string): unknown {

@@ -198,11 +198,11 @@ function sharing(subject: ClientSubject): void {
     const key = (c: Context) => `${prefix}:${/lang=(\w+)/.exec(c.req.header("Cookie") ?? "")?.[1]}`;
     const route = site(cluster, (c) => c.text(c.req.header("Cookie") ?? ""), { cookies: true, key, tags: [] });
     const texts = [];
-    for (const Cookie of ["lang=id; ga=1", "lang=id; ga=2", "lang=en"]) texts.push(await route.text({ Cookie }));
-    expect(texts).toEqual(["lang=id; ga=1", "lang=id; ga=1", "lang=en"]);
+    for (const Cookie of ["lang=id; _ga=1", "lang=id; _ga=2", "lang=en"]) texts.push(await route.text({ Cookie }));
+    expect(texts).toEqual(["lang=id; _ga=1", "lang=id; _ga=1", "lang=en"]);
     expect(await route.text({ Cookie: "lang=id", Authorization: "x" })).toBe("lang=id");
     await cluster.cacheNamespace("http").delete(`${prefix}:id`);
-    expect(await route.text({ Cookie: "lang=id; ga=3" })).toBe("lang=id; ga=3");
+    expect(await route.text({ Cookie: "lang=id; _ga=3" })).toBe("lang=id; _ga=3");
     expect(() => cached(cluster, { ttlMs: 1, cookies: true })).toThrow("needs a `key`");
   });
 }

@@ -552,6 +552,7 @@ const others: Record<string, Row> = {
     options: {
       ttlMs: number(20_000),
       vary: except(optional(word("accept")), { "a list": "1" }),
+      ignore: except(optional(word("accept")), { "a list": "1" }),
       key: optional(exactly((c: { req: { path: string } }) => c.req.path)),
       tags: optional(tag),
       namespace: optional(name),

@@ -12,7 +12,12 @@ export async function hashedKey(subject: unknown, headers: Headers, vary: readon
   // A misspelt field yields undefined or null for every user, and all users would then share one cache entry.
   if (subject === undefined || subject === null) throw wrongValue("The key", "an id", subject);
   const text = JSON.stringify([subject, vary.map((name) => [name, headers.get(name)])], keepDistinct);
-  return `http:${btoa(binaryText(new Uint8Array(await crypto.subtle.digest("SHA-256", encoder.encode(text)))))}`;
+  return `http:${await sha256(text)}`;
+}
+
+/** @returns the hash in base64 */
+export async function sha256(text: string): Promise<string> {
+  return btoa(binaryText(new Uint8Array(await crypto.subtle.digest("SHA-256", encoder.encode(text)))));
 }
 
 /**

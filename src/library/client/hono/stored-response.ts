@@ -1,10 +1,12 @@
-import { binaryText } from "../../../api/text/byte-text.ts";
+import { binaryText, fromBase64 } from "../../../api/text/byte-text.ts";
 import { limits } from "../api/limits.ts";
 import { systemClock } from "../clock.ts";
 import { warnOnce } from "../warnings.ts";
+import { isSecretResponseHeader, isTracing } from "./names.ts";
+import type { Context } from "./types.ts";
 
 export interface StoredResponse {
-  readonly headers: [string, string][];
+  readonly headers: [name: string, value: string, isAppended?: boolean][];
   readonly base64: string;
   readonly storedAtMs: number;
 }
@@ -13,7 +15,8 @@ export interface StoredResponse {
 const MAX_BODY_BYTES = limits.maxBodyBytes / 2;
 /** A body that takes longer than this to read counts as a stream, and is not cached. */
 const MAX_BODY_MS = 100;
-const UNSTORED_HEADER = /^(connection|keep-alive|transfer-encoding|content-length)$/;
+/** These describe one connection, or one visitor's quota. */
+const UNSTORED_HEADER = /^(connection|keep-alive|transfer-encoding|content-length|retry-after)$|rate-?limit/;
 
 /**
  * Copies a response for the cache, without the headers in `before`.
@@ -26,13 +29,30 @@ export async function toStored(
   vary: readonly string[],
 ): Promise<StoredResponse | undefined> {
   if (!isShareable(response, vary)) return undefined;
-  const headers: [string, string][] = [];
-  response.headers.forEach((value, name) => {
-    if (before.get(name) !== value && !UNSTORED_HEADER.test(name)) headers.push([name, value]);
-  });
+  const headers: StoredResponse["headers"] = [];
+  for (const [name, value] of response.headers) {
+    const earlier = before.get(name);
+    if (earlier === value || UNSTORED_HEADER.test(name) || isTracing(name)) continue;
+    if (isSecretResponseHeader(name)) return undefined;
+    const isAppended = earlier !== null && value.startsWith(`${earlier}, `);
+    headers.push(isAppended ? [name, value.slice(`${earlier}, `.length), true] : [name, value]);
+  }
+  if (isMarkedPrivate(before, headers)) return undefined;
   // The original body reports a failure to its own reader.
   const body = await readBody(response.clone().body).catch(() => undefined);
   return body === undefined ? undefined : { headers, base64: btoa(body), storedAtMs: systemClock.wallMs() };
+}
+
+/** Whether earlier middleware has set `Cache-Control: private`, and the route does not override it. */
+export function isMarkedPrivate(before: Headers, own: StoredResponse["headers"]): boolean {
+  return /private/i.test(before.get("cache-control") ?? "") && !own.some(([name]) => name === "cache-control");
+}
+
+export function replay(c: Context, { headers, base64, storedAtMs }: StoredResponse): void {
+  const bytes = fromBase64(base64);
+  for (const [name, value, append = false] of headers) c.header(name, value, { append });
+  c.header("Age", String(Math.max(0, Math.floor((systemClock.wallMs() - storedAtMs) / 1000))));
+  c.res = c.body(bytes, 200);
 }
 
 function isShareable({ status, headers }: Response, vary: readonly string[]): boolean {

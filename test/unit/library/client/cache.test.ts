@@ -178,7 +178,9 @@ describe("failOpen", () => {
 
   test("lets cached() serve other pages while one is slow, and that one once it answers", async () => {
     const { cluster, clock, script, outputs, end } = scripted();
-    outputs["cache.beginFill"] = found(JSON.stringify({ headers: [], base64: btoa("cached"), storedAtMs: 0 }));
+    outputs["cache.beginFill"] = found(
+      JSON.stringify({ headers: [], base64: btoa("cached"), storedAtMs: 0, inputs: { reads: [], hashes: {} } }),
+    );
     script.slowKeys = /slow/;
     const middleware = cached(cluster, { ttlMs: 1_000, key: (c) => c.req.path, onError: () => {} });
     const app = new Hono().get("*", middleware, (c) => c.text("fresh"));

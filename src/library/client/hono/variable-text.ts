@@ -1,0 +1,53 @@
+import { limits } from "../api/limits.ts";
+import { isIdentityVariable, isTracing } from "./names.ts";
+
+interface Field {
+  readonly path: string;
+  readonly value: unknown;
+  /** It is, or is inside, something that is named like a user. */
+  readonly isIdentity: boolean;
+}
+
+/**
+ * Returns a text that differs if a context variable holds other data. An object with methods is usually a service, such
+ * as a database client, whose state changes without affecting a response. So only its identifying fields count, unless
+ * it is named like a user.
+ */
+export function variableText(name: string, root: unknown): string {
+  const fields: Field[] = [{ path: "", value: root, isIdentity: isIdentityVariable(name) }];
+  const data: string[] = [];
+  // The loop also visits the fields that it appends. It goes breadth first, so the limit cuts off the deepest ones.
+  for (const { path, value, isIdentity } of fields) {
+    if (typeof value === "function" || value === undefined) continue;
+    if (typeof value !== "object" || value === null) {
+      data.push(path, String(value as string));
+      continue;
+    }
+    const members = Array.from(membersOf(value).take(limits.maxComparedFields - fields.length));
+    const isService = !isIdentity && !(isData(value) && members.every(([, each]) => typeof each !== "function"));
+    for (const [key, each] of members) {
+      const isNamed = isIdentityVariable(key) && (!isService || typeof each !== "object" || isData(each));
+      if (isTracing(key) || (isService && !isNamed && !/^(_?id|name|email)$/.test(key))) continue;
+      fields.push({ path: `${path}.${key}`, value: each, isIdentity: isIdentity || isNamed });
+    }
+  }
+  // A user that shows no data, such as a promise or an instance with private fields, equals no other.
+  const isOpaque = data.length === 0 && isIdentityVariable(name) && !isData(root);
+  return isOpaque ? crypto.randomUUID() : JSON.stringify(data);
+}
+
+function isData(value: unknown): boolean {
+  if (typeof value !== "object" || value === null) return false;
+  const prototype: unknown = Object.getPrototypeOf(value);
+  return isCollection(value) || prototype === null || Object.getPrototypeOf(prototype) === null;
+}
+
+function isCollection(value: object): value is unknown[] | Map<unknown, unknown> | Set<unknown> {
+  return Array.isArray(value) || value instanceof Map || value instanceof Set;
+}
+
+/** It calls no getter, because a service may connect in one. */
+function membersOf(value: object): IteratorObject<readonly [string, unknown]> {
+  if (isCollection(value)) return Iterator.from<unknown>(value).map((each, at) => [String(at), each]);
+  return Iterator.from(Object.keys(value)).map((key) => [key, Object.getOwnPropertyDescriptor(value, key)?.value]);
+}

@@ -1,9 +1,10 @@
 // The public interface of `mufakat/keyv`. It imports only types from Keyv.
 import type { KeyvStoreAdapter } from "keyv";
+import { readLastOptions } from "../client/cache/last-options.ts";
 import type { Cluster } from "../client/cluster.ts";
 import { inRange } from "../client/errors.ts";
-import { type OptionReaders, readOptions } from "../client/options.ts";
-import { readFlag, readListener, readNumber, readObject } from "../client/values.ts";
+import type { OptionReaders } from "../client/options.ts";
+import { readFlag, readHook, readNumber, readObject } from "../client/values.ts";
 import { limits } from "../../core/kernel/limits.ts";
 import type { KeyvStoreOptions } from "./options.ts";
 import { KeyvStore } from "./store.ts";
@@ -13,7 +14,7 @@ export type { KeyvStoreOptions } from "./options.ts";
 const storeOptions: OptionReaders<KeyvStoreOptions> = {
   failOpen: readFlag,
   timeoutMs: readNumber,
-  onError: readListener,
+  onError: readHook,
 };
 
 /**
@@ -25,9 +26,10 @@ const storeOptions: OptionReaders<KeyvStoreOptions> = {
  * await keyv.set("tea", 995, 30_000);
  * ```
  */
-export function keyvStore(cluster: Cluster, options?: KeyvStoreOptions): KeyvStoreAdapter {
+export function keyvStore(cluster: Cluster, options?: KeyvStoreOptions): KeyvStoreAdapter;
+export function keyvStore(cluster: Cluster, options?: KeyvStoreOptions, surplus?: unknown): KeyvStoreAdapter {
   readObject(cluster, "The cluster");
-  options = readOptions("keyvStore", options, storeOptions);
+  options = readLastOptions("keyvStore", options, storeOptions, surplus);
   inRange("timeoutMs", options.timeoutMs ?? 1, 1, limits.maxRetryMs);
   // The type is that of the application's Keyv. The two versions describe the same methods with different types.
   return new KeyvStore(cluster, options) as unknown as KeyvStoreAdapter;

@@ -7,7 +7,7 @@ import { MufakatError } from "../client/errors.ts";
 import type { CacheNamespace, NamespaceReadOptions } from "../client/namespace.ts";
 import { PendingChanges } from "../client/namespace/pending-changes.ts";
 import { isWorkerd } from "../client/runtime.ts";
-import { failureWarning, warn, warnOnce } from "../client/warnings.ts";
+import { failureWarning, warn } from "../client/warnings.ts";
 import { limits } from "../../core/kernel/limits.ts";
 import { libraryLimits } from "../limits.ts";
 import { OldValues } from "./old-values.ts";
@@ -46,8 +46,8 @@ const CHUNK = libraryLimits.maxRunningKeyvCalls;
  */
 const WRITE_TURNS = 4;
 const SHARED_STORE =
-  "two Keyvs seem to share one store, which mixes their namespaces. Call keyvStore() once for each Keyv. " +
-  "If you listen for the store's errors yourself, use its option onError instead.";
+  "Two Keyvs cannot share one store, because it would mix their keys. Call keyvStore() once for each Keyv. " +
+  "To hear of the store's failures, use its option onError instead of a listener.";
 
 /** A Keyv store on the cache namespace that has the name of Keyv's own namespace. */
 export class KeyvStore extends EventEmitter {
@@ -70,7 +70,9 @@ export class KeyvStore extends EventEmitter {
     this.failOpen = options.failOpen ?? true;
     this.onError = options.onError && deferCallback(options.onError);
     // Detects a store that two Keyvs share. A call does not say which Keyv makes it, but each adds an error listener.
-    this.on("newListener", (event) => event === "error" && this.listenerCount(event) > 0 && warnOnce(SHARED_STORE));
+    this.on("newListener", (event) => {
+      if (event === "error" && this.listenerCount(event) > 0) throw new MufakatError("bad_request", SHARED_STORE);
+    });
   }
 
   get(key: string): Promise<unknown> {
@@ -136,7 +138,9 @@ export class KeyvStore extends EventEmitter {
     value: unknown,
     expiresAtMs: number,
   ): Promise<boolean> {
-    const ttlMs = Math.min(Math.max(Math.ceil(expiresAtMs - Date.now()), limits.minCacheTtlMs), limits.maxCacheTtlMs);
+    // `clear` leaves its entries in Redis, so even a value without a TTL must expire at some time.
+    const leftMs = expiresAtMs === Infinity ? limits.maxCacheTtlMs : Math.ceil(expiresAtMs - Date.now());
+    const ttlMs = Math.max(leftMs, limits.minCacheTtlMs);
     const isFree = pending.settled(key);
     const written = pending.write(key, () => handle.set(key, value, { ...this.request(), ttlMs }));
     // The write stays queued even if this call stops waiting for it, so its rejection must be handled here.

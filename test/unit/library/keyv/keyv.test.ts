@@ -43,11 +43,29 @@ describe.each([
     await keyv.set("short", 1, 60_000);
     await keyv.setMany([{ key: "listed", value: 1, ttl: 60_000 }]);
     await keyv.set("long", 1);
-    await keyv.set("longer", 1, 1e12);
+    await keyv.set("longer", 1, 365 * 86_400_000);
     await cluster.advance(50_000);
     expect(await keyv.getMany(["short", "listed"])).toEqual([1, 1]);
     await cluster.advance(2 * 86_400_000);
     expect(await keyv.getMany(["short", "listed", "long", "longer"])).toEqual([undefined, undefined, 1, 1]);
+  });
+
+  test("refuses a TTL that the cache cannot keep", async () => {
+    const onError = mock();
+    const keyv = open("a", { onError });
+    await keyv.set("k", "old");
+    expect(await keyv.set("k", "new", 366 * 86_400_000)).toBe(false);
+    expect(await keyv.get("k")).toBeUndefined();
+    expect(String(onError.mock.calls)).toContain("ttlMs");
+  });
+
+  test("is refused if its store already has a Keyv", () => {
+    const store = keyvStore(cluster);
+    const first = new Version(store, { namespace: "users" });
+    first.namespace = "renamed";
+    expect(() => new Version(store, { namespace: "orders" })).toThrow("once for each Keyv");
+    expect(() => new Version(store)).toThrow("once for each Keyv");
+    expect(store.namespace).toBe("renamed");
   });
 
   test("clears only its own namespace, and leaves the client open", async () => {
@@ -146,16 +164,6 @@ test("cache-manager shares what it has wrapped between processes", async () => {
   expect([await one!.wrap("k", () => 1), await other!.wrap("k", () => 2)]).toEqual([1, 1]);
   await other!.del("k");
   expect(await one!.wrap("k", () => 3)).toBe(3);
-});
-
-test("a store warns when a second Keyv uses it", () => {
-  using warned = spyOn(console, "warn").mockImplementation(() => {});
-  const store = keyvStore(cluster);
-  new Keyv5(store).namespace = "renamed";
-  new Keyv(keyvStore(cluster)).namespace = "renamed";
-  expect(warned).not.toHaveBeenCalled();
-  expect(new Keyv(store, { namespace: "other" }).namespace).toBe("other");
-  expect(warned.mock.calls.join()).toContain("two Keyvs");
 });
 
 test("thousands of calls wait their turn instead of timing out, and a delete or clear overtakes none", async () => {

@@ -1,3 +1,4 @@
+import { limits } from "../client/api/limits.ts";
 import { systemClock } from "../client/clock.ts";
 import {
   type CacheNamespace,
@@ -32,6 +33,8 @@ interface Head extends Parts {
   readonly tags: readonly string[];
   /** The entry may have been made from a stale value. Handlers before 0.7.0 treat such an entry as a miss. */
   readonly isStale?: boolean;
+  /** When the entry was written, in ms since 1970. */
+  readonly atMs?: number;
 }
 
 /** A read that has taken longer, for example during a fail-over, checks its entry again. */
@@ -44,7 +47,7 @@ const WRITE_MS = 10_000;
 const WITHDRAWN = pack(null);
 /**
  * A key that shows that the application uses lazy (stale-while-revalidate) invalidation. Each lazy invalidation writes
- * it, with the longest TTL that an entry can have. While the key is missing, an entry that would be stale is a miss.
+ * it, for as long as an entry can be served stale. While the key is missing, an entry that would be stale is a miss.
  */
 const USES_LAZY = "uses-lazy";
 
@@ -151,6 +154,8 @@ export class ClusterStore implements Store {
     // the next invalidation. So an application that never revalidates lazily gets a miss instead.
     if (!isFresh && !isLazyPending && (await this.namespace.get(USES_LAZY, this.open)) === undefined) return undefined;
     const isStale = !isFresh || isLazyPending || head.isStale === true;
+    // A lazy invalidation has no time, and its profile may allow as little as this for serving the old value.
+    if (isStale && Date.now() - (head.atMs ?? Infinity) > libraryLimits.maxTaggedTtlMs) return undefined;
     return { value: unpack(text), isStale, mark, tags, ...checked };
   }
 
@@ -182,14 +187,15 @@ export class ClusterStore implements Store {
   }
 
   private async store(key: string, entry: NewEntry): Promise<void> {
-    const { value, tags, isStale, expire = Infinity } = entry;
+    const { value, tags, isStale } = entry;
     const { namespace } = this;
     const open = { ...this.open, timeoutMs: WRITE_MS };
-    const ttlMs = Math.min(Math.ceil(expire * 1000), libraryLimits.maxTaggedTtlMs);
+    const ttlMs = ttlOf(entry);
     if (ttlMs < 1) return;
     // Create the tags' missing stamps (invalidation records) first: without those of its `lazyTags`, the entry would be
     // stale at once. During an outage this fails, which also saves serializing the value.
-    if (!(await this.mark(tags))) return;
+    // Every read of data checks `ANY_PATH`, so that stamp must last as long as the entry too.
+    if (!(await this.mark(ttlMs > 2 * libraryLimits.maxTaggedTtlMs ? [...tags, ANY_PATH] : tags, ttlMs))) return;
     const mark = this.marks.before(entry.loadMs, entry.sinceMs);
     if (mark === undefined) return;
     const origin = entry.origin && olderMark(entry.origin, mark);
@@ -202,18 +208,26 @@ export class ClusterStore implements Store {
     // Do not upload a large entry that is already outdated.
     if (text.length > PART_LENGTH && !(await namespace.isCurrent(mark, { ...open, tags }))) return;
     await this.parts.write(key, text, { ...open, ttlMs }, (parts) => {
-      const head: Head = { ...parts, ...(origin ? { mark: origin, markOfTags: mark } : { mark }), tags, isStale };
+      const marks = origin ? { mark: origin, markOfTags: mark } : { mark };
+      const head: Head = { ...parts, ...marks, tags, isStale, atMs: Date.now() };
       return namespace.set(key, head, { ...open, ttlMs, tags, mark });
     });
   }
 
   /** Creates the tags' missing stamps, and records the current mark. @returns false if the cache is unavailable */
-  private async mark(tags: readonly string[]): Promise<boolean> {
+  private async mark(tags: readonly string[], entryTtlMs = 0): Promise<boolean> {
     await this.paths.repairBuckets();
-    const mark = await this.protocol.mark({ ...this.open, tags: readTags([...withAnyPath(tags), ...lazyTags(tags)]) });
+    const all = readTags([...withAnyPath(tags), ...lazyTags(tags)]);
+    const mark = await this.protocol.mark({ ...this.open, tags: all }, entryTtlMs / 1000);
     if (mark !== VOID_MARK) this.marks.add(mark, nowMs());
     return mark !== VOID_MARK;
   }
+}
+
+/** Next.js gives an entry without a `revalidate` one of a year or more. */
+function ttlOf({ expire = Infinity, revalidate }: NewEntry): number {
+  const freshMs = revalidate && revalidate * 1000 < limits.maxCacheTtlMs ? revalidate * 1000 : 0;
+  return Math.ceil(Math.min(expire * 1000, freshMs + libraryLimits.maxTaggedTtlMs, limits.maxCacheTtlMs));
 }
 
 /**

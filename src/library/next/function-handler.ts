@@ -76,7 +76,8 @@ async function set(key: string, pending: Promise<FunctionEntry>): Promise<void> 
   // A result built from a stale cached value is stored as null, which makes the next read miss. Stored as stale, it
   // could count as an input of its own refresh, and never become fresh.
   const stored: Stored | null = age.isStale ? null : { ...entry, tags: [...tags], bytes: new Uint8Array(buffer) };
-  sharedStore().write(ownKey, { value: stored, tags, expire: entry.expire, loadMs: entry.timestamp, ...age });
+  const durations = { expire: entry.expire, revalidate: entry.revalidate };
+  sharedStore().write(ownKey, { value: stored, tags, ...durations, loadMs: entry.timestamp, ...age });
 }
 
 /**

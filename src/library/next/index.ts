@@ -4,15 +4,35 @@ import { MufakatError } from "../client/errors.ts";
 import { readTags } from "../client/namespace/keys.ts";
 import type { Tags } from "../client/namespace/tagged-load.ts";
 import { readObject } from "../client/values.ts";
-import { warnOnce } from "../client/warnings.ts";
-import { MAX_TAG_LENGTH, TESTED_VERSIONS, usesOwnCache, warnIfUntested } from "./internals.ts";
+import {
+  isOlder,
+  KEEPS_TAGS_FROM,
+  MAX_TAG_LENGTH,
+  TESTED_VERSIONS,
+  requireHandlers,
+  warnIfUntested,
+} from "./internals.ts";
 import { revalidate } from "./revalidate.ts";
 import { deps } from "./shared-store.ts";
 
 export { functionCacheHandler } from "./function-handler.ts";
 export { PageCacheHandler } from "./page-handler.ts";
 
-const OLDEST_NEXT = TESTED_VERSIONS.oldest;
+/** The options that a user may expect `withCache` to take, and the variables that take their place. */
+const VARIABLES = {
+  url: "MUFAKAT_URL",
+  urls: "MUFAKAT_URL",
+  token: "MUFAKAT_TOKEN",
+  ca: "MUFAKAT_CA",
+  namespace: "MUFAKAT_NEXT_NAMESPACE",
+  nearCache: "MUFAKAT_NEXT_NEAR_CACHE_MB",
+};
+
+/** The parts of Next.js's configuration that {@link withCache} reads. */
+interface NextConfig extends Partial<CacheSettings> {
+  readonly cacheComponents?: unknown;
+  readonly experimental?: { readonly useCache?: unknown };
+}
 
 /** The settings of Next.js that {@link withCache} makes. */
 export interface CacheSettings {
@@ -29,25 +49,42 @@ export interface CacheSettings {
  * console.log(withCache({ cacheComponents: true, partialPrefetching: true }));
  * ```
  */
-export function withCache<Config extends object>(config: Config = {} as Config): Config & CacheSettings {
-  const { cacheHandlers } = readObject(config, "The configuration of Next.js") as Partial<CacheSettings>;
-  if (deps.pathOf === undefined) throw new MufakatError("bad_request", "withCache belongs in next.config.");
-  const version = deps.nextVersion?.() ?? OLDEST_NEXT;
-  if (version.localeCompare(OLDEST_NEXT, "en", { numeric: true }) < 0) {
-    const why = "With a shared cache, earlier versions answer 404 for some pages and keep others stale";
-    throw new MufakatError(
-      "bad_request",
-      `mufakat/next needs Next.js ${OLDEST_NEXT} or later, not ${version}. ${why}.`,
-    );
+export function withCache<Config extends object>(config?: Config): Config & CacheSettings;
+export function withCache(given: object = {}, surplus?: unknown): CacheSettings {
+  const config = readObject(given, "The configuration of Next.js") as NextConfig;
+  const misplaced = Object.entries(VARIABLES).find(([name]) => Reflect.get(config, name) !== undefined);
+  if (misplaced !== undefined) refuse(`withCache has no option "${misplaced[0]}". Give the servers ${misplaced[1]}.`);
+  if (surplus !== undefined) {
+    const variables = [...new Set(Object.values(VARIABLES))].join(", ");
+    refuse(`withCache takes only the configuration of Next.js. Its own settings are the variables ${variables}.`);
   }
-  warnIfUntested(version);
+  if (deps.pathOf === undefined) refuse("withCache belongs in next.config.");
+  const version = deps.nextVersion?.();
+  if (version !== undefined) checkVersion(version, config);
   const functions = deps.pathOf("function-handler.mjs");
   return {
     ...config,
     cacheHandler: deps.pathOf("page-handler.mjs"),
-    cacheHandlers: { ...cacheHandlers, default: functions, remote: functions },
+    cacheHandlers: { ...config.cacheHandlers, default: functions, remote: functions },
     cacheMaxMemorySize: 0,
   };
+}
+
+function checkVersion(version: string, { cacheComponents, experimental }: NextConfig): void {
+  const { oldest } = TESTED_VERSIONS;
+  if (isOlder(version, oldest)) {
+    const why = "With a shared cache, earlier versions answer 404 for some pages and keep others stale";
+    refuse(`mufakat/next needs Next.js ${oldest} or later, not ${version}. ${why}.`);
+  }
+  if ((cacheComponents || experimental?.useCache) && isOlder(version, KEEPS_TAGS_FROM)) {
+    const why = "Earlier versions lose some tags, so an old value could outlast its revalidation";
+    refuse(`With "use cache", mufakat/next needs Next.js ${KEEPS_TAGS_FROM} or later, not ${version}. ${why}.`);
+  }
+  warnIfUntested(version);
+}
+
+function refuse(message: string): never {
+  throw new MufakatError("bad_request", message);
 }
 
 /**
@@ -66,9 +103,9 @@ export async function invalidate(tags: Tags, ...more: readonly unknown[]): Promi
   const [index, list] = more;
   const isCallback = typeof index === "number" && Array.isArray(list) && list[index] === tags;
   const all = [...readTags(tags), ...(isCallback ? [] : more.flatMap(readFurtherTags))];
-  if (usesOwnCache()) warnOnce("invalidate does not reach this server's pages. Wrap its next.config in withCache.");
+  requireHandlers();
   if (all.some((tag) => tag.length > MAX_TAG_LENGTH)) {
-    warnOnce(
+    refuse(
       `invalidate got a tag of more than ${MAX_TAG_LENGTH} characters, which Next.js gives to no entry. Shorten it.`,
     );
   }
@@ -76,12 +113,10 @@ export async function invalidate(tags: Tags, ...more: readonly unknown[]): Promi
   return revalidate(all.map((tag) => tag.replace(/[^\t -~]+/g, encodeURIComponent)));
 }
 
-/** It does not throw, because released versions accept a call such as `invalidate(tag, { expire: 0 })`. */
 function readFurtherTags(argument: unknown): string[] {
   try {
     return readTags(argument);
   } catch (error) {
-    warnOnce(`invalidate takes only tags, and has ignored an argument: ${messageOf(error)}`);
-    return [];
+    return refuse(`invalidate takes only tags, and always expires them at once. ${messageOf(error)}`);
   }
 }

@@ -1,14 +1,16 @@
 // Everything that the handlers read of Next.js beyond its documented interfaces. docs/internals/next.md lists the
 // checks.
 import { messageOf } from "../../core/kernel/thrown.ts";
+import { hash64 } from "../../core/ring/hash64.ts";
+import { MufakatError } from "../client/errors.ts";
 import { warn, warnOnce } from "../client/warnings.ts";
 import { type Caller, type EndedCall, pathsWaitingFor, PendingCalls } from "./pending-calls.ts";
 
 /** The range of Next.js minor versions that are tested in test/consumers/packages. */
 export const TESTED_VERSIONS = { oldest: "16.4", newest: "16.5" } as const;
 
-/** The first version that is known to pass on all the tags of a function. docs/guides/next.md has the two cases. */
-const KEEPS_TAGS_FROM = "16.5.3";
+/** The first version that is known to pass on all the tags of a function with `"use cache"`. */
+export const KEEPS_TAGS_FROM = "16.5.3";
 
 /** The prefix of the tags that Next.js derives from paths. */
 export const PATH_TAG = "_N_T_";
@@ -84,15 +86,16 @@ interface PrerenderManifest {
 }
 
 interface ServerFiles {
+  readonly appDir?: string;
   readonly config: { readonly deploymentId?: string; readonly partialPrefetching?: unknown };
 }
 
 interface Build {
   readonly id: string;
   readonly deploymentId: string | undefined;
+  readonly applicationId: string;
   /** What `res.revalidate()` puts in its request's header. */
   readonly revalidateSecret: string;
-  readonly hasEmptyShells: boolean;
   /** Whether the build has recorded a 404 for this path of the Pages Router. */
   wasNotFound(path: string): boolean;
   /** Whether Next.js would answer a miss with its route's shell, and that shell is empty. */
@@ -117,17 +120,22 @@ let versionThatLosesTags: string | undefined;
 let isOff = false;
 
 /** Stops all caching on this server. Invalidations are still sent, because other servers may still cache. */
-function turnOff(cause: string): undefined {
+function turnOff(
+  cause: string,
+  remedy = `Use a complete build of Next.js ${TESTED_VERSIONS.oldest} to ${TESTED_VERSIONS.newest}, or upgrade mufakat`,
+): undefined {
   if (isOff) return;
   isOff = true;
-  const { oldest, newest } = TESTED_VERSIONS;
-  const remedy = `Use a complete build of Next.js ${oldest} to ${newest}, or upgrade mufakat`;
   warn(`this server caches nothing, because ${cause}. ${remedy}.`);
+}
+
+export function isOlder(version: string, other: string): boolean {
+  return version.localeCompare(other, "en", { numeric: true }) < 0;
 }
 
 export function warnIfUntested(version: string): void {
   const { newest } = TESTED_VERSIONS;
-  if (version.split(".", 2).join(".").localeCompare(newest, "en", { numeric: true }) <= 0) return;
+  if (!isOlder(newest, version.split(".", 2).join("."))) return;
   const risk = "so old pages cannot be ruled out";
   warnOnce(`mufakat/next was not tested with Next.js ${version}, ${risk}. Use Next.js ${newest}, or upgrade mufakat.`);
 }
@@ -157,21 +165,19 @@ export function checkServer({ dev, fs, serverDistDir, _requestHeaders: headers }
   }
   if (headers === undefined) turnOff("Next.js does not pass the headers of its requests");
   watchRenders();
-  if (versionThatLosesTags !== undefined && build?.hasEmptyShells === true) {
-    const risk =
-      'a page that awaits `params` outside <Suspense> answers 500 if it calls unstable_cache outside "use cache"';
-    warnOnce(`On Next.js ${versionThatLosesTags}, ${risk}. Upgrade to Next.js ${KEEPS_TAGS_FROM} or later.`);
-  }
 }
 
-/** Whether this call comes from a request of a Node server that keeps its pages in Next.js's own cache. */
-export function usesOwnCache(): boolean {
-  return !("EdgeRuntime" in globalThis || HAS_HANDLER in globalThis || isLocal()) && currentRender() !== undefined;
+/** @throws {MufakatError} in a request of a Node server that keeps its pages in Next.js's own cache */
+export function requireHandlers(): void {
+  if ("EdgeRuntime" in globalThis || HAS_HANDLER in globalThis || isLocal() || currentRender() === undefined) return;
+  const remedy = "Wrap its next.config in withCache, or reach another application with cacheNamespace().invalidate";
+  throw new MufakatError("bad_request", `invalidate would not reach this server's pages. ${remedy}.`);
 }
 
 function readBuild(read: (name: string) => string): Build {
   const { routes, dynamicRoutes, notFoundRoutes } = JSON.parse(read("prerender-manifest.json")) as PrerenderManifest;
-  const { deploymentId, partialPrefetching } = (JSON.parse(read("required-server-files.json")) as ServerFiles).config;
+  const { appDir, config } = JSON.parse(read("required-server-files.json")) as ServerFiles;
+  const { deploymentId, partialPrefetching } = config;
   const { previewModeId } = JSON.parse(read("server/preview-props.json")) as { previewModeId?: string };
   if (!previewModeId || !routes || !dynamicRoutes || !notFoundRoutes) throw new Error("a manifest lacks a field");
   const notFound = new Set(notFoundRoutes);
@@ -182,14 +188,24 @@ function readBuild(read: (name: string) => string): Build {
   return {
     id: read("BUILD_ID").trim(),
     deploymentId,
+    applicationId: applicationIdOf(previewModeId, appDir),
     revalidateSecret: previewModeId,
-    hasEmptyShells: shells.some(({ isEmpty }) => isEmpty),
     wasNotFound: (path) => notFound.has(path),
     // The manifest does not say which of several matching routes wins, so any match counts. A false match only costs
     // extra loads, whereas a missed one causes a 500.
     hasEmptyShell: (path) =>
       routes[path]?.srcRoute !== path && shells.some(({ pattern, isEmpty }) => isEmpty && pattern.test(path)),
   };
+}
+
+/**
+ * Next.js gives each application a random secret of 128 bits, which all servers of a build have. Cache keys are visible
+ * to operators, so they get only 32 bits of its hash.
+ *
+ * @param folder where the application was built. It tells apart two that were copied with one `.next/cache`.
+ */
+function applicationIdOf(secret: string, folder = ""): string {
+  return (hash64(secret + folder) % 2 ** 32).toString(36);
 }
 
 function usesEmptyShell(route: DynamicRoute): boolean {
@@ -202,7 +218,7 @@ function findRenders(): Storage<Render> | undefined {
   const symbol = Object.getOwnPropertySymbols(globalThis).find(({ description }) => description?.startsWith(RENDERS));
   if (symbol?.description === undefined) return undefined;
   const version = symbol.description.slice(RENDERS.length);
-  if (version.localeCompare(KEEPS_TAGS_FROM, "en", { numeric: true }) < 0) versionThatLosesTags = version;
+  if (isOlder(version, KEEPS_TAGS_FROM)) versionThatLosesTags = version;
   // A standalone server does not run next.config, where `withCache` warns.
   warnIfUntested(version);
   consumersKey = Symbol.for(CONSUMERS + version);
@@ -290,11 +306,10 @@ export function renderOfFunction(): Render | undefined {
   if (isLocal()) return undefined;
   const render = currentRender();
   if (render === undefined) return turnOff("Next.js does not tell which request calls a function");
-  if (versionThatLosesTags !== undefined) {
-    const risk = 'can lose the tags of a function with "use cache", so an old value can outlast its revalidation';
-    warnOnce(`Next.js ${versionThatLosesTags} ${risk}. Upgrade to Next.js ${KEEPS_TAGS_FROM} or later.`);
-  }
-  return render;
+  if (versionThatLosesTags === undefined) return render;
+  // `withCache` refuses such a version, unless the package manager hides it.
+  const cause = `Next.js ${versionThatLosesTags} can lose the tags of a function with "use cache"`;
+  return turnOff(cause, `Upgrade to Next.js ${KEEPS_TAGS_FROM} or later`);
 }
 
 /** The render's finished `"use cache"` calls, including those joined from another request, which no handler sees. */
@@ -316,15 +331,19 @@ export async function tagsOfCall(call: unknown): Promise<readonly string[]> {
 }
 
 /**
- * The ids that keep this build's cache keys apart from those of other builds. BUILD_ID alone is not enough, because all
- * builds with a `deploymentId` have the same one.
+ * The ids that keep this build's cache keys apart from those of other builds. All builds with a `deploymentId`
+ * have the same BUILD_ID, and the applications of one repository often have the same `deploymentId` too.
  *
  * @returns undefined if nothing may be cached
  */
 export function buildIds(kind?: string): readonly (string | undefined)[] | undefined {
   if (isOff) return undefined;
   const id = build?.id ?? variable("__NEXT_BUILD_ID") ?? currentRender()?.buildId;
-  if (id || isLocal()) return [id, variable("NEXT_DEPLOYMENT_ID") ?? (build?.deploymentId || undefined)];
+  // The Edge runtime cannot read the build's files, and gets its secret as a variable.
+  const secret = build ? undefined : variable("__NEXT_PREVIEW_MODE_ID");
+  const applicationId = secret ? applicationIdOf(secret) : build?.applicationId;
+  if ((id && applicationId) || isLocal())
+    return [id, variable("NEXT_DEPLOYMENT_ID") ?? (build?.deploymentId || undefined), applicationId];
   // The image optimizer may ask before any other handler has read the build.
   return kind === "IMAGE" ? undefined : turnOff("Next.js does not name its build");
 }

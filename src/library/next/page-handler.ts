@@ -212,7 +212,8 @@ export class PageCacheHandler {
     if (listed === undefined) return undefined;
     const { tags, age } = splitTags(listed, firstEndedMs);
     const stored: Stored = { value, lastModified: Math.floor(nowMs()), cacheControl };
-    const entry = { value: stored, tags, expire: cacheControl?.expire, loadMs: firstEndedMs, isStale: false };
+    const durations = { expire: cacheControl?.expire, revalidate: cacheControl?.revalidate ?? value?.revalidate };
+    const entry = { value: stored, tags, ...durations, loadMs: firstEndedMs, isStale: false };
     // After a failed render, Next.js writes the value that it has read again, with a short `revalidate` that delays the
     // next attempt. That value is only known to have been valid when its read began.
     if (reads?.hit !== undefined && (reads.hit.value as Stored).value === value)

@@ -15,8 +15,7 @@ const started = new WeakMap<readonly string[], Promise<void>>();
 export async function revalidate(given: string | readonly string[], durations?: Durations): Promise<void> {
   const tags = typeof given === "string" ? [given] : given;
   // An invalidation is stored without a wall-clock time, so `expire` cannot be counted from the invalidation. Old
-  // entries are therefore served stale only if `expire` is at least the longest TTL, so that they are gone by then
-  // anyway.
+  // entries are therefore served stale only if `expire` is at least the greatest age at which the store serves one.
   const isLazy = durations !== undefined && (durations.expire ?? Infinity) * 1000 >= libraryLimits.maxTaggedTtlMs;
   // A page lists its tags with commas between them, so a tag that contains one arrives in pieces.
   const pieces = [...new Set(tags.flatMap((tag) => [tag, ...tag.split(",")]))].filter(Boolean);

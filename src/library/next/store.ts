@@ -35,6 +35,8 @@ export interface NewEntry {
   readonly tags: readonly string[];
   /** Next.js's `expire`, in seconds. */
   readonly expire: number | undefined;
+  /** Next.js's `revalidate`, in seconds. */
+  readonly revalidate?: number | false | undefined;
   /** The load began at this time or later, by {@link nowMs}. */
   readonly loadMs: number;
   /** When the oldest cached value that went into this entry was last known to be current. See `Age`. */

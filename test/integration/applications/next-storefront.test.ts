@@ -94,7 +94,8 @@ describe.if(has("registry")).each(["next", "next-oldest"])("%s", (packages) => {
     folder[Symbol.dispose]();
   });
 
-  describe.each([true, false])("a storefront (cacheComponents: %p)", (hasFunctions) => {
+  // `withCache` refuses "use cache" on Next.js 16.4.
+  describe.each(packages === "next" ? [true, false] : [false])("a storefront (cacheComponents: %p)", (hasFunctions) => {
     const stack = new AsyncDisposableStack();
     let built: string;
     let own: Shop;

@@ -14,12 +14,6 @@ export type Step =
   /** Calls one through `unstable_cache`. */
   | { readonly wrap: string; readonly tags: readonly string[] };
 
-interface NestingOptions {
-  /** Has Next.js's own cache. It learns of the changes between its requests, because it dates a page by the end of its render. */
-  readonly reference: Site | undefined;
-  readonly hasWrapped: boolean;
-}
-
 const FUNCTIONS = 6;
 const ROUNDS = 3;
 
@@ -79,12 +73,13 @@ export async function runNesting(
   seed: number,
   database: Database,
   sites: readonly Site[],
-  { reference, hasWrapped }: NestingOptions,
+  /** Has Next.js's own cache. It learns of the changes between its requests, because it dates a page by the end of its render. */
+  reference: Site,
 ): Promise<void> {
   const random = new Prng(seed);
   const pause = `s${seed}`;
   const ids = Array.from({ length: FUNCTIONS }, (_, at) => `${pause}f${at}`);
-  const paths = drawPages(random, database, ids, pause).filter((path) => hasWrapped || !path.startsWith("/wrapped/"));
+  const paths = drawPages(random, database, ids, pause);
   for (let round = 0; round < ROUNDS; round++) {
     const changes = Array.from({ length: 3 }, (_, at) => ({
       id: random.pick(ids),
@@ -111,10 +106,10 @@ export async function runNesting(
     await Promise.all(paths.flatMap((path) => sites.map((site) => site.load(path))));
     for (const id of [...ids, pause]) database.onQuery.delete(id);
     await Promise.all(running);
-    for (const { id } of changes) await reference?.revalidate({ tag: `product:${id}` });
+    for (const { id } of changes) await reference.revalidate({ tag: `product:${id}` });
     for (const path of paths) {
       const ours = await settled(database, sites, path);
-      const theirs = reference === undefined ? ours : await settled(database, [reference], path);
+      const theirs = await settled(database, [reference], path);
       if (ours !== theirs) throw new Error(`${path} shows ${ours}, and with Next.js's own cache ${theirs}.`);
     }
   }

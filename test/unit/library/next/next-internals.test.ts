@@ -1,10 +1,11 @@
 /** `mufakat/next` with a Next.js that is not as it expects. integration/cache/next.test.ts covers the real one. */
-import { afterEach, beforeEach, expect, type Mock, spyOn, test } from "bun:test";
+import { afterEach, beforeEach, describe, expect, type Mock, spyOn, test } from "bun:test";
 import { AsyncLocalStorage } from "node:async_hooks";
 import { join } from "node:path";
-import { invalidate } from "../../../../src/library/next/index.ts";
+import { invalidate, withCache } from "../../../../src/library/next/index.ts";
 import type * as Internals from "../../../../src/library/next/internals.ts";
 import { TESTED_VERSIONS } from "../../../../src/library/next/internals.ts";
+import { deps } from "../../../../src/library/next/shared-store.ts";
 import { LOCKED_PROJECTS, readJson } from "../../../support/consumer-projects.ts";
 
 const RENDERS = Symbol.for("@next/work-async-storage@16.5.3");
@@ -35,11 +36,13 @@ function callFunction(render: object, renders: symbol = RENDERS): void {
 }
 
 let copies = 0;
+/** Returns a copy of the module with a state of its own. */
+const freshInternals = (): Promise<typeof Internals> =>
+  import(`../../../../src/library/next/internals.ts?${++copies}`) as Promise<typeof Internals>;
 let next: typeof Internals;
 let warn: Mock<typeof console.warn>;
 beforeEach(async () => {
-  // Each test gets its own copy of the module's state.
-  next = (await import(`../../../../src/library/next/internals.ts?${++copies}`)) as typeof Internals;
+  next = await freshInternals();
   warn = spyOn(console, "warn").mockImplementation(() => {});
   Reflect.set(globalThis, RENDERS, new AsyncLocalStorage());
 });
@@ -52,7 +55,26 @@ test("keys name the build, even if the image optimizer comes first", () => {
   next.checkServer({ serverDistDir: "server", _requestHeaders: {} });
   expect(next.buildIds("IMAGE")).toBeUndefined();
   next.checkServer(context());
-  expect([next.buildIds("APP_PAGE"), warn.mock.calls]).toEqual([["7", "blue"], []]);
+  expect(next.buildIds("APP_PAGE")).toEqual(expect.arrayContaining(["7", "blue"]));
+  expect(warn).not.toHaveBeenCalled();
+});
+
+test("applications with one deploymentId have different keys, which do not show their secrets", async () => {
+  const serverFiles = { ...FILES["required-server-files.json"], appDir: "/blog" };
+  const keys = [];
+  for (const changed of [
+    {},
+    {},
+    { "server/preview-props.json": { previewModeId: "other secret" } },
+    { "required-server-files.json": serverFiles },
+  ]) {
+    const server = await freshInternals();
+    server.checkServer(context(changed));
+    keys.push(JSON.stringify(server.buildIds("APP_PAGE")));
+  }
+  expect(keys[0]).toBe(keys[1]!);
+  expect(new Set(keys).size).toBe(3);
+  expect(keys.join()).not.toContain("secret");
 });
 
 test.each<[string, () => unknown]>([
@@ -69,6 +91,7 @@ test.each<[string, () => unknown]>([
       next.isNested();
     },
   ],
+  ["can lose the tags", () => callFunction({}, OLDER_RENDERS)],
   ["does not let a handler watch", () => next.pathsSharingCall("key")],
   [
     "does not list a running call",
@@ -96,11 +119,30 @@ test.each<[string, () => Promise<unknown>]>([
   expect(warn).not.toHaveBeenCalled();
 });
 
-test("a version that loses the tags of functions gets one warning when a function runs, and still caches", () => {
-  const render = { buildId: "7" };
-  callFunction(render, OLDER_RENDERS);
-  callFunction(render, OLDER_RENDERS);
-  expect([next.buildIds()?.[0], warn.mock.calls]).toEqual(["7", [[expect.stringContaining("16.4.0 can lose")]]]);
+describe("withCache", () => {
+  const original = { ...deps };
+  const wrap = (version: string, ...args: unknown[]) => {
+    Object.assign(deps, { pathOf: String, nextVersion: () => version });
+    return () => (withCache as (...given: unknown[]) => unknown)(...args);
+  };
+  afterEach(() => void Object.assign(deps, { pathOf: undefined, nextVersion: undefined }, original));
+
+  test.each([{ cacheComponents: true }, { experimental: { useCache: true } }])(
+    "refuses %j on a version that loses the tags of functions",
+    (config) => {
+      expect(wrap("16.5.2", config)).toThrow("16.5.3");
+      expect(wrap("16.5.3", config)).not.toThrow();
+    },
+  );
+
+  test("passes on the options of Next.js, also on its oldest version", () => {
+    expect(wrap("16.4.0", { output: "standalone", future: 1 })()).toMatchObject({ output: "standalone", future: 1 });
+  });
+
+  test("names the variable for an option of the client, and refuses a second argument", () => {
+    expect(wrap("16.5.3", { namespace: "shop" })).toThrow("MUFAKAT_NEXT_NAMESPACE");
+    expect(wrap("16.5.3", {}, { namespace: "shop" })).toThrow("MUFAKAT_NEXT_NAMESPACE");
+  });
 });
 
 test("only a minor version beyond the tested ones gets a warning", () => {
@@ -122,30 +164,34 @@ test.each([true, false])("a miss counts as expired only where Next.js needs it (
   expect(expired("PAGES", "/index", "/index/index/a", "/a", "/p/1")).toEqual(["/index", "/index/index/a"]);
 });
 
-test("every tag that invalidate gets counts, and other arguments get a warning", async () => {
+describe("invalidate", () => {
   const calls: string[] = [];
-  Reflect.set(globalThis, STORE, { invalidate: async (tags: string[]) => calls.push(tags.join("")) });
-  await invalidate("a", ["b"], new Set(["c"]), 7 as never);
-  await Promise.all(["d", "e"].map(invalidate));
-  expect(warn).not.toHaveBeenCalled();
-  await invalidate("f", { expire: 0 } as never, "g");
-  expect([calls, warn.mock.calls]).toEqual([["abc7", "d", "e", "fg"], [[expect.stringContaining("only tags")]]]);
-});
+  beforeEach(() => {
+    calls.length = 0;
+    Reflect.set(globalThis, STORE, { invalidate: async (tags: string[]) => calls.push(tags.join("")) });
+  });
 
-test("invalidate warns of a server without the handlers, and of a tag that no entry can have", async () => {
-  Reflect.set(globalThis, RENDERS, { getStore: () => ({ requestStartTime: 1 }) });
-  Reflect.deleteProperty(globalThis, Symbol.for("mufakat.nextHandler"));
-  expect(next.usesOwnCache()).toBe(true);
-  next.checkServer(context());
-  expect(next.usesOwnCache()).toBe(false);
-  Reflect.set(globalThis, STORE, { invalidate: async () => {} });
-  await invalidate("x".repeat(257));
-  expect(warn.mock.calls.join()).toContain("more than 256 characters");
-});
+  test("sends every tag that it gets", async () => {
+    await invalidate("a", ["b"], new Set(["c"]), 7 as never);
+    await Promise.all(["d", "e"].map(invalidate));
+    expect(calls).toEqual(["abc7", "d", "e"]);
+  });
 
-test("an older Next.js gets a warning at the start if a route has an empty shell", () => {
-  Reflect.deleteProperty(globalThis, RENDERS);
-  Reflect.set(globalThis, OLDER_RENDERS, new AsyncLocalStorage());
-  next.checkServer(context());
-  expect(warn.mock.calls.join()).toContain("answers 500");
+  test.each([
+    ["options", { expire: 0 }, "only tags"],
+    ["a tag that no entry can have", "x".repeat(257), "256 characters"],
+  ])("refuses %s before it sends anything", async (_, argument, cause) => {
+    await expect(invalidate("a", argument as never)).rejects.toThrow(cause);
+    expect(calls).toEqual([]);
+  });
+
+  test("is refused on a server without the handlers", () => {
+    Reflect.deleteProperty(globalThis, Symbol.for("mufakat.nextHandler"));
+    using _ = spyOn(Reflect.get(globalThis, RENDERS) as AsyncLocalStorage<object>, "getStore").mockReturnValue({
+      requestStartTime: 1,
+    });
+    expect(next.requireHandlers).toThrow("withCache");
+    next.checkServer(context());
+    expect(next.requireHandlers).not.toThrow();
+  });
 });

@@ -1,5 +1,5 @@
 /** What a real application reaches in `mufakat/next` only by chance. See also integration/cache/next.test.ts. */
-import { afterEach, beforeEach, describe, expect, mock, test } from "bun:test";
+import { afterEach, beforeEach, describe, expect, mock, spyOn, test } from "bun:test";
 import { ageTag, RenderAges, splitTags } from "../../../../src/library/next/ages.ts";
 import { ClusterStore } from "../../../../src/library/next/cluster-store.ts";
 import { MarkHistory } from "../../../../src/library/next/mark-history.ts";
@@ -82,6 +82,30 @@ test("an entry with a stale part is stale, and a withdrawn one is a miss", async
   expect(await read(store, "page")).toMatchObject({ value: "old", isStale: true });
   await end(null, ["x"]);
   expect(await read(store, "page")).toBeUndefined();
+});
+
+describe("an entry whose revalidate is 30 days", () => {
+  const DAY_MS = 86_400_000;
+  let store: ClusterStore;
+  beforeEach(async () => {
+    store = newStore();
+    await read(store, "data", ["_N_T_/a"]);
+    store.write("data", { value: 1, tags: ["x"], ...beginningAt(nowMs()), revalidate: 30 * 86_400 });
+    await read(store, "data");
+    await cluster.advance(29 * DAY_MS);
+  });
+
+  test("is fresh on day 29, and gone a week after its end", async () => {
+    expect(await read(store, "data", ["_N_T_/a"])).toMatchObject({ value: 1, isStale: false });
+    await cluster.advance(9 * DAY_MS);
+    expect(await read(store, "data")).toBeUndefined();
+  });
+
+  test("is not served as stale once it is older than a week", async () => {
+    using _ = spyOn(Date, "now").mockReturnValue(Date.now() + 29 * DAY_MS);
+    await store.invalidate(["x"], true);
+    expect(await read(store, "data")).toBeUndefined();
+  });
 });
 
 test("a read that finds a due entry gets the one that its server has loaded meanwhile", async () => {

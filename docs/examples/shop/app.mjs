@@ -1,7 +1,7 @@
 // A shop that runs only while it has a request. The same file serves on Cloudflare Workers, Deno and Bun.
 import { Hono } from "hono";
 import { connect, DeadLetterError } from "mufakat";
-import { pushed, rateLimit, withLock } from "mufakat/hono";
+import { pushed, rateLimit } from "mufakat/hono";
 
 const cluster = connect(); // reads MUFAKAT_URL and MUFAKAT_TOKEN
 const secret = process.env.PUSH_SECRET;
@@ -20,12 +20,11 @@ app.post("/orders", limit, async (c) => {
   return c.json({ id }, 202);
 });
 
-// The lock is released even if the visitor disconnects.
-app.post("/stock/:item", withLock(cluster, (c) => `shop.stock.${c.req.param("item")}`), async (c) => {
-  const stock = cluster.cache(`shop.stock.${c.req.param("item")}`);
-  const count = ((await stock.get()) ?? 0) + 1;
-  await stock.set(count);
-  return c.json({ count });
+// The cache can lose a value at any time, so it holds only what can be loaded again.
+const queryPrice = async (item) => ({ item, cents: 995 }); // A real shop asks its database.
+app.get("/prices/:item", async (c) => {
+  const item = c.req.param("item");
+  return c.json(await cluster.cache(`shop.price.${item}`).getOrLoad(() => queryPrice(item), { ttlMs: 60_000 }));
 });
 
 // The cluster calls these two routes. A message can arrive twice, so a real handler records `job.id` with its work.

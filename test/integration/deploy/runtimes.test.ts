@@ -296,8 +296,9 @@ test("the guide's function works after a freeze that outlasts its connection", a
   // The node checks for idle connections every 4 s.
   const isOver = () => performance.now() - sinceMs > limits.connectionIdleMs + 6_000;
   await eventually(isOver, { deadlineMs: 60_000, intervalMs: 250, what: "the end of the freeze" });
+  await other.cache("plan:frozen").set("old");
   const invocation = server.fetch("/thawed");
   server.child.kill("SIGCONT");
   expect(await (await invocation).json()).toEqual({ id: expect.any(String) });
-  expect(await other.cache("plan:frozen").get()).toBe("/thawed");
+  expect(await other.cache("plan:frozen").get()).toBeUndefined();
 });

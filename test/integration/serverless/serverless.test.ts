@@ -73,6 +73,7 @@ test.each(["workerd", "Deno", "Bun"])(
     });
     await orders.configure({ maxDeliveries: 1 });
     await using first = await start(runtime, port);
+    expect(await (await first.fetch("/prices/tea")).json()).toMatchObject({ item: "tea" });
     const order = async (user: string) => {
       const reply = await first.fetch("/orders", {
         method: "POST",

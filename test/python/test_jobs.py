@@ -95,6 +95,7 @@ def test_adding_takes_its_options(cluster, name):
     assert queue.get(added).state == "waiting"
     assert queue.remove(added)
     assert not queue.remove(added)
+    assert queue.remove(queue.add("b", None), let_parent_run=True)
     assert queue.get(added) is None
     first, second = queue.add_many([{"deduplication": {"id": "d", "ttl": timedelta(hours=1)}}] * 2)
     assert first.id == second.id

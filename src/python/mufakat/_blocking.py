@@ -293,9 +293,12 @@ class JobQueue(_Facade[aio.JobQueue]):
         """Asks the worker of an active job to stop. Use `remove` for a job that has not started."""
         run(self._twin.cancel(job, reason))
 
-    def remove(self, job: JobRef) -> bool:
-        """Returns whether there was such a job. An active one cannot be removed."""
-        return run(self._twin.remove(job))
+    def remove(self, job: JobRef, *, let_parent_run: bool = False) -> bool:
+        """Removes a job with its children, and returns whether there was such a job. An active one cannot be removed.
+
+        A child for which its parent waits needs `let_parent_run`, because the parent then runs without it.
+        """
+        return run(self._twin.remove(job, let_parent_run=let_parent_run))
 
     def set_scheduler(self, scheduler: Name, **options: Unpack[SchedulerOptions]) -> None:
         """Creates or replaces a scheduler, which adds a job at the times of `cron` or `every`."""

@@ -109,9 +109,14 @@ class JobQueue:
         """Asks the worker of an active job to stop. Use `remove` for a job that has not started."""
         await self._call(routes.CANCEL_JOB, {"id": _id_of(job), "reason": reason})
 
-    async def remove(self, job: JobRef) -> bool:
-        """Returns whether there was such a job. An active one cannot be removed."""
-        return await self._call_if_found(routes.REMOVE_JOB, {"id": _id_of(job)}) is not None
+    async def remove(self, job: JobRef, *, let_parent_run: bool = False) -> bool:
+        """Removes a job with its children, and returns whether there was such a job. An active one cannot be removed.
+
+        A child for which its parent waits needs `let_parent_run`, because the parent then runs without it.
+        """
+        # Nodes of 0.7.0 refuse this field, even if it is false.
+        fields = {"id": _id_of(job), "let_parent_run": flag("let_parent_run", let_parent_run) or None}
+        return await self._call_if_found(routes.REMOVE_JOB, fields) is not None
 
     async def set_scheduler(self, scheduler: Name, **options: Unpack[SchedulerOptions]) -> None:
         """Creates or replaces a scheduler, which adds a job at the times of `cron` or `every`."""

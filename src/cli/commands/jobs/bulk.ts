@@ -125,7 +125,7 @@ export const rmCommand = clientCommand({
 function nameFlag(error: unknown): never {
   const details = error instanceof CliError ? (error.details as { readonly needs?: string } | undefined) : undefined;
   if (!(error instanceof CliError) || details?.needs !== "let_parent_run") throw error;
-  throw new CliError(error.code, `${error.message} --let-parent-run does that.`, { details });
+  throw new CliError(error.code, error.message.replace("let_parent_run", "--let-parent-run"), { details });
 }
 
 /** Completes a summary line. */

@@ -124,7 +124,7 @@ function isMissing(result: JobResult): boolean {
 function removalError(reason: RefusalReason): ApiError {
   if (reason === "awaitedByParent") {
     const message =
-      "The job's parent waits for it, and would run without it. Retry the job or remove its parent, or else confirm that the parent may run.";
+      "The job's parent waits for it, and would run without it. Retry the job or remove its parent, or else confirm with let_parent_run.";
     return new ApiError("wrong_job_state", { message, details: { needs: "let_parent_run" } });
   }
   const message =

@@ -82,7 +82,7 @@ An address is \`127.0.0.1:8001\`, or an \`http://\` or \`https://\` URL. A comma
 | CA | \`--ca\`, \`MUFAKAT_CA\`, the local node's \`tls\` file in case 3, the public CAs |
 | access token | \`--token-file\`, \`MUFAKAT_TOKEN\`, \`MUFAKAT_TOKEN_FILE\` |
 
-With a CA file, an address without a scheme means \`https://\`. Give a token file mode 600; one that all users can read is
+An address without a scheme means \`https://\` with a CA file, or if a token would go to another machine. Give a token file mode 600; one that all users can read is
 refused. \`--token\` is unrelated: it names a fencing token.
 
 Commands try the addresses in order, and most then try the other members that they discover. They never send a cluster

@@ -97,7 +97,7 @@ export function nodeConfiguration(flags: NodeFlags, environment: Environment): C
     sqsUrl: readSqsUrl(settings),
     peerAddress,
     members,
-    join: readJoin(settings, security.clientTls === "require"),
+    join: readJoin(settings, security),
     dataDirectory: data,
     redis: readQueueRedis(settings, environment),
     cache: readCache(settings, environment),
@@ -185,10 +185,15 @@ function readPublished(settings: NodeSettings): Map<string, HostPort> | undefine
   );
 }
 
-function readJoin(settings: NodeSettings, requiresTls: boolean): string | undefined {
+function readJoin(settings: NodeSettings, { clientTls, joinToken }: SecurityConfiguration): string | undefined {
   const setting = settings.find("join");
   if (setting === undefined) return undefined;
-  const urls = parseUrls(setting.text, setting.source, requiresTls ? "https" : "http");
+  const urlsWith = (isSecure: boolean): string[] =>
+    parseUrls(setting.text, setting.source, isSecure ? "https" : "http");
+  // A token leaves the machine without TLS only if the address says http://.
+  const exposesToken =
+    joinToken !== undefined && urlsWith(true).some((url) => url.startsWith("https:") && !isLoopbackUrl(url));
+  const urls = urlsWith(clientTls === "require" || exposesToken);
   if (new Set(urls.map((url) => url.startsWith("https:"))).size === 1) return urls.join(",");
   throw new StartError(`${setting.source} mixes http and https: give all addresses the same scheme.`);
 }

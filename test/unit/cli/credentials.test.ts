@@ -112,6 +112,6 @@ describe("the client", () => {
 
   test("refuses a path as `ca`, and `ca` with a plain address", () => {
     expect(() => connect("https://a:1", { ca: "ca.pem" })).toThrow("not its path");
-    expect(() => connect("a:1", { ca: readFileSync(at("ca.pem"), "utf8") })).toThrow("https://");
+    expect(() => connect("http://a:1", { ca: readFileSync(at("ca.pem"), "utf8") })).toThrow("https://");
   });
 });

@@ -4,6 +4,7 @@ import { type ErrorCode, errorCodes } from "../../../api/errors.ts";
 import type { OperationOutput } from "../../../api/operation.ts";
 import { parseReply } from "../../../api/parse-reply.ts";
 import { messageOf } from "../../../core/kernel/thrown.ts";
+import { mayGetToken } from "../../../library/client/addresses.ts";
 import { Caller, type CallOptions } from "../../../library/client/caller.ts";
 import { systemClock } from "../../../library/client/clock.ts";
 import { MufakatError } from "../../../library/client/errors.ts";
@@ -43,6 +44,7 @@ export function clusterClient({ urls, ...credentials }: ClusterTarget): Caller {
     transport: (url, events) => openLink({ url, ...credentials }, events),
     clock: systemClock,
     followLeaders: false,
+    hasToken: credentials.token !== undefined,
     timeoutMs: limits.maxRetryMs,
   });
 }
@@ -190,7 +192,7 @@ function isTokenRefused(error: unknown): error is MufakatError {
   return error instanceof MufakatError && error.status === 401;
 }
 
-/** Addresses another member with the scheme and credentials that reached the first node. */
+/** Addresses another member like the first node, but with TLS if the token would otherwise leave the machine without. */
 export function memberTarget(
   first: NodeTarget,
   cluster: ClusterStatus,
@@ -198,7 +200,10 @@ export function memberTarget(
 ): NodeTarget | undefined {
   if (member.node_id === cluster.node_id) return first;
   const address = clientAddress(member);
-  return address && { ...first, url: memberUrl(formatHostPort(address), first.url.startsWith("https:"), cluster) };
+  if (address === undefined) return undefined;
+  const urlWith = (isSecure: boolean): string => memberUrl(formatHostPort(address), isSecure, cluster);
+  const needsTls = first.token !== undefined && !mayGetToken(urlWith(false), [first.url]);
+  return { ...first, url: urlWith(needsTls || first.url.startsWith("https:")) };
 }
 
 /**

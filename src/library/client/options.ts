@@ -89,11 +89,6 @@ export function refuseOptions(method: string, given: unknown, taker = "a method 
   );
 }
 
-/** The former name of {@link refuseOptions}. */
-export function warnOfOptions(method: string, given: unknown): void {
-  refuseOptions(method, given);
-}
-
 /**
  * Reads an iterator's options when it is created. An invalid option fails the first `next()`, like every other error.
  */

@@ -81,9 +81,6 @@ export function readHook(value: unknown, name: string): unknown {
   return value ? readFunction(value, name) : undefined;
 }
 
-/** The former name of {@link readHook}. */
-export const readListener: Reader = (value, name) => readHook(value, name);
-
 export function readSignal(value: unknown, name: string): AbortSignal | undefined {
   if (!value) return undefined;
   // A signal of another realm or of a polyfill is no instance of `AbortSignal`.

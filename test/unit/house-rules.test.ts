@@ -86,6 +86,7 @@ const allowed: Readonly<Record<string, readonly string[]>> = {
 /** Declarations that these folders may import, although the rest of the declaring folder is closed to them. */
 const shared: Record<string, readonly string[]> = {
   "src/api/job-options/numbers.ts": ["bullmq"],
+  "src/api/job-options/repeat-times.ts": ["bullmq"],
   "src/api/job-options/stored.ts": ["bullmq"],
   "src/core/control/roles.ts": ["api", "cli"],
   "src/core/control/roster.ts": ["cache"],

@@ -23,6 +23,8 @@ export type ClientErrorCode =
   | "job_pending"
   /** A cache loader ran longer than its `loaderTimeoutMs`. */
   | "load_timeout"
+  /** Another caller's load, for which this call waited, has failed. */
+  | "load_failed"
   /** A listener without `onGap` has stopped, because events of its topic may be missing. */
   | "gap"
   /** A ledger receipt does not prove its entry. */

@@ -1,5 +1,6 @@
 /** The commands that bound job queues, and free their space. */
 import { z } from "zod";
+import { dropEvents } from "../../../api/job-purges.ts";
 import type { JobStateName } from "../../../api/job-queue/fields.ts";
 import { changeJobBound } from "../../../api/jobs.ts";
 import { CliError } from "../../support/cli-error.ts";
@@ -9,7 +10,6 @@ import { fieldParser, numberFlag, optionalFlag, switchFlag } from "../../support
 import { plain } from "../../support/streams/output.ts";
 import { follow } from "../search/follow.ts";
 import { awaitedText, KEPT_JOBS, letParentRunFlag } from "./bulk.ts";
-import { dropEvents } from "./drop-events.ts";
 import { callJobs } from "./requests.ts";
 import { jobQueueKey, jobQueueParameter } from "./queue-key.ts";
 

@@ -3,7 +3,7 @@ import { limits } from "../api/limits.ts";
 import type { Caller, RequestOptions } from "../caller.ts";
 import { settles } from "../clock.ts";
 import { bindContext } from "../context.ts";
-import { abortError, type ClientErrorCode, closedError, inRange, MufakatError } from "../errors.ts";
+import { abortError, closedError, inRange, MufakatError } from "../errors.ts";
 import type { Output } from "../operations.ts";
 import { type OptionReaders, requestOptions } from "../options.ts";
 import { readFlag, readLimit, readHook, readNumber, refuseGenerator } from "../values.ts";
@@ -207,7 +207,7 @@ export class Loads {
       if (this.caller.isClosing) throw closedError();
       const shown = JSON.stringify(key.slice(0, limits.maxShownName));
       const message = `This call has waited for another caller's load of ${shown}, which failed. That caller got the error.`;
-      throw new MufakatError("load_failed" as ClientErrorCode, message);
+      throw new MufakatError("load_failed", message);
     });
   }
 

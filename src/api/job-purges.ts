@@ -1,11 +1,11 @@
 /** Deletes a job queue's events through `jobs.execute`, step by step. */
-import { jobCommands } from "../../../core/jobs/batch.ts";
-import type { JobCommand } from "../../../core/jobs/commands.ts";
-import { splitQueueKey } from "../../../core/jobs/fields.ts";
-import { type JobResult, jobResult } from "../../../core/jobs/results.ts";
-import { assert } from "../../../core/kernel/assert.ts";
-import { decode, encode } from "../../../core/machine/variants.ts";
-import { base64Of } from "../../../api/text/base64.ts";
+import { jobCommands } from "../core/jobs/batch.ts";
+import type { JobCommand } from "../core/jobs/commands.ts";
+import { splitQueueKey } from "../core/jobs/fields.ts";
+import { type JobResult, jobResult } from "../core/jobs/results.ts";
+import { assert } from "../core/kernel/assert.ts";
+import { decode, encode } from "../core/machine/variants.ts";
+import { base64Of } from "./text/base64.ts";
 
 type SendCommands = (input: { key_prefix: string; commands: string }) => Promise<{ readonly results: string }>;
 

@@ -11,7 +11,7 @@ const CREDENTIAL_HEADER = new RegExp(
 const ANONYMOUS_HEADER =
   /^(sec-|x-vercel-|x-nf-|cookie$|x-forwarded-client-cert$)|user-(agent|ip|country)|[cx]srf|idempotency|fencing/;
 const SECRET_RESPONSE_HEADER = /[cx]srf|session|(auth|access|refresh)-?token|^authorization$/;
-const IDENTITY_VARIABLE = new RegExp(`(^|[-_])(${IDENTITY}|viewer|me)[-_]?(id|name)?$`, "i");
+const IDENTITY_VARIABLE = new RegExp(`(^|[-_])(${IDENTITY}|viewer|me|auth|claims|jwt|token|sub)[-_]?(id|name)?$`, "i");
 const TRACING = /(request|req|correlation|span)[-_]?id|trace|^(b3|x-b3-.*|cf-ray|server-timing|metric)$/i;
 /** The cookies of common analytics, advertising, consent, CDN and load balancer products. */
 const THIRD_PARTY_COOKIE = new RegExp(

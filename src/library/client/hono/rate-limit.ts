@@ -10,6 +10,7 @@ import { checkRate, type RateDecision, type RateLimitOptions, rateLimitOptions }
 import { integerInRange, readFlag, readFunction, readHook, readNumber, readObject, readText } from "../values.ts";
 import { warnOfOutage, warnOnce } from "../warnings.ts";
 import { hashedKey } from "./hashed-key.ts";
+import { unwatched } from "./watch-reads.ts";
 
 export interface RateLimitMiddlewareOptions extends RateLimitOptions {
   /** Returns whose limit a request counts against, such as a user id. An error or missing id goes to `app.onError`. */
@@ -100,7 +101,7 @@ export function rateLimit(cluster: Cluster, given: RateLimitMiddlewareOptions): 
   return async (c, next) => {
     // Errors of `key` and `cost` fail the request instead of failing open. Otherwise a visitor could skip the limit
     // with an odd value.
-    const subject = await usableKey(await key(c));
+    const subject = await usableKey(await unwatched(() => key(c)));
     const units = readNumber(typeof cost === "function" ? await cost(c) : cost, "cost");
     if (units > rate.limit) {
       return c.json({ error: { code: "limit", message: "This request costs more than the whole limit." } }, 429);

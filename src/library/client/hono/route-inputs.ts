@@ -4,7 +4,7 @@
  * (RFC 9111 §4.1), with one variant for each key.
  */
 import { sha256 } from "./hashed-key.ts";
-import { isThirdPartyCookie, isTracing } from "./names.ts";
+import { isCredentialHeader, isThirdPartyCookie, isTracing } from "./names.ts";
 import type { StoredResponse } from "./stored-response.ts";
 import type { Context } from "./types.ts";
 import { variableText } from "./variable-text.ts";
@@ -51,8 +51,8 @@ export class InputRecorder {
     this.c = c;
     this.stop = watchReads(c, (read) => {
       const [kind, name] = read;
-      // A key reads the whole Cookie header, even if it uses only one cookie.
-      if (kind === "header" && name !== "cookie" && keyed.has(name)) return;
+      // A key may use only a part of what it reads, such as one cookie, or the plan to which an API key belongs.
+      if (kind === "header" && name !== "cookie" && keyed.has(name) && !isCredentialHeader(name)) return;
       if ((kind === "validated" && !VALIDATED.includes(name)) || !isRelevant(visit, name)) return;
       // Take the values now, because the route may go on to change an object.
       const entry = this.seen.get(read.join()) ?? { read, values: valuesOf(visit, read, lookup), count: 0 };

@@ -10,29 +10,31 @@ interface Field {
 
 /**
  * Returns a text that differs if a context variable holds other data. An object with methods is usually a service, such
- * as a database client, whose state changes without affecting a response. So only its identifying fields count, unless
- * it is named like a user.
+ * as a database client, whose state changes without affecting a response. So only its identifying fields and its
+ * texts count, unless it is named like a user.
  */
 export function variableText(name: string, root: unknown): string {
   const fields: Field[] = [{ path: "", value: root, isIdentity: isIdentityVariable(name) }];
   const data: string[] = [];
+  let showsId = false;
   // The loop also visits the fields that it appends. It goes breadth first, so the limit cuts off the deepest ones.
   for (const { path, value, isIdentity } of fields) {
     if (typeof value === "function" || value === undefined) continue;
-    if (typeof value !== "object" || value === null) {
+    if (typeof value !== "object" || value === null || value instanceof URL) {
       data.push(path, String(value as string));
+      showsId ||= /^$|(id|name|email|sub)$/i.test(path.slice(path.lastIndexOf(".") + 1));
       continue;
     }
     const members = Array.from(membersOf(value).take(limits.maxComparedFields - fields.length));
     const isService = !isIdentity && !(isData(value) && members.every(([, each]) => typeof each !== "function"));
     for (const [key, each] of members) {
       const isNamed = isIdentityVariable(key) && (!isService || typeof each !== "object" || isData(each));
-      if (isTracing(key) || (isService && !isNamed && !/^(_?id|name|email)$/.test(key))) continue;
+      if (isTracing(key) || (isService && !isNamed && typeof each !== "string" && !/^_?id$/.test(key))) continue;
       fields.push({ path: `${path}.${key}`, value: each, isIdentity: isIdentity || isNamed });
     }
   }
-  // A user that shows no data, such as a promise or an instance with private fields, equals no other.
-  const isOpaque = data.length === 0 && isIdentityVariable(name) && !isData(root);
+  // A user that may hide who it is, such as a promise or an object with getters or private fields, equals no other.
+  const isOpaque = !showsId && isIdentityVariable(name) && !isTransparent(root);
   return isOpaque ? crypto.randomUUID() : JSON.stringify(data);
 }
 
@@ -40,6 +42,12 @@ function isData(value: unknown): boolean {
   if (typeof value !== "object" || value === null) return false;
   const prototype: unknown = Object.getPrototypeOf(value);
   return isCollection(value) || prototype === null || Object.getPrototypeOf(prototype) === null;
+}
+
+function isTransparent(value: unknown): boolean {
+  if (!isData(value)) return false;
+  const members = Object.values(Object.getOwnPropertyDescriptors(value));
+  return members.every((member) => "value" in member && typeof member.value !== "function");
 }
 
 function isCollection(value: object): value is unknown[] | Map<unknown, unknown> | Set<unknown> {

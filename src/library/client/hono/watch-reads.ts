@@ -5,6 +5,8 @@ export type Read = readonly [kind: "header" | "variable" | "validated", name: st
 
 const ITERATORS = ["forEach", "entries", "keys", "values", Symbol.iterator];
 
+let isSuspended = false;
+
 /**
  * Reports the headers that are read by name, also through `c.req.header` and `getCookie`.
  *
@@ -37,6 +39,17 @@ export function watchReads(c: Context, onRead: (read: Read) => void): () => void
   ]);
 }
 
+/** Runs code whose reads cannot affect a response that is stored. Only its synchronous part goes unreported. */
+export function unwatched<Result>(read: () => Result): Result {
+  const wasSuspended = isSuspended;
+  isSuspended = true;
+  try {
+    return read();
+  } finally {
+    isSuspended = wasSuspended;
+  }
+}
+
 /** Lists the names of the request's headers, without counting as a read for an outer `cached()`. */
 export function unwatchedNames(c: Context): string[] {
   const { headers } = c.req.raw;
@@ -51,7 +64,7 @@ function inheritedVariables(c: Context): unknown {
 function watchCalls(owner: object, method: PropertyKey, onCall: (first: string) => void): () => void {
   const original = Reflect.get(owner, method) as (...args: unknown[]) => unknown;
   const value = (...args: unknown[]): unknown => {
-    onCall(String(args[0]));
+    if (!isSuspended) onCall(String(args[0]));
     return original.apply(owner, args);
   };
   return override(owner, method, { value, writable: true });

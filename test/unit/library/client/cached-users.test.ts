@@ -295,3 +295,38 @@ test("a response that 0.7.0 has stored is replaced, because it may be any user's
   expect(await route.visit([{}, {}])).toEqual(["anonymous", "anonymous"]);
   expect(route.runs).toBe(1);
 });
+
+class Member {
+  readonly role = "buyer";
+  readonly #id: string;
+  constructor(id: string) {
+    this.#id = id;
+  }
+  toString() {
+    return this.#id;
+  }
+}
+
+test.each<[string, (user: string) => object]>([
+  ["auth", (sub) => ({ sub, toString: () => sub })],
+  ["shop", (slug) => ({ slug, toString: () => slug })],
+  ["backend", (user) => new URL(`https://${user}.test`)],
+  ["user", (user) => new Member(user)],
+  ["session", (user) => ({ toString: () => user })],
+])("an object with methods in the variable %s keeps users apart", async (name, valueOf) => {
+  const outer = [before((c) => c.set(name, valueOf(c.req.header(ODD)!)))];
+  const texts = await site((c) => String(c.get(name)), { outer }).visit([{ [ODD]: "ani" }, { [ODD]: "budi" }]);
+  expect(texts[1]).toContain("budi");
+});
+
+test("a key that uses only a part of a credential does not share what the route reads of it", async () => {
+  const key = (c: Context) => `${c.req.path}:${c.req.header("x-api-key") ? "member" : "guest"}`;
+  expect(await site((c) => c.req.header("x-api-key"), { key }).visit(visitsWith("x-api-key"))).toEqual(USERS);
+});
+
+test("a rate limit by address inside cached() costs no hits", async () => {
+  const key = (c: Context) => c.req.header("x-forwarded-for")!;
+  const route = site(() => "page", { inner: [rateLimit(cluster, { limit: 9, windowMs: 1_000, key })] });
+  await route.visit([1, 2, 3].map((host) => ({ "x-forwarded-for": `192.0.2.${host}` })));
+  expect(route.runs).toBe(1);
+});

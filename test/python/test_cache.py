@@ -94,7 +94,7 @@ def test_the_tags_of_an_entry_last_as_long_as_its_ttl(cluster, nodes, name):
 
 def test_a_loader_that_hangs_gives_its_key_up(cluster, other, name, background, stack, monkeypatch, caplog):
     monkeypatch.setattr("mufakat._cache.FILL_LEASE", 1)
-    monkeypatch.setattr("mufakat._cache.MIN_HOLD", 1)
+    monkeypatch.setattr("mufakat._cache.MAX_HOLD", 1)
     warn_once.cache_clear()
     loading, may_end = threading.Event(), threading.Event()
     stack.callback(may_end.set)

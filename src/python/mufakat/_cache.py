@@ -20,8 +20,8 @@ from ._values import Duration, Name, flag, seconds, text, wait_seconds
 from ._waiting import Waiter
 
 FILL_LEASE = 10.0
-MIN_HOLD = 60.0
-"""A loader gives its key up after this many seconds, or after its call's `wait` if that is longer."""
+MAX_HOLD = limits.MAX_FILL_MS / 1000
+"""A loader gives its key up after this many seconds."""
 MISSES = ("absent", "lost")
 
 _outages: weakref.WeakKeyDictionary[Caller, Outage] = weakref.WeakKeyDictionary()
@@ -100,7 +100,7 @@ class Store:
         return Cell(await load.run(), None)
 
     async def _load(self, key: str, token: str, load: Load, ttl: float | None) -> Cell:
-        fill = _Fill(self.client.keeper, key, token, load.hold)
+        fill = _Fill(self.client.keeper, key, token)
         is_used = False
         try:
             fill.keeper.add(fill)
@@ -120,10 +120,7 @@ class Store:
                         "If this lasts, check `mufakat status`."
                     )
                 elif error.code == "stale_token" and monotonic() > fill.held_until:
-                    warn_once(
-                        f"A loader ran longer than {load.hold:g} s, so its value was not stored. "
-                        f"Raise `wait`, up to {limits.MAX_FILL_MS // 1000}."
-                    )
+                    warn_once(f"A loader ran longer than {MAX_HOLD:g} s, so its value was not stored.")
             return Cell(data, None)
         finally:
             fill.keeper.remove(fill)
@@ -136,10 +133,8 @@ class Load:
 
     def __init__(self, client: Client, loader: Callable[[], object], wait: Duration | None) -> None:
         client.waiter.check_function("The loader", loader)
-        timeout = wait_seconds("wait", wait)
-        self.until = monotonic() + timeout
+        self.until = monotonic() + wait_seconds("wait", wait)
         """When the call stops waiting for other loaders."""
-        self.hold = min(max(MIN_HOLD, timeout), limits.MAX_FILL_MS / 1000)
         self._waiter = client.waiter
         self._serializer = client.serializer
         self._loader = loader
@@ -221,10 +216,10 @@ class _Fill(Lease):
     is_renewed_after_loss = True
     lane = "fills"
 
-    def __init__(self, keeper: Keeper, key: str, token: str, hold: float = 0) -> None:
+    def __init__(self, keeper: Keeper, key: str, token: str) -> None:
         super().__init__(keeper, "A fill token", FILL_LEASE)
         self.fields = {"key": key, "fill_token": token}
-        self.held_until = monotonic() + hold
+        self.held_until = monotonic() + MAX_HOLD
         self._last_renewal = self.held_until - FILL_LEASE
 
     async def renew(self, waiter: Waiter) -> None:

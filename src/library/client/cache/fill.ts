@@ -21,8 +21,6 @@ export interface Load {
   /** How long the loaded value stays in the cache, in seconds. */
   readonly ttl: number | undefined;
   readonly leaseMs: number;
-  /** How long the fill token is kept alive, so that a loader that hangs does not block its key for longer. */
-  readonly holdMs: number;
   readonly timeoutMs: number;
   readonly loaderTimeoutMs: number;
   readonly signal: AbortSignal | undefined;
@@ -74,7 +72,7 @@ export function runLoader(caller: Caller, { key, loader, loaderTimeoutMs, signal
 export async function fill(caller: Caller, load: Load, token: string, restMs: number): Promise<Loaded> {
   const input = { key: load.key, fill_token: token };
   const extending = new AbortController();
-  const heldUntilMs = caller.clock.monotonicMs() + load.holdMs;
+  const heldUntilMs = caller.clock.monotonicMs() + limits.maxFillMs;
   let cancelled: Promise<unknown> | undefined;
   const cancel = (): Promise<unknown> =>
     (cancelled ??= caller.call("cache.cancelFill", input, { repeatable: true, timeoutMs: CANCEL_MS }).catch(() => {}));
@@ -85,7 +83,7 @@ export async function fill(caller: Caller, load: Load, token: string, restMs: nu
   };
   const store = (data: unknown): Promise<unknown> =>
     complete(data).catch(async (error: MufakatError) => {
-      if (error.code === "stale_token") return caller.clock.monotonicMs() > heldUntilMs ? warnOfSlow(load) : undefined;
+      if (error.code === "stale_token") return caller.clock.monotonicMs() > heldUntilMs ? warnOfSlow() : undefined;
       // After a temporary failure, the call still returns the loaded value. A permanent refusal means that the value
       // can never be stored, so the caller gets that error.
       if (error.retryable)
@@ -109,9 +107,8 @@ export async function fill(caller: Caller, load: Load, token: string, restMs: nu
   return loaded;
 }
 
-function warnOfSlow({ holdMs }: Load): void {
-  const remedy = `Raise loaderTimeoutMs, up to ${limits.maxFillMs}`;
-  warnOnce(`a loader ran longer than ${Math.round(holdMs / 1000)} s, so its value was not stored. ${remedy}.`);
+function warnOfSlow(): void {
+  warnOnce(`a loader ran longer than ${limits.maxFillMs / 1000} s, so its value was not stored.`);
 }
 
 /** Keeps extending the fill token, so that it lasts until `heldUntilMs`. */

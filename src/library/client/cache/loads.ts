@@ -31,7 +31,7 @@ export interface LoadOptions extends RequestOptions, FailOpenOptions {
   readonly leaseMs?: number | undefined;
   /**
    * How long the loader may run. Then its signal aborts, another caller may load, and the call throws `load_timeout`.
-   * Without it, a loader runs on, but gives its key up after a minute, or after `waitMs` if that is longer.
+   * Without it, a loader runs on, but gives its key up after ten minutes.
    */
   readonly loaderTimeoutMs?: number | undefined;
 }
@@ -132,8 +132,7 @@ export class Loads {
     const waitMs = inRange("waitMs", options.waitMs ?? DEFAULT_WAIT_MS, 0, Infinity);
     const untilMs = stepEndMs + waitMs;
     const loaderTimeoutMs = inRange("loaderTimeoutMs", options.loaderTimeoutMs ?? Infinity, 1, Infinity);
-    const holdMs = Math.min(Math.max(DEFAULT_WAIT_MS, waitMs, options.loaderTimeoutMs ?? 0), limits.maxFillMs);
-    return { key, loader, ttl, leaseMs, holdMs, timeoutMs, loaderTimeoutMs, signal, options, untilMs, stepEndMs };
+    return { key, loader, ttl, leaseMs, timeoutMs, loaderTimeoutMs, signal, options, untilMs, stepEndMs };
   }
 
   private async run(call: Call): Promise<Loaded> {

@@ -1,6 +1,5 @@
 /** How long loads hold their keys and entries last, on the in-memory cluster's clock. */
 import { afterEach, beforeEach, describe, expect, type Mock, spyOn, test } from "bun:test";
-import type { LoadOptions } from "../../../../src/library/client/index.ts";
 import { forgetWarnings } from "../../../../src/library/client/warnings.ts";
 import { type MemoryCluster, memoryCluster } from "../../../../src/testing/index.ts";
 
@@ -15,29 +14,25 @@ beforeEach(() => {
 afterEach(() => (warn.mockRestore(), cluster.close()));
 
 describe("a slow loader", () => {
-  async function loadFor(ms: number, options: LoadOptions = {}) {
+  async function loadFor(ms: number) {
     const [started, ended] = [Promise.withResolvers<void>(), Promise.withResolvers<string>()];
-    const result = cluster.cache("k").getOrLoad(() => (started.resolve(), ended.promise), options);
+    const result = cluster.cache("k").getOrLoad(() => (started.resolve(), ended.promise));
     await started.promise;
     // A longer step would skip the extensions of the fill token.
     for (let left = ms; left > 0; left -= 1_000) await cluster.advance(1_000);
     return () => (ended.resolve("slow"), result);
   }
 
-  test("gives its key up after a minute, and its caller still gets the value", async () => {
-    const end = await loadFor(65_000);
+  test("gives its key up after ten minutes, and its caller still gets the value", async () => {
+    const end = await loadFor(605_000);
     expect(await cluster.cache("k").getOrLoad(() => "next", { waitMs: 0 })).toBe("next");
     expect(await end()).toBe("slow");
     expect(await cluster.cache("k").get()).toBe("next");
-    expect(warn.mock.calls.join()).toContain("loaderTimeoutMs");
+    expect(warn.mock.calls.join()).toContain("not stored");
   });
 
-  test.each<[number, LoadOptions]>([
-    [58_000, {}],
-    [110_000, { loaderTimeoutMs: 120_000 }],
-    [110_000, { waitMs: 120_000 }],
-  ])("stores its value after %d ms with %j", async (ms, options) => {
-    const end = await loadFor(ms, options);
+  test("stores its value after a minute and a half", async () => {
+    const end = await loadFor(90_000);
     await end();
     expect(await cluster.cache("k").get()).toBe("slow");
   });

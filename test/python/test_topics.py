@@ -80,7 +80,7 @@ def test_a_listener_gets_only_its_keys(topic, keys, expected):
 def test_a_position_continues_inside_a_page(topic, convert, taken):
     topic.publish_batch({"data": number} for number in range(4))
     with topic.listen(after="start") as first:
-        take(first, taken + 1)
+        take(first, taken)
     second = topic.listen(after=convert(first.position), on_gap=pytest.fail)
     assert next(second).data == taken
 

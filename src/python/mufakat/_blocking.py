@@ -342,7 +342,7 @@ class Listener(_Facade[aio.Listener]):
 
     @property
     def position(self) -> int:
-        """The `after` with which another listener would continue. It passes an event once the next is requested."""
+        """The `after` with which another listener would continue. It stays before an event whose handling raises."""
         return self._twin.position
 
     def close(self) -> None:
@@ -362,7 +362,7 @@ class Listener(_Facade[aio.Listener]):
         return self
 
     def __exit__(self, *raised: object) -> None:
-        self.close()
+        self._twin._leave(raised[0] is not None)
 
 
 class Topic(_Facade[aio.Topic]):

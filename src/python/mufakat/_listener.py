@@ -60,6 +60,8 @@ class Listener:
         self._position = 0
         self._taken: int | None = None
         """The position of the event that the loop is handling."""
+        self._has_failed = False
+        """Whether that event was unreadable, or its handling has raised."""
         self._has_gap = False
         self._events: deque[Fields] = deque()
         """The rest of the last page."""
@@ -69,8 +71,8 @@ class Listener:
 
     @property
     def position(self) -> int:
-        """The `after` with which another listener would continue. It passes an event once the next is requested."""
-        return self._position
+        """The `after` with which another listener would continue. It stays before an event whose handling raises."""
+        return self._position if self._taken is None or self._has_failed else self._taken
 
     def close(self) -> None:
         """Ends the loop before its next event. Any thread or signal handler may call it."""
@@ -93,6 +95,10 @@ class Listener:
         return self
 
     async def __aexit__(self, *raised: object) -> None:
+        self._leave(raised[0] is not None)
+
+    def _leave(self, has_raised: bool) -> None:
+        self._has_failed |= has_raised
         self.close()
 
     async def _begin(self, after: Start) -> None:
@@ -105,7 +111,7 @@ class Listener:
 
     async def _next(self) -> Event:
         if self._taken is not None:
-            self._position, self._taken = self._taken, None
+            self._position, self._taken, self._has_failed = self._taken, None, False
         failures = 0
         while not self._closed.is_set:
             if self._has_gap:
@@ -155,6 +161,7 @@ class Listener:
                 raise MufakatError("bad_reply", "Python cannot parse its JSON.")
             data = self._client.serializer.to_value(event["data"])
         except MufakatError as error:
+            self._has_failed = True
             message = f"The listener of topic {self._topic!r} has stopped at an unreadable event. {error.message}"
             raise MufakatError("bad_reply", message, details={"position": position}) from error
         published_at = datetime.fromtimestamp(event["published_at_ms"] / 1000, UTC)
@@ -187,7 +194,7 @@ class Listening:
         return self._listener
 
     async def __aexit__(self, *raised: object) -> None:
-        self._listener.close()
+        self._listener._leave(raised[0] is not None)
 
 
 async def listen(client: Client, topic: str, after: Start, key: str | None, on_gap: OnGap | None) -> Listener:

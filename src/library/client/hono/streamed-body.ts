@@ -49,7 +49,7 @@ async function isStreamed(response: Response): Promise<boolean> {
 
 /**
  * Copies a body to its visitor. It goes on reading after the visitor has left, so that the route can finish. It cancels
- * the body if the visitor takes nothing for `graceMs`.
+ * the body if the visitor takes nothing for `graceMs`, or has left and the route runs too far ahead.
  */
 export class BodyCopy {
   readonly body: ReadableStream<Uint8Array>;
@@ -58,6 +58,7 @@ export class BodyCopy {
   private waitingBytes = 0;
   private failure: { readonly error: unknown } | undefined;
   private hasEnded = false;
+  private hasLeft = false;
   private stopTimer: (() => void) | undefined;
   private wake = ignore;
 
@@ -69,7 +70,11 @@ export class BodyCopy {
     this.body = readable;
     this.reader = source.getReader();
     this.writer = writable.getWriter();
-    this.writer.closed.catch(() => this.awaitVisitor());
+    this.writer.closed.catch(() => {
+      this.hasLeft = true;
+      this.awaitVisitor();
+      this.wake();
+    });
   }
 
   /** Resolves when the route has ended its body. Rejects if that has failed or was cancelled. */
@@ -78,7 +83,8 @@ export class BodyCopy {
       for (let chunk = await this.reader.read(); !chunk.done; chunk = await this.reader.read()) {
         this.pass(chunk.value);
         while (this.waitingBytes > MAX_WAITING_BYTES && this.failure === undefined) {
-          await new Promise<void>((resolve) => (this.wake = resolve));
+          if (this.hasLeft) this.cancel(new Error("The visitor has left before the end of the response."));
+          else await new Promise<void>((resolve) => (this.wake = resolve));
         }
       }
       if (this.failure !== undefined) throw this.failure.error;

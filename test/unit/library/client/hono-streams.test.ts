@@ -58,13 +58,13 @@ test.each(["leaves", "does not read"])("a route finishes under its lock if the v
   await released(cluster);
 });
 
-test.each(["GET", "HEAD"])("an endless stream that nobody reads after a %s ends after ttlMs", async (method) => {
+test.each(["GET", "HEAD"])("an endless stream that nobody reads after a %s ends", async (method) => {
   await using cluster = memoryCluster();
   const write = async (out: StreamingApi) => {
     while (!out.aborted) await out.write("x".repeat(100_000));
   };
   await request(cluster, write, method, 1_000);
-  expect(await isHeld(cluster)).toBe(true);
+  if (method === "GET") expect(await isHeld(cluster)).toBe(true);
   await released(cluster);
 });
 
@@ -91,3 +91,12 @@ test.each(["text", "body"] as const)(
     expect(await response.text()).toHaveLength(3_000_000);
   },
 );
+
+test("a large body whose visitor has left does not wait for the lock's TTL", async () => {
+  await using cluster = memoryCluster();
+  const write = async (out: StreamingApi) => {
+    for (let mib = 0; mib < 5; mib++) await out.write(new Uint8Array(1024 * 1024));
+  };
+  await (await request(cluster, write, "GET", 600_000)).body!.cancel();
+  await released(cluster);
+});

@@ -81,7 +81,8 @@ export class JobBackend extends EventEmitter implements IQueueBackend {
     this.qualifiedName = this.queue.qualifiedName;
     this.reads = new Reads(this.queue, this);
     this.writes = new Writes(this.queue);
-    this.schedulers = new Schedulers(this.queue, ensureRepeatStrategy(options));
+    ensureRepeatStrategy(options);
+    this.schedulers = new Schedulers(this.queue, options);
     const slots = new Slots(options.concurrency ?? 1);
     const batchClaims = new BatchClaims(this.queue, slots);
     this.fetches = new Fetches(this.queue, options, this, slots, batchClaims);

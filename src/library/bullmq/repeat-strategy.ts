@@ -20,9 +20,11 @@ export function repeatStrategy(afterMs: number, repeat: RepeatOptions): number |
  * Sets {@link repeatStrategy}, unless the application has its own.
  *
  * @param options the copy that a Queue or Worker keeps, and later passes to its `JobScheduler`
- * @returns whether the application has its own
  */
-export function ensureRepeatStrategy(options: BackendOptions): boolean {
+export function ensureRepeatStrategy(options: BackendOptions): void {
   if (!options.settings?.repeatStrategy) options.settings = { ...options.settings, repeatStrategy };
-  return options.settings.repeatStrategy !== repeatStrategy;
+}
+
+export function hasCustomStrategy({ settings }: BackendOptions): boolean {
+  return (settings?.repeatStrategy ?? repeatStrategy) !== repeatStrategy;
 }

@@ -11,7 +11,8 @@ import { overLimit } from "./errors.ts";
 import { checkJobOptions, checkSchedule, stringifyOptions } from "./job-options.ts";
 import { toRanks } from "./listing.ts";
 import { expected, type RemoteQueue } from "./remote-queue.ts";
-import { repeatStrategy, zoneOf } from "./repeat-strategy.ts";
+import type { BackendOptions } from "./options.ts";
+import { hasCustomStrategy, repeatStrategy, zoneOf } from "./repeat-strategy.ts";
 
 type WithRepeat = JobsOptions & { readonly repeat?: RepeatOptions };
 type Iteration = Omit<CommandOf<"advanceScheduler">, "type" | "producer">;
@@ -20,7 +21,7 @@ type Iteration = Omit<CommandOf<"advanceScheduler">, "type" | "producer">;
 export class Schedulers {
   constructor(
     private readonly queue: RemoteQueue,
-    private readonly hasRepeatStrategy: boolean,
+    private readonly options: BackendOptions,
   ) {}
 
   async addJobScheduler(
@@ -107,7 +108,7 @@ export class Schedulers {
   private seededTime(id: string, pickedMs: number, { repeat }: WithRepeat): number | undefined {
     const nowMs = Date.now();
     // With `immediately`, the first job is due at once.
-    if (this.hasRepeatStrategy || !repeat || !hasHash(repeat.pattern) || pickedMs <= nowMs) return undefined;
+    if (hasCustomStrategy(this.options) || !repeat || !hasHash(repeat.pattern) || pickedMs <= nowMs) return undefined;
     return repeatStrategy(nowMs, withHashSeed(repeat, this.queue.qualifiedName, id));
   }
 
@@ -128,7 +129,7 @@ export class Schedulers {
   private withMethod(id: string, opts: WithRepeat): JobsOptions {
     const { repeat } = opts;
     if (!repeat?.pattern) return opts;
-    const own = this.hasRepeatStrategy
+    const own = hasCustomStrategy(this.options)
       ? { computedIn: BY_REPEAT_STRATEGY }
       : {
           computedIn: zoneOf(repeat),

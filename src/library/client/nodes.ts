@@ -6,6 +6,7 @@ import { type KeyHomes, keyHomes } from "./key-homes.ts";
 import { memberUrl } from "./member-url.ts";
 import { RemoteNode } from "./remote-node.ts";
 import type { ClusterView, Transport } from "./transport.ts";
+import { warnOnce } from "./warnings.ts";
 
 export interface NodeOptions {
   readonly urls: readonly string[];
@@ -250,7 +251,12 @@ export class Nodes {
     for (const node of left) node.drop(connectionError(node.url, "it has left the cluster", "unknown"));
     this.nodes = this.nodes.filter((node) => !left.includes(node));
     for (const [url, id] of ids) {
-      if (hasToken === true && !mayGetToken(url, urls)) continue;
+      if (hasToken === true && !mayGetToken(url, urls)) {
+        warnOnce(
+          "the client cannot fail over, because its token would leave the machine without TLS. To allow that, list the other nodes with http://.",
+        );
+        continue;
+      }
       const known = this.nodes.find((node) => node.url === url);
       if (known?.isOpen === false) known.id = id;
       else if (known === undefined && !this.nodes.some((node) => node.id === id && node.failure === undefined)) {

@@ -66,8 +66,8 @@ export function nestedOptions(members: Readonly<Record<string, Reader>>): Reader
 }
 
 /**
- * Reads the options of a method that ends something, such as `close`. Such a method is often a hook, and then gets an
- * exit code, an error, a test suite or a server, which must not keep it from running.
+ * Reads the options of a method that ends something, such as `close`. Such a method is often a hook, and then gets a
+ * signal's name, the exit code 0, an error, a test suite or a server, which must not keep it from running.
  */
 export function readClosingOptions<Options extends object>(
   method: string,

@@ -46,8 +46,8 @@ const CHUNK = libraryLimits.maxRunningKeyvCalls;
  */
 const WRITE_TURNS = 4;
 const SHARED_STORE =
-  "Two Keyvs cannot share one store, because it would mix their keys. Call keyvStore() once for each Keyv. " +
-  "To hear of the store's failures, use its option onError instead of a listener.";
+  "This store has a second error listener. If that is your own, use the option onError instead. " +
+  "If it is another Keyv's, their keys would mix: call keyvStore() once for each Keyv.";
 
 /** A Keyv store on the cache namespace that has the name of Keyv's own namespace. */
 export class KeyvStore extends EventEmitter {

@@ -269,6 +269,11 @@ class Nodes:
                 address = re.sub(r"\d+$", lambda port: str(int(port[0]) + offset), member["address"])
                 if self._settings.may_discover(url := parse_url(address, is_secure)):
                     members[url] = member["node_id"]
+                else:
+                    warn_once(
+                        "The client cannot fail over, because its token would leave the machine without TLS. "
+                        "To allow that, list the other nodes with http://."
+                    )
         nodes = [node for node in self.all if node.works or node.url in members or node.url in self._settings.urls]
         for node in nodes:
             node.id = node.id or members.get(node.url)

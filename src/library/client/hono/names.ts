@@ -5,11 +5,12 @@ const IDENTITY =
 const CREDENTIAL_HEADER = new RegExp(
   `(^|[-_])(${IDENTITY}|auth([nz]|ori[sz]ation|enticat[a-z]+)?|(api|app|access)?key|[a-z]*token|secret|password|` +
     "credential|jwt|assertion|oidc|saml|claim|subject|login|e?mail|[su]id|role|group|workspace|cookie|" +
+    "company|business|store|shop|team|project|merchant|employee|partner|device|behalf|eppn|init-data|" +
     "client-(id|cert|(s-)?[cd]n))s?(id|name|info)?($|[-_])",
 );
 /** Browsers, hosting platforms and service meshes send these with anonymous requests too. */
 const ANONYMOUS_HEADER =
-  /^(sec-|x-vercel-|x-nf-|cookie$|x-forwarded-client-cert$)|user-(agent|ip|country)|[cx]srf|idempotency|fencing/;
+  /^(sec-|x-vercel-|x-nf-|cookie$|x-forwarded-client-cert$|l5d-|x-ssl-session-id$|surrogate-key$)|user-(agent|ip|country)|device-(type|memory|class)|[cx]srf|idempotency|fencing/;
 const SECRET_RESPONSE_HEADER = /[cx]srf|session|(auth|access|refresh)-?token|^authorization$/;
 const IDENTITY_VARIABLE = new RegExp(`(^|[-_])(${IDENTITY}|viewer|me|auth|claims|jwt|token|sub)[-_]?(id|name)?$`, "i");
 const TRACING = /(request|req|correlation|span)[-_]?id|trace|^(b3|x-b3-.*|cf-ray|server-timing|metric)$/i;

@@ -33,6 +33,7 @@ export function watchReads(c: Context, onRead: (read: Read) => void): () => void
   return all([
     watchHeaders(headers, (name) => onRead(["header", name])),
     ...ITERATORS.map((method) => watchCalls(headers, method, () => onRead(["header", "*"]))),
+    watchCalls(c.req.raw, "clone", () => onRead(["header", "*"])),
     watchCalls(c, "get", (name) => onRead(["variable", name])),
     override(c, "var", { get: () => new Proxy(variables.get?.() as object, reporter) }),
     watchCalls(c.req, "valid", (target) => onRead(["validated", target])),

@@ -72,6 +72,9 @@ describe("a header that looks like a credential or an identity", () => {
     "Private-Token",
     "Ocp-Apim-Subscription-Key",
     "X-Session-Id",
+    "X-Company-Id",
+    "X-Shopify-Shop-Domain",
+    "X-On-Behalf-Of",
     "X-UserId",
     "Remote-User",
     "X-Forwarded-Email",
@@ -329,4 +332,14 @@ test("a rate limit by address inside cached() costs no hits", async () => {
   const route = site(() => "page", { inner: [rateLimit(cluster, { limit: 9, windowMs: 1_000, key })] });
   await route.visit([1, 2, 3].map((host) => ({ "x-forwarded-for": `192.0.2.${host}` })));
   expect(route.runs).toBe(1);
+});
+
+test.each(["l5d-client-id", "x-ssl-session-id", "cf-device-type"])("%s identifies no user", async (header) => {
+  const route = site(() => "page");
+  await route.visit([{ [header]: "a" }, { [header]: "b" }]);
+  expect(route.runs).toBe(1);
+});
+
+test("a route that reads a copy of the request keeps users apart", async () => {
+  expect(await site((c) => c.req.raw.clone().headers.get(ODD)).visit(visitsWith(ODD))).toEqual(USERS);
 });

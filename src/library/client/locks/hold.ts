@@ -65,7 +65,8 @@ export class Hold implements Lock, LockSet, Permits {
   async [asyncDispose](): Promise<void> {
     await this.release();
     // If `assertHeld` has reported the loss, a second error would hide the first inside a `SuppressedError`.
-    if (!this.hasThrown) this.throwIfLost();
+    // A program that has closed its client has given the lock up itself.
+    if (!this.hasThrown && this.lease.loss?.code !== "closed") this.throwIfLost();
   }
 
   /** Reports a loss after the work has run, so the error's outcome is unknown. @param failure is that of the work */

@@ -61,6 +61,14 @@ export function removeMatches(queue: Queue, command: CommandOf<"removeMatches">)
     const job = id === undefined ? undefined : queue.job(id);
     if (job === undefined) continue;
     const workBefore = hasLinks(queue, job) ? table.work : undefined;
+    // Most jobs are in no flow, and this saves them several lookups.
+    if (workBefore === undefined && job.head.parent === undefined) {
+      unmoved[handled] = undefined;
+      if (removalFault(queue, job) !== undefined) continue;
+      removeOne(queue, { queue: queue.name, id: job.id });
+      count++;
+      continue;
+    }
     const result = removeJob(queue, job, command);
     if (result.type === "ids" && result.more) break;
     if (result.type === "refused" && result.reason === "awaitedByParent") spared.push(job.id);

@@ -9,6 +9,7 @@ import { cli, type CliRun } from "../../support/cli/cli-context.ts";
 import { runCommand } from "../../support/cli/run-command.ts";
 import { ProcessCluster } from "../../support/cluster/process-cluster.ts";
 import { completeNextJob, failJobs } from "../../support/jobs/settle-jobs.ts";
+import { LEVEL_0_7 } from "../../support/levels.ts";
 
 const LARGE = '{"id":12345678901234567890}';
 const ESCAPE = "\u001b[31m";
@@ -226,6 +227,23 @@ test.each(["rm Q kid", "rm Q --name child", "purge Q --state waiting"])(
     expect(await idsIn()).toEqual([]);
   },
 );
+
+test("below level 18, a removal refuses a flow's child, unless it has --let-parent-run", async () => {
+  await using held = await ProcessCluster.start({ size: 1, flags: ["--hold-level", String(LEVEL_0_7)] });
+  await using own = connect(held.url("node1"));
+  const flows = new FlowProducer({ connection: {} }, backend(own));
+  await flows.add({
+    name: "ship",
+    queueName: "q",
+    children: [{ name: "pay", queueName: "q", opts: { jobId: "kid" } }],
+  });
+  await flows.close();
+  const command = (line: string) => cli(["jobs", ...line.split(" "), "--url", held.url("node1")]);
+  for (const line of ["rm q kid", "rm q --name pay", "rm q --name pay --dry-run", "purge q --state waiting"]) {
+    expect(await command(line)).toMatchObject({ code: 1, stderr: expect.stringContaining("--let-parent-run") });
+  }
+  expect((await command("rm q --name pay --let-parent-run")).stdout).toContain("removed 1 job");
+});
 
 test("purge deletes nothing unless it is told what", async () => {
   await addJobs(1);

@@ -117,12 +117,12 @@ export const rmCommand = clientCommand({
       state,
       skipped: "ran, belonged to a scheduler or had just changed",
       onJob: (queue, id) => callJobs(context, "jobs.remove", { queue, id, let_parent_run }).catch(nameFlag),
-      onMatches: (queue, after) => callJobs(context, "jobs.removeMatches", { queue, ...fields, after }),
+      onMatches: (queue, after) => callJobs(context, "jobs.removeMatches", { queue, ...fields, after }).catch(nameFlag),
     });
   },
 });
 
-function nameFlag(error: unknown): never {
+export function nameFlag(error: unknown): never {
   const details = error instanceof CliError ? (error.details as { readonly needs?: string } | undefined) : undefined;
   if (!(error instanceof CliError) || details?.needs !== "let_parent_run") throw error;
   throw new CliError(error.code, error.message.replace("let_parent_run", "--let-parent-run"), { details });

@@ -9,12 +9,15 @@ import { clientCommand, type ClientContext } from "../../support/definition/clie
 import { fieldParser, numberFlag, optionalFlag, switchFlag } from "../../support/definition/flags.ts";
 import { plain } from "../../support/streams/output.ts";
 import { follow } from "../search/follow.ts";
-import { awaitedText, KEPT_JOBS, letParentRunFlag } from "./bulk.ts";
+import { awaitedText, KEPT_JOBS, letParentRunFlag, nameFlag } from "./bulk.ts";
 import { callJobs } from "./requests.ts";
 import { jobQueueKey, jobQueueParameter } from "./queue-key.ts";
 
 const PURGEABLE = ["waiting", "delayed", "waiting-children", "completed", "failed"] as const;
-const parseState = fieldParser("--state", z.enum(PURGEABLE, { error: `must be one of ${PURGEABLE.join(", ")}` }));
+const parseState = fieldParser(
+  "--state",
+  z.enum([...PURGEABLE, "waiting_children"], { error: `must be one of ${PURGEABLE.join(", ")}` }),
+);
 
 export const boundCommand = clientCommand({
   brief: "Show or change the size at which a job queue refuses new jobs",
@@ -72,7 +75,9 @@ export const purgeCommand = clientCommand({
     await follow(context, {
       step: "deleting",
       request: (after) =>
-        callJobs(context, "jobs.removeMatches", { ...fields, let_parent_run, after }).catch(explainUnknownGuard),
+        callJobs(context, "jobs.removeMatches", { ...fields, let_parent_run, after })
+          .catch(explainUnknownGuard)
+          .catch(nameFlag),
       take({ count, awaited = 0 }) {
         done.purged += count;
         done.awaited += awaited;
@@ -85,16 +90,13 @@ export const purgeCommand = clientCommand({
   },
 });
 
-/** Nodes before feature level 18 would let these parents run, and refuse a request that asks them not to. */
+/** Nodes of 0.7.0 would let these parents run, and refuse a request that asks them not to. */
 async function hasParents(context: ClientContext, queue: string, state: string): Promise<boolean> {
   return state !== "completed" && (await callJobs(context, "jobs.stats", { queue })).waiting_children > 0;
 }
 
 function explainUnknownGuard(error: unknown): never {
-  if (!(error instanceof CliError) || !(error.code === "feature_level" || error.message.includes("let_parent_run")))
+  if (!(error instanceof CliError) || error.code !== "bad_request" || !error.message.includes("let_parent_run"))
     throw error;
-  throw new CliError(
-    "feature_level",
-    "Purging a queue with flows needs feature level 18: upgrade all nodes, and remove --hold-level.",
-  );
+  throw new CliError("feature_level", "Purging a queue with flows needs nodes of 0.8.0: upgrade them.");
 }

@@ -105,11 +105,13 @@ function stateOperations(register: Register, open: OpenJobQueue): void {
 
 async function remove(queue: JobQueue, input: OperationInput<typeof removeJob>, request: JobRequest): Promise<void> {
   const { id, let_parent_run: letsParentRun = false } = input;
-  const command = (await queue.hasGuards())
+  const hasGuards = await queue.hasGuards();
+  const command = hasGuards
     ? ({ type: "removeJob", id, letsParentRun } as const)
     : ({ type: "remove", id, what: "tree" } as const);
   // Check that the job exists first, because the result of `remove` does not tell a removed job from a missing one.
   const { state } = await queue.query({ type: "state", id });
+  if (!hasGuards && !letsParentRun) await queue.refuseChildren([id]);
   const receipt = await (state === undefined ? queue.replay(request) : queue.runOn(command, input.if_version, request));
   let result = receipt?.result;
   if (result === undefined || isMissing(result)) throw queue.notFound(id);

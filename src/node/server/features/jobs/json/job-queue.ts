@@ -118,6 +118,20 @@ export class JobQueue {
     return this.shards.hasLevel(this.prefix, capability.guardedJobChanges);
   }
 
+  /** Before {@link hasGuards}, a removal cannot spare a child for which its parent waits. @throws {ApiError} */
+  async refuseChildren(ids: readonly string[]): Promise<void> {
+    for (let rest = ids; rest.length > 0;) {
+      const { jobs } = await this.peek({ type: "jobs", ids: rest });
+      if (jobs.some((job) => job?.parent !== undefined && job.state !== "completed")) {
+        const message =
+          "This would remove a flow's child, and its parent could run without it. Confirm that with let_parent_run, " +
+          "or upgrade all nodes to feature level 18, which leaves such children alone.";
+        throw new ApiError("wrong_job_state", { message, details: { needs: "let_parent_run" } });
+      }
+      rest = rest.slice(jobs.length);
+    }
+  }
+
   /**
    * Runs a command on one job, in one step with the check that the job still has the version `expected`.
    *

@@ -1,7 +1,6 @@
 /**
  * Listings, searches and bulk actions (rule J11). A request runs paced steps for a while, and then returns a cursor.
  */
-import { ApiError } from "../../../../../api/errors.ts";
 import type { ShownJob } from "../../../../../api/job-queue/fields.ts";
 import {
   browseJobs,
@@ -56,12 +55,10 @@ export function searchOperations(register: Register, open: OpenJobQueue, pacer: 
   register(removeMatchingJobs, async (input, context) => {
     const request = requestOf(removeMatchingJobs, input, context);
     const search = await begin(input);
-    const hasGuards = await search.queue.hasGuards();
-    // Without the field, a cluster that is still being upgraded removes as 0.7.0 did.
-    if (!hasGuards && input.let_parent_run === false) throw new ApiError("feature_level");
     const { let_parent_run: letsParentRun = false } = input;
-    if (input.dry_run) return search.count({ sparesChildren: hasGuards && !letsParentRun });
-    return hasGuards ? search.remove(letsParentRun, request) : search.act("remove", request);
+    if (input.dry_run) return search.count({ sparesChildren: !letsParentRun });
+    if (await search.queue.hasGuards()) return search.remove(letsParentRun, request);
+    return search.act("remove", request, !letsParentRun);
   });
 }
 
@@ -117,8 +114,16 @@ class Search {
     return { queue: queue.key, dry_run: true, ...counts, start, ...progress };
   }
 
-  async act(action: CommandOf<"actOnMatches">["action"], request: JobRequest): Promise<BulkReply> {
-    const { result, step } = await this.runStep((places) => ({ type: "actOnMatches", action, places }), request);
+  async act(
+    action: CommandOf<"actOnMatches">["action"],
+    request: JobRequest,
+    sparesChildren = false,
+  ): Promise<BulkReply> {
+    const { result, step } = await this.runStep(
+      (places) => ({ type: "actOnMatches", action, places }),
+      request,
+      sparesChildren,
+    );
     return this.reply(step, result);
   }
 
@@ -172,6 +177,7 @@ class Search {
   ): Promise<{ places: readonly JobPlace[]; awaited: number }> {
     if (!sparesChildren || places.length === 0) return { places, awaited: 0 };
     const ids = places.map(({ id }) => id);
+    if (!(await this.queue.hasGuards())) return this.queue.refuseChildren(ids).then(() => ({ places, awaited: 0 }));
     const { count, covered } = await this.queue.peek({ type: "awaited", ids, filter: this.filter, arrival });
     const left = new Set(covered);
     return { places: places.filter(({ id }) => !left.has(id)), awaited: count };

@@ -62,8 +62,8 @@ ${UNITS_HINT} A number without a unit means what the flag says, such as \`SECOND
 If a command ignores an input or cannot check something, it prints a line with \`warning:\` on standard error. The exit
 code stays the same. \`--json\` turns most warnings off.
 
-A queue exists from its first use, so a command accepts an unknown queue name, and warns of it. \`queue publish\` warns
-only on a terminal, and only if the name resembles that of another queue.
+A queue exists from its first use, so most commands accept an unknown queue name, and warn of a likely typo. \`pause\` and
+\`resume\` refuse it, and so does a command whose name belongs to the other kind of queue. \`--create\` overrides that.
 
 A \`FILE\` may be \`-\` for standard input or output; only one input can be. No command replaces a pipe, a device or a
 directory, and a symbolic link stays one: its target is replaced.

@@ -16,7 +16,13 @@ function started(line: string) {
   let writer!: ReadableStreamDefaultController<Uint8Array>;
   const stream = new ReadableStream<Uint8Array>({ start: (controller) => void (writer = controller) });
   const signals = new TestSignals();
-  const words = [...line.split(" "), "--ndjson", "--url", node.url.origin];
+  const words = [
+    ...line.split(" "),
+    "--ndjson",
+    ...(line.startsWith("topic") ? [] : ["--create"]),
+    "--url",
+    node.url.origin,
+  ];
   return {
     stored,
     signals,

@@ -47,10 +47,6 @@ describe("a queue command", () => {
     expect((await queue(line.replace("QUEUE", "mails"))).stderr).not.toContain("warning");
   });
 
-  test("spares a script's publish the check", async () => {
-    expect((await cli(["queue", "publish", "malis", "1", "--url", node.url])).stderr).toBe("");
-  });
-
   test.each(["pause malis", "pause malis --json", "resume malis"])(
     "%s is refused, and creates no queue",
     async (line) => {
@@ -123,6 +119,7 @@ describe("a queue command with the name of a job queue", () => {
     ["pause bull:mail", "pause bull:mail"],
     ["pause bull:mail --json", "pause bull:mail"],
     ["pause mail", "pause bull:mail"],
+    ["publish mail 1", "ls"],
     ["purge mail", "purge bull:mail"],
     ["settings mail --max-deliveries 2", "ls"],
     ["schedule set mail s 1 --every 60", "ls"],
@@ -146,7 +143,7 @@ describe("a queue command with the name of a job queue", () => {
   });
 
   test("works on a message queue of the same name", async () => {
-    await queue("publish bull:mail 1");
+    await queue("publish bull:mail 1 --create");
     expect(await queue("pause bull:mail")).toEqual({ code: 0, stdout: "bull:mail is paused\n", stderr: "" });
   });
 

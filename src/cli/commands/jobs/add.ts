@@ -4,7 +4,7 @@ import { addJob } from "../../../api/job-queue/jobs.ts";
 import { limits } from "../../../core/kernel/limits.ts";
 import type { Input } from "../../../library/client/operations.ts";
 import { CliError } from "../../support/cli-error.ts";
-import { checkJobQueueName } from "../../support/cluster/unknown-queues.ts";
+import { checkJobQueueName, createFlag } from "../../support/cluster/unknown-queues.ts";
 import { clientCommand, type ClientContext } from "../../support/definition/client-command.ts";
 import type { FlagValues } from "../../support/definition/command.ts";
 import { fieldFlag, numberFlag, switchFlag } from "../../support/definition/flags.ts";
@@ -25,6 +25,7 @@ const addFlags = {
   dedupeTtl: numberFlag(dedupe, "dedupe_ttl", "Add no duplicate for this many seconds instead", "SECONDS"),
   dedupeExtend: switchFlag("A duplicate restarts --dedupe-ttl"),
   dedupeReplace: switchFlag("A duplicate replaces the job while that is delayed"),
+  create: createFlag,
 };
 
 type AddContext = ClientContext<FlagValues<typeof addFlags>>;
@@ -50,8 +51,7 @@ export const addCommand = clientCommand({
     }
     const job = newJob(context.flags);
     const data = ndjson ? undefined : await readData(context, argument);
-    // Check only on a terminal. A script that adds jobs in a loop would pay for the extra requests each time.
-    if (context.hasTerminal) await checkJobQueueName(context, queue, { expects: "new" });
+    await checkJobQueueName(context, queue, { expects: "new", create: context.flags.create });
     if (ndjson) return addLines(context, queue, job);
     const added = await callJobs(context, "jobs.add", { queue, ...job, data });
     context.print(added, plain`${added.id}\n`);

@@ -49,7 +49,7 @@ const setCommand = clientCommand({
     requireFlag(context.flags, "cron", ["zone"]);
     const fields = { cron, every, zone, limit, start_at_ms: start, end_at_ms: end, ...jobFields(context.flags) };
     const data = (argument ?? file) === undefined ? undefined : await readData(context, argument);
-    await checkJobQueueName(context, queue, { expects: "setUp", create: context.flags.create });
+    await checkJobQueueName(context, queue, { expects: "new", create: context.flags.create });
     const set = await callJobs(context, "jobs.setScheduler", { queue, scheduler, ...fields, data });
     context.print(set, plain`${scheduler} adds jobs to ${queue}, next at ${isoTime(set.next_at_ms) ?? ""}\n`);
   },

@@ -6,7 +6,7 @@ import { jsonOf, readAll } from "../../support/streams/input.ts";
 import { BATCHES_HELP, batchesOf } from "../../support/streams/json-lines.ts";
 import { plain, progressBar } from "../../support/streams/output.ts";
 import { validName } from "../../support/definition/names.ts";
-import { checkQueueName } from "../../support/cluster/unknown-queues.ts";
+import { checkQueueName, createFlag } from "../../support/cluster/unknown-queues.ts";
 import { checkExpiry, messageFields, messageFlags, queueParameter } from "./queue-flags.ts";
 import { clientCommand, type ClientContext } from "../../support/definition/client-command.ts";
 import type { FlagValues } from "../../support/definition/command.ts";
@@ -20,6 +20,7 @@ const publishFlags = {
     "ID",
   ),
   ndjson: switchFlag("Publish each line of standard input as a message"),
+  create: createFlag,
 };
 
 type PublishContext = ClientContext<FlagValues<typeof publishFlags>>;
@@ -52,7 +53,7 @@ async function publishOne(context: PublishContext, queue: string, message: strin
   const given =
     message === undefined ? await readAll(context.input(), "the message") : new TextEncoder().encode(message);
   const data = jsonOf(given, "the message");
-  await warnOfTypo(context, queue);
+  await checkQueueName(context, queue, { expects: "new", create: context.flags.create });
   const input = { queue, data, dedupe_id: dedupeId, ...messageFields(context.flags), echo: false };
   const published = await context.call("queues.publish", input, { repeatable: true }).catch((error: unknown) => {
     throw context.flags.dedupeId === undefined ? withRetryAdvice(error, dedupeId) : error;
@@ -63,7 +64,7 @@ async function publishOne(context: PublishContext, queue: string, message: strin
 
 async function publishLines(context: PublishContext, queue: string) {
   const { dedupeId: dedupePrefix = crypto.randomUUID() } = context.flags;
-  await warnOfTypo(context, queue);
+  await checkQueueName(context, queue, { expects: "new", create: context.flags.create });
   const bar = progressBar(context.process.stderr, "bytes", context.inputBytes !== undefined);
   const done = { published: 0, duplicates: 0 };
   const fields = messageFields(context.flags);
@@ -92,14 +93,6 @@ async function publishLines(context: PublishContext, queue: string) {
   context.print({ queue, published, duplicates }, plain`published ${published} messages to ${queue}${note}\n`);
 }
 
-/**
- * Warns of a mistyped queue name, but only on a terminal. In a script's loop, the extra requests would cost time and
- * count against the token's rate limit.
- */
-async function warnOfTypo(context: ClientContext, queue: string): Promise<void> {
-  if (context.hasTerminal) await checkQueueName(context, queue, { expects: "new" });
-}
-
 /** After an unknown outcome, tells the user how to retry without creating a duplicate. */
 function withRetryAdvice(error: unknown, dedupeId: string): unknown {
   if (!(error instanceof CliError) || error.code !== "outcome_unknown") return error;
@@ -111,7 +104,7 @@ function withRetryAdvice(error: unknown, dedupeId: string): unknown {
 /** Adds how many messages were published, and how to resume without duplicates. */
 function withProgress(error: unknown, published: number, dedupePrefix: string): unknown {
   if (!(error instanceof CliError) || published === 0) return withRetryAdvice(error, dedupePrefix);
-  const advice = `retry with --dedupe-id ${dedupePrefix}, which skips the published messages`;
+  const advice = `send the same input from its first line with --dedupe-id ${dedupePrefix}, which skips the published messages`;
   return new CliError(error.code, `${published} messages were published, then ${error.message} To resume, ${advice}.`, {
     details: { published, dedupe_id: dedupePrefix, cause: error.details },
     exitCode: error.exitCode,

@@ -15,7 +15,7 @@ export const subscribeCommand = clientCommand({
   flags: { keys: keysFlag, create: createFlag },
   async run(context, topic, queue) {
     const { keys, create } = context.flags;
-    await checkQueueName(context, queue, { expects: "setUp", create });
+    await checkQueueName(context, queue, { expects: "new", create });
     const result = await callTopics(context, "topics.subscribe", { topic, queue, keys: keys?.split(",") }, once());
     const filter = keys === undefined ? "" : ` with the keys ${keys}`;
     context.print(result, plain`${queue} is subscribed to ${topic}${filter}\n`);

@@ -29,13 +29,13 @@ export const createFlag = switchFlag(
 
 interface Expectation {
   /**
-   * - `new`: the command is a queue's usual first use. It only warns, and only of a name that resembles another.
+   * - `new`: the command is a queue's usual first use. It warns only of a name that resembles another, and refuses a
+   *   name that only the other kind of queue has.
    * - `awaited`: the command waits for the queue's first use. It only warns.
-   * - `setUp`: like `new`, but it refuses a name that only the other kind of queue has.
    * - `any`: it warns of a missing queue, and refuses a name that only the other kind of queue has.
    * - `existing`: it refuses a missing queue too, because it would seem to work while the intended queue goes on.
    */
-  readonly expects?: "new" | "awaited" | "setUp" | "any" | "existing";
+  readonly expects?: "new" | "awaited" | "any" | "existing";
   /** The command's `--create`, if it has that flag. */
   readonly create?: boolean | undefined;
 }
@@ -52,7 +52,7 @@ export async function checkQueueName(
   { expects = "any", create, forJobs = "ls" }: Expectation & { readonly forJobs?: JobsCommand } = {},
 ): Promise<void> {
   validName("queue", queue);
-  const onlyWarns = expects === "new" || expects === "awaited";
+  const onlyWarns = expects === "awaited";
   if (create === true || (context.json && onlyWarns)) return;
   const unused = await lookUp(expects, (options) => findUnused(context, queue, options));
   if (unused === undefined) return;
@@ -117,7 +117,7 @@ export async function checkJobQueueName(
   queue: string,
   { expects = "any", create }: Expectation = {},
 ): Promise<void> {
-  if (create === true || (context.json && expects === "new")) return;
+  if (create === true) return;
   // The list of job queues needs every shard, so an outage elsewhere must not keep an existing queue from being paused.
   if (expects === "existing" && (await context.call("jobs.stats", { queue })).exists) return;
   const missing = await lookUp(expects, (options) => findMissingJobQueue(context, queue, options));
@@ -127,8 +127,8 @@ export async function checkJobQueueName(
     messageQueue === undefined
       ? `found no job queue ${nameText(queue, meant)}; "mufakat jobs ls" lists the job queues.`
       : `found no job queue ${shownName(queue)}. ${shownName(messageQueue)} is a message queue: use "mufakat queue".`;
-  if (expects === "existing" || (expects !== "new" && messageQueue !== undefined)) throw refusal(text, create);
-  if (!context.json && (expects === "any" || (meant ?? messageQueue) !== undefined)) context.warn(text);
+  if (expects === "existing" || messageQueue !== undefined) throw refusal(text, create);
+  if (!context.json && (expects === "any" || meant !== undefined)) context.warn(text);
 }
 
 async function findMissingJobQueue(

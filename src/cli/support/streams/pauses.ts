@@ -11,7 +11,7 @@ const LINGER_MS = 50;
 const DRAINED_BYTES = 64 * 1024;
 
 export function interruption(): CliError {
-  return new CliError("interrupted", "A signal has stopped the command.");
+  return new CliError("interrupted", "a signal has stopped the command.");
 }
 
 /**

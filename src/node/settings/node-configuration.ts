@@ -1,3 +1,4 @@
+import { resolve } from "node:path";
 import { formatHostPort, type HostPort, isLoopback, isWildcard } from "../../api/text/addresses.ts";
 import { limits } from "../../core/kernel/limits.ts";
 import { StartError } from "../../core/kernel/start-error.ts";
@@ -29,7 +30,12 @@ import { checkWorkingDirectory } from "./working-directory.ts";
 import { capability, supports } from "../../core/kernel/feature-level.ts";
 import { isPresent } from "../../api/text/read-file.ts";
 import { unusedNodeSettings } from "./unused-settings.ts";
-import { misplacedVariables, refuseMistakenVariables, unknownVariables } from "./variables.ts";
+import {
+  misplacedVariables,
+  refuseMistakenVariables,
+  refuseOtherDataDirectory,
+  unknownVariables,
+} from "./variables.ts";
 import { replicaCountOf } from "../../core/kernel/replica-count.ts";
 
 /** The flags of `serve` that configure the node. */
@@ -108,7 +114,7 @@ export function nodeConfiguration(flags: NodeFlags, environment: Environment): C
     ...(traces.url !== undefined && { tracesUrl: traces.url }),
   };
   checkTimes(configuration, settings);
-  refuseMistakenVariables(environment, riskyDefaults(configuration, settings));
+  checkVariables(configuration, settings, environment);
   checkAccessFile(configuration, settings);
   return {
     configuration,
@@ -269,6 +275,16 @@ function checkTimes({ heartbeatIntervalMs, electionTimeoutMs }: NodeConfiguratio
     `${settings.source("electionTimeoutMs")} is ${electionTimeoutMs} and must be at least three heartbeats: ` +
       `set it to ${minimum} or more, or lower ${settings.source("heartbeatMs")}, which is ${heartbeatIntervalMs}.`,
   );
+}
+
+function checkVariables(configuration: NodeConfiguration, settings: NodeSettings, environment: Environment): void {
+  const { dataDirectory, redis, cache } = configuration;
+  const hasData = hasNodeData(dataDirectory);
+  const address = redis ?? (cache?.behind?.type === "redis" ? cache.behind.address : undefined);
+  const storedAt = hasData ? { data: resolve(dataDirectory), redis: address?.shown } : {};
+  refuseMistakenVariables(environment, riskyDefaults(configuration, settings), storedAt);
+  const data = settings.find("data");
+  if (data !== undefined && !hasData) refuseOtherDataDirectory(environment, data);
 }
 
 /** The settings that are not set, and without which this node may be less safe than its operator meant it to be. */

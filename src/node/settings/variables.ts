@@ -1,9 +1,10 @@
 /** Finds the `MUFAKAT_…` variables that a command ignores. */
+import { resolve } from "node:path";
 import { closestSpelling, didYouMean } from "../../api/text/spelling.ts";
 import { StartError } from "../../core/kernel/start-error.ts";
 import { clusterSettings, nodeSettings } from "./definitions.ts";
 import { variableName } from "./setting.ts";
-import { type Environment, isLinkAddress } from "./settings.ts";
+import { type Environment, isLinkAddress, type Setting } from "./settings.ts";
 
 const PREFIX = "MUFAKAT_";
 const SERVE_VARIABLES = Object.keys(nodeSettings).map(variableName);
@@ -42,17 +43,43 @@ export function misplacedVariables(command: "serve" | "up", environment: Environ
  * than its operator believes. Other unknown names only get a warning, since Compose and scripts use the same prefix.
  *
  * @param unset the settings that have no value, and whose default puts data or access at risk
+ * @param storedAt for a setting, where the node already has data that a new value would leave behind
  * @throws {StartError}
  */
-export function refuseMistakenVariables(environment: Environment, unset: readonly string[]): void {
+export function refuseMistakenVariables(
+  environment: Environment,
+  unset: readonly string[],
+  storedAt: Readonly<Record<string, string | undefined>> = {},
+): void {
   const guarded = unset.map(variableName);
   for (const name of givenNames(environment)) {
     const [link] = guarded.includes(name) ? mistakenForLink(name, environment) : [];
     if (link !== undefined) throw new StartError(link);
     const meant = KNOWN.includes(name) ? undefined : meantVariable(name);
-    if (meant !== undefined && guarded.includes(meant)) {
-      throw new StartError(`${name} is not a setting: rename it to ${meant}, or remove it.`);
-    }
+    const setting = unset.find((each) => variableName(each) === meant);
+    if (setting === undefined) continue;
+    const place = storedAt[setting];
+    throw new StartError(
+      place === undefined
+        ? `${name} is not a setting: rename it to ${meant}, or remove it.`
+        : `${name} is not a setting, and without it this node's data is in ${place}: remove the variable, or move the data first and then rename it to ${meant}.`,
+    );
+  }
+}
+
+/**
+ * Refuses an ignored variable that names another data directory than the one that is set. The image and the systemd
+ * unit set one, so the node would otherwise write outside the operator's volume.
+ *
+ * @throws {StartError}
+ */
+export function refuseOtherDataDirectory(environment: Environment, { text, source }: Setting): void {
+  for (const name of givenNames(environment)) {
+    if (KNOWN.includes(name) || meantVariable(name) !== variableName("data")) continue;
+    if (resolve(environment[name] ?? "") === resolve(text)) continue;
+    throw new StartError(
+      `${name} is not a setting, and this node would keep its data in ${text}: change ${source} instead, or remove ${name}.`,
+    );
   }
 }
 

@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { createLogger } from "../../../src/cli/commands/serve/log.ts";
 import { Reloader } from "../../../src/cli/commands/serve/reload.ts";
 import { forwardedFlags } from "../../../src/cli/commands/up/forward.ts";
+import { IDENTITY_FILE } from "../../../src/node/io/disk/directory-identity.ts";
 import { memoryLimitBytes } from "../../../src/node/server/plumbing/memory/limit.ts";
 import { memoryWarnings } from "../../../src/node/server/plumbing/memory/open.ts";
 import { loadSettings } from "../../../src/node/settings/load-settings.ts";
@@ -38,7 +39,7 @@ test.each<[string, NodeFlags, Environment]>([
   ["MUFAKAT_ADVERTISE is ignored", {}, { MUFAKAT_ADVERTISE: "tcp://a:8001" }],
   ["MUFAKAT_LOG_LEVLE is not a setting", {}, { MUFAKAT_LOG_LEVLE: "debug" }],
   ["MUFAKAT_MEMORY is not a setting", {}, { MUFAKAT_MEMORY: "1g" }],
-  ["MUFAKAT_DATA_DIR is not a setting", { data: "given" }, { MUFAKAT_DATA_DIR: "/data" }],
+  ["MUFAKAT_DATA_DIR is not a setting", { data: "/data" }, { MUFAKAT_DATA_DIR: "/data/" }],
   ["MUFAKAT_REDIS_URL is not a setting", {}, { MUFAKAT_REDIS_URL: "redis://db" }],
 ])("serve warns once: %s", (text, flags, environment) => {
   const { notices } = nodeConfiguration(flags, environment);
@@ -50,6 +51,7 @@ test.each<[string, NodeFlags, Environment]>([
   ["MUFAKAT_TOKENS", {}, { MUFAKAT_TOKNES: "require" }],
   ["MUFAKAT_CLIENT_TLS", {}, { mufakat_client_tls: "require" }],
   ["MUFAKAT_DATA", {}, { MUFAKAT_DATA_DIR: "/data" }],
+  ["/var/lib/mufakat", {}, { MUFAKAT_DATA: "/var/lib/mufakat", MUFAKAT_DATA_DIR: "/data" }],
   ["MUFAKAT_PEERS", {}, { MUFAKAT_PEER: "node1=a:9001" }],
   ["MUFAKAT_JOIN", {}, { MUFAKAT_JOIN_URL: "a:8001" }],
   ["MUFAKAT_JOIN", {}, { MUFAKAT_JOIN: "tcp://a:8001" }],
@@ -60,6 +62,21 @@ test.each<[string, NodeFlags, Environment]>([
   ["its own line", {}, { MUFAKAT_DATA: "/data # on the SSD" }],
 ])("serve refuses to be less safe than it was asked to be, and names %s", (remedy, flags, environment) => {
   expect(() => nodeConfiguration(flags, environment)).toThrow(remedy);
+});
+
+test("a node with data is told where that is, before it is told to rename a variable", () => {
+  using directory = temporaryDirectory();
+  const data = join(directory.path, ".mufakat", "node1");
+  mkdirSync(data, { recursive: true });
+  writeFileSync(join(data, IDENTITY_FILE), "");
+  const before = process.cwd();
+  using _restore = { [Symbol.dispose]: () => process.chdir(before) };
+  process.chdir(directory.path);
+  expect(() => nodeConfiguration({}, { MUFAKAT_DATA_DIR: "/vol" })).toThrow(data);
+  expect(() => nodeConfiguration({ queueStore: "redis" }, { MUFAKAT_REDIS_URL: "redis://db" })).toThrow(
+    "redis://127.0.0.1:6379",
+  );
+  expect(nodeConfiguration({ data }, { MUFAKAT_DATA_DIR: "/vol" }).notices).toHaveLength(1);
 });
 
 test.each(["MUFAKAT_TOKENS=require", "MUFAKAT_HOLD_LEVEL=17"])("up refuses to ignore %s", async (assignment) => {

@@ -341,7 +341,10 @@ export class RedisConnection {
     if (health.refusal !== undefined) return health;
     const { losses = [] } = health;
     if (losses.length > 0 && !this.isInService()) return { ...health, refusal: losses.join(" "), losses: [] };
-    return { ...health, ...(await this.recognizer.admit(this.redis, this.server, this.shown, this.isAdmitted)) };
+    return {
+      ...health,
+      ...(await this.recognizer.admit(this.redis, this.server, this.shown, this.isAdmitted, health.runId)),
+    };
   }
 
   private onRecovered(before: ServerHealth | undefined): void {
@@ -382,6 +385,7 @@ export class RedisConnection {
   }
 
   private lost(reason: string): void {
+    if (this.health !== undefined && !this.isClosed) this.recognizer.onConnectionLost();
     this.health = undefined;
     this.isAllowed = false;
     this.isAdmitted = false;

@@ -2,6 +2,7 @@ import type { Redis } from "ioredis";
 import { formatHostPort, type HostPort, isSameAddress } from "../../../api/text/addresses.ts";
 import { messageOf } from "../../../core/kernel/thrown.ts";
 import { optionsFor } from "./address.ts";
+import { type Announcement, serverDigests } from "./announcement.ts";
 import { readSlots, slotOf } from "./cluster-slots.ts";
 import type { RedisOptions } from "./connection.ts";
 import {
@@ -23,6 +24,9 @@ import { factsOfPairs, ifAllowed, type ServerHealth } from "./server-checks.ts";
 /** Why a server whose settings are suitable must not be used. */
 export type Objection = Pick<ServerHealth, "refusal" | "isTransient" | "isForeign" | "awaitsPeers">;
 
+/** For this long after a node has lost Redis, its peers may still announce the server as it was before a restart. */
+const STALE_ANNOUNCEMENT_MS = 5_000;
+
 /**
  * Tells this node's Redis deployment from others (rule U7). It is asked about each list of shards that a sentinel or
  * Cluster node reports, and each connection asks it about its own server, because another Redis can take over an
@@ -35,6 +39,9 @@ export class Recognizer {
   private readonly key: string;
   /** The latest result for the primary that holds a Cluster's mark. It applies to the other primaries too. */
   private objection: Objection | undefined;
+  /** The peers because of which this node was refused, until it is admitted. */
+  private opposing: ReadonlyMap<string, Announcement> | undefined;
+  private lostAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(
     private readonly options: RedisOptions,
@@ -51,6 +58,12 @@ export class Recognizer {
   /** The servers that the deployment had when this node last saw it. */
   get knownServers(): readonly HostPort[] {
     return this.memory.known.shards.flat();
+  }
+
+  /** Stops announcing this Redis to the peers, because it may come back as another instance. */
+  onConnectionLost(): void {
+    this.lostAtMs = performance.now();
+    this.memory.cluster?.withdraw();
   }
 
   /** Checks whether these shards belong to this node's deployment. @param source the server that reported them */
@@ -99,10 +112,17 @@ export class Recognizer {
    * missing.
    *
    * @param wasAdmitted the same connection has passed before, so a missing mark was deleted, as by FLUSHALL
+   * @param runId the server's `run_id`, unless it hides INFO
    * @returns why the server must not be used, or undefined
    * @throws if Redis is temporarily unable to answer
    */
-  async admit(redis: Redis, server: HostPort, shown: string, wasAdmitted: boolean): Promise<Objection | undefined> {
+  async admit(
+    redis: Redis,
+    server: HostPort,
+    shown: string,
+    wasAdmitted: boolean,
+    runId?: string,
+  ): Promise<Objection | undefined> {
     const { topology } = this.options.address;
     if (topology?.type === "cluster") return this.admitToCluster(redis, server, shown, wasAdmitted);
     const found = await this.read(redis);
@@ -112,7 +132,7 @@ export class Recognizer {
     const isInPlace = topology === undefined || isKnownServer(this.memory.known, server);
     const isRefused = recognition === "foreign" || (recognition === "blank" && !isInPlace);
     if (isRefused && !isFlushed) return foreignServer(`${this.foreignSentence(shown)}.`);
-    return this.claim(redis, found, shown, wasAdmitted);
+    return this.claim(redis, found, shown, wasAdmitted, topology === undefined ? runId : undefined);
   }
 
   private async admitToCluster(
@@ -146,43 +166,58 @@ export class Recognizer {
     first: FoundMark,
     shown: string,
     wasAdmitted: boolean,
+    runId?: string,
   ): Promise<Objection | undefined> {
     const { key, memory } = this;
     const { cluster, isReadOnly } = memory;
-    if (cluster !== undefined && isOfAnotherCluster(first, cluster.view())) return this.anotherCluster(shown);
+    if (cluster !== undefined && isOfAnotherCluster(first, cluster.view())) return this.anotherCluster(shown, first);
     await this.mark(redis, first, shown);
     if (cluster === undefined || isReadOnly) return undefined;
     let found = first;
     if (found.instance === undefined) {
       // After a FLUSHALL the server is the same, and its old instance keeps the peers in agreement.
-      await writeInstance(redis, key, (wasAdmitted ? cluster.instance : undefined) ?? crypto.randomUUID());
+      await writeInstance(redis, key, (wasAdmitted ? cluster.latest?.instance : undefined) ?? crypto.randomUUID());
       found = (await this.read(redis)) ?? found;
     }
-    cluster.instance = found.instance;
     const view = cluster.view();
-    const opposing = opposingPeers(found.instance, view);
-    if (opposing.length > 0) {
-      const refusal = `${shown} is not the Redis of ${opposing.join(", ")}: give all nodes a --redis that leads to the same server and database.`;
-      return { ...foreignServer(refusal), awaitsPeers: true };
-    }
     const owners = ownersWithSelf(found, view);
-    if (owners === undefined) return undefined;
-    if (!view.hasContact) {
-      return {
-        refusal: `This node uses ${shown} only once it has reached its peers.`,
-        isTransient: true,
-        awaitsPeers: true,
-      };
+    // A copy of the cluster's Redis lists this node too, so under a new URL that proves nothing.
+    const isOwner = owners === undefined && view.formerMarkId === undefined;
+    const isAdmitted = isOwner || cluster.latest?.isAdmitted === true;
+    const server = runId === undefined ? undefined : serverDigests(this.options.address.shown, runId);
+    const own = found.instance === undefined ? undefined : { instance: found.instance, isAdmitted, server };
+    if (own !== undefined) {
+      cluster.announce(own);
+      const opposing = opposingPeers(own, view, this.opposing);
+      if (opposing.size > 0) return this.opposedBy(opposing, shown);
     }
-    // Another cluster may claim the data at any time, so check before the write and after it.
-    if (!isOfAnotherCluster(found, view)) await writeOwners(redis, key, found, owners);
-    return isOfAnotherCluster((await this.read(redis)) ?? found, view) ? this.anotherCluster(shown) : undefined;
+    if (!view.hasContact && (owners !== undefined || !isAdmitted)) return waitingForPeers(shown);
+    if (owners !== undefined) {
+      // Another cluster may claim the data at any time, so check before the write and after it.
+      if (!isOfAnotherCluster(found, view)) await writeOwners(redis, key, found, owners);
+      const claimed = (await this.read(redis)) ?? found;
+      if (isOfAnotherCluster(claimed, view)) return this.anotherCluster(shown, first);
+    }
+    this.opposing = undefined;
+    if (own !== undefined) cluster.announce({ ...own, isAdmitted: true });
+    return undefined;
   }
 
-  private anotherCluster(shown: string): Objection {
+  private opposedBy(opposing: ReadonlyMap<string, Announcement>, shown: string): Objection {
+    if (performance.now() - this.lostAtMs < STALE_ANNOUNCEMENT_MS) return waitingForPeers(shown);
+    this.opposing = opposing;
+    const names = [...opposing.keys()].toSorted().join(", ");
+    const refusal = `${shown} is not the Redis of ${names}: give all nodes a --redis that leads to the same server and database.`;
+    return { ...foreignServer(refusal), awaitsPeers: true };
+  }
+
+  private anotherCluster(shown: string, { id, isListed }: FoundMark): Objection {
+    const wasShared = isListed || (id !== undefined && id === this.memory.cluster?.view().formerMarkId);
+    const sharing = `This node has used it too, so two clusters have been sharing it. The other one can move instead, and this one then takes over the data. `;
     const refusal =
       `${shown} holds the data of another cluster named "${this.options.clusterName}": give this cluster its own database in --redis, or its own --cluster name. ` +
-      `If the other cluster is gone for good, as after a restore, take over its data by running "${releaseCommand(this.key)}" there. ` +
+      (wasShared ? sharing : "") +
+      `If the other cluster has moved or is gone for good, as after a restore, take over its data by running "${releaseCommand(this.key)}" there. ` +
       "A member that has lost its data directory needs --join instead.";
     return { refusal, isTransient: false, isForeign: true };
   }
@@ -229,4 +264,12 @@ export class Recognizer {
 /** The refusal is transient, which lets the node start. The right server may come back, and locks do not need Redis. */
 function foreignServer(refusal: string): Objection {
   return { refusal, isTransient: true, isForeign: true };
+}
+
+function waitingForPeers(shown: string): Objection {
+  return {
+    refusal: `This node uses ${shown} only once it has reached its peers.`,
+    isTransient: true,
+    awaitsPeers: true,
+  };
 }

@@ -33,6 +33,8 @@ export interface ServerHealth {
   readonly warnings?: readonly string[] | undefined;
   /** How many replicas are online and current. Undefined if the server does not report them. */
   readonly replicas?: number | undefined;
+  /** Identifies the server's process. Undefined if INFO is hidden. */
+  readonly runId?: string | undefined;
   /** Bounds on how far the server's clock is ahead of this node's. */
   readonly aheadMs?: { readonly least: number; readonly most: number } | undefined;
 }
@@ -76,7 +78,12 @@ export async function examine(redis: Redis, shown: string, address: RedisAddress
   if (facts["loading"] === "1") throw new Error("it is still loading its data");
   const clockMs = Number(facts["server_time_usec"]) / 1_000;
   const aheadMs = Number.isNaN(clockMs) ? undefined : { least: clockMs - Date.now(), most: clockMs - requestedAtMs };
-  return { ...healthOf(facts, shown, address.topology?.type), losses: lossesOf(facts, shown, address), aheadMs };
+  return {
+    ...healthOf(facts, shown, address.topology?.type),
+    losses: lossesOf(facts, shown, address),
+    aheadMs,
+    runId: facts["run_id"],
+  };
 }
 
 /** The settings with which a crash loses more than the last second, each with the value that it should have. */

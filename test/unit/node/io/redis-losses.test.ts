@@ -44,7 +44,7 @@ const VIEW: ClusterView = {
   peerIncarnations: ["2"],
   isJoiner: false,
   hasContact: true,
-  peerInstances: new Map(),
+  announcements: new Map(),
 };
 
 describe("the data in Redis", () => {
@@ -86,7 +86,9 @@ test.each([
   [{ b: "there", c: "elsewhere" }, ["b", "c"]],
   [{ b: "here", c: "there", d: "there" }, ["c", "d"]],
 ])("beside the instances %j, a node gives way to %j", (instances, opposing) => {
-  expect(opposingPeers("here", { ...VIEW, peerInstances: new Map(Object.entries(instances)) })).toEqual(opposing);
+  const announced = Object.entries(instances).map(([id, instance]) => [id, { instance, isAdmitted: true }] as const);
+  const found = opposingPeers({ instance: "here", isAdmitted: true }, { ...VIEW, announcements: new Map(announced) });
+  expect([...found.keys()]).toEqual(opposing);
 });
 
 test("the status names nodes that follow different primaries of one deployment", () => {

@@ -137,9 +137,7 @@ export class NodePeers implements RedisPeers {
       this.owner.control()?.followMembers().replicas.size === 1;
     return {
       hasContact: isAlone || (peers.length > 0 && this.firstContact?.holdsFrames !== true),
-      peerInstances: new Map(
-        peers.flatMap(({ nodeId, redisInstance }) => (redisInstance ? [[nodeId, redisInstance]] : [])),
-      ),
+      peerInstances: new Map(peers.map(({ nodeId, redisInstance }) => [nodeId, redisInstance])),
     };
   }
 

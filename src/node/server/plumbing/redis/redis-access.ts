@@ -8,6 +8,7 @@ import { RedisIdentity } from "../../../../api/cluster.ts";
 import type { Logger } from "../../../../core/kernel/logger.ts";
 import { readFileIfThere, writeFileDurably } from "../../../io/disk/durable-file.ts";
 import type { ClientCertificate, RedisAddress } from "../../../io/redis/address.ts";
+import { type Announcement, decodeAnnouncement, encodeAnnouncement } from "../../../io/redis/announcement.ts";
 import { type DeploymentMemory, type KnownDeployment, NO_DEPLOYMENT } from "../../../io/redis/deployment.ts";
 import type { ClusterLink, ClusterView } from "../../../io/redis/ownership.ts";
 import type { InspectedDirectory } from "../../../io/disk/data-directory.ts";
@@ -30,12 +31,10 @@ export interface RedisAccess {
 
 /** What a running node's peer port knows about the other nodes. */
 export interface RedisPeers {
-  /** The instance that this node announces to them. */
+  /** This node's encoded {@link Announcement}. */
   redisInstance: string | undefined;
-  redisView(): Pick<ClusterView, "hasContact" | "peerInstances">;
+  redisView(): Pick<ClusterView, "hasContact"> & { readonly peerInstances: ReadonlyMap<string, string | undefined> };
 }
-
-const NO_PEERS = { hasContact: false, peerInstances: new Map<string, string>() };
 
 /**
  * @param directory undefined if the node has no data directory yet
@@ -59,8 +58,9 @@ export async function openRedisAccess(
   const joined = stored === undefined ? await queryCluster(configuration, log) : undefined;
   const reported = joined?.redis_identity && toKnownDeployment(joined.redis_identity);
   const known = stored?.known ?? reported ?? NO_DEPLOYMENT;
-  const cluster: ClusterLink = {
-    view: () => ({
+  const view = (): ClusterView => {
+    const { hasContact = false, peerInstances = [] } = peers?.redisView() ?? {};
+    return {
       incarnation: directory && String(directory.identity.incarnation),
       peerIncarnations: [
         ...(directory?.peerIncarnations().map(String) ?? []),
@@ -68,18 +68,32 @@ export async function openRedisAccess(
       ],
       isJoiner: configuration.join !== undefined || directory?.identity.membership?.voters.length === 0,
       formerMarkId: stored?.formerMarkId,
-      ...(peers?.redisView() ?? NO_PEERS),
-    }),
-    get instance() {
-      return peers?.redisInstance;
+      hasContact,
+      announcements: new Map(
+        [...peerInstances].map(([nodeId, text]) => [nodeId, text === undefined ? undefined : decodeAnnouncement(text)]),
+      ),
+    };
+  };
+  let latest: Announcement | undefined;
+  const cluster: ClusterLink = {
+    view,
+    get latest() {
+      return latest;
     },
-    set instance(instance) {
-      if (peers !== undefined) peers.redisInstance = instance;
+    announce(announcement) {
+      latest = announcement;
+      if (peers !== undefined) peers.redisInstance = encodeAnnouncement(announcement);
+      memory?.persist();
+    },
+    withdraw() {
+      if (peers !== undefined) peers.redisInstance = undefined;
     },
   };
-  if (peers !== undefined)
-    return { address, memory: new StoredMemory(path, address.shown, known, reported !== undefined, cluster, log) };
-  return { address, memory: { known, cluster, isReadOnly: true, isCurrent: reported !== undefined } };
+  const isCurrent = reported !== undefined;
+  const hasMoved = stored?.formerMarkId !== undefined;
+  const memory =
+    peers && new StoredMemory(path, address.shown, known, { wasReported: isCurrent, hasMoved }, cluster, log);
+  return { address, memory: memory ?? { known, cluster, isReadOnly: true, isCurrent } };
 }
 
 function toKnownDeployment({ mark, shards }: z.output<typeof RedisIdentity>): KnownDeployment {
@@ -147,7 +161,7 @@ class StoredMemory implements DeploymentMemory {
     private readonly path: string,
     private readonly url: string,
     private latest: KnownDeployment,
-    private readonly wasReported: boolean,
+    private readonly origin: { readonly wasReported: boolean; readonly hasMoved: boolean },
     readonly cluster: ClusterLink,
     private readonly log: Logger,
   ) {
@@ -156,7 +170,7 @@ class StoredMemory implements DeploymentMemory {
 
   /** Once the node has used its Redis, that may lose its data like any other. */
   get isCurrent(): boolean {
-    return this.wasReported && this.cluster.instance === undefined;
+    return this.origin.wasReported && this.cluster.latest === undefined;
   }
 
   get known(): KnownDeployment {
@@ -165,6 +179,13 @@ class StoredMemory implements DeploymentMemory {
 
   set known(known: KnownDeployment) {
     this.latest = known;
+    this.persist();
+  }
+
+  persist(): void {
+    const { known } = this;
+    // The start under a new URL may be refused, and the next one needs the former mark to recognize the cluster's data.
+    if (this.origin.hasMoved && this.cluster.latest?.isAdmitted !== true) return;
     // A start with a mistyped URL reaches no Redis, and must not erase the record.
     if (known.markId === undefined && known.shards.length === 0) return;
     // Sort the replicas. Servers list them in different orders, and a change of order alone must not rewrite the file.

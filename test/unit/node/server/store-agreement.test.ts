@@ -21,12 +21,14 @@ describe("the queue store of a cluster", () => {
     expect(agreement("embedded", odd, { nodeId: "node4" }).stores.conflict()).toBeUndefined();
   });
 
-  test("may be one Redis under two names", () => {
+  test("may be one Redis under two names, which gives one warning", () => {
     const { stores, said } = agreement(HERE, { nodeId: "node2", queueStore: "redis://10.0.0.1:6379" });
     expect(stores.conflict()).toBeUndefined();
     stores.heard("node2", "redis://10.0.0.1:6379");
-    expect(said).toEqual([]);
+    stores.heard("node2", "redis://10.0.0.1:6379");
+    stores.heard("node3", HERE);
+    expect(said).toEqual([expect.stringMatching(/^warn: /)]);
     stores.heard("node2", "embedded");
-    expect(said).toEqual([expect.stringContaining("error: queues are unavailable")]);
+    expect(said[1]).toStartWith("error: queues are unavailable");
   });
 });

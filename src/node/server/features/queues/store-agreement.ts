@@ -29,12 +29,18 @@ export class StoreAgreement {
     return undefined;
   }
 
-  /** Logs a peer with another kind of store. Whether two addresses lead to one Redis is checked in `ownership.ts`. */
+  /**
+   * Logs a peer with another store. Another Redis address is only a warning, because one server may have several names.
+   * `ownership.ts` refuses another Redis, but cannot tell a copy under Sentinel, in a Cluster or without INFO.
+   */
   heard(nodeId: string, queueStore: string): void {
     if (this.told.get(nodeId) === queueStore) return;
     this.told.set(nodeId, queueStore);
-    if (kindOf(queueStore) === kindOf(this.own)) return;
-    this.log.error({ peer: nodeId }, `queues are unavailable: ${this.sentence(nodeId, queueStore)}`);
+    if (queueStore === this.own) return;
+    const sentence = this.sentence(nodeId, queueStore);
+    if (kindOf(queueStore) !== kindOf(this.own))
+      this.log.error({ peer: nodeId }, `queues are unavailable: ${sentence}`);
+    else this.log.warn({ peer: nodeId }, `messages can be lost unless both addresses are the same Redis: ${sentence}`);
   }
 
   private sentence(nodeId: string, queueStore: string): string {

@@ -104,6 +104,18 @@ test("a link to an initial member's earlier directory ends when the new one is a
   await eventually("the link ends", () => lost.includes(2));
 });
 
+test.each([
+  ["the only voter", 1, true],
+  ["a learner", 2, false],
+])("without its peer, %s (replica %d) may claim Redis: %p", (_who, replica, hasContact) => {
+  const configuration = { voters: [1], learners: [2] };
+  const members = { configuration, onlyVoter: 1, replicas: new Map([1, 2].map((each) => [each, undefined])) };
+  const directory = { hasMet: true, identity: { replica, membership: configuration } };
+  const owner = { log: console, files: {}, control: () => ({ followMembers: () => members }) };
+  const peers = new NodePeers({} as never, directory as never, owner as never);
+  expect(peers.redisView().hasContact).toBe(hasContact);
+});
+
 function digestsOf(behind: CacheConfiguration["behind"], ...targets: string[]): string {
   const pushTo = targets.length === 0 ? undefined : new AllowedTargets();
   for (const target of targets) pushTo?.add(target);

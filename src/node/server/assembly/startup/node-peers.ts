@@ -132,9 +132,10 @@ export class NodePeers implements RedisPeers {
   redisView(): ReturnType<RedisPeers["redisView"]> {
     const { directory } = this;
     const peers = [...this.network.connectedPeers()];
+    const { membership, replica } = directory.identity;
     const isAlone =
-      (directory.identity.membership?.voters.length === 1 && !directory.hasMet) ||
-      this.owner.control()?.followMembers().replicas.size === 1;
+      (membership?.voters.length === 1 && !directory.hasMet) ||
+      (replica !== undefined && this.owner.control()?.followMembers().onlyVoter === replica);
     return {
       hasContact: isAlone || (peers.length > 0 && this.firstContact?.holdsFrames !== true),
       peerInstances: new Map(peers.map(({ nodeId, redisInstance }) => [nodeId, redisInstance])),

@@ -78,6 +78,7 @@ describe.if(has("redis-server"))("a Redis without an append-only file", () => {
     await using redis = await RedisServer.start("--rename-command", "CONFIG", "");
     await using cluster = await clusterOn(redis.url);
     expect(await publish(cluster)).toBe(200);
+    expect(cluster.outputs()).toContain("has no append-only file");
   });
 });
 

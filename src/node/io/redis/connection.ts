@@ -354,10 +354,8 @@ export class RedisConnection {
       health === undefined || health.refusal !== undefined ? [] : [...health.notices, ...(health.losses ?? [])];
     const isUnknown = durability === "redis_memory" && address.allowsLoss !== true && this.health?.losses?.length === 0;
     if (isUnknown && !this.isUsable) {
-      log.warn(
-        { redis: this.shown },
-        "this Redis hides its settings, so check yourself that it keeps writes in a crash",
-      );
+      const finding = this.health?.hasNoAppendOnlyFile === true ? "has no append-only file" : "hides its settings";
+      log.warn({ redis: this.shown }, `this Redis ${finding}, so check yourself that it keeps writes in a crash`);
     }
     for (const finding of findingsOf(this.health))
       if (!findingsOf(before).includes(finding)) log.warn({ redis: this.shown }, finding);

@@ -35,6 +35,8 @@ export interface ServerHealth {
   readonly replicas?: number | undefined;
   /** Identifies the server's process. Undefined if INFO is hidden. */
   readonly runId?: string | undefined;
+  /** INFO shows this even where CONFIG is hidden. */
+  readonly hasNoAppendOnlyFile?: boolean;
   /** Bounds on how far the server's clock is ahead of this node's. */
   readonly aheadMs?: { readonly least: number; readonly most: number } | undefined;
 }
@@ -83,6 +85,7 @@ export async function examine(redis: Redis, shown: string, address: RedisAddress
     losses: lossesOf(facts, shown, address),
     aheadMs,
     runId: facts["run_id"],
+    hasNoAppendOnlyFile: facts["aof_enabled"] === "0",
   };
 }
 
@@ -117,8 +120,9 @@ export function lossesOf(
   const replicas = onlineReplicas(facts).length;
   const isPrimary = facts["role"] === "master";
   if (wait === undefined && isPrimary && (topology !== undefined || replicas > 0)) {
+    const online = replicas === 0 ? "none is online" : `now ${replicas}`;
     losses.push(
-      `${shown} can lose confirmed writes in a failover: set --redis-wait to the number of its replicas, now ${replicas}, or to 0 to accept the loss.`,
+      `${shown} can lose confirmed writes in a failover: set --redis-wait to the number of replicas that it should have (${online}), or to 0 to accept the loss.`,
     );
   }
   return losses;

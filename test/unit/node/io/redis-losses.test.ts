@@ -91,6 +91,10 @@ test.each([
   expect([...found.keys()]).toEqual(opposing);
 });
 
+test("a primary whose replicas are down is not advised to wait for 0 of them", () => {
+  expect(lossesOf(SAFE, "Redis", CLUSTER)[0]).not.toContain("now 0");
+});
+
 test("the status names nodes that follow different primaries of one deployment", () => {
   const view = { store: "queues", address: "r", topology: "sentinel", wait: 0, durability: "redis_always" } as const;
   const nodes = ["a:1", "b:1"].map((address) => ({

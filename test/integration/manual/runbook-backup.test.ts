@@ -2,6 +2,7 @@
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { existsSync, mkdirSync, readdirSync, readFileSync, truncateSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { fakeNode } from "../../support/cli/fake-node.ts";
 import { cli } from "../../support/cli/cli-context.ts";
 import { backupFile, backupHead } from "../../support/cluster/backup-file.ts";
 import { cleanEnvironment, ProcessCluster, SLOW_HEARTBEATS } from "../../support/cluster/process-cluster.ts";
@@ -128,9 +129,9 @@ test("a target that fails, a damaged file and kill -9 delete nothing and record 
   truncateSync(file, readFileSync(file).length - 1);
   for (const step of steps.slice(1)) expect(await run([step])).toStartWith("65");
 
-  // The paused node keeps the download under way.
-  nodes.signal("node1", "SIGSTOP");
-  const child = spawn(systemdSteps({ ...places, urls: nodes.url("node1") })[0]!);
+  // A node that never answers the download keeps it under way.
+  using silent = fakeNode(() => new Promise(() => {}));
+  const child = spawn(systemdSteps({ ...places, urls: silent.url.origin })[0]!);
   await eventually(() => existsSync(`${file}.partial`), { deadlineMs: 60_000, what: "the partial file" });
   child.kill("SIGKILL");
   await child.exited;

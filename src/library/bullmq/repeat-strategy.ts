@@ -8,7 +8,10 @@ export function zoneOf({ tz }: Pick<RepeatOptions, "tz">): string {
 }
 
 /** BullMQ's default strategy, except that it gets past every change of the clocks. */
-export function repeatStrategy(afterMs: number, repeat: RepeatOptions): number | undefined {
+export function repeatStrategy(afterMs: number, given: RepeatOptions): number | undefined {
+  // BullMQ and the nodes take an `endDate` of 0 for none, whereas cron-parser 5.11 finds no time before it.
+  const { endDate, ...endless } = given;
+  const repeat = endDate ? given : endless;
   const startMs = Math.max(afterMs, new Date(repeat.startDate || 0).getTime() || 0);
   const zone = zoneOf(repeat);
   const next = (fromMs: number, tz: string): number | undefined =>

@@ -145,7 +145,7 @@ const cases: Readonly<Record<string, string | (() => Promise<string[]>)>> = {
   "jobs bound": "",
   "jobs purge": async () => {
     await nodes.client("node1").call("POST", "/jobs/execute", { body: jobCommands(add("purged", {})) });
-    return ["purged"];
+    return ["purged", "--state", "waiting"];
   },
   "topic configure": "t --retention 1h",
   "topic subscribe": "t subscribed",

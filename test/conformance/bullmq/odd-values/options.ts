@@ -147,6 +147,8 @@ const SCHEDULERS: Row[] = [
       scheduler("endDate", {
         usual: START_MS + 1_500,
         beside,
+        differs: beside === cron ? ["zero", "NaN"] : [],
+        tidy: beside === cron ? { zero: undefined, NaN: undefined } : {},
         refused: beside === interval ? ["text", "Infinity"] : [],
       }),
     ].map((row) => ({ ...row, name: `${row.name} with ${Object.keys(beside).join()}` })),

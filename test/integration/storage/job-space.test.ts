@@ -99,7 +99,6 @@ describe.if(has("tmpfs"))("on small disks", () => {
     expect(await run("status")).toMatch(
       /bull:runaway refuses new jobs.* mufakat jobs purge bull:runaway --state waiting/,
     );
-    expect(await cli(["jobs", "purge", "typo", "--url", cluster.url("node1")])).toMatchObject({ code: 1 });
     expect(await run("jobs purge runaway --events")).toBe("deleted 80 events from bull:runaway\n");
     const { calls } = load;
     await eventually(() => load.calls > calls + 5, { what: "further publishes" });

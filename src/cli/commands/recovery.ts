@@ -223,6 +223,7 @@ export const restoreCommand = command({
     ),
     tokensAbove: tokensAboveFlag,
     keepAccessTokens: keepAccessTokensFlag,
+    sendWebhooks: switchFlag("Do not pause the queues that push to webhooks, because this is no rehearsal"),
   },
   async run(context, file) {
     const { check, cluster: clusterName, tokensAbove, keepAccessTokens, genesis, ledger } = context.flags;
@@ -239,7 +240,7 @@ export const restoreCommand = command({
       if (check) {
         warnOfUnused(
           context,
-          ["id", "data", "cluster", "queueReplicas", "tokensAbove", "keepAccessTokens"],
+          ["id", "data", "cluster", "queueReplicas", "tokensAbove", "keepAccessTokens", "sendWebhooks"],
           "with --check",
         );
         const checked = await checkBackup(source, bar.update);
@@ -247,21 +248,10 @@ export const restoreCommand = command({
         return context.print(checkedJson(checked), checkedText(checked));
       }
       const { nodeId, dataDirectory, listen } = nodeAndData(context.flags, context.environment);
-      const { queueReplicas } = context.flags;
+      const { queueReplicas, sendWebhooks } = context.flags;
       const configuredReplicas = chosenReplicas(undefined, context.environment);
-      const restored = await restoreBackup(
-        {
-          ...source,
-          dataDirectory,
-          nodeId,
-          clusterName,
-          queueReplicas,
-          configuredReplicas,
-          tokensAbove,
-          keepAccessTokens,
-        },
-        bar.update,
-      );
+      const choices = { clusterName, queueReplicas, configuredReplicas, tokensAbove, keepAccessTokens, sendWebhooks };
+      const restored = await restoreBackup({ ...source, dataDirectory, nodeId, ...choices }, bar.update);
       bar.end();
       const { backup, counts, point, audited, auditPath } = restored;
       const takenAt = new Date(backup.wallMs).toISOString();
@@ -354,7 +344,7 @@ function checkedText({ head, machine, shards, backlog, ledger, audited, warnings
 }
 
 function warningsText(warnings: readonly string[]): string {
-  return warnings.map((warning) => `warning   ${warning}\n`).join("");
+  return warnings.map((warning) => `warning   ${printable(warning)}\n`).join("");
 }
 
 const LOSS =

@@ -309,6 +309,18 @@ export class QueueMachine extends ReplicatedMachine<QueueTypes, QueueState> {
     if (this.state.keepsMoves) this.state.firstClusterId ??= clusterId;
   }
 
+  /**
+   * Pauses the queues that push to a webhook. The change is not logged, so every replica must start from the next
+   * snapshot.
+   *
+   * @returns those that were running
+   */
+  pausePushes(): string[] {
+    const running = [...this.state.pushing].filter(({ paused }) => !paused);
+    for (const queue of running) queue.paused = true;
+    return running.map(({ key }) => key);
+  }
+
   get defaultBounds(): QueueBounds {
     return this.state.defaultBounds;
   }

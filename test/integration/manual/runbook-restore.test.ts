@@ -207,7 +207,9 @@ test("an operator recovers from the better of two survivors", async () => {
 
 test("the rehearsal of a restore pushes no message, even with the settings of the real nodes", async () => {
   let requests = 0;
-  const endpoint = Bun.serve({ hostname: "127.0.0.1", port: 0, fetch: () => new Response(String(++requests)) });
+  let isUp = false;
+  const fetch = () => (isUp ? new Response(String(++requests)) : new Response("", { status: 502 }));
+  const endpoint = Bun.serve({ hostname: "127.0.0.1", port: 0, fetch });
   await using _endpoint = { [Symbol.asyncDispose]: () => endpoint.stop(true) };
   await using deployment = new Deployment();
   const laptop = deployment.addMachine("laptop");
@@ -217,20 +219,20 @@ test("the rehearsal of a restore pushes no message, even with the settings of th
 
   laptop.start(`mufakat up --data real --nodes 1 --port ${port}`);
   await using real = connect(url, { timeoutMs: 60_000 });
-  // The pause keeps the message in the queue until the backup has it.
-  await real.queue("mails").pause();
   await real.queue("mails").push({ url: endpoint.url.href, secret: `whsec_${btoa("the only secret of this test")}` });
   await real.queue("mails").publish("a real mail");
   await laptop.run(`mufakat backup backup --url ${url}`);
   expect(await laptop.stop()).toBe(0);
 
+  isUp = true;
   const section = new Section("Test a restore", sectionsOf().get("Test a restore")!);
   await laptop.run(section.command("mufakat restore FILE", { FILE: "backup", "DIR/node1": "copy/node1" }));
   laptop.start(`${section.command("mufakat up", { DIR: "copy" })} --port ${port}`);
   await using copy = connect(url, { timeoutMs: 60_000 });
   const mails = copy.queue("mails");
+  await mails.publish("a mail of the rehearsal");
+  expect((await mails.stats()).paused).toBe(true);
+  expect(requests).toBe(0);
   await mails.resume();
-  const isRefused = async () => (await mails.pushStatus())?.lastFailure?.reason.includes("may not push");
-  await eventually(async () => requests > 0 || isRefused(), { what: "an attempt to push" });
-  expect([requests, await mails.stats()]).toMatchObject([0, { acked: 0, dead: 0 }]);
+  await eventually(() => requests > 0, { what: "a push after the queue is resumed" });
 }, 300_000);

@@ -313,7 +313,14 @@ describe.each(releases)("the recording of $version", (release) => {
   test("has a backup that restores, into a cluster that the release's commands still understand", async () => {
     using data = temporaryDirectory();
     unpack(release.commit, data.path);
-    const restore = ["restore", join(data.path, "backup"), "--data", join(data.path, "new"), "--keep-access-tokens"];
+    const restore = [
+      "restore",
+      join(data.path, "backup"),
+      "--data",
+      join(data.path, "new"),
+      "--keep-access-tokens",
+      "--send-webhooks",
+    ];
     const changesIds = release.version === "0.3.0";
     for (const words of [["restore", join(data.path, "backup"), "--check"], restore]) {
       const { code, stdout } = await runCommand([...program, ...words]);
@@ -359,7 +366,15 @@ test.each(releases.filter((release) => isAtLeast(release, "0.6.0")))(
     using data = temporaryDirectory();
     const file = (name: string) => join(data.path, name);
     unpack(release.commit, data.path);
-    const restore = [...program, "restore", file("backup.age"), "--data", file("new"), "--keep-access-tokens"];
+    const restore = [
+      ...program,
+      "restore",
+      file("backup.age"),
+      "--data",
+      file("new"),
+      "--keep-access-tokens",
+      "--send-webhooks",
+    ];
     expect(await runCommand(restore)).toMatchObject({ code: 65, stderr: expect.stringContaining("--identity") });
     expect(await runCommand([...restore, "--identity", file("backup.key")])).toMatchObject({ code: 0 });
     await withNode(program, data.path, "new", async (node) => {

@@ -42,6 +42,7 @@ export const restore: Strike = async (striker, fault, prng) => {
   const { code, stderr } = await runCommand([
     ...cluster.program,
     "restore",
+    "--send-webhooks",
     file,
     "--data",
     dataDirectory,

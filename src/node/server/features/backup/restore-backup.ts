@@ -63,6 +63,8 @@ export interface RestoreOptions extends BackupInput {
   readonly tokensAbove?: number | undefined;
   /** Keeps the bearer tokens instead of voiding them. */
   readonly keepAccessTokens?: boolean | undefined;
+  /** Leaves the queues that push to webhooks running, instead of pausing them. */
+  readonly sendWebhooks?: boolean | undefined;
   /** Defaults to the system clock. */
   readonly wallMs?: number;
 }
@@ -130,6 +132,7 @@ export async function restoreBackup(options: RestoreOptions, progress: Progress)
       : error;
   }
   const adminToken = options.keepAccessTokens === true ? undefined : voidAccessTokens(backup.machine, wallMs);
+  const paused = options.sendWebhooks === true ? [] : pauseWebhooks(backup.shards);
   try {
     const { head, snapshot, machine, shards, backlog, ledger, audited, warnings } = backup;
     const { caveats, ...replicas } = replicasOf(backup, options);
@@ -154,7 +157,7 @@ export async function restoreBackup(options: RestoreOptions, progress: Progress)
       backup: head,
       backlog,
       audited,
-      warnings: [...warnings, ...caveats, ...unservedWarnings(ledger, nodeId)],
+      warnings: [...warnings, ...caveats, ...unservedWarnings(ledger, nodeId), ...paused],
       auditPath: join(bootstrapped.path, RESTORED_AUDIT),
     };
   } finally {
@@ -212,6 +215,20 @@ async function readBackup(source: BackupInput, progress: Progress, directory?: (
   } finally {
     parts.close();
   }
+}
+
+/**
+ * Keeps a rehearsal from sending its messages to the real endpoints.
+ *
+ * @returns a warning that names the paused queues, if there are any
+ */
+function pauseWebhooks(shards: readonly InheritedGroup[]): string[] {
+  const queues = shards.flatMap(({ machine }) => (machine instanceof QueueMachine ? machine.pausePushes() : []));
+  if (queues.length === 0) return [];
+  return [
+    `these queues push to webhooks, and are paused in case this is a rehearsal: ${queues.toSorted().join(", ")}. ` +
+      'Start each with "mufakat queue resume", or restore with --send-webhooks',
+  ];
 }
 
 function backlogOf(shards: readonly InheritedGroup[]): ReadBackup["backlog"] {

@@ -1,5 +1,5 @@
 /**
- * Windows' counterparts of a process group and its exit status. This code needs `bun:ffi`, so it is not in platform.ts, which
+ * Windows' counterpart of a process group. This code needs `bun:ffi`, so it is not in platform.ts, which
  * `mufakat/testing` also loads under Node.
  */
 import { dlopen, FFIType } from "bun:ffi";
@@ -17,11 +17,6 @@ const JOB_FUNCTIONS = {
   AssignProcessToJobObject: { args: [handle, handle], returns: i32 },
   QueryInformationJobObject: { args: [handle, i32, ptr, u32, ptr], returns: i32 },
 } as const;
-const EXIT_FUNCTIONS = {
-  OpenProcess: { args: [u32, i32, u32], returns: handle },
-  GetExitCodeProcess: { args: [handle, ptr], returns: i32 },
-} as const;
-const PROCESS_QUERY_LIMITED_INFORMATION = 0x1000;
 const JOB_OBJECT_BASIC_PROCESS_ID_LIST = 3;
 /** The most process ids that one query returns. `kill` queries again until no process is left. */
 const MAX_LISTED = 16_384;
@@ -60,20 +55,5 @@ export function trackDescendants(): Descendants {
         await Bun.sleep(KILL_POLL_MS);
       }
     },
-  };
-}
-
-/**
- * Bun reports only the low 8 of the 32 bits of a Windows exit code, so 256 would count as success. Call this straight
- * after the spawn, while Bun's own handle still keeps the process id from being reused.
- *
- * @returns a function that reads the whole exit code once the process has ended, or undefined if Windows refuses
- */
-export function watchExitCode(pid: number): () => number | undefined {
-  const kernel = dlopen("kernel32.dll", EXIT_FUNCTIONS).symbols;
-  const child = kernel.OpenProcess(PROCESS_QUERY_LIMITED_INFORMATION, 0, pid);
-  return () => {
-    const code = new Uint32Array(1);
-    return kernel.GetExitCodeProcess(child, code) === 0 ? undefined : code[0];
   };
 }

@@ -5,7 +5,7 @@ import type { CliContext } from "../../context.ts";
 import { exitCode } from "../../support/exit-code.ts";
 import { pause } from "../../support/pause.ts";
 import { platform, signalGroup, signalIfPossible } from "../../../node/io/platform.ts";
-import { type Descendants, trackDescendants, watchExitCode } from "../../../node/io/job-object.ts";
+import { type Descendants, trackDescendants } from "../../../node/io/job-object.ts";
 
 /** How long signalled processes get to exit before any that remain in their group count as survivors. */
 const GROUP_EXIT_MS = 500;
@@ -33,7 +33,6 @@ export class Child {
   private readonly isGroup: boolean;
   /** Tracks the command's descendant processes on Windows, in place of a process group. */
   private readonly descendants: Descendants | undefined;
-  private readonly wholeExitCode: (() => number | undefined) | undefined;
 
   /** @throws {NotStarted} */
   constructor(context: CliContext, command: readonly string[], environment: Record<string, string | undefined>) {
@@ -48,7 +47,6 @@ export class Child {
       // Run a script without #! through sh, as execvp(3) does.
       this.running = this.spawn(["/bin/sh", path, ...command.slice(1)], environment);
     }
-    if (!platform.hasSignals) this.wholeExitCode = watchExitCode(this.running.pid);
   }
 
   private spawn(command: readonly string[], environment: Record<string, string | undefined>) {
@@ -65,10 +63,7 @@ export class Child {
   async ended(): Promise<number> {
     await this.running.exited;
     const { signalCode, exitCode: code } = this.running;
-    if (typeof signalCode === "string") return signalExitCode(signalCode);
-    // This process too can exit only with 8 bits, so a failure whose low bits are 0 needs another code.
-    const isHiddenFailure = code === 0 && (this.wholeExitCode?.() ?? 0) !== 0;
-    return code === null || isHiddenFailure ? exitCode.failure : code;
+    return typeof signalCode === "string" ? signalExitCode(signalCode) : (code ?? exitCode.failure);
   }
 
   /** Returns `process PID` if the command is running and mufakat may not signal it, for example after sudo. */

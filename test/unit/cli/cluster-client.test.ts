@@ -138,7 +138,7 @@ describe("the client of the commands", () => {
     const one = fake("node1", { answer: ({ headers }) => Response.json({ id: headers.get("user-agent") }) });
     const { stdout } = await cli(["queue", "publish", "q", "1", "--dedupe-id", "d", "--url", one.url]);
     expect(stdout).toStartWith("mufakat/");
-    expect(one.asked).toEqual(["POST /queue/q?dedupe_id=d&echo=false 1"]);
+    expect(one.asked).toEqual(["GET /queue/q/stats", "POST /queue/q?dedupe_id=d&echo=false 1"]);
   });
 
   test.each([["queue schedule ls q --json"], ["ledger tail --from 1"], ["ledger tail --from 1 --json"]])(

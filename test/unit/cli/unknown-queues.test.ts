@@ -147,6 +147,16 @@ describe("a queue command with the name of a job queue", () => {
     expect(await queue("pause bull:mail")).toEqual({ code: 0, stdout: "bull:mail is paused\n", stderr: "" });
   });
 
+  test.each([
+    ["pause mail", 1],
+    ["publish mail 1", 1],
+    ["resume mail", 0],
+    ["delete mail", 0],
+  ])("%s exits with %i if an unused message queue has that name too", async (line, code) => {
+    await queue("settings mail --max-deliveries 2 --create");
+    expect(await queue(line)).toMatchObject({ code, stderr: expect.stringContaining("is a job queue") });
+  });
+
   test.each(["settings mail --max-deliveries 2", "pause mail"])("%s works with --create", async (line) => {
     expect(await queue(`${line} --create`)).toMatchObject({ code: 0, stderr: "" });
   });

@@ -61,7 +61,9 @@ export async function checkQueueName(
   if (jobQueue !== undefined) {
     const line = forJobs === "ls" ? "ls" : `${forJobs} ${shellWord(jobQueue)}`;
     const remedy = `${shownName(jobQueue)} is a job queue: use "mufakat jobs ${line}".`;
-    if (mayRefuse) throw refusal(`found no message queue ${shownName(queue)}. ${remedy}`, create);
+    // An earlier mistake may have left an unused queue behind. Commands without --create can still clear it away.
+    if (mayRefuse || create === false)
+      throw refusal(`found no message queue ${shownName(queue)}${isListed ? " in use" : ""}. ${remedy}`, create);
     if (!context.json)
       context.warn(`this command concerns only the unused message queue ${shownName(queue)}. ${remedy}`);
     return;

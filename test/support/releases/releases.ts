@@ -23,6 +23,9 @@ export const releases: Release[] = [
   { version: "0.7.0", commit: "5e27f194", level: 17 },
 ];
 
+/** The only release whose programs must work with this version. */
+export const lastRelease: Release = releases.at(-1)!;
+
 /**
  * Whether the release has what `version` added.
  *

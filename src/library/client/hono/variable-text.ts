@@ -8,23 +8,30 @@ interface Field {
   readonly isIdentity: boolean;
 }
 
+/** The name of a field that tells one user from another. */
+const ID_FIELD = /^(_?id|uid|sub|name|e?mail|(user|account|session)_?(id|name))$/i;
+
 /**
  * Returns a text that differs if a context variable holds other data. An object with methods is usually a service, such
  * as a database client, whose state changes without affecting a response. So only its identifying fields and its
  * texts count, unless it is named like a user.
  */
 export function variableText(name: string, root: unknown): string {
-  const fields: Field[] = [{ path: "", value: root, isIdentity: isIdentityVariable(name) }];
+  const isUser = isIdentityVariable(name);
+  const fields: Field[] = [{ path: "", value: root, isIdentity: isUser }];
   const data: string[] = [];
   let showsId = false;
+  let mayHideId = isUser && !isTransparent(root);
   // The loop also visits the fields that it appends. It goes breadth first, so the limit cuts off the deepest ones.
   for (const { path, value, isIdentity } of fields) {
     if (typeof value === "function" || value === undefined) continue;
     if (typeof value !== "object" || value === null || value instanceof URL) {
       data.push(path, String(value as string));
-      showsId ||= /^$|(id|name|email|sub)$/i.test(path.slice(path.lastIndexOf(".") + 1));
+      showsId ||= path === "" || (value !== null && ID_FIELD.test(path.slice(path.lastIndexOf(".") + 1)));
       continue;
     }
+    // In other variables, a field `user` with methods is usually a table of a database client.
+    mayHideId ||= isUser ? !isTransparent(value) : isIdentity && value instanceof Promise;
     const members = Array.from(membersOf(value).take(limits.maxComparedFields - fields.length));
     const isService = !isIdentity && !(isData(value) && members.every(([, each]) => typeof each !== "function"));
     for (const [key, each] of members) {
@@ -34,8 +41,7 @@ export function variableText(name: string, root: unknown): string {
     }
   }
   // A user that may hide who it is, such as a promise or an object with getters or private fields, equals no other.
-  const isOpaque = !showsId && isIdentityVariable(name) && !isTransparent(root);
-  return isOpaque ? crypto.randomUUID() : JSON.stringify(data);
+  return mayHideId && !showsId ? crypto.randomUUID() : JSON.stringify(data);
 }
 
 function isData(value: unknown): boolean {

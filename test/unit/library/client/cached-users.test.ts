@@ -169,6 +169,7 @@ describe("a user from earlier middleware", () => {
       return this.#name;
     }
   }
+  const ask = (value: { get(): string }): string => value.get();
   const setting = (variable: string, make: (name: string) => unknown): MiddlewareHandler =>
     before((c) => c.req.header(ODD) && c.set(variable, make(c.req.header(ODD)!)));
 
@@ -179,6 +180,16 @@ describe("a user from earlier middleware", () => {
     ["an entity", "siapa", (name) => new Entity(name), (value: Entity) => value.name],
     ["private fields", "currentUser", (name) => new Sealed(name), (value: Sealed) => value.name],
     ["a function", "getUser", (name) => () => name, (value: () => string) => value()],
+    ["a method beside a flag", "auth", (name) => ({ isValid: true, get: () => name }), ask],
+    ["a method beside a setting", "auth", (name) => ({ cookieName: "sid", get: () => name }), ask],
+    ["a method beside an empty id", "auth", (name) => ({ id: null, get: () => name }), ask],
+    ["a nested method", "auth", (name) => ({ user: { get: () => name } }), ({ user }) => ask(user)],
+    [
+      "a nested promise",
+      "siapa",
+      (name) => ({ user: Promise.resolve(name) }),
+      ({ user }) => Bun.peek<string>(user) as string,
+    ],
   ])("is kept apart as %s", async (_, variable, make, nameOf) => {
     const outer = [setting(variable, make)];
     for (const read of [(c: Context) => c.get(variable), (c: Context) => c.var[variable]]) {

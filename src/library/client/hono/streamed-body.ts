@@ -7,6 +7,8 @@ import type { Context } from "./types.ts";
 const COMPLETE = { ms: 10, chunks: 16 };
 /** How far the route may run ahead of its visitor. */
 const MAX_WAITING_BYTES = 1024 * 1024;
+/** Without a visitor, the copy pauses this long after that many bytes. An endless body would otherwise starve all timers. */
+const DISCARD_PAUSE_MS = 10;
 
 const ignore = (): void => {};
 
@@ -49,7 +51,7 @@ async function isStreamed(response: Response): Promise<boolean> {
 
 /**
  * Copies a body to its visitor. It goes on reading after the visitor has left, so that the route can finish. It cancels
- * the body if the visitor takes nothing for `graceMs`, or has left and the route runs too far ahead.
+ * the body if the visitor takes nothing for `graceMs`.
  */
 export class BodyCopy {
   readonly body: ReadableStream<Uint8Array>;
@@ -83,8 +85,11 @@ export class BodyCopy {
       for (let chunk = await this.reader.read(); !chunk.done; chunk = await this.reader.read()) {
         this.pass(chunk.value);
         while (this.waitingBytes > MAX_WAITING_BYTES && this.failure === undefined) {
-          if (this.hasLeft) this.cancel(new Error("The visitor has left before the end of the response."));
-          else await new Promise<void>((resolve) => (this.wake = resolve));
+          await new Promise<void>((resolve) => {
+            if (this.hasLeft) systemClock.after(DISCARD_PAUSE_MS, resolve);
+            else this.wake = resolve;
+          });
+          if (this.hasLeft) this.waitingBytes = 0;
         }
       }
       if (this.failure !== undefined) throw this.failure.error;

@@ -100,3 +100,17 @@ test("a large body whose visitor has left does not wait for the lock's TTL", asy
   await (await request(cluster, write, "GET", 600_000)).body!.cancel();
   await released(cluster);
 });
+
+test("a route that writes much after its visitor has left still finishes under its lock", async () => {
+  await using cluster = memoryCluster();
+  const wasHeld = Promise.withResolvers<boolean>();
+  const gate = Promise.withResolvers<void>();
+  const write = async (out: StreamingApi) => {
+    await gate.promise;
+    for (let mib = 0; mib < 9; mib++) await out.write(new Uint8Array(1024 * 1024));
+    wasHeld.resolve(!out.aborted && (await isHeld(cluster)));
+  };
+  await (await request(cluster, write)).body!.cancel();
+  gate.resolve();
+  expect(await wasHeld.promise).toBe(true);
+});

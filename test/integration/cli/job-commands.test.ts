@@ -239,6 +239,10 @@ test("below level 18, a removal refuses a flow's child, unless it has --let-pare
   });
   await flows.close();
   const command = (line: string) => cli(["jobs", ...line.split(" "), "--url", held.url("node1")]);
+  const ofParents = ["rm q --name ship", "purge q --state waiting-children"];
+  for (const line of ofParents) {
+    expect(await command(line)).toMatchObject({ code: 1, stderr: expect.stringContaining("level 18") });
+  }
   for (const line of ["rm q kid", "rm q --name pay", "rm q --name pay --dry-run", "purge q --state waiting"]) {
     expect(await command(line)).toMatchObject({ code: 1, stderr: expect.stringContaining("--let-parent-run") });
   }

@@ -111,7 +111,7 @@ async function remove(queue: JobQueue, input: OperationInput<typeof removeJob>, 
     : ({ type: "remove", id, what: "tree" } as const);
   // Check that the job exists first, because the result of `remove` does not tell a removed job from a missing one.
   const { state } = await queue.query({ type: "state", id });
-  if (!hasGuards && !letsParentRun) await queue.refuseChildren([id]);
+  if (!hasGuards && !letsParentRun) await queue.refuseFlows([id], "single");
   const receipt = await (state === undefined ? queue.replay(request) : queue.runOn(command, input.if_version, request));
   let result = receipt?.result;
   if (result === undefined || isMissing(result)) throw queue.notFound(id);

@@ -118,8 +118,13 @@ export class JobQueue {
     return this.shards.hasLevel(this.prefix, capability.guardedJobChanges);
   }
 
-  /** Before {@link hasGuards}, a removal cannot spare a child for which its parent waits. @throws {ApiError} */
-  async refuseChildren(ids: readonly string[]): Promise<void> {
+  /**
+   * Before {@link hasGuards}, a removal cannot spare a child for which its parent waits, and a bulk removal leaves a
+   * parent's children behind.
+   *
+   * @throws {ApiError}
+   */
+  async refuseFlows(ids: readonly string[], removal: "single" | "bulk"): Promise<void> {
     for (let rest = ids; rest.length > 0;) {
       const { jobs } = await this.peek({ type: "jobs", ids: rest });
       if (jobs.some((job) => job?.parent !== undefined && job.state !== "completed")) {
@@ -127,6 +132,12 @@ export class JobQueue {
           "This would remove a flow's child, and its parent could run without it. Confirm that with let_parent_run, " +
           "or upgrade all nodes to feature level 18, which leaves such children alone.";
         throw new ApiError("wrong_job_state", { message, details: { needs: "let_parent_run" } });
+      }
+      if (removal === "bulk" && jobs.some((job) => job?.state === "waiting-children")) {
+        const message =
+          "This would remove a flow's parent, and its children would still run. Remove each parent by its id, " +
+          "or upgrade all nodes to feature level 18, which removes the children too.";
+        throw new ApiError("wrong_job_state", { message });
       }
       rest = rest.slice(jobs.length);
     }

@@ -177,7 +177,8 @@ class Search {
   ): Promise<{ places: readonly JobPlace[]; awaited: number }> {
     if (!sparesChildren || places.length === 0) return { places, awaited: 0 };
     const ids = places.map(({ id }) => id);
-    if (!(await this.queue.hasGuards())) return this.queue.refuseChildren(ids).then(() => ({ places, awaited: 0 }));
+    if (!(await this.queue.hasGuards()))
+      return this.queue.refuseFlows(ids, "bulk").then(() => ({ places, awaited: 0 }));
     const { count, covered } = await this.queue.peek({ type: "awaited", ids, filter: this.filter, arrival });
     const left = new Set(covered);
     return { places: places.filter(({ id }) => !left.has(id)), awaited: count };

@@ -19,11 +19,14 @@ export function closestSpelling(text: string, candidates: readonly string[], let
 
 /**
  * A stricter {@link closestSpelling}, for names that are ordinary words and so lie close to other words: `restart` is
- * not a typo of `restore`, nor `get` of `set`.
+ * not a typo of `restore`, nor `get` of `set`, nor `orders-2` of `orders-1`.
  */
 export function mistypedName(text: string, names: readonly string[]): string | undefined {
   const initial = plainForm(text)[0];
-  const plausible = names.filter((name) => plainForm(name).length >= 5 || plainForm(name)[0] === initial);
+  const unnumbered = (name: string): string => name.replaceAll(/\d+/g, "0");
+  const plausible = names
+    .filter((name) => plainForm(name).length >= 5 || plainForm(name)[0] === initial)
+    .filter((name) => name === text || unnumbered(name) !== unnumbered(text));
   return closestSpelling(text, plausible, 4);
 }
 

@@ -13,7 +13,11 @@ const refusal = (status: number, code: string, message: string): Response =>
 /** A node that knows the queue `q`. */
 function nodeWith(answer: Answer): Bun.Server<undefined> {
   const list = { queues: [{ queue: "bull:q", failed: 30 }] };
-  return fakeNode((request) => (new URL(request.url).pathname === "/jobs" ? Response.json(list) : answer(request)));
+  return fakeNode((request) => {
+    const { pathname } = new URL(request.url);
+    if (pathname.endsWith("/stats")) return Response.json({ exists: true });
+    return pathname === "/jobs" ? Response.json(list) : answer(request);
+  });
 }
 
 async function run(line: string, answer: Answer, parts: Partial<CliContext> = {}): Promise<CliRun> {

@@ -85,6 +85,11 @@ describe("a queue command", () => {
     expect((await queue("publish orders 1")).stderr).toBe("");
   });
 
+  test("does not take the next of several numbered queues for a typo", async () => {
+    await queue("publish orders-9 1");
+    for (const name of ["orders-8", "orders-10"]) expect((await queue(`publish ${name} 1`)).stderr).toBe("");
+  });
+
   test("does not warn under --json", async () => {
     expect((await queue("purge malis --json")).stderr).toBe("");
   });
@@ -178,6 +183,7 @@ describe("jobs failures", () => {
     await using node = fakeNode((request) => {
       const { pathname, searchParams } = new URL(request.url);
       if (pathname.includes("failures")) return Response.json({ queue: name, failures: [] });
+      if (pathname.endsWith("/stats")) return Response.json({ exists: /\/bull(:|%3A)mail\//.test(pathname) });
       const names = ["bull:mail", "shop:orders"].filter((each) => each.startsWith(searchParams.get("prefix") ?? ""));
       return Response.json({ queues: names.map((queue) => ({ queue })) });
     });

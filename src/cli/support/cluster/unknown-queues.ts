@@ -120,8 +120,6 @@ export async function checkJobQueueName(
   { expects = "any", create }: Expectation = {},
 ): Promise<void> {
   if (create === true) return;
-  // The list of job queues needs every shard, so an outage elsewhere must not keep an existing queue from being paused.
-  if (expects === "existing" && (await context.call("jobs.stats", { queue })).exists) return;
   const missing = await lookUp(expects, (options) => findMissingJobQueue(context, queue, options));
   if (missing === undefined) return;
   const { meant, messageQueue } = missing;
@@ -138,8 +136,8 @@ async function findMissingJobQueue(
   queue: string,
   options: CallOptions,
 ): Promise<{ readonly meant: string | undefined; readonly messageQueue: string | undefined } | undefined> {
-  const exact = await context.call("jobs.list", { prefix: queue, limit: 1 }, options);
-  if (exact.queues[0]?.queue === queue) return undefined;
+  // Usually the queue exists. Its statistics show that and need one shard, whereas a listing needs all shards.
+  if ((await context.call("jobs.stats", { queue }, options)).exists) return undefined;
   const typed = queue.replace(/^bull:/, "");
   const [{ queues }, messages] = await Promise.all([
     context.call("jobs.list", { limit: SEARCHED_NAMES }, options),

@@ -7,12 +7,12 @@ import { output } from "../../deploy/build/command.ts";
 import packageJson from "../../package.json" with { type: "json" };
 import { baseImage, removeImage } from "../support/containers/docker.ts";
 import { has } from "../support/needs.ts";
-import { executableOf, releases } from "../support/releases/releases.ts";
+import { executableOf, lastRelease } from "../support/releases/releases.ts";
 
 const SCENARIOS: Record<string, { machines: number; namespace: string }> = {
+  "chart-upgrade": { machines: 3, namespace: "mufakat" },
   defaults: { machines: 3, namespace: "mufakat" },
   namespaces: { machines: 1, namespace: "staging" },
-  "old-chart": { machines: 3, namespace: "mufakat" },
   "new-site": { machines: 3, namespace: "mufakat" },
   "off-site": { machines: 3, namespace: "mufakat" },
   operations: { machines: 5, namespace: "mufakat" },
@@ -50,12 +50,9 @@ function saveImages(file: string): void {
   const base = baseImage();
   const tags = [`${REGISTRY}/mufakat:${packageJson.version}`];
   buildImage({ base, tags });
-  for (const release of releases.filter(({ version }) => ["0.3.0", "0.4.0"].includes(version))) {
-    const tag = `${REGISTRY}/mufakat:${release.version}`;
-    buildImage({ base, tags: [tag], executable: executableOf(release) });
-    tags.push(tag);
-  }
-  tags.push(rcloneImage());
+  const released = `${REGISTRY}/mufakat:${lastRelease.version}`;
+  buildImage({ base, tags: [released], executable: executableOf(lastRelease) });
+  tags.push(released, rcloneImage());
   output("docker", "save", "--output", file, ...tags);
   for (const tag of tags) removeImage(tag);
 }

@@ -5,7 +5,6 @@
 export const CACHE_LEVEL = 4;
 export const CORRECTIONS_LEVEL = 6;
 export const LEVEL_0_2 = 7;
-export const RESTORE_LEVEL = 8;
 export const WORKER_LEVEL = 9;
 export const CONTINUITY_LEVEL = 10;
 export const JOBS_LEVEL = 11;

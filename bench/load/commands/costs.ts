@@ -1,11 +1,4 @@
-import {
-  executableOf,
-  isAtLeast,
-  libraryOf,
-  type Release,
-  releases,
-  sourceOf,
-} from "../../../test/support/releases/releases.ts";
+import { executableOf, lastRelease, libraryOf, sourceOf } from "../../../test/support/releases/releases.ts";
 import { projectRoot } from "../../../test/support/source-files.ts";
 import { type Costs, costsText, RISEN_EXIT_CODE } from "../report/costs.ts";
 import { writeJson } from "../report/files.ts";
@@ -34,28 +27,27 @@ interface Measured {
 }
 
 /**
- * Compares the CPU time per operation with a release's. Both versions run at the same time, because the speed of a shared
- * machine changes by more than 10 % from one turn to the next.
+ * Compares the CPU time per operation with the last release's. Both versions run at the same time, because the speed of
+ * a shared machine changes by more than 10 % from one turn to the next.
  */
 export async function costs(flags: readonly string[]): Promise<void> {
   const options = readOptions(flags, {
     known: COUNTING,
     only: USUAL,
-    flags: ["rounds", "against"],
+    flags: ["rounds"],
     warmSeconds: 30,
     coldRounds: 1,
     rounds: 5,
     seconds: 3,
   });
   if (process.platform !== "linux") throw new UsageError("costs reads CPU times from /proc, so it needs Linux.");
-  const release = releaseOf(options.against);
   // Preparing the release takes a minute, so a missing build is refused first.
   builtExecutable(projectRoot);
-  console.log(`Preparing release ${release.version}`);
-  executableOf(release);
+  console.log(`Preparing release ${lastRelease.version}`);
+  executableOf(lastRelease);
   // The loads under Node use each version's own client.
-  if (isAtLeast(release, "0.2.0")) libraryOf(release);
-  const versions = new TwoVersions(sourceOf(release), options, release.commit);
+  libraryOf(lastRelease);
+  const versions = new TwoVersions(sourceOf(lastRelease), options, lastRelease.commit);
   const all = versions
     .matches(({ contenders }) => contenders.slice(0, 1))
     .map((match): Measured => ({ match, attempts: [] }));
@@ -76,7 +68,7 @@ export async function costs(flags: readonly string[]): Promise<void> {
   }
 
   const results = resultsOf(versions, all);
-  console.log(`\n${costsText(results, release.version)}`);
+  console.log(`\n${costsText(results, lastRelease.version)}`);
   const missing = all.filter(isMissing).map(({ match }) => match.workload.name);
   if (versions.lacksProgram) console.error("\nThe comparison is incomplete. Install the missing programs named above.");
   if (missing.length > 0) console.error(`\nThe comparison is incomplete. Repeat it with --only ${missing.join()}`);
@@ -109,11 +101,4 @@ function resultsOf({ circumstances, skipped }: TwoVersions, all: readonly Measur
         `${match.title}: ${attempts.length === 0 ? "the run ended before it" : "a near cache rested in every pair"}`,
     );
   return { ...circumstances, rows, skipped: [...skipped, ...missing] };
-}
-
-/** The release of that version, or the last one. */
-function releaseOf(version: string | undefined): Release {
-  const release = releases.findLast((each) => version === undefined || each.version === version);
-  if (release !== undefined) return release;
-  throw new UsageError(`--against: "${version}" is not one of ${releases.map((each) => each.version).join(", ")}`);
 }

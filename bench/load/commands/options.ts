@@ -10,7 +10,7 @@ export const USAGE = `npm run bench:load -- COMMAND [FLAGS]
   topics [--write]             topics beside JetStream, a Redis stream and Redis pub/sub
   python [--write]             the Python client beside the JavaScript one and redis-py
   versions --before CHECKOUT   this checkout beside another one; build both first
-  costs [--against VERSION]    CPU time per operation beside a release, by default the last; build first
+  costs                        CPU time per operation beside the last release; build first
   sizing [--write]             memory, disk and restart time of a node
   growth [--write]             what three, five and seven nodes with their own cores can carry
 
@@ -35,11 +35,10 @@ export interface Options extends Effort {
   readonly json: string | undefined;
   readonly write: boolean;
   readonly before: string | undefined;
-  readonly against: string | undefined;
 }
 
 /** The flags that only some commands have. */
-const OWN_FLAGS = ["rounds", "write", "before", "against", "mb"] as const;
+const OWN_FLAGS = ["rounds", "write", "before", "mb"] as const;
 
 interface Defaults extends Effort {
   /** Every name that `--only` accepts. */
@@ -75,7 +74,6 @@ export function readOptions(args: readonly string[], defaults: Defaults): Option
     json: values.json,
     write,
     before: values.before,
-    against: values.against,
   };
 }
 
@@ -90,7 +88,6 @@ const FLAGS = {
   json: { type: "string" },
   write: { type: "boolean" },
   before: { type: "string" },
-  against: { type: "string" },
 } as const;
 
 function parse(args: readonly string[]): ReturnType<typeof parseArgs<{ options: typeof FLAGS }>>["values"] {

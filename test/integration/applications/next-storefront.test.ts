@@ -10,13 +10,12 @@ import { buildStorefront, type Outcome, Shop } from "../../support/frameworks/ne
 import { Database, installNext, Site } from "../../support/frameworks/next-site.ts";
 import { has } from "../../support/needs.ts";
 import { RedisServer } from "../../support/redis/redis-server.ts";
-import { releases, sourceOf } from "../../support/releases/releases.ts";
+import { lastRelease, sourceOf } from "../../support/releases/releases.ts";
 import { fixedSeeds, variedSeed, variedSeeds } from "../../support/seed.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
 import { expectWithin, packageOf, source, startNode } from "./subject.ts";
 
 /** The last release whose servers list no paths in the buckets. */
-const EARLIER = releases.find(({ version }) => version === "0.6.0")!;
 const MINUTES_20 = 1_200_000;
 
 /** @param name the prefix of the shop's ids, which no other workload has */
@@ -177,11 +176,11 @@ describe.if(has("registry")).each(["next", "next-oldest"])("%s", (packages) => {
     );
 
     test.if(has("history"))(
-      "no value outlasts an invalidation, with evictions, a killed node and a server of 0.6.0",
+      "no value outlasts an invalidation, with evictions, a killed node and a server of the last release",
       async () => {
         await using parts = new AsyncDisposableStack();
         const earlier = join(folder.path, `earlier-${hasFunctions}`);
-        await installNext(earlier, await packageOf(sourceOf(EARLIER), `${earlier}-package`));
+        await installNext(earlier, await packageOf(sourceOf(lastRelease), `${earlier}-package`));
         const earlierBuild = await buildStorefront(earlier, database, { hasFunctions, usesOwnCache: false });
         const nodes = parts.use(await startNode(3));
         const shop = await open(parts, [built, built, earlierBuild], urlsOf(nodes));

@@ -5,12 +5,13 @@ import { dirname, join } from "node:path";
 import type * as Packages from "../../../deploy/build/npm/packages.ts";
 import type * as Testing from "../../../src/testing/index.ts";
 import { defaultProgram, ProcessCluster, SLOW_HEARTBEATS } from "../../support/cluster/process-cluster.ts";
-import { executableOf, importFrom, libraryOf, releases, sourceOf } from "../../support/releases/releases.ts";
+import { executableOf, importFrom, lastRelease, libraryOf, sourceOf } from "../../support/releases/releases.ts";
 import { projectRoot } from "../../support/source-files.ts";
 
 const version = process.env["MUFAKAT_TEST_RELEASE"] || undefined;
-export const release = releases.find((each) => each.version === version);
-if (version !== undefined && release === undefined) throw new Error(`MUFAKAT_TEST_RELEASE: ${version} is no release.`);
+export const release = version === lastRelease.version ? lastRelease : undefined;
+if (version !== undefined && release === undefined)
+  throw new Error(`MUFAKAT_TEST_RELEASE: ${version} is not the last release.`);
 
 export const source = release ? sourceOf(release) : projectRoot;
 export const builtLibrary = (): string => (release ? dirname(libraryOf(release)) : `${projectRoot}/dist/npm/library`);

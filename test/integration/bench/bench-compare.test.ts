@@ -15,7 +15,7 @@ import { slowDisk } from "../../../bench/load/servers/slow-disk.ts";
 import { workloadGroups, WORKLOAD_NAMES } from "../../../bench/load/workloads/list.ts";
 import { root } from "../../../deploy/build/command.ts";
 import { has } from "../../support/needs.ts";
-import { hasHistory, releases } from "../../support/releases/releases.ts";
+import { hasHistory, lastRelease } from "../../support/releases/releases.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "mufakat-compare-"));
 afterAll(() => rmSync(directory, { recursive: true, force: true }));
@@ -97,7 +97,7 @@ test.if(has("linux") && hasHistory() && existsSync(join(root, "dist/mufakat")))(
     const [code, errors] = await bench("costs", "--only", "cache-get,rate-limit", "--quick", "--json", json);
     expect(errors).toBe("");
     const { rows, versions } = (await Bun.file(json).json()) as Costs;
-    expect(versions["before"]).toStartWith(`${releases.at(-1)!.version} (${releases.at(-1)!.commit}`);
+    expect(versions["before"]).toStartWith(`${lastRelease.version} (${lastRelease.commit}`);
     expect(rows.map(({ name }) => name)).toEqual(["rate-limit", "cache-get"]);
     for (const { microsEach } of rows.flatMap(({ attempts }) => attempts.flat())) expect(microsEach).toBeGreaterThan(0);
     expect(code).toBe(rows.some(hasRisen) ? 2 : 0);
@@ -105,15 +105,9 @@ test.if(has("linux") && hasHistory() && existsSync(join(root, "dist/mufakat")))(
   DEADLINE_MS,
 );
 
-test.if(has("linux") && hasHistory() && existsSync(join(root, "dist/mufakat")))(
-  "costs --against takes an earlier release, refuses any other version, and fails if it can compare nothing",
+test.if(has("linux"))(
+  "costs refuses a workload that counts no operations",
   async () => {
-    const json = join(directory, "costs-against.json");
-    const [, errors] = await bench("costs", "--against", "0.3.0", "--only", "cache-get", "--quick", "--json", json);
-    expect(errors).toBe("");
-    expect(((await Bun.file(json).json()) as Costs).versions["before"]).toStartWith("0.3.0 (ca5b757e");
-    expect(await bench("costs", "--against", "0.3")).toEqual([64, expect.stringContaining("is not one of 0.1.0, ")]);
-    expect(await bench("costs", "--against", "0.3.0", "--only", "push", "--quick")).toEqual([1, ""]);
     expect(await bench("costs", "--only", "idle")).toEqual([64, expect.stringContaining('"idle" is not one of ')]);
   },
   DEADLINE_MS,

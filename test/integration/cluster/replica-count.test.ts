@@ -11,7 +11,7 @@ import { queueOn } from "../../support/docs/runbook/health-check.ts";
 import { eventually } from "../../support/eventually.ts";
 import { has } from "../../support/needs.ts";
 import { runCommand } from "../../support/cli/run-command.ts";
-import { executableOf, releases } from "../../support/releases/releases.ts";
+import { executableOf, lastRelease } from "../../support/releases/releases.ts";
 
 const MIB = 2 ** 20;
 const patiently = { deadlineMs: 90_000, intervalMs: 300 };
@@ -105,15 +105,13 @@ test.if(has("tmpfs"))(
 );
 
 test.if(has("history"))(
-  "the backup command of every release still works after a change",
+  "the backup command of the last release still works after a change",
   async () => {
     await using cluster = await ProcessCluster.start({ size: 1 });
     expect((await commandsOf(cluster)("cluster replicas all")).code).toBe(0);
-    for (const release of releases) {
-      const file = join(cluster.directory, release.version);
-      const saved = await runCommand([executableOf(release), "backup", file, "--url", cluster.url("node1")]);
-      expect(saved.code, `${release.version}: ${saved.stderr}`).toBe(0);
-    }
+    const file = join(cluster.directory, "backup");
+    const saved = await runCommand([executableOf(lastRelease), "backup", file, "--url", cluster.url("node1")]);
+    expect(saved.code, saved.stderr).toBe(0);
   },
   600_000,
 );

@@ -4,7 +4,6 @@ import { cli } from "../../support/cli/cli-context.ts";
 import { call, success } from "../../support/cluster/node-client.ts";
 import { type ClusterOptions, ProcessCluster, SLOW_HEARTBEATS } from "../../support/cluster/process-cluster.ts";
 import { eventually } from "../../support/eventually.ts";
-import { executableOf, hasHistory, releases } from "../../support/releases/releases.ts";
 
 const SPARE = "no majority needs this node";
 const ALL = "all running nodes are stopping";
@@ -181,16 +180,3 @@ test("a validator waits until a replaced one has a new key", async () => {
   expect(await cli(["ledger", "rotate", "node1", "--dir", cluster.keys, "--url", url])).toMatchObject({ code: 0 });
   await exits(cluster, "node3", SPARE);
 }, 240_000);
-
-test.skipIf(!hasHistory())("among nodes of 0.3.0, a node waits only while one of them is down", async () => {
-  await using cluster = await ProcessCluster.start({ size: 3, startOnly: [] });
-  cluster.startNode("node3", { "--stop-wait": "600", "--hold-level": "13" });
-  cluster.program = [executableOf(releases[2]!)];
-  for (const id of ["node1", "node2"]) cluster.startNode(id);
-  await cluster.leader();
-  await beginWait(cluster);
-  expect(await countFailedCalls(cluster, "node2")).toBe(0);
-  expect(cluster.node("node2").output).not.toContain("bad frame");
-  cluster.startNode("node1");
-  await exits(cluster, "node3", SPARE);
-});

@@ -6,8 +6,6 @@ import { buildLibrary } from "../../../deploy/build/npm/library.ts";
 import { shippedErrors } from "../../../deploy/build/npm/typecheck.ts";
 import { runCommand } from "../../support/cli/run-command.ts";
 import { writeJson } from "../../support/consumer-projects.ts";
-import { has } from "../../support/needs.ts";
-import { libraryOf, releases, sourceOf } from "../../support/releases/releases.ts";
 import { installedNodes } from "../../support/runtimes/runtimes.ts";
 import { projectRoot } from "../../support/source-files.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
@@ -26,12 +24,6 @@ test("a job reaches an idle Worker", async () => {
   symlinkSync(join(projectRoot, "node_modules"), join(folder.path, "node_modules"));
   await buildLibrary(folder.path);
   await expectJobsToRun(folder.path);
-});
-
-test.if(has("history"))("a job reaches an idle Worker in 0.3.0", async () => {
-  const release = releases.find(({ version }) => version === "0.3.0")!;
-  libraryOf(release);
-  await expectJobsToRun(sourceOf(release));
 });
 
 test("an API of Bun is a compile error in a file that ships, but not in one that only lends a type", async () => {

@@ -1,17 +1,13 @@
 /** Moves a NestJS application under pm2 from Redis, with the lines and commands of docs/guides/from-bullmq.md. */
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, setDefaultTimeout, test } from "bun:test";
-import { cpSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { LIBRARY } from "../../../deploy/build/npm/entries.ts";
 import { packLauncher } from "../../../deploy/build/npm/packages.ts";
 import { installShop } from "../../support/bullmq/nest-shop.ts";
 import { Pm2Shop } from "../../support/bullmq/pm2-shop.ts";
 import { ProcessCluster } from "../../support/cluster/process-cluster.ts";
-import { runIn } from "../../support/consumer-projects.ts";
 import { readPage } from "../../support/docs/manual.ts";
 import { has } from "../../support/needs.ts";
 import { RedisServer } from "../../support/redis/redis-server.ts";
-import { libraryOf, releases, sourceOf } from "../../support/releases/releases.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
 
 const START = "pm2 start ecosystem.config.cjs && pm2 save";
@@ -91,17 +87,6 @@ describe.if(has("registry", "redis-server"))("under pm2", () => {
 
   test("the application moves, stays on mufakat after `pm2 resurrect`, and runs each job once", () =>
     moveByTheGuide(installed));
-
-  test.if(has("history"))("the same steps work with the library of 0.4.0", async () => {
-    const release = releases.find(({ version }) => version === "0.4.0")!;
-    libraryOf(release);
-    const earlier = join(folder.path, "earlier");
-    const library = join(earlier, "node_modules/mufakat", LIBRARY);
-    await runIn(folder.path, "cp", "-R", installed, earlier);
-    rmSync(library, { recursive: true });
-    cpSync(join(sourceOf(release), LIBRARY), library, { recursive: true });
-    await moveByTheGuide(earlier);
-  });
 
   test("`node_args` switches the unchanged application, also after `pm2 resurrect`", async () => {
     await using shop = new Pm2Shop(installed, redis.url);

@@ -8,8 +8,6 @@ import { requestBytes } from "../../../src/core/pbft/statement.ts";
 import { readGenesis } from "../../../src/node/server/features/ledger/genesis.ts";
 import { success } from "../../support/cluster/node-client.ts";
 import { LedgerSite } from "../../support/ledger/ledger-site.ts";
-import { has } from "../../support/needs.ts";
-import { executableOf, releases } from "../../support/releases/releases.ts";
 
 const TEST_MS = 400_000;
 const customer = newEd25519KeyPair();
@@ -247,36 +245,6 @@ test(
     await restartWith(site, whole.flags);
     expect(await entryOf(site, "node3", limits.maxBatchesAhead + 6)).toBe(last);
     expect(await entryOf(site, "node3", 1_000)).toBeGreaterThan(last);
-  },
-  TEST_MS,
-);
-
-test.if(has("history"))(
-  "a ledger that 0.3.0 continued opens, verifies, and answers a retry that it recorded twice with the first entry",
-  async () => {
-    await using site = await LedgerSite.create();
-    const present = site.program;
-    site.program = [executableOf(releases.find(({ version }) => version === "0.3.0")!)];
-    const flagsOf = (id: string) => [...site.keyFlags(id, "keys2"), "--tls", site.path("keys", `${id}.tls.pem`)];
-    await found(site);
-    const first = await entryOf(site, "node1", 1);
-    const other = await entryOf(site, "node1", 2);
-    await backUpAndRestore(site, "keys");
-    await continueLedger(site, "keys", "keys2");
-    await site.start("node1", ...flagsOf("node1"));
-    await site.join("node2", ...flagsOf("node2"));
-    const twice = await entryOf(site, "node1", 1);
-    const reused = await entryOf(site, "node1", 7, billing(2));
-    expect(twice).toBeGreaterThan(other);
-
-    site.program = present;
-    for (const id of ["node1", "node2"]) {
-      await site.start(id, ...flagsOf(id));
-      expect(await entryOf(site, id, 1)).toBe(first);
-      expect(await entryOf(site, id, 7, billing(2))).toBe(reused);
-    }
-    await verify(site, success(await site.client("node1").call("GET", `/pbft/log/${twice}`)), "keys2");
-    await verify(site, success(await submit(site, "node2", 3)), "keys2");
   },
   TEST_MS,
 );

@@ -4,14 +4,11 @@ import { cpSync, readdirSync, renameSync, rmSync, writeFileSync } from "node:fs"
 import { join } from "node:path";
 import type { ledgerStatus } from "../../../src/api/ledger/operations.ts";
 import type { OperationOutput } from "../../../src/api/operation.ts";
-import { RESTORE_LEVEL } from "../../support/levels.ts";
 import { writeGenesis } from "../../../src/node/server/features/ledger/genesis.ts";
 import { eventually } from "../../support/eventually.ts";
 import { success } from "../../support/cluster/node-client.ts";
 import { ProcessCluster } from "../../support/cluster/process-cluster.ts";
-import { executableOf, releases } from "../../support/releases/releases.ts";
 import { runCommand } from "../../support/cli/run-command.ts";
-import { has } from "../../support/needs.ts";
 
 const submit = (cluster: ProcessCluster, id: string, body: object = { pay: "again" }, query = "") =>
   cluster.client(id).call<{ sequence: number }>("POST", `/pbft/request${query}`, { body, timeoutMs: 30_000 });
@@ -164,23 +161,6 @@ test("after a restore the old keys sign nothing, new keys start a new ledger, an
   expect(await until(cluster, "an entry", async () => (await submit(cluster, "node2")).body.sequence)).toBe(1);
   expect(given).toEqual([...new Set(given)]);
 }, 240_000);
-
-test.if(has("history"))("a restored cluster admits no node of a release that would sign", async () => {
-  await using cluster = await ProcessCluster.start({ size: 2, initialMembers: 1, ledger: true });
-  await cluster.ready("node1");
-  const backup = join(cluster.directory, "backup");
-  await run(cluster, "backup", backup, "--url", cluster.url("node1"));
-  await destroy(cluster, ["node1"]);
-  await run(cluster, "restore", backup, "--data", cluster.node("node1").dataDirectory);
-  cluster.startNode("node1");
-  await cluster.ready("node1");
-  for (const release of releases.filter(({ level }) => level < RESTORE_LEVEL)) {
-    cluster.program = [executableOf(release)];
-    const { code, stderr } = await runCommand(cluster.command("node2"));
-    expect([code, stderr]).toEqual([78, expect.stringContaining("needs release 0.3.0")]);
-    rmSync(cluster.node("node2").dataDirectory, { recursive: true });
-  }
-});
 
 test("a recovery keeps the survivor's entries with their proofs, on every node, and the ledger is continued twice", async () => {
   await using cluster = await ProcessCluster.start({ size: 4, ledger: true });

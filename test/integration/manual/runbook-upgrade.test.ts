@@ -2,7 +2,7 @@
 import { expect, test } from "bun:test";
 import { FEATURE_LEVEL } from "../../../src/core/kernel/feature-level.ts";
 import { defaultProgram, type Program } from "../../support/cluster/process-cluster.ts";
-import { executableOf, releases } from "../../support/releases/releases.ts";
+import { executableOf, lastRelease } from "../../support/releases/releases.ts";
 import { Deployment } from "../../support/docs/runbook/deployment.ts";
 import { HealthCheck, soon } from "../../support/docs/runbook/health-check.ts";
 import { follow } from "../../support/docs/runbook/page.ts";
@@ -26,7 +26,7 @@ async function restartEach(
 test.if(has("history"))(
   "an operator upgrades with a hold, rolls back, and upgrades for good",
   async () => {
-    const release = releases.at(-1)!;
+    const release = lastRelease;
     const [former, current] = [[executableOf(release)], defaultProgram()];
     await using deployment = new Deployment(former);
     await deployment.start();

@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { type Cluster, connect } from "../../../src/library/client/index.ts";
 import { ProcessCluster } from "../../support/cluster/process-cluster.ts";
 import { has } from "../../support/needs.ts";
-import { executableOf, releases } from "../../support/releases/releases.ts";
+import { executableOf, lastRelease } from "../../support/releases/releases.ts";
 
 const queue = "failing";
 const NUMBERS = Array.from({ length: 10 }, (_, i) => i);
@@ -45,9 +45,9 @@ test("every dead letter is listed once, although the last of each page is redriv
 });
 
 test.if(has("history"))(
-  "nodes of 0.6.0 and of this release continue each other's pages",
+  "nodes of the last release and of this version continue each other's pages",
   async () => {
-    const earlier = executableOf(releases.find(({ version }) => version === "0.6.0")!);
+    const earlier = executableOf(lastRelease);
     await using nodes = await ProcessCluster.start({ size: 3, startOnly: ["node1", "node2"] });
     nodes.program = [earlier];
     nodes.startNode("node3");

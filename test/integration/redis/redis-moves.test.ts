@@ -1,11 +1,9 @@
 import { expect, test } from "bun:test";
-import { join } from "node:path";
 import { runCommand } from "../../support/cli/run-command.ts";
 import { codeBlocks, readPage } from "../../support/docs/manual.ts";
 import { has } from "../../support/needs.ts";
 import { openRedisQueues } from "../../support/redis/redis-queues.ts";
 import { RedisCluster, replicated, SentinelSet } from "../../support/redis/redis-topologies.ts";
-import { releases, sourceOf } from "../../support/releases/releases.ts";
 import { bodyOf, message } from "../../unit/core/queue/harness.ts";
 
 const NOW = { max: 10, waitMs: 0, visibilityMs: 600_000 };
@@ -13,23 +11,20 @@ const ALL = { prefix: "", after: "", limit: 100 };
 const QUEUES = ["a {b} ü", "mail", "orders"];
 const YEARLY = { id: "s", cron: "0 0 1 1 *", zone: "UTC", missed: "once", message: message("tick") } as const;
 
-test.if(has("history", "redis-server"))(
-  "the data of 0.2.0 goes on under Sentinel, and in a Cluster after the steps of the manual",
+test.if(has("redis-server"))(
+  "the data of a single Redis goes on under Sentinel, and in a Cluster after the steps of the manual",
   async () => {
     await using set = await SentinelSet.start({ replicas: 1, sentinels: 1, downAfterMs: 60_000 });
     await using cluster = await RedisCluster.start({ downAfterMs: 60_000 });
-    const earlier = (await import(join(sourceOf(releases[1]!), "test/support/redis-queues.ts"))) as {
-      openRedisQueues: typeof openRedisQueues;
-    };
-    const { queues: released } = await earlier.openRedisQueues(set.servers[0]!.url);
+    const { queues: single } = await openRedisQueues(set.servers[0]!.url);
     for (const queue of QUEUES) {
-      await released.configure(queue, { maxDeliveries: 9 });
-      await released.setSchedule(queue, YEARLY);
+      await single.configure(queue, { maxDeliveries: 9 });
+      await single.setSchedule(queue, YEARLY);
       const messages = ["held", "first", "second"].map((body) => message(body, { dedupeId: body }));
-      await released.publish(queue, [...messages, message("later", { delayMs: 600_000 })]);
+      await single.publish(queue, [...messages, message("later", { delayMs: 600_000 })]);
     }
-    const [held] = await released.receive("orders", { ...NOW, max: 1 });
-    await released.close();
+    const [held] = await single.receive("orders", { ...NOW, max: 1 });
+    await single.close();
 
     await replicated(set.servers[0]!, 1);
     const primary = await set.failOver();

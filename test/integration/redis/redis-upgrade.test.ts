@@ -7,12 +7,12 @@ import { has } from "../../support/needs.ts";
 import { QueueLoad } from "../../support/queues/queue-load.ts";
 import { RedisServer } from "../../support/redis/redis-server.ts";
 import { replicated } from "../../support/redis/redis-topologies.ts";
-import { executableOf, releases } from "../../support/releases/releases.ts";
+import { executableOf, lastRelease } from "../../support/releases/releases.ts";
 
 test.if(has("history", "redis-server"))(
   "a cluster of 0.7.0 on a stock Redis with a replica is told each refusal beforehand, and upgrades under load without loss",
   async () => {
-    const earlier = [executableOf(releases.find(({ version }) => version === "0.7.0")!)];
+    const earlier = [executableOf(lastRelease)];
     const present = defaultProgram();
     await using redis = await RedisServer.start("--repl-diskless-sync-delay", "0");
     await using _replica = await RedisServer.start("--replicaof", "127.0.0.1", String(redis.port));

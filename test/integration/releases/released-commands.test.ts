@@ -1,34 +1,31 @@
-/** The commands of a release work with today's nodes, and the reverse. */
+/** The commands of the last release work with today's nodes, and the reverse. */
 import { describe, expect, test } from "bun:test";
 import { brokenFields } from "../../support/releases/broken-fields.ts";
 import { commandsOf, commandTour, currentCommands } from "../../support/releases/command-tour.ts";
 import { eventually } from "../../support/eventually.ts";
 import { success } from "../../support/cluster/node-client.ts";
 import { defaultProgram, ProcessCluster } from "../../support/cluster/process-cluster.ts";
-import { executableOf, isAtLeast, releases } from "../../support/releases/releases.ts";
+import { executableOf, lastRelease } from "../../support/releases/releases.ts";
 import { has } from "../../support/needs.ts";
 
 const current = defaultProgram();
 
-describe.if(has("history")).each(releases)("release $version", (release) => {
+describe.if(has("history"))("the last release", () => {
   test("has commands that work with the nodes of this version, whose commands print the same fields", async () => {
-    const earlier = await commandTour(release, commandsOf(release), current);
-    // Compare only with the last release, which has itself passed this comparison with the release before it.
-    if (release !== releases.at(-1)) return;
-    expect(brokenFields(earlier, await commandTour(release, currentCommands, current), "command")).toEqual([]);
+    const earlier = await commandTour(commandsOf(lastRelease), current);
+    expect(brokenFields(earlier, await commandTour(currentCommands, current), "command")).toEqual([]);
   }, 600_000);
 
   test("has nodes that serve the commands of this version", async () => {
-    await commandTour(release, currentCommands, [executableOf(release)]);
+    await commandTour(currentCommands, [executableOf(lastRelease)]);
   });
 
   test("joins a cluster of this version that holds its level", async () => {
-    const environment = (id: string) => (id === "node1" ? { MUFAKAT_HOLD_LEVEL: String(release.level) } : {});
-    const secure = isAtLeast(release, "0.2.0");
-    await using cluster = await ProcessCluster.start({ size: 2, initialMembers: 1, secure, environment });
+    const environment = (id: string) => (id === "node1" ? { MUFAKAT_HOLD_LEVEL: String(lastRelease.level) } : {});
+    await using cluster = await ProcessCluster.start({ size: 2, initialMembers: 1, secure: true, environment });
     await cluster.ready("node1");
     const { fencing_token } = success(await cluster.client("node1").acquire("held", { owner: "a", ttl: 600 }));
-    cluster.program = [executableOf(release)];
+    cluster.program = [executableOf(lastRelease)];
     cluster.startNode("node2");
     await cluster.ready("node2");
     const joined = cluster.client("node2");

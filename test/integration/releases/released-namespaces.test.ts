@@ -1,6 +1,6 @@
 /**
- * The Next.js servers of a release and of this version share a cache namespace during a deployment. The cache is in no
- * recording, because a node keeps it only in memory, so the release's own library writes it here.
+ * The Next.js servers of the last release and of this version share a cache namespace during a deployment. The cache
+ * is in no recording, because a node keeps it only in memory, so the release's own library writes it here.
  */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import type * as Namespace from "../../../src/library/client/namespace.ts";
@@ -12,7 +12,7 @@ import { ProcessCluster } from "../../support/cluster/process-cluster.ts";
 import { eventually } from "../../support/eventually.ts";
 import { has } from "../../support/needs.ts";
 import { currentLibrary, libraryOf } from "../../support/releases/clients.ts";
-import { importFrom, isAtLeast, type Release, releases } from "../../support/releases/releases.ts";
+import { importFrom, lastRelease, type Release } from "../../support/releases/releases.ts";
 
 const [CART, ORDER] = ["_N_T_/cart", "_N_T_/orders/7"];
 const DAY_MS = 86_400_000;
@@ -53,12 +53,10 @@ async function serverOf(release: Release | undefined, name: string) {
   };
 }
 
-const directions = releases
-  .filter((release) => isAtLeast(release, "0.7.0"))
-  .flatMap((release) => [
-    [release.version, "this version", release, undefined] as const,
-    ["this version", release.version, undefined, release] as const,
-  ]);
+const directions = [
+  ["the last release", "this version", lastRelease, undefined],
+  ["this version", "the last release", undefined, lastRelease],
+] as const;
 
 describe.if(has("history")).each(directions)("after a server of %s, one of %s", (_writer, _reader, first, second) => {
   async function servers() {

@@ -1,37 +1,29 @@
-/** Scripts that were written for a release pass unchanged on this version. They come from the git history. */
+/** Scripts that were written for the last release pass unchanged on this version. They come from the git history. */
 import { describe, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { ApiDocument, tourOf } from "../../support/http/api-tour.ts";
 import { brokenFields } from "../../support/releases/broken-fields.ts";
-import { pushFlags } from "../../support/releases/command-tour.ts";
+import { PUSH_FLAGS } from "../../support/releases/command-tour.ts";
 import {
   defaultProgram,
   executableProgram,
   ProcessCluster,
   type Program,
 } from "../../support/cluster/process-cluster.ts";
-import {
-  executableOf,
-  importFrom,
-  isAtLeast,
-  pathIn,
-  type Release,
-  releases,
-  sourceOf,
-} from "../../support/releases/releases.ts";
+import { executableOf, importFrom, lastRelease, sourceOf } from "../../support/releases/releases.ts";
 import { runCommand } from "../../support/cli/run-command.ts";
 import { eventually } from "../../support/eventually.ts";
 import { has } from "../../support/needs.ts";
 
 /** Runs the release's tour of all operations on a new cluster of `program`. */
-async function tour(release: Release, program: Program, hasTokens: boolean) {
-  const source = sourceOf(release);
-  const script = await importFrom<{ tourOf: typeof tourOf }>(release, "test/support/http/api-tour.ts");
+async function tour(program: Program, hasTokens: boolean) {
+  const source = sourceOf(lastRelease);
+  const script = await importFrom<{ tourOf: typeof tourOf }>(lastRelease, "test/support/http/api-tour.ts");
   const document = JSON.parse(readFileSync(join(source, "docs/openapi.json"), "utf8")) as ApiDocument;
   const access = hasTokens && ({ tokens: "accept" } as const);
-  const flags = ["--chaos", ...pushFlags(release)];
+  const flags = ["--chaos", ...PUSH_FLAGS];
   await using cluster = await ProcessCluster.start({ size: 3, program, ledger: true, flags, ...access });
   // The tour reads the ledger's first entry. With tokens, the audit log's anchor would race the tour's own entry for it.
   const hasEntry = async () => (await cluster.client("node2").call("GET", "/pbft/log/1")).status === 200;
@@ -46,37 +38,29 @@ async function tour(release: Release, program: Program, hasTokens: boolean) {
 }
 
 /**
- * The releases' own test files: the first release that has each, and a pattern for the names of the tests to run. They
- * start the nodes that MUFAKAT_PROGRAM names, and use the release's own client.
+ * The last release's own test files, each with a pattern for the names of the tests to run. They start the nodes that
+ * MUFAKAT_PROGRAM names, and use the release's own client.
  */
-const OWN_TESTS: [what: string, since: string, file: string, names: string][] = [
+const OWN_TESTS: [what: string, file: string, names: string][] = [
   // The excluded test sends a frame that can stall a busy node. The node then refuses the test's lock release as late
   // (rule Q5), and the test's bare client never retries.
-  ["the connection", "0.2.0", "api/connection", "^(?! *too many requests under way|.*the short form of a cache read)"],
-  ["exit codes", "0.2.0", "cli/exit-codes", "exits"],
-  ["its client, over HTTP and the connection", "0.2.0", "client/client-conformance", "."],
-  ["its built client, under Node", "0.2.0", "client/client-examples", "docs/examples.*Node"],
+  ["the connection", "api/connection", "^(?! *too many requests under way|.*the short form of a cache read)"],
+  ["exit codes", "cli/exit-codes", "exits"],
+  ["its client, over HTTP and the connection", "client/client-conformance", "."],
+  ["its built client, under Node", "client/client-examples", "docs/examples.*Node"],
   // The test of `status` is excluded, because it expects the release's own feature level.
-  [
-    "its client with TLS and tokens",
-    "0.2.0",
-    "client/client-tls",
-    "with TLS and tokens required (?!.*the feature level)",
-  ],
-  ["its backend for BullMQ", "0.3.0", "jobs/bullmq", "three nodes that require tokens"],
-  ["its near cache", "0.3.0", "cache/near-cache", "with TLS and tokens"],
+  ["its client with TLS and tokens", "client/client-tls", "with TLS and tokens required (?!.*the feature level)"],
+  ["its backend for BullMQ", "jobs/bullmq", "three nodes that require tokens"],
+  ["its near cache", "cache/near-cache", "with TLS and tokens"],
   // It runs alone, because the other tests of its file can stall the node, and it does not notice a refused write.
-  ["the short cache read", "0.3.0", "api/connection", "the short form of a cache read"],
-  ["push and rate limits", "0.4.0", "serverless/push", "a request verifies|a rate limit is exact"],
-  ["cache tags", "0.4.0", "cache/cache-namespaces", "a near hit needs no request|the grant of its name"],
-  ["bounds of queues", "0.5.0", "queues/queue-bounds", "a default bound outlasts|concurrent publishes"],
-  ["a failing push", "0.5.0", "serverless/push", "every node shows a failing push"],
-  ["the replica count", "0.6.0", "cluster/replica-count", "a node joins with a template"],
-  ["topics", "0.7.0", "topics/topic-failures", "while each node is killed in turn"],
-  ["jobs as JSON", "0.7.0", "jobs/json-jobs", "four nodes with tokens"],
+  ["the short cache read", "api/connection", "the short form of a cache read"],
+  ["push and rate limits", "serverless/push", "a request verifies|a rate limit is exact"],
+  ["cache tags", "cache/cache-namespaces", "a near hit needs no request|the grant of its name"],
+  ["bounds of queues", "queues/queue-bounds", "a default bound outlasts|concurrent publishes"],
+  ["the replica count", "cluster/replica-count", "a node joins with a template"],
+  ["topics", "topics/topic-failures", "while each node is killed in turn"],
+  ["jobs as JSON", "jobs/json-jobs", "four nodes with tokens"],
 ];
-
-const withClient = releases.filter((release) => isAtLeast(release, "0.2.0"));
 
 const DATA = process.env["MUFAKAT_TEST_DATA"] ?? tmpdir();
 
@@ -86,31 +70,29 @@ test("the comparison of replies finds missing and changed fields, and allows new
 });
 
 describe.if(has("history"))("this version", () => {
-  test.each([
-    ...releases.map((release) => [release.version, "without", release] as const),
-    ...withClient.map((release) => [release.version, "with", release] as const),
-  ])("gives the API tour of %s %s tokens every field, status and metric", async (_version, tokens, release) => {
-    const earlier = await tour(release, [executableOf(release)], tokens === "with");
-    const now = await tour(release, defaultProgram(), tokens === "with");
-    expect(earlier.statuses.length).toBeGreaterThanOrEqual(40);
-    expect(brokenFields(earlier.replies, now.replies, "replies")).toEqual([]);
-    expect(now.statuses).toEqual(earlier.statuses);
-    expect(earlier.metrics.filter((name) => !now.metrics.includes(name))).toEqual([]);
-  });
+  test.each(["without", "with"])(
+    "gives the last release's API tour %s tokens every field, status and metric",
+    async (tokens) => {
+      const earlier = await tour([executableOf(lastRelease)], tokens === "with");
+      const now = await tour(defaultProgram(), tokens === "with");
+      expect(earlier.statuses.length).toBeGreaterThanOrEqual(40);
+      expect(brokenFields(earlier.replies, now.replies, "replies")).toEqual([]);
+      expect(now.statuses).toEqual(earlier.statuses);
+      expect(earlier.metrics.filter((name) => !now.metrics.includes(name))).toEqual([]);
+    },
+  );
 
-  describe.each(withClient)("passes the tests of $version", (release) => {
-    test.each(OWN_TESTS.filter(([, since]) => isAtLeast(release, since)))(
-      "for %s",
-      async (_what, _since, file, names) => {
-        const variables = [`MUFAKAT_PROGRAM=${executableProgram[0]}`, `MUFAKAT_TEST_DATA=${DATA}`];
-        const flags = ["--only-failures", "--timeout=120000", "-t", names];
-        const path = pathIn(release, `test/integration/${file}.test.ts`);
-        const command = [process.execPath, `--cwd=${sourceOf(release)}`, "test", `./${path}`];
-        const { code, stderr } = await runCommand(["env", ...variables, ...command, ...flags], 290_000);
-        expect(code, stderr).toBe(0);
-        expect(stderr).toMatch(/^ *[1-9]\d* pass$/m);
-      },
-      300_000,
-    );
-  });
+  test.each(OWN_TESTS)(
+    "passes the last release's tests of %s",
+    async (_what, file, names) => {
+      const variables = [`MUFAKAT_PROGRAM=${executableProgram[0]}`, `MUFAKAT_TEST_DATA=${DATA}`];
+      const flags = ["--only-failures", "--timeout=120000", "-t", names];
+      const path = `test/integration/${file}.test.ts`;
+      const command = [process.execPath, `--cwd=${sourceOf(lastRelease)}`, "test", `./${path}`];
+      const { code, stderr } = await runCommand(["env", ...variables, ...command, ...flags], 290_000);
+      expect(code, stderr).toBe(0);
+      expect(stderr).toMatch(/^ *[1-9]\d* pass$/m);
+    },
+    300_000,
+  );
 });

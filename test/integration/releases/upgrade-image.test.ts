@@ -6,7 +6,7 @@ import { afterAll, beforeAll, expect, test } from "bun:test";
 import { buildImage } from "../../../deploy/build/build-image.ts";
 import { ComposeProject } from "../../support/containers/compose.ts";
 import { baseImage, removeImage } from "../../support/containers/docker.ts";
-import { executableOf, releases } from "../../support/releases/releases.ts";
+import { executableOf, lastRelease } from "../../support/releases/releases.ts";
 import { eventually } from "../../support/eventually.ts";
 import { success } from "../../support/cluster/node-client.ts";
 import { has } from "../../support/needs.ts";
@@ -19,7 +19,7 @@ const NODES = [1, 2, 3];
 
 beforeAll(() => {
   if (!available) return;
-  buildImage({ tags: [EARLIER], base: baseImage(), executable: executableOf(releases.at(-1)!) });
+  buildImage({ tags: [EARLIER], base: baseImage(), executable: executableOf(lastRelease) });
   buildImage({ tags: [NEW], base: baseImage() });
 }, 180_000);
 

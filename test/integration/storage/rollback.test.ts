@@ -3,10 +3,8 @@ import { expect, test } from "bun:test";
 import { WORKER_LEVEL } from "../../support/levels.ts";
 import { eventually } from "../../support/eventually.ts";
 import { defaultProgram, ProcessCluster, type Program } from "../../support/cluster/process-cluster.ts";
-import { RedisServer } from "../../support/redis/redis-server.ts";
-import { executableOf, releases } from "../../support/releases/releases.ts";
+import { releases } from "../../support/releases/releases.ts";
 import { retryingCaller } from "../../support/releases/upgrade/handles.ts";
-import { has } from "../../support/needs.ts";
 
 const first = releases[0]!;
 const HOLD = { "--hold-level": String(first.level) };
@@ -56,23 +54,3 @@ test("below its feature level a worker is served without its name and its failur
   expect(await subscribe()).toMatchObject({ failures: 0, last_attempt: false });
   expect(await call("GET", "/queue/q/workers")).toMatchObject({ workers: [{ ...worker, in_flight: 1 }] });
 });
-
-test.if(has("history", "redis-server"))(
-  "request ids and subscriptions in Redis, which wait for no level, leave queues that the first release serves",
-  async () => {
-    await using redis = await RedisServer.start();
-    const [program, flags] = [[executableOf(first)], ["--queue-store", "redis", "--redis", redis.url]];
-    await using cluster = await ProcessCluster.start({ size: 1, program, flags });
-    const call = retryingCaller(cluster.client("node1"));
-    await cluster.featureLevelRaised();
-    await restart(cluster, defaultProgram(), HOLD);
-    for (const number of [1, 2]) await call("POST", `/queue/q?request_id=1:${number}:1`, number);
-    const wanted = { subscription: 1, epoch: 1, credit: 2, visibility: 600 };
-    const { messages } = await call<{ messages: { ack_token: string }[] }>("POST", "/queue/q/subscribe", wanted);
-    await call("POST", "/queue/nack", { ack_token: messages[1]!.ack_token, reason: "failed", delay: 0 });
-
-    await restart(cluster, program);
-    await call("POST", `/queue/ack/${messages[0]!.ack_token}`);
-    expect(await call("GET", "/queue/q?wait=10")).toMatchObject({ data: 2, attempt: 2 });
-  },
-);

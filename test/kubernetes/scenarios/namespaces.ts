@@ -51,7 +51,7 @@ test("the pods advertise their namespace, and the releases never get each other'
   await restartProductionUnderLoad("full-names");
 });
 
-test("neither do they if the advertised names lead to the other release, as those of 0.4.0 did", async () => {
+test("neither do they if the advertised names lead to the other release", async () => {
   await run(`kubectl -n production set env statefulset/mufakat 'MUFAKAT_ADVERTISE=$(MUFAKAT_ID).mufakat-nodes:8001' &&
     kubectl -n production rollout status statefulset/mufakat`);
   await until("the short names", async () => !(await advertised("production")).includes(".svc"));

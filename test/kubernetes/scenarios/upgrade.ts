@@ -1,13 +1,11 @@
-/** A cluster without a ledger that began with the manifest of 0.3.0. Each test builds on the earlier ones. */
+/** A cluster without a ledger that began with the last release's manifest. Each test builds on the earlier ones. */
 import { expect, test } from "bun:test";
-import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { executableOf, releases, sourceOf } from "../../support/releases/releases.ts";
+import { executableOf, lastRelease, sourceOf } from "../../support/releases/releases.ts";
 import { expectStored, Load } from "../load.ts";
 import { block, client, containersOf, forward, kubectl, run, until } from "../operator.ts";
 
-const release = releases.find(({ version }) => version === "0.3.0")!;
-const HEADING = "From the manifest of 0.3.0";
+const HEADING = "Upgrade the plain manifest";
 let load: Load;
 
 /** Makes the commands apply a copy of `manifest` that names the test's image. */
@@ -18,30 +16,30 @@ function withImage(commands: string, manifest: string): string {
   );
 }
 
-test("0.3.0 starts by the commands in its manifest", async () => {
-  const manifest = join(sourceOf(release), "deploy/kubernetes.yaml");
-  const header = readFileSync(manifest, "utf8").split("\n#\n")[1]!.replaceAll(/^#/gm, "");
-  await run(withImage(header.replace("mufakat init", `${Bun.$.escape(executableOf(release))} init`), manifest));
+test("the last release starts from its manifest", async () => {
+  const mufakat = Bun.$.escape(executableOf(lastRelease));
+  await run(`${mufakat} init keys --kubernetes default/mufakat`);
+  await run(`${mufakat} certs secret mufakat --dir keys | kubectl create -f -`);
+  await run(
+    withImage("kubectl apply -f deploy/kubernetes.yaml", join(sourceOf(lastRelease), "deploy/kubernetes.yaml")),
+  );
   await run("kubectl rollout status statefulset/mufakat");
   await forward();
   load = new Load({ hasLedger: false });
-  await until("messages in the old format", () => load.stored.length > 100);
+  await until("stored messages", () => load.stored.length > 100);
 });
 
 test("the new manifest upgrades it", async () => {
   await run(withImage(block(HEADING, 0), "deploy/kubernetes.yaml"));
   await run("mufakat status --wait-for 3");
   const metrics = 'curl --cacert keys/ca.pem -H "Authorization: Bearer $(cat keys/admin.token)" "$MUFAKAT_URL/metrics"';
-  await run(`until ${metrics} | grep 'feature_level{group="0"}' | grep -v ' ${release.level}$'; do sleep 1; done`);
-  // A stopping node of 0.3.0 does not say which requests it never started, so a write that crosses its close is in doubt.
-  load.excuse(/1001 the node is stopping.*\(cache\.write /);
+  await run(`until ${metrics} | grep 'feature_level{group="0"}' | grep -v ' ${lastRelease.level}$'; do sleep 1; done`);
   await load.check();
 });
 
 test("Helm takes it over without a restart", async () => {
   const containers = await containersOf(0, 1, 2);
-  await run(block(HEADING, 1));
-  await run(`${block(HEADING, 2)} --set image.repository="$REGISTRY/mufakat"`);
+  await run(`${block(HEADING, 1)} --set image.repository="$REGISTRY/mufakat"`);
   await run(block("Upgrade"));
   expect(await containersOf(0, 1, 2)).toBe(containers);
   await load.finish();

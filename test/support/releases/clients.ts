@@ -18,9 +18,7 @@ export interface Library {
   readonly connect: typeof connect;
   /** BullMQ's classes, which keep their jobs in the cluster. */
   readonly bullmq: (cluster: Cluster) => Bullmq;
-  /** Releases before 0.4.0 lack it. */
   readonly moveJobs: typeof moveJobs;
-  /** Releases before 0.7.0 lack it. */
   batchWorker<Data>(
     cluster: Cluster,
     name: string,
@@ -46,7 +44,6 @@ function libraryFrom(client: Pick<Library, "connect">, jobs: JobModule): Library
 
 export const currentLibrary: Library = libraryFrom({ connect }, { backend, moveJobs, batchWorker });
 
-/** The library of a release that has jobs. */
 export async function libraryOf(release: Release): Promise<Library> {
   const client = await importFrom<{ connect: typeof connect }>(release, "src/library/client/index.ts");
   const jobs = await importFrom<JobModule>(release, "src/library/bullmq/index.ts");

@@ -9,7 +9,7 @@ import { ProcessCluster, type Program, SLOW_HEARTBEATS } from "../cluster/proces
 import { writeAgeKeys } from "./age-keys.ts";
 import { currentLibrary, keyPairOf, sqsAt } from "./clients.ts";
 import { adoptKeys } from "./recorded-data.ts";
-import { executableOf, isAtLeast, type Release } from "./releases.ts";
+import { executableOf, type Release } from "./releases.ts";
 import { storeDeadLetters } from "./sample-dead-letters.ts";
 import { storeJobs } from "./sample-jobs.ts";
 import { storeJsonJobs } from "./sample-json-jobs.ts";
@@ -92,67 +92,56 @@ class Shell {
   }
 }
 
-/** Lets the nodes push to the tests' endpoints, if the release has push. */
-export function pushFlags(release: Release): string[] {
-  return isAtLeast(release, "0.4.0") ? ["--push-to", PUSH_TO] : [];
-}
+/** Lets the nodes push to the tests' endpoints. */
+export const PUSH_FLAGS = ["--push-to", PUSH_TO];
 
 /**
- * Runs the commands that `release` has on a new cluster, with TLS and tokens if it has them.
+ * Runs the commands of the last release on a new cluster with TLS and tokens.
  *
  * @returns what the commands printed while all nodes were up
  */
-export async function commandTour(release: Release, commands: Commands, nodes: Program): Promise<object> {
-  const isFull = isAtLeast(release, "0.2.0");
+export async function commandTour(commands: Commands, nodes: Program): Promise<object> {
   await using cluster = await ProcessCluster.start({
     size: 4,
     program: nodes,
     ledger: true,
-    secure: isFull,
-    flags: [...SLOW_HEARTBEATS, ...pushFlags(release)],
+    secure: true,
+    flags: [...SLOW_HEARTBEATS, ...PUSH_FLAGS],
   });
   for (const id of cluster.ids) await cluster.ready(id);
   await cluster.featureLevelRaised();
   const shell = new Shell(commands, cluster);
-  await useLocks(shell, isFull);
-  await useQueues(shell, isFull);
+  await useLocks(shell);
+  await useQueues(shell);
   // Wait until the audit log's anchor is the ledger's first entry. Otherwise that entry would differ from run to run.
   const isAnchored = async () => (await cluster.client("node1").call("GET", "/pbft/log/1")).status === 200;
-  if (isFull) await eventually(isAnchored, { deadlineMs: 60_000, intervalMs: 100, what: "an anchor" });
+  await eventually(isAnchored, { deadlineMs: 60_000, intervalMs: 100, what: "an anchor" });
   await useCacheAndLedger(shell);
-  if (isFull) await useTokens(shell);
-  if (isAtLeast(release, "0.3.0")) {
-    await useJobsAndSqs(shell);
-    await useNearCache(shell);
-    await changeValidators(shell);
-  }
-  if (isAtLeast(release, "0.4.0")) await usePushAndRedrives(shell);
-  if (isAtLeast(release, "0.5.0")) {
-    await useBounds(shell);
-    await watchFailingPush(shell);
-  }
-  if (isAtLeast(release, "0.6.0")) {
-    await boundAndPurgeJobs(shell);
-    await changeReplicas(shell);
-  }
-  if (isAtLeast(release, "0.7.0")) {
-    await useTopics(shell);
-    await repairJobs(shell);
-    await scheduleJobs(shell);
-    await searchMessages(shell);
-    await useConveniences(shell);
-  }
+  await useTokens(shell);
+  await useJobsAndSqs(shell);
+  await useNearCache(shell);
+  await changeValidators(shell);
+  await usePushAndRedrives(shell);
+  await useBounds(shell);
+  await watchFailingPush(shell);
+  await boundAndPurgeJobs(shell);
+  await changeReplicas(shell);
+  await useTopics(shell);
+  await repairJobs(shell);
+  await scheduleJobs(shell);
+  await searchMessages(shell);
+  await useConveniences(shell);
   await operate(shell);
-  if (isAtLeast(release, "0.3.0")) await keepBackups(shell);
-  if (isAtLeast(release, "0.4.0")) await operateInContainers(shell);
-  if (isAtLeast(release, "0.6.0")) await encryptBackups(shell);
+  await keepBackups(shell);
+  await operateInContainers(shell);
+  await encryptBackups(shell);
   const printed = { ...shell.printed };
   await loseNodes(shell);
-  if (isAtLeast(release, "0.3.0")) await continueLedger(shell);
+  await continueLedger(shell);
   return printed;
 }
 
-async function useLocks(shell: Shell, isFull: boolean): Promise<void> {
+async function useLocks(shell: Shell): Promise<void> {
   const node = shell.cluster.client("node1");
   const isHeld = async () => (await node.acquire("held", { owner: "a", ttl: 600 })).status === 200;
   await eventually(isHeld, { what: "the lock" });
@@ -163,20 +152,19 @@ async function useLocks(shell: Shell, isFull: boolean): Promise<void> {
   await shell.exits(1, "lock release held --owner b");
   await shell.exits(0, "lock release held --owner a");
   await shell.exits(64, "lock ls --no-such-flag");
-  if (!isFull) return;
   await node.acquirePermits("gpu", { owner: "a", limit: 2, ttl: 600 });
   await shell.succeed("semaphore show gpu", "semaphore release gpu --owner a", `session close ${session}`);
 }
 
-async function useQueues(shell: Shell, isFull: boolean): Promise<void> {
+async function useQueues(shell: Shell): Promise<void> {
   await shell.succeed("queue settings q --max-deliveries 1", "queue settings q", "queue publish q 1");
   const { id, ack_token: token } = await shell.exits(0, "queue receive q --wait 10");
   await shell.exits(0, `queue extend ${token}`);
-  await shell.exits(0, `queue nack ${token}${isFull ? " --reason busy" : ""}`);
+  await shell.exits(0, `queue nack ${token} --reason busy`);
   await shell.exits(1, `queue ack ${token}`);
   await shell.exits(1, "queue receive q");
   await shell.succeed("queue peek q --state dead", "queue redrive q", "queue stats q", "queue ls", "ring show q");
-  if (isFull) await shell.succeed(`queue show q ${id}`, `queue drop q ${id}`, "queue publish q 2");
+  await shell.succeed(`queue show q ${id}`, `queue drop q ${id}`, "queue publish q 2");
   await shell.succeed("queue receive q --ack --wait 10", "queue pause q", "queue resume q", "queue purge q");
   await shell.succeed("queue schedule set q s 1 --cron @yearly", "queue schedule ls q", "queue schedule rm q s");
   await shell.exits(65, "queue publish q {");

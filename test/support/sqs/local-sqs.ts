@@ -30,7 +30,7 @@ export async function localSqs({ release, level }: { release?: Release; level?: 
     queues,
     sqs: (action: string, input: object) =>
       postSqs(app, { "x-amz-target": `AmazonSQS.${action}` }, JSON.stringify(input)),
-    /** Each `tick` of the mover carries dead letters to their dead-letter queues. Releases have one since 0.4.0. */
+    /** Each `tick` of the mover carries dead letters to their dead-letter queues. */
     async createMover() {
       const { DeadLetterMover } = await load<typeof Mover>(
         "src/node/server/features/queues/embedded/dead-letter-mover.ts",

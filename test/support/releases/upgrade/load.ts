@@ -9,7 +9,7 @@ import { success } from "../../cluster/node-client.ts";
 import type { ProcessCluster } from "../../cluster/process-cluster.ts";
 import { QueueLoad } from "../../queues/queue-load.ts";
 import { currentLibrary, type Library, libraryOf, type Sqs } from "../clients.ts";
-import { importFrom, isAtLeast, type Release } from "../releases.ts";
+import { lastRelease } from "../releases.ts";
 import { type Endpoint, PUSH_SECRET } from "../sample-push.ts";
 import { queueUrl } from "../sample-sqs.ts";
 
@@ -27,15 +27,19 @@ const PAUSE_MS = 250;
 /** The pause in the loads that run twice, once in each direction between the versions. */
 const PAIRED_PAUSE_MS = 2 * PAUSE_MS;
 
-export async function startLoads(cluster: ProcessCluster, release: Release): Promise<Load[]> {
+export async function startLoads(cluster: ProcessCluster): Promise<Load[]> {
   const urls = cluster.ids.map((id) => cluster.url(id));
-  const loads = [locks(cluster, urls), queues(cluster, urls), ledger(cluster)];
-  if (!isAtLeast(release, "0.2.0")) return loads;
-  loads.push(nearCache(cluster, urls, currentLibrary), await releasedClient(cluster, urls, release));
-  if (isAtLeast(release, "0.3.0")) loads.push(nearCache(cluster, urls, await libraryOf(release)));
-  if (isAtLeast(release, "0.4.0")) loads.push(rateLimits(cluster, urls, await libraryOf(release)));
-  if (isAtLeast(release, "0.6.0")) loads.push(nearCache(cluster, urls, await libraryOf(release), { freeze: true }));
-  return loads;
+  const released = await libraryOf(lastRelease);
+  return [
+    locks(cluster, urls),
+    queues(cluster, urls),
+    ledger(cluster),
+    nearCache(cluster, urls, currentLibrary),
+    releasedClient(cluster, urls, released),
+    nearCache(cluster, urls, released),
+    rateLimits(cluster, urls, released),
+    nearCache(cluster, urls, released, { freeze: true }),
+  ];
 }
 
 /** The release's backend for BullMQ adds jobs under ids of their own, and its worker runs them. */
@@ -398,8 +402,7 @@ function nearCache(
 }
 
 /** The release's own client publishes under request ids, and its worker subscribes over the connection. */
-async function releasedClient(cluster: ProcessCluster, urls: readonly string[], release: Release): Promise<Load> {
-  const { connect } = await importFrom<typeof Client>(release, "src/library/client/index.ts");
+function releasedClient(cluster: ProcessCluster, urls: readonly string[], { connect }: Library): Load {
   const client = connect(urls, { ...cluster.credentials, transport: "connection", timeoutMs: DEADLINE_MS });
   const queue = client.queue<number>("jobs");
   /** Both maps hold the number in each message, by the message's id. */

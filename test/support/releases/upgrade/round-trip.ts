@@ -8,7 +8,7 @@ import {
   commandsOf,
   type Commands,
   currentCommands,
-  pushFlags,
+  PUSH_FLAGS,
   restoreFirstNode,
   shardsSettle,
   variablesOf,
@@ -22,9 +22,9 @@ import {
   SLOW_HEARTBEATS,
 } from "../../cluster/process-cluster.ts";
 import { adoptKeys } from "../recorded-data.ts";
-import { executableOf, isAtLeast, type Release } from "../releases.ts";
+import { executableOf, lastRelease } from "../releases.ts";
 import { Endpoint } from "../sample-push.ts";
-import { expectBoundsRefused, expectBoundsWork } from "./bounds.ts";
+import { expectBoundsWork } from "./bounds.ts";
 import {
   basicHandles,
   boundHandles,
@@ -47,40 +47,38 @@ import { expectInstalled, expectLoaded, jobShard, outrunStoppedReplica } from ".
 import { batchJobLoad, DEADLINE_MS, jobLoad, type Load, pushLoad, sqsLoad, startLoads, topicLoad } from "./load.ts";
 
 /**
- * Upgrades a cluster of `release` under a held level, rolls it back, and upgrades it for good (rule R7). The nodes restart
- * one at a time, under load, with TLS and tokens if the release has them. From 0.3.0 on, the validators change
- * under both versions; with embedded queues, the cluster also has a continued ledger, jobs and SQS queues. From 0.4.0 on,
- * each version loads and installs the other's snapshots of the jobs. From 0.5.0 on, queues have bounds throughout.
- * From 0.6.0 on, job queues have one too, and each version sets a replica count that the other must keep.
- * From 0.7.0 on, there are topics with listeners, jobs as JSON and batch workers.
+ * Upgrades a cluster of the last release under a held level, rolls it back, and upgrades it for good (rule R7). The nodes
+ * restart one at a time, under load, with TLS and tokens. The validators change under both versions.
+ *
+ * With embedded queues, the cluster also has a continued ledger, jobs, topics and SQS queues. Each version then loads and
+ * installs the other's snapshots of the jobs, and sets a replica count that the other must keep.
  */
-export async function roundTrip(release: Release, options: Pick<ClusterOptions, "size" | "flags">): Promise<void> {
-  const earlier = [executableOf(release)];
+export async function roundTrip(options: Pick<ClusterOptions, "size" | "flags">): Promise<void> {
+  const earlier = [executableOf(lastRelease)];
   const current = defaultProgram();
-  const secure = isAtLeast(release, "0.2.0");
-  const flags = [...SLOW_HEARTBEATS, ...pushFlags(release), ...(options.flags ?? [])];
+  const flags = [...SLOW_HEARTBEATS, ...PUSH_FLAGS, ...(options.flags ?? [])];
   await using endpoint = new Endpoint();
-  await using cluster = await ProcessCluster.start({ ...options, flags, program: earlier, ledger: true, secure });
+  await using cluster = await ProcessCluster.start({ ...options, flags, program: earlier, ledger: true, secure: true });
   for (const id of cluster.ids) await cluster.ready(id);
-  await until("the release's level", async () => Bun.deepEquals(await levels(cluster), [release.level]));
-  const isFull = isAtLeast(release, "0.3.0") && !flags.includes("--queue-store");
-  const kept = isFull ? await continueLedger(cluster, commandsOf(release)) : undefined;
+  await until("the release's level", async () => Bun.deepEquals(await levels(cluster), [lastRelease.level]));
+  const isFull = !flags.includes("--queue-store");
+  const kept = isFull ? await continueLedger(cluster, commandsOf(lastRelease)) : undefined;
   await shardsSettle(cluster);
-  const trip = new Trip(cluster, release, endpoint, await startLoads(cluster, release));
+  const trip = new Trip(cluster, endpoint, await startLoads(cluster));
   if (kept !== undefined) trip.handles.push(kept);
   if (isFull) await trip.useEmbeddedQueues();
   await trip.issueHandles("before");
-  await trip.rotate("node1", commandsOf(release));
+  await trip.rotate("node1", commandsOf(lastRelease));
   if (trip.exchangesSnapshots) await takeSnapshots(cluster, ["node1"]);
 
   // Only one node gets `--hold-level`. That must also hold back the shards that it does not replicate, even while it is
   // down.
   const holder = cluster.ids.at(-1)!;
-  // The first release must ignore the audit log that a node with tokens writes.
-  const hold = { "--hold-level": String(release.level), ...(!secure && { "--tokens": "accept" }) };
+  const hold = { "--hold-level": String(lastRelease.level) };
   await trip.restartAll(cluster.ids, current, { [holder]: hold });
-  await until("the hold is logged", () => cluster.node(holder).output.includes(`is at feature level ${release.level}`));
-  if (!isAtLeast(release, "0.5.0")) await expectBoundsRefused(cluster.client("node1"));
+  await until("the hold is logged", () =>
+    cluster.node(holder).output.includes(`is at feature level ${lastRelease.level}`),
+  );
   await trip.rotate("node2", currentCommands);
   // This records the count and moves no replica, so the holder still lacks some shards.
   await trip.setReplicas("3", currentCommands);
@@ -89,12 +87,12 @@ export async function roundTrip(release: Release, options: Pick<ClusterOptions, 
   await trip.issueHandles("in-a-snapshot");
   await takeSnapshots(cluster, cluster.runningIds);
   await trip.issueHandles("in-the-log");
-  expect(await levels(cluster)).toEqual([release.level]);
+  expect(await levels(cluster)).toEqual([lastRelease.level]);
 
   await trip.restartAll(cluster.ids.toReversed(), earlier);
-  await trip.check(commandsOf(release));
+  await trip.check(commandsOf(lastRelease));
   await trip.issueHandles("after-the-rollback");
-  await trip.setReplicas("all", commandsOf(release));
+  await trip.setReplicas("all", commandsOf(lastRelease));
 
   for (const id of cluster.ids) await trip.restart(id, current);
   await until("every group rises", async () => Bun.deepEquals(await levels(cluster), [FEATURE_LEVEL]));
@@ -158,24 +156,22 @@ class Trip {
 
   constructor(
     private readonly cluster: ProcessCluster,
-    private readonly release: Release,
     private readonly endpoint: Endpoint,
     private readonly loads: Load[],
   ) {}
 
   get exchangesSnapshots(): boolean {
-    return this.clients !== undefined && isAtLeast(this.release, "0.4.0");
+    return this.clients !== undefined;
   }
 
   async useEmbeddedQueues(): Promise<void> {
-    const { cluster, release } = this;
-    const library = await libraryOf(release);
-    const keyPair = keyPairOf(await succeed(cluster, commandsOf(release), "token", "env", "--json"));
+    const { cluster } = this;
+    const library = await libraryOf(lastRelease);
+    const keyPair = keyPairOf(await succeed(cluster, commandsOf(lastRelease), "token", "env", "--json"));
     const nodes = cluster.ids.map((id) => sqsAt(cluster.url(id), cluster.ca, keyPair));
     this.clients = { library, sqs: nodes[0]! };
     this.loads.push(jobLoad(cluster, library), await sqsLoad(nodes));
-    if (isAtLeast(release, "0.4.0")) this.loads.push(await pushLoad(cluster, library, this.endpoint));
-    if (!isAtLeast(release, "0.7.0")) return;
+    this.loads.push(await pushLoad(cluster, library, this.endpoint));
     // Each version's clients produce for the other's.
     for (const [name, producer, consumer] of [
       ["released", library, currentLibrary],
@@ -186,16 +182,15 @@ class Trip {
     }
   }
 
-  /** Gives a validator a new key, unless the release is too old to support that. */
+  /** Gives a validator a new key. */
   async rotate(id: string, commands: Commands): Promise<void> {
-    if (!isAtLeast(this.release, "0.3.0")) return;
     await this.progress();
     await succeed(this.cluster, commands, "ledger", "rotate", id, "--dir", this.cluster.keys);
   }
 
-  /** Sets the replica count of the embedded queues, unless the release is too old to support that. */
+  /** Sets the replica count of the embedded queues. */
   async setReplicas(count: string, commands: Commands): Promise<void> {
-    if (this.clients === undefined || !isAtLeast(this.release, "0.6.0")) return;
+    if (this.clients === undefined) return;
     // A change is refused until every node has reconnected to the one that restarted last.
     await succeed(this.cluster, commands, "status", "--wait-for", String(this.cluster.ids.length));
     await succeed(this.cluster, commands, "cluster", "replicas", count, "--wait");
@@ -205,22 +200,16 @@ class Trip {
   async issueHandles(name: string): Promise<void> {
     const { cluster, handles } = this;
     handles.push(await basicHandles(cluster.client("node1"), name));
-    if (!isAtLeast(this.release, "0.2.0")) return;
     handles.push(await workerHandles(cluster.client("node1"), name, handles.length), await tokenHandles(cluster, name));
-    if (isAtLeast(this.release, "0.5.0"))
-      handles.push(await boundHandles(cluster, await libraryOf(this.release), name));
+    handles.push(await boundHandles(cluster, await libraryOf(lastRelease), name));
     if (this.clients === undefined) return;
     const { library, sqs } = this.clients;
     handles.push(await jobHandles(cluster, library, name), await sqsHandles(sqs, name));
-    if (!isAtLeast(this.release, "0.4.0")) return;
     handles.push(await flowHandles(cluster, library, name), await moveHandles(cluster, sqs, name));
     handles.push(await pushHandles(cluster, this.endpoint, name));
-    if (!isAtLeast(this.release, "0.5.0")) return;
     handles.push(await failingPushHandles(cluster, this.endpoint, name));
     handles.push(await orderHandles(cluster, library, sqs, name));
-    if (!isAtLeast(this.release, "0.6.0")) return;
     handles.push(await jobBoundHandles(cluster, library, name));
-    if (!isAtLeast(this.release, "0.7.0")) return;
     handles.push(await topicAndJsonHandles(cluster, library, name, handles.length));
     handles.push(await missedPushHandles(cluster, this.endpoint, name));
   }
@@ -262,7 +251,7 @@ class Trip {
     await this.cluster.ready(id);
     await this.progress();
     // After a timeout, these lines tell a slow trip from one that hung.
-    console.log(`${process.uptime().toFixed(0)} s: the trip of ${this.release.version} has restarted ${id}`);
+    console.log(`${process.uptime().toFixed(0)} s: the trip has restarted ${id}`);
   }
 
   /** Presents all handles, and verifies the ledger and the audit logs with the commands of the running version. */
@@ -276,7 +265,6 @@ class Trip {
     const genesis = ["--genesis", cluster.genesis];
     writeFileSync(ledger, await succeed(cluster, commands, "ledger", "export"));
     await succeed(cluster, commands, "ledger", "verify", ledger, ...genesis);
-    if (!isAtLeast(this.release, "0.2.0")) return;
     for (const { id, dataDirectory } of cluster.nodes) {
       const log = ["--id", id, "--data", dataDirectory];
       await succeed(cluster, commands, "audit", "verify", ...log, ...genesis, "--ledger", ledger);

@@ -166,6 +166,22 @@ test.each([
   },
 );
 
+test("a stored successor that has reused an identity still answers each retry with its first entry", async () => {
+  using nodes = new Nodes([directoryWith(first, second), directoryWith(), directoryWith()]);
+  const serviceOf = (isRecorded: boolean) =>
+    ({
+      isClosed: false,
+      host: { settings: { node: "node1" }, remembers: () => isRecorded },
+      checkSignature: async () => {},
+    }) as unknown as LedgerService;
+  const reused = { ...invoice(1), operation: encodeUtf8("{}") };
+  expect(await earlierEntry(nodes.all[0]!, serviceOf(true), invoice(1))).toMatchObject({ sequence: 1 });
+  expect(await earlierEntry(nodes.all[0]!, serviceOf(true), reused)).toBeUndefined();
+  await expect(earlierEntry(nodes.all[0]!, serviceOf(false), reused)).rejects.toMatchObject({
+    code: "timestamp_reused",
+  });
+});
+
 test("a successor finds what the earlier ledger itself would have found, whichever node gets the request", () => {
   const random = new Prng(41);
   const nodes = ["a", "b", "c"];

@@ -1,7 +1,5 @@
-/** The refusals whose codes differed from Amazon's in 0.4.0, and their neighbours that did not. */
-import { describe, expect, test } from "bun:test";
-import { has } from "../../../../support/needs.ts";
-import { type Release, releases } from "../../../../support/releases/releases.ts";
+/** Refusals whose codes are easy to confuse. They must be Amazon's. */
+import { expect, test } from "bun:test";
 import { localSqs } from "../../../../support/sqs/local-sqs.ts";
 
 const PARAMETER = "InvalidParameterValueException";
@@ -22,27 +20,27 @@ const allow = (redrivePermission: string, sourceQueueArns?: string[]) =>
 const send = (fields: object): Request => ["SendMessage", { QueueUrl: "q", MessageBody: "m", ...fields }];
 const ungrouped = { Id: "a", MessageBody: "m", MessageDeduplicationId: "d" };
 
-const CASES: [request: Request, code: string, formerCode?: string][] = [
-  [["SendMessageBatch", { QueueUrl: "q.fifo", Entries: [ungrouped] }], PARAMETER, MISSING],
+const CASES: [request: Request, code: string][] = [
+  [["SendMessageBatch", { QueueUrl: "q.fifo", Entries: [ungrouped] }], PARAMETER],
   [send({ QueueUrl: "q.fifo", ...ungrouped }), MISSING],
-  [send({ MessageAttributes: { a: { DataType: "String", StringValue: "\b" } } }), PARAMETER, CONTENTS],
-  [send({ MessageAttributes: { a: { DataType: "String.\b", StringValue: "v" } } }), PARAMETER, CONTENTS],
+  [send({ MessageAttributes: { a: { DataType: "String", StringValue: "\b" } } }), PARAMETER],
+  [send({ MessageAttributes: { a: { DataType: "String.\b", StringValue: "v" } } }), PARAMETER],
   [send({ MessageBody: "\b" }), CONTENTS],
-  [set({ FifoQueue: "true" }), NAME, VALUE],
-  [set({ FifoQueue: "maybe" }), NAME, VALUE],
+  [set({ FifoQueue: "true" }), NAME],
+  [set({ FifoQueue: "maybe" }), NAME],
   [set({ FifoQueue: "false" }, "q.fifo"), VALUE],
   [set({ FifoQueue: "true" }, "q.fifo"), ACCEPTED],
-  [set({ KmsMasterKeyId: "key", SqsManagedSseEnabled: "true" }), NAME, VALUE],
-  [set(redrive({ maxReceiveCount: 1 })), PARAMETER, VALUE],
-  [create(redrive({ deadLetterTargetArn: "dead", maxReceiveCount: 1 })), PARAMETER, VALUE],
-  [set(redrive({ deadLetterTargetArn: ARN, maxReceiveCount: "many" })), PARAMETER, VALUE],
-  [set(redrive({ deadLetterTargetArn: ARN, maxReceiveCount: 0 })), PARAMETER, VALUE],
-  [set(redrive({ deadLetterTargetArn: ARN, colour: "red" })), PARAMETER, VALUE],
+  [set({ KmsMasterKeyId: "key", SqsManagedSseEnabled: "true" }), NAME],
+  [set(redrive({ maxReceiveCount: 1 })), PARAMETER],
+  [create(redrive({ deadLetterTargetArn: "dead", maxReceiveCount: 1 })), PARAMETER],
+  [set(redrive({ deadLetterTargetArn: ARN, maxReceiveCount: "many" })), PARAMETER],
+  [set(redrive({ deadLetterTargetArn: ARN, maxReceiveCount: 0 })), PARAMETER],
+  [set(redrive({ deadLetterTargetArn: ARN, colour: "red" })), PARAMETER],
   [set(redrive(7)), VALUE],
   [set({ RedrivePolicy: "{" }), VALUE],
-  [allow("byQueue"), PARAMETER, VALUE],
-  [allow("denyAll", [ARN]), PARAMETER, VALUE],
-  [allow("byQueue", Array<string>(11).fill(ARN)), PARAMETER, VALUE],
+  [allow("byQueue"), PARAMETER],
+  [allow("denyAll", [ARN]), PARAMETER],
+  [allow("byQueue", Array<string>(11).fill(ARN)), PARAMETER],
   [allow("some"), VALUE],
   [set({ VisibilityTimeout: "43201" }), VALUE],
   // Amazon refuses these.
@@ -53,23 +51,15 @@ const CASES: [request: Request, code: string, formerCode?: string][] = [
   [set(redrive({})), ACCEPTED],
 ];
 
-async function codeOf(request: Request, release?: Release): Promise<string> {
-  const { sqs } = await localSqs(release && { release });
+async function codeOf(request: Request): Promise<string> {
+  const { sqs } = await localSqs();
   for (const QueueName of ["q", "dead"]) await sqs("CreateQueue", { QueueName });
   await sqs("CreateQueue", { QueueName: "q.fifo", Attributes: { FifoQueue: "true" } });
   return (await sqs(...request)).error ?? ACCEPTED;
 }
 
-const hasHistory = has("history");
-for (const [request, code, formerCode = code] of CASES) {
-  describe(JSON.stringify(request).slice(0, 200), () => {
-    test(`is ${code}`, async () => {
-      expect(await codeOf(request)).toBe(code);
-    });
-
-    test.if(hasHistory)(`is ${formerCode} in 0.4.0`, async () => {
-      const release = releases.find(({ version }) => version === "0.4.0");
-      expect(await codeOf(request, release)).toBe(formerCode);
-    });
+for (const [request, code] of CASES) {
+  test(`${JSON.stringify(request).slice(0, 200)} is ${code}`, async () => {
+    expect(await codeOf(request)).toBe(code);
   });
 }

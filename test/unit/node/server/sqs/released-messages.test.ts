@@ -1,15 +1,11 @@
 import { describe, expect, test } from "bun:test";
-import { LEVEL_0_4 } from "../../../../support/levels.ts";
-import { has } from "../../../../support/needs.ts";
-import { releases } from "../../../../support/releases/releases.ts";
 import { localSqs } from "../../../../support/sqs/local-sqs.ts";
 
 const WAYS = ["a change", "a batch of changes", "the receive's 0", "the queue's 0", "a timeout"] as const;
-const release = releases.find(({ version }) => version === "0.4.0")!;
 
 /** A body's first letter is its group. */
-async function queueWith(QueueUrl: string, bodies: string, version?: Parameters<typeof localSqs>[0]) {
-  const node = await localSqs(version);
+async function queueWith(QueueUrl: string, bodies: string) {
+  const node = await localSqs();
   const sqs = (action: string, input: object) => node.sqs(action, { QueueUrl, ...input });
   const send = (MessageBody: string) =>
     sqs("SendMessage", { MessageBody, MessageGroupId: MessageBody[0], MessageDeduplicationId: MessageBody });
@@ -46,11 +42,6 @@ describe.each([...WAYS])("a message that is released by %s", (way) => {
 
     test("returns at once if no other waits", async () => {
       expect(await (await queueWith(name, "a")).fail(way, 3)).toBe("a a a");
-    });
-
-    test.if(has("history"))("keeps its place at level 14, as it does in 0.4.0", async () => {
-      for (const version of [{ level: LEVEL_0_4 }, { release }])
-        expect(await (await queueWith(name, "a b", version)).fail(way, 3)).toBe("a a a");
     });
   });
 

@@ -1,7 +1,6 @@
 import { parseAccept } from "hono/utils/accept";
 import { clusterStatus, health, nodeStatus, readiness, recordBackup, transferLeadership } from "../src/api/cluster.ts";
 import { downloadBackup, readMetrics } from "../src/api/documents.ts";
-import { readsOnlyFirstBackups } from "./http/old-clients.ts";
 import { addNode, recoverShard, removeNode, setReplicas } from "../src/api/members.ts";
 import type { ApplicationDependencies } from "../src/node/server/assembly/application.ts";
 import { MOMENT_HEADER, UNAUDITED_HEADER } from "../src/node/server/features/backup/backup-caveats.ts";
@@ -54,7 +53,6 @@ function backupRoute({ dispatcher }: Front, backups: NonNullable<ApplicationDepe
       only: input.group ?? input.part,
       snapshotId: input.cut,
       token: requester?.token,
-      needsFirstFormat: readsOnlyFirstBackups(request),
     });
     const headers = {
       "Content-Type": "application/octet-stream",

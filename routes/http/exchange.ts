@@ -1,6 +1,5 @@
 import { upgradeConnection } from "../../src/api/documents.ts";
 import { ApiError, throwIfRefused } from "../../src/api/errors.ts";
-import { adaptReply } from "./old-clients.ts";
 import { printJson } from "../../src/api/json-text.ts";
 import { type Operation, waitMsOf } from "../../src/api/operation.ts";
 import { assert } from "../../src/core/kernel/assert.ts";
@@ -252,8 +251,8 @@ export class HttpExchange implements Exchange<Response> {
   }
 
   succeed(output: unknown): Response {
-    const { operation, isPublic } = this.endpoint;
-    const response = output instanceof Response ? output : this.printed(output);
+    const { operation, isPublic, print, init } = this.endpoint;
+    const response = output instanceof Response ? output : new Response(print(output), init);
     return isPublic && operation !== upgradeConnection ? this.limitSockets(response) : response;
   }
 
@@ -269,14 +268,6 @@ export class HttpExchange implements Exchange<Response> {
   end(): void {
     this.upload?.end();
     if (this.interrupt !== undefined) this.endpoint.front.dispatcher.waits?.delete(this.interrupt);
-  }
-
-  private printed(output: unknown): Response {
-    const { operation, print, init } = this.endpoint;
-    const adapted = adaptReply(operation.name, output, this.request);
-    const response = new Response(print(adapted?.output ?? output), init);
-    if (adapted?.guessedVersion !== undefined) response.headers.set("Mufakat-Reply-Version", adapted.guessedVersion);
-    return response;
   }
 
   protected limitSockets(response: Response): Response {

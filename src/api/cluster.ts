@@ -57,7 +57,7 @@ export const clusterStatus = operation({
     consistency: Consistency.default("linearizable"),
     /**
      * `all` adds every optional field, including those of later releases, so the caller must ignore unknown ones.
-     * `full` adds only those that release 0.2.0 knows, because its commands reject any other.
+     * `full` means the same.
      */
     detail: z.enum(["full", "all"], { error: 'must be "full" or "all"' }).optional(),
   }),
@@ -78,7 +78,7 @@ export const clusterStatus = operation({
      */
     expected_nodes: z.array(z.string()).readonly().optional(),
     version: z.string(),
-    /** The replication factor of queues that the cluster was created with. Earlier releases omit it. */
+    /** The replication factor of queues that the cluster was created with. */
     queue_replicas: z.int().optional(),
     /** The replication factor in force, given enough nodes. Only with `detail=all`. */
     current_queue_replicas: QueueReplicas.optional(),
@@ -140,9 +140,7 @@ export const clusterStatus = operation({
         hold: z.int().nullable(),
       })
       .optional(),
-    /**
-     * When the newest verified backup was taken, or null if none is recorded. Only with `detail=all`, from level 10.
-     */
+    /** When the newest verified backup was taken, or null if none is recorded. Only with `detail=all`. */
     last_backup_at_ms: z.int().nullable().optional(),
     /** How this node sees the Redis of each store that uses one. Only with `detail=all`. */
     redis: z
@@ -168,7 +166,7 @@ export const clusterStatus = operation({
       .optional(),
     /** A joining node copies this to recognize the same Redis. Only with `detail=all`, and if a store is in Redis. */
     redis_identity: RedisIdentity.optional(),
-    /** The certificate of `--client-cert`, if one is set. Only with `detail`. */
+    /** The certificate of `--client-cert`, if one is set. Only with `detail=all`. */
     client_certificate: z
       .strictObject({
         expires_at_ms: z.int(),
@@ -179,9 +177,9 @@ export const clusterStatus = operation({
         problem: z.string().optional(),
       })
       .optional(),
-    /** Add this to a member's client port to get its `--tls-port`, if one is set. Only with `detail`. */
+    /** Add this to a member's client port to get its `--tls-port`, if one is set. Only with `detail=all`. */
     tls_port_offset: z.int().optional(),
-    /** This node's certificate, if it uses one. Only with `detail`. */
+    /** This node's certificate, if it uses one. Only with `detail=all`. */
     tls: z
       .strictObject({
         peer_tls: z.enum(["off", "accept", "dial", "require"]),
@@ -236,15 +234,14 @@ export const clusterStatus = operation({
           snapshot_index: z.int(),
           /** Entries up to this index exist only in snapshots. */
           compacted_index: z.int(),
-          /** Node ids of the voters and learners, according to the group's own log. Earlier releases omit them. */
+          /** Node ids of the voters and learners, according to the group's own log. */
           voters: z.array(z.string()).readonly().optional(),
           learners: z.array(z.string()).readonly().optional(),
-          /** The target number of voters for the current membership. Earlier releases omit it. */
+          /** The target number of voters for the current membership. */
           replicas_wanted: z.int().optional(),
           /**
            * The voters that have all committed entries, according to the leader. Do not touch another node's data while
-           * there are fewer than `replicas_wanted`. Absent if no leader has reported for 3 s, or it runs an earlier
-           * release.
+           * there are fewer than `replicas_wanted`. Absent if no leader has reported for 3 s.
            */
           in_sync: z.array(z.string()).readonly().optional(),
           /**
@@ -267,7 +264,7 @@ export const clusterStatus = operation({
           /**
            * Explains the placement: every node visited on the hash ring until the shard had enough replicas. `taken`:
            * the node gets a replica. `full`: it gets none, because it has reached its quota of replicas. `kept`: it
-           * gets none, because its capacity is reserved for a later shard. Earlier releases omit this field.
+           * gets none, because its capacity is reserved for a later shard.
            */
           ring_offers: z
             .array(z.strictObject({ node: z.string(), verdict: z.enum(["taken", "full", "kept"]) }))

@@ -20,7 +20,7 @@ import { Base64Bytes, bytesOfField } from "./text/base64.ts";
 const DEFAULT_PAGE = 100;
 const DEFAULT_FAILURES = 20;
 
-/** BullMQ's `prefix`. It decides the shard, and may be empty from feature level 14. */
+/** BullMQ's `prefix`. It decides the shard, and may be empty. */
 const KeyPrefix = z.union([Name, z.literal("")]);
 const MAX_BASE64_LENGTH = Math.ceil(limits.maxJobRequestBytes / 3) * 4;
 /** Base64 text, or raw bytes if the field has arrived as the attachment of a binary frame. */
@@ -134,14 +134,14 @@ export const jobQueueFigures = {
   oldest_waiting_ms: z.int(),
   /** Present if the queue has jobs to run, is not paused, and lists no worker. */
   no_worker: z.literal(true).optional(),
-  /** Present if the queue has reached its size limit, and refuses new jobs. Needs feature level 17. */
+  /** Present if the queue has reached its size limit, and refuses new jobs. */
   full: z.literal(true).optional(),
   /** The counts since the queue was created. They include the jobs that have been removed. */
   totals: z.strictObject({
     completed: z.int(),
     failed: z.int(),
     stalled: z.int(),
-    /** These two need feature level 17. `retried` counts the failed attempts that were not a job's last. */
+    /** `retried` counts the failed attempts that were not a job's last. */
     added: z.int().optional(),
     retried: z.int().optional(),
   }),

@@ -43,7 +43,7 @@ export const nodeFigures = operation({
     fsync: Durations,
     turns: Durations,
     cache: cacheStatistics.output.omit({ latency: true }),
-    /** The clients' near caches that this node tracks. Nodes of 0.2.0 leave it out. */
+    /** The clients' near caches that this node tracks. */
     near_cache: z
       .strictObject({
         clients: z.int(),

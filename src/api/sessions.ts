@@ -28,10 +28,7 @@ export const forcedRelease = {
   when: (input: Holder): boolean => namesSession(input) || (input.owner === undefined && input.session === undefined),
 } as const;
 
-/**
- * Matches the owner names that the client library generates: `NAME~RANDOM-COUNT`. It does not match those of 0.2.0,
- * which lack the `~` and cannot be told from a user's `HOST-PID`.
- */
+/** Matches the owner names that the client library generates: `NAME~RANDOM-COUNT`. */
 const GENERATED_OWNER = /~[\da-z]{16,22}-\d+$/;
 
 /**
@@ -48,10 +45,7 @@ export const openSession = operation({
   summary: "Open a session. Its id is a secret that no other operation reveals.",
   input: z.strictObject({
     ttl: Ttl.default(defaultTtlMs),
-    /**
-     * A name for the client, such as its host and pid. From feature level 9 on, others see the session as
-     * `session-N@NAME`.
-     */
+    /** A name for the client, such as its host and pid. Others see the session as `session-N@NAME`. */
     name: ClientName.optional(),
   }),
   output: SessionLease,
@@ -72,7 +66,7 @@ export const renewSession = operation({
     session: SessionId,
     /**
      * The locks that the client wants to confirm it still holds, because an operator can release a lock while the
-     * session lives on. Nodes before 0.7.0 refuse this field.
+     * session lives on.
      */
     locks: CheckedNames.optional(),
     /** Like `locks`, for the semaphores whose permits the client wants to confirm it still holds. */

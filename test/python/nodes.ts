@@ -1,16 +1,13 @@
 /** Runs three nodes with TLS, tokens and a ledger for pytest. Each line of its input is a command, which gets one line back. */
 import { rmSync } from "node:fs";
 import { createInterface } from "node:readline";
-import { LEVEL_0_7 } from "../support/levels.ts";
 import { shardOf } from "../../src/core/ring/shard-of.ts";
 import { connect, RawJson } from "../../src/library/client/index.ts";
 import { ProcessCluster } from "../support/cluster/process-cluster.ts";
 import { BullmqApp } from "../support/jobs/bullmq-app.ts";
 import { createDatabase, postgresFolder } from "../support/postgres/postgres-server.ts";
-import { hasHistory, releases, sourceOf } from "../support/releases/releases.ts";
 
 await using nodes = await ProcessCluster.start({ size: 3, secure: true, ledger: true });
-await using others = new AsyncDisposableStack();
 await nodes.featureLevelRaised();
 const urls = nodes.ids.map((id) => nodes.url(id));
 
@@ -37,16 +34,6 @@ const commands: Record<string, (argument: string) => unknown> = {
     rmSync(`${nodes.genesis}.created`, { force: true });
     await heal();
     await nodes.featureLevelRaised();
-  },
-  /** Starts a single node that holds the level before 0.7.0, or one of 0.6.0. Returns its address, if it can. */
-  async withoutJsonJobs(kind) {
-    if (kind === "older" && !hasHistory()) return undefined;
-    const older = releases.find(({ version }) => version === "0.6.0")!;
-    const options =
-      kind === "held"
-        ? { flags: ["--hold-level", String(LEVEL_0_7 - 1)] }
-        : { program: [process.execPath, `${sourceOf(older)}/src/main.ts`] };
-    return others.use(await ProcessCluster.start({ size: 1, ...options })).url("node1");
   },
   /** Creates a database in a folder. Returns the command that serves it, or nothing without PostgreSQL. */
   postgres(place) {

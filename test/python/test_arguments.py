@@ -192,7 +192,7 @@ def test_an_error_survives_pickling(cluster, name):
 
 
 @pytest.mark.parametrize("base", [enum.Enum, enum.IntEnum, enum.IntFlag])
-def test_an_enum_s_member_counts_as_its_number(other, name, base, caplog):
+def test_an_enum_s_member_counts_as_its_number(other, name, base):
     shop = base("Shop", {"TEA": 4}, type=int if base is enum.Enum else None)
     with other.lock(shop.TEA):
         assert other.try_lock(4) is None
@@ -201,16 +201,14 @@ def test_an_enum_s_member_counts_as_its_number(other, name, base, caplog):
     assert pages.get(4) == "tea"
     pages.invalidate(4)
     assert pages.get(4) is None
-    assert caplog.text.count("named it") == (str(shop.TEA) != "4")
 
 
-def test_each_member_of_a_combined_flag_is_a_tag(other, name, caplog):
+def test_each_member_of_a_combined_flag_is_a_tag(other, name):
     rights, pages = enum.IntFlag("Rights", {"READ": 1, "WRITE": 2, "BOTH": 3, "RUN": 4}), other.cache_namespace(name)
     for tags, left in [(rights.READ, None), (2, None), (rights.WRITE | rights.RUN, None), (rights.RUN, 1), (4, 1)]:
         pages.set("a", 1, tags=rights.READ | rights.WRITE)
         pages.invalidate(tags)
         assert pages.get("a") == left
-    assert caplog.text.count("named it") == (str(rights.READ) != "1")
 
 
 @pytest.mark.parametrize("value", [0, 3, 8])

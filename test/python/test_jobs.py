@@ -406,16 +406,3 @@ def test_the_warnings_of_a_claim_are_logged(other, nodes, name, work, caplog):
     nodes.ask("bullmq", program)
     work(other, lambda _: None)
     eventually(lambda: "repeatStrategy" in caplog.text)
-
-
-@pytest.mark.parametrize(("kind", "cause"), [("older", r"0\.7\.0 or later"), ("held", "feature level 17")])
-def test_a_cluster_without_json_jobs_is_named_as_the_cause(nodes, stack, work, background, caplog, kind, cause):
-    url = nodes.ask("withoutJsonJobs", kind) or pytest.skip("the history of the repository is missing")
-    cluster = stack.enter_context(mufakat.connect(url, timeout=5 * DEADLINE))
-    queue = cluster.job_queue("a")
-    # A call that retried until its timeout would miss this deadline.
-    for call in (background(queue.add, "a", {}), background(queue.get, "1")):
-        with pytest.raises(mufakat.MufakatError, match=f"feature_level.*{cause}"):
-            call.result(DEADLINE)
-    work(cluster, print)
-    eventually(lambda: "feature_level" in caplog.text)

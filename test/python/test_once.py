@@ -165,15 +165,13 @@ def test_a_claim_that_takes_longer_than_its_time_is_not_won(relayed, relay, othe
 
 
 @pytest.mark.parametrize(("kind", "value"), [(int, 7), (str, "tea")])
-def test_an_enum_s_member_in_the_name_counts_as_its_value(other, name, clock, caplog, kind, value):
+def test_an_enum_s_member_in_the_name_counts_as_its_value(other, name, clock, kind, value):
     member = enum.Enum("Shop", {"TEA": value}, type=kind).TEA
     job = other.once(name + ":{shop}", every=60)(lambda shop: "ran")
     assert [job(member), job(value), job(member)] == ["ran", None, None]
-    assert caplog.text.count("named it") == (f"{member}" != f"{value}")
 
 
-def test_a_member_of_a_plain_enum_keeps_its_name(other, name, clock, caplog):
+def test_a_member_of_a_plain_enum_keeps_its_name(other, name, clock):
     region, tier = enum.Enum("Region", "EU"), enum.Enum("Tier", "GOLD")
     job = other.once(name + ":{group}", every=60)(lambda group: "ran")
     assert [job(region.EU), job(tier.GOLD), job("Region.EU")] == ["ran", "ran", None]
-    assert "named it" not in caplog.text

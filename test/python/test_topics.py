@@ -7,7 +7,6 @@ from decimal import Decimal
 
 import pytest
 
-import mufakat
 from mufakat import Gap, MufakatError, TopicSettings
 from mufakat._nodes import Nodes
 from mufakat._settings import Settings
@@ -309,15 +308,6 @@ def test_configure_changes_only_the_given_settings(topic):
 def test_a_wrong_argument_is_refused(topic, call):
     with pytest.raises(MufakatError, match="bad_request"):
         call(topic)
-
-
-@pytest.mark.parametrize("kind", ["held", "older"])
-def test_a_cluster_without_topics_is_named_as_the_cause(nodes, stack, kind):
-    url = nodes.ask("withoutJsonJobs", kind) or pytest.skip("the history of the repository is missing")
-    topic = stack.enter_context(mufakat.connect(url, timeout=DEADLINE)).topic("a")
-    for call in (topic.listen, lambda: topic.unsubscribe("a")):
-        with pytest.raises(MufakatError, match="feature_level: Topics"):
-            call()
 
 
 @pytest.mark.parametrize("topic_name", ["a", "orders", "é😀", "x" * 500])

@@ -130,10 +130,7 @@ export const documentedLimits: Readonly<Record<string, Rows>> = {
     maxPushStartMs: ["the time to connect to a webhook", "the webhook counts as down"],
     maxPushPauseMs: ["the wait for `Retry-After`", "the webhook is probed"],
     maxFreeMisses: ["`freeMisses`", INVALID],
-    maxPushTroubled: [
-      "messages per webhook whose last request a node remembers",
-      "the oldest is forgotten, and below feature level 17 so is its count of misses",
-    ],
+    maxPushTroubled: ["messages per webhook whose last request a node remembers", "the oldest is forgotten"],
     maxPushRequests: [
       "a node's concurrent webhook requests; a queue gets no more slots than remain free",
       "messages wait",

@@ -8,7 +8,7 @@ const UNRELEASED = /^## Unreleased\n+(?:The next version is \S+\s+)?/m;
 
 /**
  * Replaces the version where a file means the current one: in manifests, example replies, image tags and the names of
- * packages. A sentence such as "needs 0.4.0" stays true after a release, so it does not change.
+ * packages. A sentence such as "needs 0.8.0" stays true after a release, so it does not change.
  */
 export function replaceVersion(path: string, text: string, from: string, to: string): string {
   const prefix = versionPrefix(path);

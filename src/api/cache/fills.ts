@@ -31,7 +31,7 @@ export const beginFill = operation({
   output: z.discriminatedUnion("status", [
     z.strictObject({ status: z.literal("found"), ...entryFields }),
     z.strictObject({ status: z.literal("granted"), key: z.string(), fill_token: z.string() }),
-    /** Another client still held the fill token when the wait ended. `fill_id` needs feature level 9. */
+    /** Another client still held the fill token when the wait ended. */
     z.strictObject({ status: z.literal("loading"), key: z.string(), fill_id: z.string().optional() }),
   ]),
   errors: ["read_only_origin", "feature_level", ...fillErrors],

@@ -70,7 +70,7 @@ export const pollRecalls = operation({
     lease_ms: z.int(),
     /**
      * If positive, the node neither lets the client cache a value nor gives it a lease for this long. That happens if
-     * the client was slow, the node is stopping, or the feature level is below 13.
+     * the client was slow, or the node is stopping.
      */
     barred_ms: z.int(),
     /**

@@ -25,7 +25,7 @@ type Kept = Pick<CommandOf<"finish">, "keepCount" | "keepMs" | "keepLimit">;
 
 /**
  * Parses job options and drops those that are `null`, as BullMQ on Redis does, because BullMQ would read `null` as 0.
- * Jobs that release 0.3.0 stored may have such options.
+ * Stored jobs may have such options.
  */
 export function parseOptions(json: string): unknown {
   return JSON.parse(json, json.includes(":null") ? (_, value: unknown) => value ?? undefined : undefined);

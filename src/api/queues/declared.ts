@@ -1,6 +1,5 @@
 /** The API's fields for the queue settings and message attributes that `src/core/queue` declares. */
 import { z } from "zod";
-import { FIRST_FEATURE_LEVEL } from "../../core/kernel/feature-level.ts";
 import {
   type DeclaredAttribute,
   MESSAGE_ATTRIBUTES,
@@ -31,7 +30,6 @@ const SETTINGS = QUEUE_SETTINGS.map((setting) => ({
   key: settingKey(setting),
   input: snakeCase(setting.name),
   output: snakeCase(settingKey(setting)),
-  isLater: setting.since > FIRST_FEATURE_LEVEL,
 }));
 
 export const settingInputs = Object.fromEntries(
@@ -41,8 +39,11 @@ export const settingInputs = Object.fromEntries(
   ]),
 ) as Record<SettingField, z.ZodOptional<ReturnType<typeof integer>>>;
 
+/** Nodes of 0.7.0 leave these out while they are 0. */
+const OPTIONAL_OUTPUTS: readonly string[] = ["max_messages", "max_bytes"];
+
 export const settingOutputs = Object.fromEntries(
-  SETTINGS.map(({ output, isLater }) => [output, isLater ? z.int().optional() : z.int()]),
+  SETTINGS.map(({ output }) => [output, OPTIONAL_OUTPUTS.includes(output) ? z.int().optional() : z.int()]),
 ) as Record<SnakeCase<SettingKey>, z.ZodInt>;
 
 /** Leaves out omitted settings, because an undefined value would overwrite the current one. */
@@ -52,13 +53,8 @@ export function settingsOf(fields: { readonly [Field in SettingField]?: number |
   );
 }
 
-/**
- * A setting that was added after the first feature level is left out while it has its default, because the CLI of an
- * earlier release refuses a reply with an unknown field.
- */
 export function settingFields(settings: QueueSettings): Record<SnakeCase<SettingKey>, number> {
-  const shown = SETTINGS.filter((setting) => !setting.isLater || settings[setting.key] !== setting.default);
-  return Object.fromEntries(shown.map(({ key, output }) => [output, settings[key]])) as ReturnType<
+  return Object.fromEntries(SETTINGS.map(({ key, output }) => [output, settings[key]])) as ReturnType<
     typeof settingFields
   >;
 }

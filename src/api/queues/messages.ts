@@ -104,11 +104,8 @@ const delivery = {
   last_attempt: z.boolean().optional(),
 };
 
-/**
- * The CLI of release 0.1.0 rejects unknown fields in a reply, so a request must ask for `failures` and `last_attempt`.
- */
 const withFailures = {
-  /** From feature level 9 on, adds `failures` and `last_attempt` to each message. */
+  /** Adds `failures` and `last_attempt` to each message. */
   with_failures: Switch.default(false),
 };
 
@@ -186,7 +183,7 @@ export const subscribe = operation({
     ...withFailures,
     /**
      * The worker's description of itself, for the queue's list of workers. Send it with the first request, and then
-     * every few seconds. Ignored below feature level 9.
+     * every few seconds.
      */
     worker: z
       .strictObject({

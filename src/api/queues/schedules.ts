@@ -26,13 +26,13 @@ export const setSchedule = operation({
       ...ScheduleName,
       /** Five fields, or six with seconds first. Give either this or `every`. */
       cron: text(limits.maxCronBytes).optional(),
-      /** Fires at each multiple of this interval since the Unix epoch. Needs feature level 9. */
+      /** Fires at each multiple of this interval since the Unix epoch. */
       every: duration(limits.minScheduleIntervalMs, limits.maxScheduleIntervalMs).optional(),
       /** The time zone of `cron`: an IANA name, such as Asia/Jakarta. */
       zone: text(limits.maxZoneBytes).default("UTC"),
       /** Whether firings missed while there was no leader produce one message in total, or none. */
       missed: Missed.default("once"),
-      /** `skip` publishes nothing while the schedule's last message waits or is in flight. Needs feature level 9. */
+      /** `skip` publishes nothing while the schedule's last message waits or is in flight. */
       overlap: Overlap.default("allow"),
       data: MessageData,
       ...messageOptions,

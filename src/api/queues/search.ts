@@ -53,7 +53,7 @@ const search = {
 const FoundMessage = z.strictObject({
   state: MessageState,
   ...shownMessage,
-  /** When it became a dead letter. The shards record this from feature level 17 on. */
+  /** When it became a dead letter. Absent if the shard did not record such times yet. */
   dead_at_ms: z.int().optional(),
 });
 

@@ -68,7 +68,7 @@ export const nackMessages = operation({
       reason: Reason.optional(),
       /** Processing never began or was called off: requeue the message at once and count no failure (rule U1). */
       unstarted: Switch.default(false),
-      /** A retry cannot help: make the message a dead letter at once. Needs feature level 9. */
+      /** A retry cannot help: make the message a dead letter at once. */
       dead_letter: Switch.default(false),
     })
     .refine(oneOrMore.check, oneOrMore.params)

@@ -2,7 +2,6 @@ import { existsSync, realpathSync, rmSync, statSync } from "node:fs";
 import { dirname } from "node:path";
 import type { ErrorBody } from "../../api/errors.ts";
 import { BackupError, EncryptedBackupError } from "../../core/wal/backup-error.ts";
-import { capability } from "../../core/kernel/feature-level.ts";
 import type { NodeTarget } from "../../node/server/plumbing/outgoing/node-client.ts";
 import { clearBackupWarnings } from "../../node/server/features/backup/describe-backup.ts";
 import type { Progress } from "../../node/server/features/backup/bootstrap-cluster.ts";
@@ -137,8 +136,7 @@ function refuseFlags(
 }
 
 /**
- * Refuses a cluster whose queues are in Redis, unless the operator accepts a backup without them. The command checks
- * this itself, so that it also holds for nodes of earlier releases.
+ * Refuses a cluster whose queues are in Redis, unless the operator accepts a backup without them.
  *
  * @returns the warnings about what the backup will lack
  */
@@ -196,14 +194,9 @@ async function recordBackup(context: Context, { head }: SavedBackup): Promise<bo
     if (context.flags.confirm && error.code === "bad_request" && error.message.includes("cluster_id")) {
       throw new BackupError("foreign_backup", "is a backup of another cluster");
     }
-    // An earlier release has no such route.
-    const isTooOld = error.code === "not_found" || error.code === "feature_level";
-    const why = isTooOld
-      ? `that needs feature level ${capability.fullBackups}. Upgrade all nodes, and remove --hold-level.`
-      : error.message;
-    const message = `the backup is intact, but the cluster has not recorded it: ${why}`;
+    const message = `the backup is intact, but the cluster has not recorded it: ${error.message}`;
     if (context.flags.confirm) throw new CliError(error.code, message, { exitCode: error.exitCode });
-    if (!isTooOld && !context.json) context.process.stderr.write(plain`mufakat: ${message}\n`);
+    if (!context.json) context.process.stderr.write(plain`mufakat: ${message}\n`);
     return false;
   }
 }

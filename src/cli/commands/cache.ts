@@ -165,7 +165,7 @@ function printValue(context: CommandContext, { value, line }: ReadValue): void {
   printExactly(context, context.json ? `${line}\n` : typeof value === "string" ? `${value}\n` : value);
 }
 
-/** Nodes before 0.4.0 report no `near_cache`. */
+/** `near_cache` is undefined if that query has failed. */
 type Statistics = Output<"cache.statistics"> & { readonly near_cache: Output<"cache.loans"> | undefined };
 
 const TIMEOUT_MS = 2_000;

@@ -61,7 +61,7 @@ const clusterRemoveCommand = clientCommand({
   details: [
     "A leader transfers leadership first. The removed node exits with 78, and its data directory cannot be " +
       "reused. The request is refused for the last node, if too few others are connected, or while the node " +
-      "runs and no other has its ledger entries. That last check needs feature level 14.",
+      "runs and no other has its ledger entries.",
     "Keep the data directory of a validator that is down or runs without its keys, because it may have the " +
       "only copy of some ledger entries.",
     LEDGER_COST,

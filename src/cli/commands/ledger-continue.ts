@@ -1,7 +1,6 @@
 /** `ledger continue`: writes the successor of a ledger that can never reach a quorum again. */
 import { join } from "node:path";
 import type { HostPort } from "../../api/text/addresses.ts";
-import { capability, supports } from "../../core/kernel/feature-level.ts";
 import { ACCESS_FILE, SQS_KEY_FILE, tlsFileName } from "../../node/server/plumbing/base/configuration.ts";
 import { carryFiles } from "../../node/server/features/ledger/carry-files.ts";
 import { type EntryRange, rangesText } from "../../node/server/features/ledger/entry-range.ts";
@@ -61,12 +60,6 @@ export const continueCommand = clientCommand({
     }
     const survey = await surveyCluster(context.target(), STATUS_MS);
     const cluster = survey.firstStatus;
-    if (!supports(cluster.feature_level?.current ?? 0, capability.ledgerSuccession)) {
-      throw new CliError(
-        "refused",
-        `this needs feature level ${capability.ledgerSuccession}: upgrade all nodes, and remove --hold-level.`,
-      );
-    }
     const answers = await validatorsOf(survey);
     const { source, successors, absent } = closedLedger(answers, cluster, genesis);
     const nodes = context.flags.nodes ?? addressesOf(successors, cluster, genesis);

@@ -164,7 +164,7 @@ const ledgerStatusCommand = clientCommand({
   json: "the reply of GET /pbft/status",
   async run(context) {
     const status = await context.call("ledger.status", {});
-    // Earlier releases lack `ledger.validators`. Their validators never change, so there is no set to show.
+    // The status is still worth showing if the node cannot list the validator sets.
     const set = context.json
       ? undefined
       : await context.call("ledger.validators", {}, { retryMs: 0 }).catch(() => undefined);

@@ -158,18 +158,11 @@ const semaphoreLsCommand = clientCommand({
   flags: { prefix: fieldFlag(listSemaphores.input, "prefix", "List only names with this prefix", "PREFIX") },
   async run(context) {
     const { prefix = "" } = context.flags;
-    const pages = await allPages((after = "") => context.call("semaphores.list", { prefix, after, limit: PAGE })).catch(
-      explainOldNode,
-    );
+    const pages = await allPages((after = "") => context.call("semaphores.list", { prefix, after, limit: PAGE }));
     const semaphores = pages.flatMap((page) => page.semaphores);
     context.print({ semaphores }, () => semaphoresText(context, semaphores));
   },
 });
-
-function explainOldNode(error: unknown): never {
-  if (!(error instanceof CliError) || error.code !== "not_found") throw error;
-  throw new CliError("not_found", "The node cannot list semaphores: upgrade it to 0.4.0 or later.");
-}
 
 function semaphoresText(context: CliContext, semaphores: Output<"semaphores.list">["semaphores"]): string {
   if (semaphores.length === 0) return "no permits are held\n";

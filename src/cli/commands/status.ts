@@ -1,6 +1,5 @@
 import Table from "cli-table3";
 import { firstTermOf, generationOf } from "../../core/raft/group-generation.ts";
-import { capability, supports } from "../../core/kernel/feature-level.ts";
 import { limits } from "../../core/kernel/limits.ts";
 import { nodeLimits } from "../../node/limits.ts";
 import { describeSkew } from "../../node/server/features/cluster/clock-skew.ts";
@@ -278,12 +277,9 @@ function statusText(
         plain`${id} found a damaged snapshot and is writing new ones: see its log for the file name\n`,
     )
     .join("");
-  const refused = !supports(featureLevelOf(nodes) ?? 0, capability.lockQuota)
-    ? "publishes, new jobs and new locks"
-    : "publishes and new jobs";
   const short = nodes
     .filter((node) => node.memory_short === true)
-    .map(({ node_id: id }) => plain`${id} is short of memory, so ${refused} are refused\n`)
+    .map(({ node_id: id }) => plain`${id} is short of memory, so publishes and new jobs are refused\n`)
     .join("");
   const stopping = nodes
     .filter((node) => node.waiting_to_stop === true)
@@ -346,7 +342,7 @@ interface ShardRow {
   readonly leader: string | null;
   readonly term: number;
   readonly commit_index: number;
-  /** The in-sync replicas according to the leader. Absent without a leader, or from an earlier release. */
+  /** The in-sync replicas according to the leader. Absent without a leader. */
   readonly in_sync?: readonly string[] | undefined;
   readonly replicas_wanted?: number | undefined;
   /** The surviving replicas of a shard that has permanently lost its majority. */
@@ -418,7 +414,7 @@ async function validatorsText(nodes: readonly NodeTarget[]): Promise<string> {
   return plain`ledger validators: ${newest.validators.map(({ node }) => node).join(", ")} (set ${newest.validator_set})\n`;
 }
 
-/** The line of `mufakat status` about backups. @param atMs undefined if the feature level does not record backups */
+/** The line of `mufakat status` about backups. */
 function backupText(atMs: number | null | undefined, nowMs: number): string {
   if (atMs === undefined) return "";
   if (atMs === null) return "last backup: none recorded\n";

@@ -61,7 +61,6 @@ async function fetchKeyPair({ url, ...credentials }: NodeTarget): Promise<typeof
   });
   const pair = parseReply(readCredentials.output, body);
   if (pair.success) return pair.data;
-  if (status === 404) throw new CliError("feature_level", "This node's release lacks SQS: upgrade all nodes.");
   const { code = "", message = `${url} answered ${status}.` } = Refusal.safeParse(body).data?.error ?? {};
   throw new CliError(isApiCode(code) ? code : "unreachable", message);
 }

@@ -56,15 +56,7 @@ const createCommand = clientCommand({
     rate: numberFlag(createToken.input, "rate", "Requests per second on each node (default: unlimited)", "N"),
   },
   async run(context) {
-    const created = await context.call("tokens.create", context.flags).catch((error: unknown) => {
-      // `--role` has passed validation here, so a node that refuses it runs an earlier release.
-      if (!(error instanceof CliError) || error.code !== "bad_request" || !error.message.startsWith("role:"))
-        throw error;
-      throw new CliError(
-        "feature_level",
-        "This node's release lacks the role: upgrade all nodes, or use the role operator.",
-      );
-    });
+    const created = await context.call("tokens.create", context.flags);
     if (!context.json)
       context.process.stderr.write(plain`Created the ${created.role} token ${created.id}. It is not shown again.\n`);
     context.print(created, plain`${created.token}\n`);

@@ -1,14 +1,10 @@
-import { warnOnce } from "../client/warnings.ts";
 import type { ClaimTerms, JobView } from "../../core/jobs/fields.ts";
 import type { ResultOf } from "../../core/jobs/results.ts";
 import { type NextJob, NO_JOB, toNextJob } from "./convert.ts";
-import { isUnsupported } from "./errors.ts";
 import type { RemoteQueue } from "./remote-queue.ts";
 import { after } from "./session.ts";
 import type { LoopToken, Slots } from "./slots.ts";
 
-/** If the cluster does not support batch claims, check again after this time, because it may have been upgraded. */
-const RETRY_MS = 60_000;
 /** The longest that a Worker holds off its next claim to leave jobs to other workers, which may be busy or dead. */
 const MAX_YIELD_MS = 100;
 /**
@@ -33,11 +29,10 @@ interface Handover {
  * queue.
  */
 export class BatchClaims {
-  /** Whether the cluster is known to support batch claims. */
-  isSupported = false;
+  /** Whether the Worker claims in batches, as it does once it has had several slots. */
+  isInUse = false;
   /** How many jobs were waiting when the Worker was last woken, or 0 if it has claimed since. */
   seen = 0;
-  private retryAtMs = -Infinity;
   /** Pending from the start of a claim until its jobs have been handed to the Worker or are being returned. */
   private current: Promise<void> | undefined;
   private handover: Handover | undefined;
@@ -55,25 +50,16 @@ export class BatchClaims {
     return this.current !== undefined;
   }
 
-  /** Probes with a query instead of a command, because a refused command would also fail the others in its request. */
-  async checkSupport(signal: AbortSignal): Promise<void> {
-    if (this.isSupported || performance.now() < this.retryAtMs) return;
+  /** Reads the backlog before the first batch claim, which needs it to take only its part of a burst. */
+  async start(signal: AbortSignal): Promise<void> {
+    if (this.isInUse) return;
     const { session, prefix, name: queue } = this.queue;
     try {
       this.seen = (await session.wait(prefix, { type: "backlog", queue, wallMs: Date.now() }, 0, signal)).jobs;
-      this.isSupported = true;
+      this.isInUse = true;
     } catch (error) {
-      if (!this.noteRefusal(error) && !signal.aborted) throw error;
+      if (!signal.aborted) throw error;
     }
-  }
-
-  /** @returns whether the error means that the cluster does not support batch claims */
-  noteRefusal(error: unknown): boolean {
-    if (!isUnsupported(error)) return false;
-    this.isSupported = false;
-    this.retryAtMs = performance.now() + RETRY_MS;
-    warnOnce("Workers claim one job at a time, which is slower, until all nodes run 0.5.0 without --hold-level.");
-    return true;
   }
 
   /**

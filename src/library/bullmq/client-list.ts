@@ -1,7 +1,6 @@
 // The list behind `getWorkers` and `getQueueEvents`, which Redis derives from its connections.
 import { randomUUID } from "node:crypto";
 import { processName } from "../client/process-name.ts";
-import { isUnsupported } from "./errors.ts";
 import type { RunQuery } from "./listing.ts";
 import { pause, type Session } from "./session.ts";
 
@@ -13,10 +12,7 @@ const CHECKS_PER_RENEWAL = LISTED_MS / 2 / CHECK_MS;
 
 /** Keeps one worker or listener in its queue's list. */
 export class ClientEntry {
-  /**
-   * The id also carries the process name and the start time. They cannot be appended to `name`, because clients of
-   * 0.3.0 compare the whole name.
-   */
+  /** The id also carries the process name and the start time, because BullMQ compares the whole `name`. */
   private readonly id = `${randomUUID()} ${toWord(processName() ?? "unknown")} ${Date.now()}`;
   /** Set if the token is read-only. Such a listener cannot add itself to the list, but otherwise works normally. */
   private isForbidden = false;
@@ -67,12 +63,7 @@ export class ClientEntry {
 
 /** @returns the text of Redis's `CLIENT LIST`, with the fields that BullMQ and bull-board read */
 export async function readClientList(runQuery: RunQuery, queue: string): Promise<string> {
-  const { clients } = await runQuery({ type: "clientEntries", queue, id: undefined }).catch(async (error: unknown) => {
-    if (!isUnsupported(error)) throw error;
-    return {
-      clients: (await runQuery({ type: "clients", queue })).names.map((name, at) => ({ id: `${at + 1}`, name })),
-    };
-  });
+  const { clients } = await runQuery({ type: "clientEntries", queue, id: undefined });
   const lines = clients.map((client) => {
     const [id, address = "unknown", startedMs] = client.id.split(/\s/);
     const ageSeconds = Math.max(0, Math.floor((Date.now() - Number(startedMs)) / 1000)) || 0;

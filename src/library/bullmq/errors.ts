@@ -61,14 +61,11 @@ export function refusal(reason: RefusalReason, { command, jobId, parentKey, stat
   }
 }
 
-const UPGRADE = "For larger flows, upgrade all nodes to 0.4.0, and remove --hold-level.";
 const FREE_ROOM = "Remove finished jobs with `queue.clean` or `removeOnComplete`, or use more prefixes.";
 
-const LIMIT_MESSAGES: Readonly<Record<JobLimit | "maxFlowJobs" | "maxJobRequestBytes" | "maxCatchUpSteps", string>> = {
+const LIMIT_MESSAGES: Readonly<Record<JobLimit | "maxCatchUpSteps", string>> = {
   maxJobBytes: `A job's data or result is too large: the limit is ${limits.maxJobBytes} bytes. Store it elsewhere, and pass a reference.`,
   maxJobNoteBytes: `A job's progress or log row is too large: the limit is ${limits.maxJobNoteBytes} bytes. Shorten it.`,
-  maxFlowJobs: `A flow has at most ${limits.maxFlowJobs} jobs on this cluster. ${UPGRADE}`,
-  maxJobRequestBytes: `A flow has at most ${limits.maxJobRequestBytes} bytes on this cluster. ${UPGRADE}`,
   maxLargeFlowJobs: `A flow has at most ${limits.maxLargeFlowJobs} jobs. Divide it into several flows.`,
   maxLargeFlowBytes: `A flow has at most ${limits.maxLargeFlowBytes} bytes. Store its data elsewhere, and pass references.`,
   maxJobs: `The shard of this prefix is full: it has too many jobs. ${FREE_ROOM}`,
@@ -86,27 +83,13 @@ const LIMIT_MESSAGES: Readonly<Record<JobLimit | "maxFlowJobs" | "maxJobRequestB
 };
 
 export function overLimit(limit: keyof typeof LIMIT_MESSAGES): MufakatError {
-  const isSize = [
-    "maxJobBytes",
-    "maxJobNoteBytes",
-    "maxFlowJobs",
-    "maxJobRequestBytes",
-    "maxLargeFlowJobs",
-    "maxLargeFlowBytes",
-  ].includes(limit);
+  const isSize = ["maxJobBytes", "maxJobNoteBytes", "maxLargeFlowJobs", "maxLargeFlowBytes"].includes(limit);
   return new MufakatError(isSize ? "too_large" : "limit", LIMIT_MESSAGES[limit], { details: { limit } });
 }
 
 export function acrossPrefixes(prefix: string, other: string): MufakatError {
   const names = `${JSON.stringify(prefix)} and ${JSON.stringify(other)}`;
   return new MufakatError("bad_request", `A flow cannot span the prefixes ${names}. Give its queues one prefix.`);
-}
-
-/** Whether the cluster has refused a command or query because only a later release supports it. */
-export function isUnsupported(error: unknown): boolean {
-  if (!(error instanceof MufakatError) || error.code !== "bad_request") return false;
-  const { fields = [] } = (error.details ?? {}) as { readonly fields?: readonly { readonly field: string }[] };
-  return fields.some(({ field }) => field === "commands" || field === "question");
 }
 
 export function closed(cause?: unknown): Error {

@@ -20,11 +20,6 @@ const RETURN_MS = 3_000;
 export class Fetches {
   /** The last long poll has just ended without finding a job, so the next fetch can skip its claim. */
   private isIdle = false;
-  /**
-   * When the next delayed job is due, or 0. Only 0.3.0 nodes report it; later nodes instead wake one worker at that
-   * time.
-   */
-  private dueMs = 0;
   /** Aborts when the Worker pauses or closes. */
   private fetching = new AbortController();
 
@@ -54,7 +49,6 @@ export class Fetches {
       return [job, id, limitedMs, job === null ? 0 : Date.now()];
     } catch (error) {
       this.slots.empty(token);
-      this.batchClaims.noteRefusal(error);
       await pause(RETRY_MS, signal);
       throw error;
     }
@@ -70,13 +64,12 @@ export class Fetches {
     void this.reconnectBlocking();
     const { signal } = this.fetching;
     try {
-      const { isReady, nextDueMs } = await this.wait(Math.ceil(1000 * blockTimeout) || Infinity, signal);
-      this.isIdle = !isReady && (nextDueMs === 0 || nextDueMs > Date.now());
-      this.dueMs = this.isIdle ? nextDueMs : 0;
+      const { isReady } = await this.wait(Math.ceil(1000 * blockTimeout) || Infinity, signal);
+      this.isIdle = !isReady;
       if (isReady) return { member: "0", score: 0 };
     } catch (error) {
       await pause(RETRY_MS, signal);
-      if (!this.batchClaims.noteRefusal(error) && !signal.aborted) throw error;
+      if (!signal.aborted) throw error;
     }
     return null;
   }
@@ -103,11 +96,11 @@ export class Fetches {
 
   private async wait(mostMs: number, signal: AbortSignal): Promise<AnswerOf<"work" | "backlog">> {
     const { session, prefix, name: queue } = this.queue;
-    const { batchClaims, dueMs: knownDueMs } = this;
+    const { batchClaims } = this;
     const wallMs = Date.now();
-    const timeoutMs = Math.min(mostMs, limits.maxWaitMs, (knownDueMs || Infinity) - wallMs);
-    if (!batchClaims.isSupported)
-      return session.wait(prefix, { type: "work", queue, wallMs, knownDueMs }, timeoutMs, signal);
+    const timeoutMs = Math.min(mostMs, limits.maxWaitMs);
+    if (!batchClaims.isInUse)
+      return session.wait(prefix, { type: "work", queue, wallMs, knownDueMs: 0 }, timeoutMs, signal);
     const answer = await session.wait(prefix, { type: "backlog", queue, wallMs }, timeoutMs, signal);
     batchClaims.seen = answer.jobs;
     return answer;
@@ -143,12 +136,12 @@ export class Fetches {
   ): Promise<NextJob> {
     const { queue, options, slots, batchClaims } = this;
     await this.backend.waitUntilReady();
-    if (ofLoop !== undefined && slots.areSeveral) await batchClaims.checkSupport(signal);
+    if (ofLoop !== undefined && slots.areSeveral) await batchClaims.start(signal);
     await batchClaims.yieldToOthers();
     return batchClaims.inOrder(async () => {
       if (signal.aborted) return NO_JOB;
       // Use a batch claim even for a single free slot, so that its job stays in order with those of the other slots.
-      if (ofLoop !== undefined && batchClaims.isSupported) {
+      if (ofLoop !== undefined && batchClaims.isInUse) {
         return batchClaims.claim(ofLoop, toClaimTerms(options), isAbandoned);
       }
       batchClaims.seen = 0;

@@ -52,7 +52,7 @@ export const groupLimits: OptionReaders<GroupOptions> = {
 };
 const jobGroup: OptionReaders<JobGroup> = { id: readText, ...groupLimits };
 
-/** Only warns of a negative priority, because BullMQ on Redis and release 0.3.0 accept one. */
+/** Only warns of a negative priority, because BullMQ on Redis accepts one. */
 export function checkPriority(priority = 0): void {
   warnOfNonNumbers("A job's", { priority });
   if (priority < 0) warnOnce("A job's priority is negative, so it counts as 0. Pass a number from 0 on.");

@@ -105,7 +105,7 @@ export class JobLink {
       batch.flatMap(({ command }) => ("id" in command ? [command.id] : []));
     const busy = new Set([...this.underWay.keys()].flatMap(jobsOf));
     if (!jobsOf(this.pending).some((id) => busy.has(id))) this.sendBatch();
-    backendAccessOf(this.cluster)?.flush?.();
+    backendAccessOf(this.cluster)?.flush();
   }
 
   /** Sends at the end of this event loop turn, so that commands prompted by the last results join the same batch. */
@@ -158,19 +158,7 @@ export class JobLink {
       if (prepareRetry(batch, error)) return void this.pending.unshift(...batch);
       for (const { reject } of batch) reject(error);
       if (error instanceof MufakatError && error.retryable) this.giveUp(waiting, error);
-      else if (error instanceof MufakatError && error.code === "bad_request") this.giveUpFlow(batch[0]?.command, error);
     }
-  }
-
-  /**
-   * After the first part of a large flow was refused, fails its unsent parts too. A cluster that does not support large
-   * flows would refuse each of them, and may take seconds for each refusal.
-   */
-  private giveUpFlow(refused: JobCommand | undefined, error: MufakatError): void {
-    if (refused?.type !== "stage" || refused.index > 0) return;
-    const isOfFlow = ({ command }: Pending): boolean => "flow" in command && command.flow === refused.flow;
-    for (const { reject } of this.pending.filter(isOfFlow)) reject(error);
-    this.pending = this.pending.filter((each) => !isOfFlow(each));
   }
 
   /**

@@ -4,11 +4,10 @@ import { JOB_STATES, type JobState, MAX_MS } from "../../core/jobs/fields.ts";
 import type { ListCursor, ListItem, ListSubject } from "../../core/jobs/listing-fields.ts";
 import type { AnswerOf, JobQuery, QueryOf } from "../../core/jobs/queries.ts";
 import { libraryLimits } from "../limits.ts";
-import { isUnsupported, overLimit } from "./errors.ts";
+import { overLimit } from "./errors.ts";
 
 export type RunQuery = <Query extends JobQuery>(query: Query) => Promise<AnswerOf<Query["type"]>>;
 export type Ranks = Pick<QueryOf<"list">, "start" | "end" | "ascending">;
-type RankQuery = QueryOf<"range" | "logs" | "children" | "schedulers">;
 
 export interface Listed {
   readonly items: readonly Omit<ListItem, "list">[];
@@ -18,16 +17,6 @@ export interface Listed {
 
 /** @returns one result for each list that `of` selects */
 export async function readLists(runQuery: RunQuery, queue: string, of: ListSubject, ranks: Ranks): Promise<Listed[]> {
-  try {
-    return await readByPlace(runQuery, queue, of, ranks);
-  } catch (error) {
-    if (!isUnsupported(error)) throw error;
-    const skipped = of.type === "children" ? of.after : 0;
-    return await Promise.all(toRankQueries(queue, of, ranks).map((query) => readByRank(runQuery, query, skipped)));
-  }
-}
-
-async function readByPlace(runQuery: RunQuery, queue: string, of: ListSubject, ranks: Ranks): Promise<Listed[]> {
   const latest = new Map<string, ListItem>();
   let totals: readonly number[] | undefined;
   let cursor: ListCursor | undefined;
@@ -53,48 +42,6 @@ async function readByPlace(runQuery: RunQuery, queue: string, of: ListSubject, r
     items.sort((a, b) => a.score - b.score || a.sequence - b.sequence);
     return { items: ascending ? items : items.reverse(), total };
   });
-}
-
-function toRankQueries(queue: string, of: ListSubject, ranks: Ranks): RankQuery[] {
-  switch (of.type) {
-    case "jobs":
-      return of.states.map((state) => ({ type: "range", queue, state, ...ranks }));
-    case "logs":
-      return [{ type: "logs", queue, id: of.id, ...ranks }];
-    case "children":
-      return of.kinds.map((kind) => ({ type: "children", queue, id: of.id, kind, ...ranks }));
-    case "schedulers":
-      return [{ type: "schedulers", queue, id: undefined, ...ranks }];
-  }
-}
-
-/** The fallback for a cluster below feature level 14. Ranks shift between pages, so it may omit or repeat items. */
-async function readByRank(runQuery: RunQuery, query: RankQuery, skipped: number): Promise<Listed> {
-  const items: Listed["items"][number][] = [];
-  let total: number | undefined;
-  let start: number | undefined = query.start + skipped;
-  do {
-    const page: AnswerOf<RankQuery["type"]> = await runQuery({ ...query, start, end: query.end + skipped });
-    for (const { id = "", score = 0, value = new Uint8Array() } of toItems(page)) {
-      items.push({ id, score, sequence: skipped + items.length + 1, value });
-    }
-    total ??= page.total - skipped;
-    start = page.next;
-  } while (start !== undefined);
-  return { items, total };
-}
-
-function toItems(page: AnswerOf<RankQuery["type"]>): { id?: string; score?: number; value?: Uint8Array | undefined }[] {
-  switch (page.type) {
-    case "range":
-      return page.ids.map((id) => ({ id }));
-    case "logs":
-      return page.rows.map((value) => ({ value }));
-    case "children":
-      return page.children.map(({ key, value }) => ({ id: `${key.queue}:${key.id}`, value }));
-    case "schedulers":
-      return page.schedulers.map(({ id, nextMs }) => ({ id, score: nextMs }));
-  }
 }
 
 /** @returns undefined for a list that has no jobs here, such as `paused` */

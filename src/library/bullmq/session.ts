@@ -114,8 +114,8 @@ export class Session {
 
   /**
    * Sends a backend's first query, on a separate link with the normal timeout. The session's own link may retry through
-   * outages. It would then also keep retrying while the cluster's feature level is too low for jobs, and the
-   * application would never learn why nothing happens.
+   * outages. It would then also keep retrying after an error that only an operator can cure, and the application would
+   * never learn why nothing happens.
    */
   async greet<Query extends JobQuery>(prefix: string, query: Query): Promise<AnswerOf<Query["type"]>> {
     for (const { signal } = this; ; await pause(RETRY_MS, signal)) {

@@ -11,7 +11,7 @@ import type { FinishedState, NewJob, SweepCursor } from "../../core/jobs/fields.
 import type { JobResult, ResultOf } from "../../core/jobs/results.ts";
 import { limits } from "../../core/kernel/limits.ts";
 import { encodeText, encodeJson, formatJobKey, toNewJob, maxEncodedBytes } from "./convert.ts";
-import { acrossPrefixes, forBullmq, isUnsupported, overLimit, refusal } from "./errors.ts";
+import { acrossPrefixes, forBullmq, overLimit, refusal } from "./errors.ts";
 import { checkJobOptions, checkPriority } from "./job-options.ts";
 import { MAX_COMMAND_BYTES } from "./link.ts";
 import { toJobState } from "./listing.ts";
@@ -333,7 +333,6 @@ async function addInParts(
   } catch (cause) {
     const errors = (await staging).flatMap((part) => (part.status === "rejected" ? [part.reason as MufakatError] : []));
     const error = errors.find(({ outcome }) => outcome === "unknown") ?? errors[0];
-    if (isUnsupported(error)) throw overLimit(all.length > limits.maxFlowJobs ? "maxFlowJobs" : "maxJobRequestBytes");
     const message = `The cluster has accepted the flow, but its results did not arrive. ${messageOf(cause)}`;
     throw error ?? forBullmq(new MufakatError("outcome_unknown", message, { cause, outcome: "unknown" }), false);
   }

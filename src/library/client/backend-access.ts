@@ -21,12 +21,12 @@ export interface BackendAccess {
   settings(): ClientSettings | undefined;
   /** Counts one of BullMQ's objects as a user of the client. @returns a function to call when it has closed */
   retain(onFailure: JobFailureListener): () => void;
-  /** Makes `close()` wait for the work. A client of 0.4.0 lacks it. */
-  closeAfter?<Result>(work: Promise<Result>): Promise<Result>;
-  /** The `defer` of the client's clock. A client of 0.4.0 lacks it. */
-  defer?(run: () => void): void;
-  /** Sends buffered requests at once, instead of at the end of the event loop turn. Clients before 0.6.0 lack it. */
-  flush?(): void;
+  /** Makes `close()` wait for the work. */
+  closeAfter<Result>(work: Promise<Result>): Promise<Result>;
+  /** The `defer` of the client's clock. */
+  defer(run: () => void): void;
+  /** Sends buffered requests at once, instead of at the end of the event loop turn. */
+  flush(): void;
 }
 
 /** The symbol is global, because the backend and the client may come from two copies of the library. */
@@ -46,7 +46,5 @@ export function backendAccessOf(client: object): BackendAccess | undefined {
  * is still unsent.
  */
 export function deferFor(client: object, run: () => void): void {
-  const access = backendAccessOf(client);
-  if (access?.defer === undefined) systemClock.defer(run);
-  else access.defer(run);
+  (backendAccessOf(client) ?? systemClock).defer(run);
 }

@@ -73,15 +73,8 @@ export function httpTransport(options: HttpOptions): Transport {
 }
 
 async function readView(url: string, options: HttpOptions, signal: AbortSignal): Promise<ClusterView> {
-  const read = (detail: string | undefined): Promise<unknown> => {
-    const call = { route: routes["cluster.status"], input: { consistency: "local", detail } };
-    return exchange(url, call, options, signal, openingFailure);
-  };
-  const view = (await read("all").catch((error: MufakatError) => {
-    if (error.code !== "bad_request") throw error;
-    // Release 0.2.0 knows only `full`, which adds the TLS port. Releases without TLS refuse any `detail`.
-    return read(url.startsWith("https:") ? "full" : undefined);
-  })) as ClusterView;
+  const call = { route: routes["cluster.status"], input: { consistency: "local", detail: "all" } };
+  const view = (await exchange(url, call, options, signal, openingFailure)) as ClusterView;
   if (Array.isArray(view.members) && Array.isArray(view.groups)) return view;
   throw foreignReply(url, 200);
 }

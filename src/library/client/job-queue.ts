@@ -3,7 +3,6 @@ import { limits } from "./api/limits.ts";
 import type { Caller, RequestOptions } from "./caller.ts";
 import { inRange, MufakatError } from "./errors.ts";
 import { type BatchJob, jobInput, type JobOptions, jobOptions } from "./job-queue/job-options.ts";
-import { explainOldNode } from "./job-queue/old-nodes.ts";
 import { waitForJob } from "./job-queue/wait.ts";
 import { toRawJson } from "./json.ts";
 import type { Output } from "./operations.ts";
@@ -172,25 +171,20 @@ function jobQueueOf<Data, Result>(caller: Caller, givenName: string): JobQueue<D
     async add(name, data, given) {
       const options = readOptions("jobQueue.add", given, addOptions);
       const input = { queue: queue(), ...jobInput(caller, { ...options, name, data }) };
-      const { id, after } = await caller
-        .closeAfter(caller.call("jobs.add", input, request(options)))
-        .catch(explainOldNode);
+      const { id, after } = await caller.closeAfter(caller.call("jobs.add", input, request(options)));
       return { id, after };
     },
     async addBatch(batch, given, next?: unknown) {
       const options = readOptions("jobQueue.addBatch", given, requestOptions, next);
       const input = { queue: queue(), jobs: readList(batch, "jobs").map((job) => jobInput(caller, readJob(job))) };
       if (input.jobs.length === 0) return [];
-      const { ids, after } = await caller
-        .closeAfter(caller.call("jobs.addBatch", input, options))
-        .catch(explainOldNode);
+      const { ids, after } = await caller.closeAfter(caller.call("jobs.addBatch", input, options));
       return ids.map((id) => ({ id, after }));
     },
     async get(id, given, next?: unknown) {
       const options = readOptions("jobQueue.get", given, requestOptions, next);
       const job = await caller
         .call("jobs.get", { queue: queue(), id: readJobId(id) }, options)
-        .catch(explainOldNode)
         .catch((error: MufakatError) => (error.code === "not_found" ? undefined : Promise.reject(error)));
       return job === undefined || "removed" in job ? undefined : infoOf(caller, job);
     },
@@ -255,7 +249,7 @@ async function* search(caller: Caller, queue: string, options: JobSearchOptions)
   const seen = new Set<string>();
   let after: string | undefined;
   do {
-    const reply = await caller.call("jobs.search", { ...input, after }, request(options)).catch(explainOldNode);
+    const reply = await caller.call("jobs.search", { ...input, after }, request(options));
     for (const job of reply.jobs) {
       if (seen.has(job.id)) continue;
       seen.add(job.id);

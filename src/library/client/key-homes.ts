@@ -55,14 +55,11 @@ export class KeyHomes {
   learn(view: ClusterView, nodes: readonly RemoteNode[]): void {
     const { node_id: sender, members, cache } = view;
     const cluster = JSON.stringify([view.cluster_id, view.incarnations]);
-    // Forget the announced ring if the cluster has changed or announces none. After a rollback to an earlier release,
-    // no node would ever correct it.
+    // Forget the announced ring if the cluster has changed or announces none, because no node would ever correct it.
     if (cluster !== this.cluster || cache === undefined) this.announced = undefined;
     this.cluster = cluster;
     if (cache?.homes.length && cache.epoch > (this.announced?.epoch ?? 0)) this.announced = cache;
-    // Release 0.2.0 sends no replica ids over the connection. Use the position, because initial members are numbered
-    // in order.
-    const ids = new Map(members.map(({ node_id, replica }, at) => [String(replica ?? at + 1), node_id]));
+    const ids = new Map(members.map(({ node_id, replica }) => [String(replica), node_id]));
     const homes = this.announced?.homes.map(String) ?? [...ids.keys()];
     const gone = this.homes.filter((home) => !homes.includes(home)).map((home) => this.nodeIdOf(home));
     if (ids.size > 0) this.ids = ids;

@@ -172,11 +172,9 @@ async function submit(
     const identity = options.identity ?? identities.next();
     const { client, timestamp } = identity;
     try {
-      const input = { operation, client, timestamp };
+      const input = { operation, client, timestamp, certificate: omitsCertificate ? false : undefined };
       const timeoutMs = names === 1 ? budgetMs : Math.max(1, startMs + budgetMs - caller.clock.monotonicMs());
-      const send = (certificate?: false): Promise<Output<"ledger.submit">> =>
-        caller.call("ledger.submit", { ...input, certificate }, { signal, timeoutMs, repeatable: true });
-      const reply = await (omitsCertificate ? sendUncertified(send) : send());
+      const reply = await caller.call("ledger.submit", input, { signal, timeoutMs, repeatable: true });
       const { certificate } = reply;
       const isWanted = (): boolean =>
         certificate.client === client &&
@@ -195,20 +193,6 @@ async function submit(
       if (!isConflict || identity === options.identity || names === MAX_NAMES) throw error;
       identities.abandon(client);
     }
-  }
-}
-
-/** Sends `certificate: false`. A node before 0.7.0 refuses that field, and then gets the request without it. */
-async function sendUncertified<Reply>(send: (certificate?: false) => Promise<Reply>): Promise<Reply> {
-  try {
-    return await send(false);
-  } catch (thrown) {
-    const refusal = thrown as MufakatError;
-    if (!refusal.message.includes("certificate: unknown field")) throw refusal;
-    return send().catch((error: MufakatError) => {
-      // An attempt before the refusal may have taken effect.
-      throw refusal.outcome === "unknown" ? Object.assign(error, { outcome: "unknown" }) : error;
-    });
   }
 }
 

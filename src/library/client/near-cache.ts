@@ -222,9 +222,7 @@ export class NearCache {
     const isLeased = this.trackers.choose(key, now)?.lease.isAlive(now.monotonicMs, now.wallMs);
     // If this client has no lease from the node, the cache may be down, and such requests would pile up.
     if (value === undefined || isLeased !== true) return;
-    const node = this.caller.nodes.choose("cache.keep", undefined, key);
-    // A node of 0.3.0 has only `cache.borrow`, which it counts as a second read.
-    this.fetchTracked(node?.offers("cache.keep") === true ? "cache.keep" : "cache.borrow", key)?.catch(() => {});
+    this.fetchTracked("cache.keep", key)?.catch(() => {});
   }
 
   private find(key: string, options: RequestOptions | undefined): NearCopy | undefined {

@@ -287,17 +287,14 @@ function queueOf<Data>(
     workBatch: (handler, options) => workBatch(caller, queue(), handler, options),
     drain: async (handler, options) => drain(caller, queue(), handler, options),
     async workers(options) {
-      const call = callQueue("queues.workers", "workers", options);
-      return (await call.catch(adviseUpgrade("not_found", "workers()"))).workers.map(fieldsOf);
+      return (await callQueue("queues.workers", "workers", options)).workers.map(fieldsOf);
     },
     stats: async (options) => fieldsOf(await callQueue("queues.stats", "stats", options)),
     async configure(settings, options) {
       const fields = settingsInput(settings);
-      let call = caller.call("queues.configure", { ...fields, queue: queue() }, checked("configure", options));
-      if ((fields["max_messages"] ?? fields["max_bytes"]) !== undefined) {
-        call = call.catch(adviseUpgrade("bad_request", "maxMessages or maxBytes"));
-      }
-      return fieldsOf(await call);
+      return fieldsOf(
+        await caller.call("queues.configure", { ...fields, queue: queue() }, checked("configure", options)),
+      );
     },
     pause: async (options) => void (await callQueue("queues.pause", "pause", options)),
     resume: async (options) => void (await callQueue("queues.resume", "resume", options)),
@@ -351,24 +348,10 @@ async function setSchedule(
   schedule: string,
   options: ScheduleOptions<unknown>,
 ): Promise<{ nextAtMs: number }> {
-  const { cron, zone, missed, data } = options;
+  const { cron, zone, missed, overlap, data } = options;
   const every = seconds("everyMs", options.everyMs, limits.minScheduleIntervalMs, limits.maxScheduleIntervalMs);
-  // Release 0.2.0 refuses the `overlap` field even with its default value, so leave that out.
-  const overlap = options.overlap === "allow" ? undefined : options.overlap;
   const input = { ...messageInput(caller, data, options), queue, schedule, cron, every, zone, missed, overlap };
-  let call = caller.call("schedules.set", input, options);
-  if ((every ?? overlap) !== undefined) call = call.catch(adviseUpgrade("bad_request", "everyMs or overlap"));
-  return { nextAtMs: (await call).next_at_ms };
-}
-
-/**
- * Adds upgrade advice to errors with this code. An older node has no specific code for an unknown operation or field.
- */
-function adviseUpgrade(code: string, feature: string): (error: MufakatError) => never {
-  return (error) => {
-    if (error.code === code) error.message += ` (If a node does not know ${feature}, upgrade it.)`;
-    throw error;
-  };
+  return { nextAtMs: (await caller.call("schedules.set", input, options)).next_at_ms };
 }
 
 function checked(method: string, options: RequestOptions | undefined, next?: unknown): RequestOptions {
@@ -382,12 +365,14 @@ async function* deadLetters<Data>(
   queue: string,
   options?: RequestOptions,
 ): AsyncIterable<DeadLetter<Data>> {
-  const read = (after?: string) => caller.call("queues.dead", { queue, after, limit: DEAD_LETTERS_PER_PAGE }, options);
-  let page: Output<"queues.dead"> | undefined = await read();
-  while (page !== undefined) {
-    const { messages, next }: Output<"queues.dead"> = page;
-    // Nodes before 0.7.0 end the listing if the caller drops or redrives the page's last message, so read ahead.
-    page = next === undefined ? undefined : await read(next);
+  let after: string | undefined;
+  do {
+    const { messages, next } = await caller.call(
+      "queues.dead",
+      { queue, after, limit: DEAD_LETTERS_PER_PAGE },
+      options,
+    );
+    after = next;
     for (const message of messages) {
       let data: Data | undefined;
       try {
@@ -397,7 +382,7 @@ async function* deadLetters<Data>(
       }
       yield { ...fieldsOf(message), data, raw: message.data.text };
     }
-  }
+  } while (after !== undefined);
 }
 
 export function fieldsOf<Reply extends object>(reply: Reply): Fields<Reply> {

@@ -77,11 +77,6 @@ export class RemoteNode {
     return this.avoidUntilMs > Number.NEGATIVE_INFINITY && this.clock.monotonicMs() < this.avoidUntilMs;
   }
 
-  /** Whether the node is known to have the operation. */
-  offers(name: string): boolean {
-    return this.link?.offers?.(name) === true;
-  }
-
   avoid(): void {
     this.avoidUntilMs = this.clock.monotonicMs() + AVOID_MS;
   }

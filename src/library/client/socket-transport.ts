@@ -49,7 +49,6 @@ type Reply = readonly [id: number, status: number, body: unknown, attachmentByte
 type Announcement = ClusterView & {
   readonly type: string;
   readonly abilities: readonly string[];
-  readonly options?: readonly string[];
   readonly binary?: boolean;
 };
 type Stopping = { readonly type: "stopping"; readonly started: readonly number[] };
@@ -149,18 +148,13 @@ class SocketLink implements Link {
     this.flush();
   }
 
-  offers(name: string): boolean {
-    return this.offered.has(name);
-  }
-
   send(attempt: Attempt): () => void {
     const { name, route, input, idempotencyKey, traceparent } = attempt;
     const { url } = this;
     if (!this.offered.has(name)) {
       throw new MufakatError("feature_level", `${url} does not support ${name}: upgrade it.`, { url, retryable: true });
     }
-    // Release 0.2.0 lists no options, and refuses this one.
-    const tracestate = attempt.tracestate && this.view.options?.includes("tracestate") ? attempt.tracestate : undefined;
+    const tracestate = attempt.tracestate || undefined;
     const options =
       (idempotencyKey ?? traceparent) === undefined
         ? ""

@@ -221,8 +221,7 @@ function topicOf<Data>({ caller, publisher, reads }: Shared, givenName: string):
       const input = { topic: topic(), queue: readText(queue, "The queue's name"), drop_backlog: options.dropBacklog };
       return caller.call("topics.unsubscribe", input, options).then(
         () => true,
-        // An older node also answers `not_found` for a path that it does not know, but without `details`.
-        (error: MufakatError) => (error.code === "not_found" && error.details ? false : Promise.reject(error)),
+        (error: MufakatError) => (error.code === "not_found" ? false : Promise.reject(error)),
       );
     },
     async configure(given, options) {

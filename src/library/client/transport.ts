@@ -32,15 +32,15 @@ export interface ClusterView {
     readonly node_id: string;
     readonly address: string | null;
     /** The member's name on the cache's ring. */
-    readonly replica?: number | undefined;
+    readonly replica: number;
   }[];
-  /** The random ids of the members' data directories, by replica id. Release 0.2.0 omits them. */
+  /** The random ids of the members' data directories, by replica id. */
   readonly incarnations?: Readonly<Record<string, string>> | undefined;
   /** What to add to a node's client port to get its TLS port, if the nodes serve TLS on a second port. */
   readonly tls_port_offset?: number | undefined;
   /** The control group, then the queue shards in order. */
   readonly groups: readonly { readonly leader: string | null; readonly term: number }[];
-  /** The replicas on the cache's hash ring. Reported only over a WebSocket, and not by release 0.2.0. */
+  /** The replicas on the cache's hash ring. Reported only over a WebSocket. */
   readonly cache?: { readonly epoch: number; readonly homes: readonly number[] } | undefined;
 }
 
@@ -72,8 +72,6 @@ export interface Link {
   send(attempt: Attempt): () => void;
   /** Writes the requests that wait to share a frame. */
   flush?(): void;
-  /** Whether the node supports the operation. Only a WebSocket link knows that. */
-  offers?(name: string): boolean;
   /** Fetches a new view. Only HTTP links have this method, because nodes announce changes over a WebSocket. */
   refresh?(): void;
   /**

@@ -192,7 +192,7 @@ export class KeyvStore extends EventEmitter {
 
   /** Makes the client's `close()` wait for the removal. While it is queued here, the client does not know of it. */
   private closeAfter<Result>(removal: Promise<Result>): Promise<Result> {
-    return backendAccessOf(this.cluster)?.closeAfter?.(removal) ?? removal;
+    return backendAccessOf(this.cluster)?.closeAfter(removal) ?? removal;
   }
 
   private finishRemoval<Result>(removal: Promise<Result>): Promise<Result> {

@@ -23,15 +23,12 @@ import { type Hit, type NewEntry, nowMs, PAGE_TAG, type ReadRequest, type Store 
 
 /** What is stored under an entry's key. */
 interface Head extends Parts {
-  /**
-   * The entry's `Age.origin` if it has one, and otherwise its own mark (the namespace's clock before its load).
-   * Handlers before 0.6.0 check only this field, so it must hold the older of the two.
-   */
+  /** The entry's `Age.origin` if it has one, and otherwise its own mark (the namespace's clock before its load). */
   readonly mark: string;
   /** The entry's own mark, against which all tags except path tags are checked. Set only if `mark` holds an origin. */
   readonly markOfTags?: string;
   readonly tags: readonly string[];
-  /** The entry may have been made from a stale value. Handlers before 0.7.0 treat such an entry as a miss. */
+  /** The entry may have been made from a stale value. */
   readonly isStale?: boolean;
   /** When the entry was written, in ms since 1970. */
   readonly atMs?: number;

@@ -5,8 +5,8 @@
  * A *bucket* is a tag that stands for a 64th of all paths. Its stamp has a time, and lists the hashes of the paths that
  * were revalidated since then. A lost bucket is stamped again like any tag, with the present time and no list.
  *
- * Every `revalidatePath` also invalidates {@link ANY_PATH}. Servers before 0.7.0 list no paths, so that stamp carries
- * `listedSince`, the time after which all revalidations are listed. An older server erases it when it writes the stamp.
+ * Every `revalidatePath` also invalidates {@link ANY_PATH}. That stamp carries `listedSince`, the time after which all
+ * revalidations are listed. A stored stamp without it may stand for revalidations that no bucket lists.
  */
 import { hash64 } from "../../core/ring/hash64.ts";
 import type { RequestOptions } from "../client/caller.ts";
@@ -153,8 +153,8 @@ export class PathStamps {
     let [found] = (await stamps.read<PathStamp>([ANY_PATH], budget)).cells;
     for (let conflicts = 0; conflicts < MAX_CONFLICTS; conflicts++) {
       const known = found?.stamp?.listedSince ?? found?.stamp?.at;
-      // A stamp with no time may have been set to `invalidating` by a server before 0.7.0, which records no paths in
-      // buckets. Advance the clock and use that time: a load that begins after it has seen that server's change.
+      // A stamp with no time may stand for a revalidation that no bucket lists. Advance the clock and use that time: a
+      // load that begins after it has seen that change.
       const listedSince = known ?? (found?.stamp && (await stamps.tick(budget)));
       found = await stamps.replace<PathStamp>(ANY_PATH, { state: "invalidating", listedSince }, found?.version, budget);
       // Another server's `invalidating` stamp serves as well, because it was written after this invalidation began.

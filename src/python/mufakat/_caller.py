@@ -21,7 +21,7 @@ from ._flights import Flights
 from ._lines import Lines
 from ._nodes import Node, Nodes
 from ._retries import Retries
-from ._routes import READ_TOPIC, Fields, Route, explain_old_node, format_request, read_reply
+from ._routes import READ_TOPIC, Fields, Route, format_request, read_reply
 from ._serializer import PLAIN, Serializer
 from ._settings import Settings
 from ._threads import Threads
@@ -213,8 +213,7 @@ class Caller:
                 self._ids.finish(sequence)
 
     async def _retry(self, waiter: Waiter, call: Call, start: float, budget: float, sequence: int | None) -> Fields:
-        # A node has already waited for the level of jobs and topics, so only an upgrade will bring it.
-        retries = Retries(call.route.repetition, budget, call.retry_for, awaits_level=not call.route.feature)
+        retries = Retries(call.route.repetition, budget, call.retry_for)
         wants_leader = call.route.subject in ("lock_name", "semaphore", "resource")
         topic = call.fields["topic"] if call.route is READ_TOPIC else None
         # After a long sleep of this machine, the cluster has forgotten the request id and would execute it again.
@@ -228,8 +227,7 @@ class Caller:
                 # A slow or distant cluster gets more time in each round.
                 timeout_factor = min(1 + retries.count // len(self.nodes.all), MAX_TIMEOUT_FACTOR)
                 return await self._attempt(waiter, call, node, start + call.wait, start + budget, timeout_factor)
-            except MufakatError as failure:
-                error = explain_old_node(call.route, failure)
+            except MufakatError as error:
                 lacks_socket = is_shortage(error.__cause__)
                 if error.retryable and error.code != "limit" and not lacks_socket:
                     self.nodes.fail(node)

@@ -79,8 +79,9 @@ class Ledger:
         names = 0
         while True:
             own = self._identities.next() if identity is None else _read_identity(identity)
+            fields = {"operation": body, **own._asdict(), "certificate": None if certificate else "0"}
             try:
-                reply = await self._send({"operation": body, **own._asdict()}, certificate=certificate)
+                reply = await self._client.call(Call(SUBMIT, fields))
             except MufakatError as error:
                 # An attempt may have taken effect, so a retry with a new identity would append the operation again.
                 if error.outcome == "unknown":
@@ -99,24 +100,6 @@ class Ledger:
                     result=reply["result"],
                 )
                 return Receipt(**confirmation, certificate=reply["certificate"]) if certificate else confirmation
-
-    async def _send(self, fields: dict[str, Any], *, certificate: bool) -> Any:
-        if certificate:
-            return await self._client.call(Call(SUBMIT, fields))
-        try:
-            return await self._client.call(Call(SUBMIT, {**fields, "certificate": "0"}))
-        except MufakatError as refusal:
-            if "certificate: unknown field" not in str(refusal):
-                raise
-            is_uncertain = refusal.outcome == "unknown"
-        # A node before 0.7.0 refuses the field, and gets the same request without it.
-        try:
-            return await self._client.call(Call(SUBMIT, fields))
-        except MufakatError as error:
-            # An attempt before the refusal may have taken effect.
-            if is_uncertain:
-                error.outcome = "unknown"
-            raise
 
 
 def _read_identity(identity: object) -> Identity:

@@ -21,7 +21,7 @@ from ._client import Client
 from ._errors import bad_request, log
 from ._hold import Hold
 from ._routes import ACQUIRE_LOCK
-from ._values import Duration, Name, seconds, text, warn_if_renamed
+from ._values import Duration, Name, seconds, text
 from ._waiting import BLOCKING
 
 MAX_KEEP = limits.MAX_TTL_MS / 1000
@@ -57,9 +57,7 @@ class _NameFormatter(string.Formatter):
             raise bad_request(f"The text of a {kind} could differ between processes. Name its id, as in {{tenant.id}}.")
         # The text of a member with a mixin type depends on Python's version. That of a plain member does not.
         if isinstance(value, Enum) and isinstance(value, _Stable) and isinstance(value.value, _Stable):
-            own = super().convert_field(value.value, conversion)
-            warn_if_renamed(value, format(super().convert_field(value, conversion)), format(own))
-            return own
+            value = value.value
         return super().convert_field(value, conversion)
 
 

@@ -20,14 +20,10 @@ class Retries:
     Once an attempt's outcome is unknown, a later refusal does not make the call's outcome definite (rule Q2).
     """
 
-    def __init__(self, repetition: Repetition, deadline: float, retry_for: float, awaits_level: bool = True) -> None:
-        """After `retry_for`, only the nodes that have had no attempt get one.
-
-        Without `awaits_level`, each node gets one attempt if the cluster lacks the feature level.
-        """
+    def __init__(self, repetition: Repetition, deadline: float, retry_for: float) -> None:
+        """After `retry_for`, only the nodes that have had no attempt get one."""
         self.count = 0
         self._repetition = repetition
-        self._lasting = LASTING if awaits_level else LASTING | {"feature_level"}
         self._deadline = deadline
         self._retry_for = retry_for
         self._tried: set[object] = set()
@@ -57,7 +53,7 @@ class Retries:
         # The deadline would cut another slow refusal short, and so turn a definite failure into an unknown outcome.
         needed = max(FIRST_PAUSE, self._last_duration if self._last.code in STEADY else 0)
         has_time = elapsed < self._retry_for and elapsed + pause + needed < self._deadline
-        return pause if has_time and self._last.code not in self._lasting else None
+        return pause if has_time and self._last.code not in LASTING else None
 
     def failure(self) -> MufakatError:
         last, unknown = self._last, self._unknown

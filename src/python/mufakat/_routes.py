@@ -8,7 +8,7 @@ from urllib.parse import quote
 
 from . import _limits as limits
 from ._connection import Reply
-from ._errors import MufakatError, bad_request, copy_error, is_from_signal, new_error
+from ._errors import MufakatError, bad_request, is_from_signal, new_error
 from ._serializer import PLAIN, Serializer
 from ._values import text, to_json
 
@@ -31,18 +31,16 @@ class Route(NamedTuple):
     """The field whose bytes are the whole body."""
     item: str = ""
     """The field that replaces the second braces in the path."""
-    feature: str = ""
-    """Names the feature in errors, if nodes before 0.7.0 do not know the route."""
 
 
 def _job_route(name: str, method: str, path: str, repetition: Repetition = "deduplicated", item: str = "id") -> Route:
     item = item if "{}" in path else ""
-    return Route(f"jobs.{name}", method, "/job-queue/{}" + path, repetition, "queue", "wait", "", item, "Jobs")
+    return Route(f"jobs.{name}", method, "/job-queue/{}" + path, repetition, "queue", "wait", "", item)
 
 
 def _topic_route(name: str, method: str, path: str, repetition: Repetition = "deduplicated") -> Route:
     item = "queue" if "{}" in path else ""
-    return Route(f"topics.{name}", method, "/topic/{}" + path, repetition, "topic", "wait", "", item, "Topics")
+    return Route(f"topics.{name}", method, "/topic/{}" + path, repetition, "topic", "wait", "", item)
 
 
 STATUS = Route("cluster.status", "GET", "/cluster", "read")
@@ -149,19 +147,6 @@ def read_reply(url: str, reply: Reply, serializer: Serializer = PLAIN) -> Fields
         url=url,
         trace_id=error.get("trace_id"),
     )
-
-
-def explain_old_node(route: Route, error: MufakatError) -> MufakatError:
-    """An older node's 404 must not pass for a missing job. Only its wording, which is released, tells them apart."""
-    if route.feature and error.code == "not_found" and error.message.startswith("Unknown path."):
-        message = (
-            f"{route.feature} from Python need mufakat 0.7.0 or later, but {error.url} is older: upgrade all nodes."
-        )
-        return copy_error(error, code="feature_level", message=message, retryable=True)
-    if route.feature and error.code == "feature_level":
-        message = f"{route.feature} from Python need feature level 17, that of 0.7.0. {error.message}"
-        return copy_error(error, message=message)
-    return error
 
 
 def foreign_reply(url: str, status: int) -> MufakatError:

@@ -6,14 +6,13 @@ import json
 import math
 import reprlib
 import secrets
-import weakref
 from collections.abc import Callable
 from datetime import timedelta
 from enum import Enum
 from typing import Any
 from uuid import UUID
 
-from ._errors import bad_request, is_from_signal, log
+from ._errors import bad_request, is_from_signal
 
 Duration = float | timedelta
 """Seconds, or a timedelta."""
@@ -22,7 +21,6 @@ Name = str | int | UUID
 """A name, key or tag. An enum's member counts as its value, and another type as its text."""
 
 _encoder = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",", ":"))
-_renamed_enums: weakref.WeakSet[type] = weakref.WeakSet()
 
 
 def seconds(name: str, value: object, min_ms: float, max_ms: float) -> float:
@@ -63,25 +61,10 @@ def text(name: str, value: object) -> str:
         except UnicodeError:
             raise bad_request(f"{name} contains half of a Unicode surrogate pair.") from None
     if isinstance(value, Enum) and isinstance(value, int | UUID):
-        own = str(int(value) if isinstance(value, int) else value.value)
-        warn_if_renamed(value, str(value), own)
-        return own
+        return str(int(value) if isinstance(value, int) else value.value)
     if isinstance(value, int | UUID) and not isinstance(value, bool):
         return str(value)
     raise bad_request(f"{name} must be text, not {type(value).__name__}.")
-
-
-def warn_if_renamed(member: Enum, before: object, now: object) -> None:
-    """Warns once for each enum whose members had other names in 0.4.0."""
-    if before != now and type(member) not in _renamed_enums:
-        _renamed_enums.add(type(member))
-        log.warning(
-            "%r counts as %r, but mufakat 0.4.0 named it %r. Processes of the two versions do not share the locks, "
-            "claims, keys and tags that this enum names. Pass text instead of the member to choose the name.",
-            member,
-            now,
-            before,
-        )
 
 
 def to_json(value: Any, encode: Callable[[Any], str] = _encoder.encode) -> bytes:

@@ -1,4 +1,3 @@
-import { capability, supports } from "../../core/kernel/feature-level.ts";
 import type { Caller } from "../../library/client/caller.ts";
 import type { MufakatError } from "../../library/client/errors.ts";
 import type { Output } from "../../library/client/operations.ts";
@@ -31,8 +30,6 @@ export interface View {
   /** The nodes' rates over time, oldest first. The last element has the current rates. */
   readonly history: readonly Moment[];
   readonly isPaused: boolean;
-  /** Whether the cluster's feature level supports searches, the JSON API for jobs, and topics. */
-  readonly canSearch: boolean;
   /** A cluster that keeps its queues in Redis has neither jobs nor topics. */
   readonly hasQueuesInRedis: boolean;
 }
@@ -96,7 +93,6 @@ export class Live {
       groups,
       history: this.history,
       isPaused: this.isPaused,
-      canSearch: supports(figures.cluster.feature_level?.current ?? 0, capability.search),
       hasQueuesInRedis: figures.cluster.redis?.some(({ store }) => store === "queues") ?? false,
     };
   }

@@ -6,7 +6,6 @@ import { HISTORY_READ } from "./feed.ts";
 import { type Reading, useReading, useView } from "./hooks.ts";
 import { type Member, TICK_MS } from "./live.ts";
 import { sum } from "./rates.ts";
-import { isUnsupported } from "./track.ts";
 
 const { historyMs, historyStepMs, maxHistorySpanMs, sampleMs } = limits;
 
@@ -62,7 +61,7 @@ async function readHistories(
       }),
   );
   const histories = replies.flatMap((reply) => (reply.status === "fulfilled" ? reply.value : []));
-  const failure = replies.find((reply) => reply.status === "rejected" && !isUnsupported(reply.reason));
+  const failure = replies.find((reply) => reply.status === "rejected");
   // Throwing makes `useReading` try again, whereas it would keep an empty result.
   if (histories.length === 0 && failure?.status === "rejected") throw failure.reason;
   const longestFirst = histories.map(({ points }): QueuePoint[] => points).sort((a, b) => b.length - a.length);

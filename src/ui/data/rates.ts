@@ -30,12 +30,9 @@ export function quantile(histograms: readonly Durations[], part: number): number
   return low;
 }
 
-/** Nodes before 0.4.0 do not mark their waiting requests, so the routes that mostly wait are matched by name too. */
-const WAITS = / \(waiting\)$|subscribe|receive|locks\.inspect|cache\.poll|^GET \/(queue|lock)\/[^/]+$/i;
-
 /** Leaves out the requests whose duration is mostly a wait for a lock, a message or a change. */
 export function withoutWaits(requests: readonly RouteCounts[]): RouteCounts[] {
-  return requests.filter(({ route }) => !WAITS.test(route));
+  return requests.filter(({ route }) => !route.endsWith(" (waiting)"));
 }
 
 /**

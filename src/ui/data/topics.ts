@@ -30,9 +30,8 @@ interface EventQuery {
  * @param topic without it, a grant for any topic is enough
  * @returns undefined if the cluster can have topics, and the token may see them
  */
-export function whyNoTopics({ hasQueuesInRedis, canSearch, token }: View, topic?: string): string | undefined {
+export function whyNoTopics({ hasQueuesInRedis, token }: View, topic?: string): string | undefined {
   if (hasQueuesInRedis) return "Topics need the embedded queue store, and this cluster keeps its queues in Redis.";
-  if (!canSearch) return "Topics are available once every node is upgraded and runs without --hold-level.";
   if (isGranted(token, "topics", topic)) return undefined;
   return `This page needs a token with the grant topics:${visible(topic ?? "NAME")}.`;
 }

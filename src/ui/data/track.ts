@@ -1,4 +1,3 @@
-import type { MufakatError } from "../../library/client/errors.ts";
 import type { Output } from "../../library/client/operations.ts";
 import { limits } from "../../core/kernel/limits.ts";
 import { type Counters, type Rates, ratesBetween } from "../../core/kernel/rates.ts";
@@ -77,15 +76,10 @@ export class Track {
       this.spans = [...this.spans.filter(({ toMs }) => toMs <= startMs), ...recorded];
       this.history = "known";
       this.onHistory();
-    } catch (error) {
-      this.history = isUnsupported(error) ? "known" : "wanted";
+    } catch {
+      this.history = "wanted";
     }
   }
-}
-
-/** Whether the node's release or the cluster's feature level lacks the operation, as 0.2.0 lacks `node.history`. */
-export function isUnsupported(error: unknown): boolean {
-  return (error as MufakatError).code === "feature_level";
 }
 
 function spansOf({ uptime_ms: uptimeMs, bounds_ms: bounds, spans }: Output<"node.history">, nowMs: number): Span[] {

@@ -133,7 +133,7 @@ function SlowClients(): VNode {
   const { members } = useView();
   const read = async ({ id, feed }: Member): Promise<SlowClient[]> => {
     if (!feed?.figures?.near_cache?.slow_clients) return [];
-    // A node of 0.3.0 cannot name its slow clients. Ignore its error, so that the other nodes' names still appear.
+    // Ignore a node's error, so that the other nodes' names still appear.
     const statistics = await feed.caller.call("cache.loans", {}, POLL).catch(() => undefined);
     return statistics?.slow_clients.map((slow) => ({ ...slow, node: id })) ?? [];
   };
@@ -144,7 +144,7 @@ function SlowClients(): VNode {
           rows={lists.flat().sort((a, b) => a.age_ms - b.age_ms)}
           columns={SLOW_COLUMNS}
           keyOf={({ node, client }) => `${node} ${client}`}
-          empty="The names of slow clients need a token without grants, and nodes of 0.4.0 or later."
+          empty="The names of slow clients need a token without grants."
         />
       )}
     </Loaded>

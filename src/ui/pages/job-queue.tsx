@@ -1,33 +1,19 @@
 import type { VNode } from "preact";
-import type { Output } from "../../library/client/operations.ts";
 import { jobQueueConcerns } from "../data/attention.ts";
 import { POLL } from "../data/feed.ts";
 import { useLastValue, useReading, useView } from "../data/hooks.ts";
 import { jobSource } from "../data/items/jobs.ts";
 import type { Place } from "../data/place.ts";
-import { clockTime, count, visible } from "../format.ts";
+import { visible } from "../format.ts";
 import { Action } from "../parts/actions.tsx";
 import { Breadcrumbs } from "../parts/breadcrumbs.tsx";
 import { QueueConcerns } from "../parts/concerns.tsx";
 import { ItemBrowser } from "../parts/items/browser.tsx";
 import { JobLimits, JobQueueBadges, JobWorkers, Schedulers } from "../parts/job-setup.tsx";
-import { Card, Empty, Loaded, Name, Notice, Payload } from "../parts/layout.tsx";
-import { type Column, Table } from "../parts/table.tsx";
+import { Empty, Notice } from "../parts/layout.tsx";
 import { QueueHistory } from "../pictures/queue-history.tsx";
 
-const FAILURE_COLUMNS: readonly Column<Output<"jobs.failures">["failures"][number]>[] = [
-  ["Job", ({ id }) => <Name text={id} />],
-  ["Name", ({ name }) => <Name text={name} />],
-  ["Failed", (job) => clockTime(job.failed_at_ms)],
-  ["Attempts", ({ attempts }) => count(attempts), "end"],
-  ["Reason", ({ reason }) => <Payload text={reason} />],
-];
-
-export function JobQueuePage({ queue, place }: { queue: string; place: Place }): VNode {
-  return useView().canSearch ? <JobQueue name={queue} place={place} /> : <LatestFailures queue={queue} />;
-}
-
-function JobQueue({ name, place }: { name: string; place: Place }): VNode {
+export function JobQueuePage({ queue: name, place }: { queue: string; place: Place }): VNode {
   const { caller } = useView();
   const reading = useReading(() => caller.call("jobs.stats", { queue: name }, POLL), [name]);
   const stats = useLastValue(reading);
@@ -72,28 +58,5 @@ function Pause({ queue, isPaused }: { queue: string; isPaused: boolean }): VNode
         return isPaused ? "The queue is resumed." : "The queue is paused.";
       }}
     />
-  );
-}
-
-/**
- * The fallback below feature level 17, where the only individual jobs that a cluster can list are the latest failures.
- */
-function LatestFailures({ queue }: { queue: string }): VNode {
-  const { caller } = useView();
-  const reading = useReading(() => caller.call("jobs.failures", { queue }, POLL), [queue]);
-  return (
-    <>
-      <Breadcrumbs page="jobs" queue={queue} />
-      <Notice tone="warn">
-        Jobs can be searched and repaired once every node is upgraded and runs without --hold-level.
-      </Notice>
-      <Card title="Latest failures">
-        <Loaded from={reading}>
-          {({ failures }) => (
-            <Table rows={failures} columns={FAILURE_COLUMNS} keyOf={({ id }) => id} empty="It keeps no failed job." />
-          )}
-        </Loaded>
-      </Card>
-    </>
   );
 }

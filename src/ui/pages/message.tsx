@@ -1,7 +1,6 @@
 import type { VNode } from "preact";
 import { HISTORY_READ } from "../data/feed.ts";
-import { unlessGone } from "../data/flow.ts";
-import { useInterval, useView } from "../data/hooks.ts";
+import { useInterval } from "../data/hooks.ts";
 import { type Message, MESSAGE_STATES, messageVerbs, reasonOf, unwrap } from "../data/items/messages.ts";
 import { TICK_MS } from "../data/live.ts";
 import { useSlowReading } from "../data/scan.ts";
@@ -13,14 +12,12 @@ import { ItemActions } from "../parts/items/verbs.tsx";
 import { Card, Empty, Facts, Loaded, Name, when } from "../parts/layout.tsx";
 
 export function MessagePage({ queue, id }: { queue: string; id: string }): VNode {
-  const { canSearch } = useView();
   const reading = useSlowReading(
     async (caller): Promise<Message | null> => {
-      // Prefer a search, because only its reply says when a message became a dead letter.
-      if (canSearch) return (await caller.call("queues.search", { queue, id }, HISTORY_READ)).messages[0] ?? null;
-      return (await caller.call("queues.message", { queue, id }, HISTORY_READ).catch(unlessGone)) ?? null;
+      // Only a search's reply says when a message became a dead letter.
+      return (await caller.call("queues.search", { queue, id }, HISTORY_READ)).messages[0] ?? null;
     },
-    { subject: [queue, id, canSearch], revision: useInterval(TICK_MS) },
+    { subject: [queue, id], revision: useInterval(TICK_MS) },
   );
   const found = reading.value;
   return (

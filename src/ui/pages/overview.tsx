@@ -24,7 +24,6 @@ import { sum } from "../data/rates.ts";
 import { isGranted, type Subsystem } from "../data/rights.ts";
 import { type Scan, useSlowReading } from "../data/scan.ts";
 import { whyNoTopics } from "../data/topics.ts";
-import { isUnsupported } from "../data/track.ts";
 import { count, exact, plural, visible } from "../format.ts";
 import { ConcernList } from "../parts/concerns.tsx";
 import { HealthBadge } from "../parts/health.tsx";
@@ -96,7 +95,7 @@ export function OverviewPage(): VNode {
 
 /**
  * Reads a subsystem's listing. There is nothing to list if the token may not see the subsystem, or if the cluster's
- * feature level or queue store does not support it.
+ * queue store does not support it.
  */
 function useListing<Row>(subsystem: Subsystem, list: (caller: Caller) => Promise<Listing<Row>>): Scan<Listing<Row>> {
   const view = useView();
@@ -106,7 +105,7 @@ function useListing<Row>(subsystem: Subsystem, list: (caller: Caller) => Promise
       return isWanted ? await list(caller) : NOTHING;
     } catch (error) {
       const isInRedis = error instanceof MufakatError && error.details?.["feature"] === "jobs";
-      if (subsystem === "jobs" && (isUnsupported(error) || isInRedis)) return NOTHING;
+      if (subsystem === "jobs" && isInRedis) return NOTHING;
       throw error;
     }
   };

@@ -22,7 +22,7 @@ import { FLOWS, LEVELS } from "../pictures/queue-figures.tsx";
 import { QueueHistory } from "../pictures/queue-history.tsx";
 
 export function QueuePage({ queue, place }: { queue: string; place: Place }): VNode {
-  const { caller, canSearch } = useView();
+  const { caller } = useView();
   const reading = useReading(
     async () => ({ queues: [await caller.call("queues.stats", { queue }, POLL)], atMs: Date.now() }),
     [queue],
@@ -57,14 +57,9 @@ export function QueuePage({ queue, place }: { queue: string; place: Place }): VN
               {moved === undefined ? "." : `, which holds ${plural(moved, "message")} from all its sources.`}
             </Notice>
           )}
-          {!canSearch && (
-            <Notice tone="warn">
-              Messages can be searched once every node is upgraded and runs without --hold-level.
-            </Notice>
-          )}
           <Push queue={queue} />
           <QueueHistory page="queues" queue={queue} live={<LivePlots queue={queue} reading={reading} />} />
-          <ItemBrowser source={messageSource(figures, canSearch)} place={place} />
+          <ItemBrowser source={messageSource(figures)} place={place} />
           <Workers queue={queue} receivers={figures.receivers} />
           <Settings queue={queue} sources={sources} />
           <Schedules queue={queue} />

@@ -5,9 +5,8 @@ import type { Output } from "../../library/client/operations.ts";
 import { limits } from "../../core/kernel/limits.ts";
 import { POLL } from "../data/feed.ts";
 import { useInterval, useReading, useView } from "../data/hooks.ts";
-import { isUnsupported } from "../data/track.ts";
 import { clockTime, count, exact, plural } from "../format.ts";
-import { Badge, Card, ClientName, Empty, type Fact, Facts, Loaded, Name, Payload } from "./layout.tsx";
+import { Badge, Card, ClientName, type Fact, Facts, Loaded, Name, Payload } from "./layout.tsx";
 import { QueueLink } from "./sqs.tsx";
 import { type Column, Table } from "./table.tsx";
 
@@ -39,41 +38,30 @@ const WORKER_COLUMNS: readonly Column<Worker>[] = [
 export function Workers({ queue, receivers }: { queue: string; receivers: number | undefined }): VNode {
   const { caller } = useView();
   const [shown, setShown] = useState(FIRST_WORKERS);
-  const reading = useReading(
-    () =>
-      caller.call("queues.workers", { queue }, POLL).catch((error: unknown) => {
-        if (isUnsupported(error)) return null;
-        throw error;
-      }),
-    [queue],
-  );
+  const reading = useReading(() => caller.call("queues.workers", { queue }, POLL), [queue]);
   const empty = receivers
-    ? `No named worker, but ${plural(receivers, "request")} waiting for a message. Plain receives and older clients give no name.`
-    : "No worker has reported lately. Plain receives and older clients are not listed.";
+    ? `No named worker, but ${plural(receivers, "request")} waiting for a message. Plain receives give no name.`
+    : "No worker has reported lately. Plain receives are not listed.";
   return (
     <Card title="Workers" note="The messages that each holds, running or prefetched" isHalf>
       <Loaded from={reading}>
-        {(reply) =>
-          reply === null ? (
-            <Empty>Workers are listed once every node is upgraded and runs without --hold-level.</Empty>
-          ) : (
-            <>
-              <Table
-                rows={reply.workers.slice(0, shown)}
-                columns={WORKER_COLUMNS}
-                keyOf={({ subscription }) => subscription}
-                empty={empty}
-              />
-              {reply.workers.length > shown ? (
-                <div class="row pager">
-                  <button onClick={() => setShown(4 * shown)}>{count(reply.workers.length - shown)} more…</button>
-                </div>
-              ) : (
-                reply.truncated && <p class="muted">The queue has more workers than are listed.</p>
-              )}
-            </>
-          )
-        }
+        {(reply) => (
+          <>
+            <Table
+              rows={reply.workers.slice(0, shown)}
+              columns={WORKER_COLUMNS}
+              keyOf={({ subscription }) => subscription}
+              empty={empty}
+            />
+            {reply.workers.length > shown ? (
+              <div class="row pager">
+                <button onClick={() => setShown(4 * shown)}>{count(reply.workers.length - shown)} more…</button>
+              </div>
+            ) : (
+              reply.truncated && <p class="muted">The queue has more workers than are listed.</p>
+            )}
+          </>
+        )}
       </Loaded>
     </Card>
   );

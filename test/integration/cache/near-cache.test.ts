@@ -10,8 +10,6 @@ import { type Cluster, connect, type ConnectOptions } from "../../../src/library
 import { Prng } from "../../../src/core/kernel/prng.ts";
 import { ProcessCluster } from "../../support/cluster/process-cluster.ts";
 import { eventually } from "../../support/eventually.ts";
-import { has } from "../../support/needs.ts";
-import { executableOf, releases } from "../../support/releases/releases.ts";
 
 setDefaultTimeout(120_000);
 const nearCache = { maxBytes: 1 << 20 };
@@ -260,15 +258,6 @@ describe("with TLS and tokens", () => {
     await untilHit(near, () => key.get());
     expect(statSync(mark).isFile()).toBe(true);
   });
-});
-
-test.if(has("history"))("with a node of 0.2.0, every read goes to the node", async () => {
-  await using nodes = await ProcessCluster.start({ size: 1, program: [executableOf(releases[1]!)] });
-  await nodes.featureLevelRaised();
-  await using near = connect(nodes.url("node1"), { nearCache });
-  await near.cache("k").set(1);
-  for (let n = 0; n < 20; n++) expect(await near.cache("k").get()).toBe(1);
-  expect(near.nearCacheStats()).toMatchObject({ hits: 0, misses: 20, entries: 0 });
 });
 
 test(

@@ -210,12 +210,6 @@ test.each([
   expect((await run(line)).code).toBe(64);
 });
 
-test("a node without topics is named as the cause", async () => {
-  const error = { code: "not_found", message: "Unknown path." };
-  await using older = fakeNode(() => Response.json({ error }, { status: 404 }));
-  expect((await cli(wordsOf("unsubscribe T T", `127.0.0.1:${older.port}`))).stderr).toContain("upgrade");
-});
-
 test("listen prints each event once while its node is killed, and after an outage of all nodes", async () => {
   using listener = await startListening("listen T --count 3");
   await topic.publish(0);

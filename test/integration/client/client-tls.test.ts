@@ -61,13 +61,12 @@ describe("with TLS and tokens required", () => {
     expect(run.stdout).not.toContain("unreachable");
   });
 
-  test("mufakat status shows the modes and the feature level, which detail=full leaves out", async () => {
+  test("mufakat status shows the modes and the feature level, which detail=full reports too", async () => {
     const { stdout } = await cli(["status", ...target()]);
     expect(stdout).toContain("\nnode1, node2, node3: --peer-tls require, --client-tls require, --tokens require\n");
     expect(stdout).toContain(`\nfeature level ${FEATURE_LEVEL}\n`);
     const full = JSON.stringify((await nodes.client("node1").call("GET", "/cluster?detail=full")).body);
-    expect(full).toContain("ca_expires_at_ms");
-    expect(full).not.toMatch(/security|feature_level|renew_at_ms/);
+    for (const field of ["ca_expires_at_ms", "security", "feature_level"]) expect(full).toContain(field);
   });
 
   test("mufakat lock run works with variables and a bare address", async () => {

@@ -2,12 +2,10 @@
 import { expect, test } from "bun:test";
 import type { FlowJob } from "bullmq";
 import { connect } from "../../../src/library/client/index.ts";
-import { LEVEL_0_4 } from "../../support/levels.ts";
 import { shardOf } from "../../../src/core/ring/shard-of.ts";
 import { ProcessCluster, SLOW_HEARTBEATS } from "../../support/cluster/process-cluster.ts";
 import { eventually } from "../../support/eventually.ts";
-import { BullmqApp, failure, jobs } from "../../support/jobs/bullmq-app.ts";
-import { executableOf, hasHistory, releases } from "../../support/releases/releases.ts";
+import { BullmqApp, jobs } from "../../support/jobs/bullmq-app.ts";
 
 const CHILDREN = 10_000;
 
@@ -75,28 +73,3 @@ test("120 results of 400 kB all reach a listener that was busy", async () => {
   await eventually(() => heard.includes("120"), { what: "the last result", deadlineMs: 180_000 });
   expect(heard).toHaveLength(120);
 }, 240_000);
-
-async function checkFallback(nodes: ProcessCluster): Promise<void> {
-  await using app = appOn(nodes);
-  const flows = app.flows();
-  const [error] = await Promise.all([failure(flows.add(family(1_500))), flows.add(family(2))]);
-  expect([error.code, error.message]).toEqual(["too_large", expect.stringContaining("upgrade all nodes")]);
-  await app.worker(null).waitUntilReady();
-  expect(await app.queue().getWaiting()).toHaveLength(2);
-  expect(await app.queue().getWorkers()).toMatchObject([{ addr: expect.any(String) }]);
-}
-
-test("a cluster that holds its level refuses only the large flow, and lists jobs and workers", async () => {
-  await using nodes = await ProcessCluster.start({ size: 1, flags: ["--hold-level", `${LEVEL_0_4 - 1}`] });
-  await checkFallback(nodes);
-}, 240_000);
-
-test.if(hasHistory())(
-  "so does a node of 0.3.0",
-  async () => {
-    const program = [executableOf(releases.find(({ version }) => version === "0.3.0")!)];
-    await using nodes = await ProcessCluster.start({ size: 1, program });
-    await checkFallback(nodes);
-  },
-  240_000,
-);

@@ -4,7 +4,6 @@ import { cpSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import * as bullmq from "bullmq";
 import { buildLibrary } from "../../../deploy/build/npm/library.ts";
-import { moveJobs } from "../../../src/library/bullmq/move/move-jobs.ts";
 import { connect } from "../../../src/library/client/index.ts";
 import { runCommand } from "../../support/cli/run-command.ts";
 import { ProcessCluster, SLOW_HEARTBEATS } from "../../support/cluster/process-cluster.ts";
@@ -46,14 +45,4 @@ test.if(has("redis-server"))("the guide's script is killed, and then moves the r
   expect(await namesIn(target.a)).toEqual(names);
   await (await target.take("b")).moveToCompleted(1, "t", false);
   expect(Object.values(await (await target.take()).getChildrenValues())).toContainEqual({ sum: 7 });
-});
-
-test.if(has("redis-server"))("a cluster at the level of 0.3.0 is refused before a queue is paused", async () => {
-  await using nodes = await ProcessCluster.start({ size: 1, flags: ["--hold-level", "13"] });
-  await using sites = await Sites.start(connect(nodes.url("node1")));
-  await using source = sites.open(bullmq, "redis");
-  await using target = sites.open(bullmq, "mufakat");
-  const error = await moveJobs(source.pairsTo(target)).catch((refusal: unknown) => refusal);
-  expect(error).toMatchObject({ code: "feature_level", message: expect.stringContaining("Finish the upgrade") });
-  expect([await source.a.isPaused(), await target.a.isPaused()]).toEqual([false, false]);
 });

@@ -87,7 +87,6 @@ const scenarios: readonly (readonly [what: string, series: Series, ...alerts: st
   ["the sentinels disagree", { redis_up: 1, redis_problems: 1, redis_conflicts: 1 }, "RedisConflict"],
   ["a Redis replica evicts keys", { redis_up: 1, redis_problems: 1 }, "RedisUnfit"],
   ["no validator signs", { ...lostQuorum, ledger_closed: 0 }, "LedgerNoQuorum", "LedgerNotSigning"],
-  ["no validator of 0.2.0 signs", lostQuorum, "LedgerNoQuorum", "LedgerNotSigning"],
   ["the ledger is closed", { ...lostQuorum, ...unanchored, ledger_closed: 1 }, "LedgerClosed"],
   ["a validator equivocates", { ledger_liars: 1 }, "LedgerEquivocation"],
   ["views change", { ledger_view: rising(1) }, "LedgerViewChanges"],
@@ -96,7 +95,6 @@ const scenarios: readonly (readonly [what: string, series: Series, ...alerts: st
     return [
       [`a six-day ${name} is new`, { [expiry]: inDays(6), [renewal]: inDays(4.5) }],
       [`a six-day ${name} is due`, { [expiry]: inDays(1.4), [renewal]: inDays(-0.1) }, alert],
-      [`a ${name} of 0.2.0 is due`, { [expiry]: inDays(29) }, alert],
     ] as const;
   }),
   ["a file is new", { certificate_file_unusable: 0, certificate_restart_needed: 1 }, "CertificateNotLoaded"],

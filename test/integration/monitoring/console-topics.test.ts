@@ -1,7 +1,6 @@
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "bun:test";
 import axe from "axe-core";
 import type { Browser, Locator, Page } from "playwright-core";
-import { LEVEL_0_6 } from "../../support/levels.ts";
 import { limits } from "../../../src/core/kernel/limits.ts";
 import type { Cluster } from "../../../src/library/client/cluster.ts";
 import { connect } from "../../../src/library/client/connect.ts";
@@ -179,11 +178,6 @@ describe.if(has("chromium"))("the dashboard's pages for topics", () => {
     const isFree = async () => (await client.call("topics.stats", { topic: "orders" })).backlog_bytes === 0;
     await eventually(isFree, { what: "the backlog to go" });
     expect((await client.call("queues.stats", { queue: "shipping" })).ready).toBe(1);
-  });
-
-  test("a cluster at an earlier feature level explains why it has no topics", async () => {
-    await using held = await ProcessCluster.start({ size: 1, flags: ["--hold-level", String(LEVEL_0_6)] });
-    await expectExplanation(held, "once every node is upgraded");
   });
 
   test.if(has("redis-server"))("a cluster with the Redis store explains why it has no topics or jobs", async () => {

@@ -253,7 +253,7 @@ describe("waiting", () => {
     expect(metrics).toContain('mufakat_request_duration_seconds_count{operation="locks.acquire",transport="http"} 2\n');
   });
 
-  test("as an election's standby is marked, except for the commands of 0.2.0", async () => {
+  test("as an election's standby is marked", async () => {
     await using standby = open();
     await client.election("scheduler").campaign("first");
     void standby
@@ -265,7 +265,6 @@ describe("waiting", () => {
     });
     expect(await printed("lock ls")).toMatch(/^scheduler .* 1 .*standby$/m);
     expect(await fetchText("/v1/locks", {})).toContain("election");
-    expect(await fetchText("/v1/locks", { "user-agent": "mufakat/0.2.0" })).not.toContain("election");
   });
 });
 

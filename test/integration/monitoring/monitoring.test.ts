@@ -207,8 +207,6 @@ test.if(has("redis-server"))("replies, the status and the metrics show a Sentine
   const confirmed = { durability: "redis_memory", replicas: 1 };
   expect(await cluster.call("queues.publish", { queue: "q", data: 1 })).toMatchObject(confirmed);
   expect(await cluster.call("cache.write", { key: "k", data: 1 })).toMatchObject(confirmed);
-  // Released commands reject unknown fields.
-  expect(await cluster.call("cluster.status", { detail: "full" })).not.toHaveProperty("redis");
 
   await set.servers[1]!.ask("CONFIG", "SET", "maxmemory-policy", "allkeys-lru");
   const hasProblem = async () => valuesOf(await scrape(alone), "mufakat_redis_problems", { store: "queues" })[0] === 1;

@@ -103,7 +103,7 @@ async function checkRefusals(flags: readonly string[]): Promise<void> {
   }
   expect(await client.call("queues.defaults", {})).toMatchObject({ max_messages: 0, max_bytes: 0 });
   const settings = await client.queue("a").configure({ maxDeliveries: 2 });
-  expect([settings.maxDeliveries, "maxMessages" in settings]).toEqual([2, false]);
+  expect([settings.maxDeliveries, settings.maxMessages]).toEqual([2, 0]);
   for (const body of ["one", "two"]) await client.queue("a").publish(body);
 }
 

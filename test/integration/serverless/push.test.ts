@@ -171,19 +171,16 @@ test("the commands, metrics, logs and audit log show an outage, and no secret", 
   expect(await mufakat("stop", "out")).toBe("out no longer pushes\n");
 });
 
-test("every node shows a failing push where it lists queues, except to the commands that refuse new fields", async () => {
+test("every node shows a failing push where it lists queues", async () => {
   const port = serve(() => new Response("who?", { status: 401 }));
   const queue = cluster.queue("rejected");
   await queue.push({ url: `http://127.0.0.1:${port}/`, secret });
   await queue.publishBatch([1, 2, 3].map((data) => ({ data })));
   await eventually(async () => (await queue.pushStatus())?.state === "failing", { what: "the state" });
   for (const id of nodes.ids) {
-    const read = async (agent: string) => {
-      const headers = { authorization: `Bearer ${nodes.adminToken}`, "user-agent": agent };
-      return (await fetch(`${nodes.url(id)}/queue/rejected/stats`, { headers })).json();
-    };
-    expect(await read("mufakat/0.4.0")).toMatchObject({ push: "failing" });
-    expect(await read("mufakat/0.2.0")).not.toHaveProperty("push");
+    const headers = { authorization: `Bearer ${nodes.adminToken}` };
+    const response = await fetch(`${nodes.url(id)}/queue/rejected/stats`, { headers });
+    expect(await response.json()).toMatchObject({ push: "failing" });
   }
   const variables = [`MUFAKAT_URL=${nodes.url("node2")}`, `MUFAKAT_TOKEN=${nodes.adminToken}`];
   const shown = async (...words: string[]) =>

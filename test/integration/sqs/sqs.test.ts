@@ -172,14 +172,6 @@ test("the commands show a queue's retention, kind, dead-letter queue and moves",
   expect(await shown("stats shown")).toMatch(/purged +0\nmoved +1\n/);
   expect(await shown("ls --prefix shown")).toMatch(/SQS, dead letters go to shown-dead.*shown.fifo.*SQS FIFO/s);
   expect(await shown("peek shown-dead")).toContain("no stock");
-  const headers = { authorization: `Bearer ${nodes.adminToken}`, "user-agent": "mufakat/0.2.0" };
-  for (const path of ["/queue/shown/stats", "/queue/shown/settings", "/queues"]) {
-    const reply = await fetch(nodes.url("node1") + path, { headers, tls: { ca: nodes.ca } });
-    expect([reply.status, /"(fifo|moved|retention_ms|dead_letter_queue)"/.test(await reply.text())]).toEqual([
-      200,
-      false,
-    ]);
-  }
 });
 
 test("`queue show` with a MessageId says which id it needs", async () => {

@@ -36,7 +36,7 @@ export function scripted(behaviours: Record<"a" | "b" | "c", Behaviour>, options
       incarnations: {
         [behaviour === "renumbered" ? 4 : 1]: behaviour === "recreated" || behaviour === "wiped" ? "new" : "old",
       },
-      members: Object.keys(behaviours).map((id) => ({ node_id: id, address: `${id}:1` })),
+      members: Object.keys(behaviours).map((id, at) => ({ node_id: id, address: `${id}:1`, replica: at + 1 })),
       groups: ["c", "b"].map((leader) => ({ leader: behaviour === "wiped" ? null : leader, term: 1 })),
     };
     announce.set(node, (changes) => onView({ ...view, ...changes }));

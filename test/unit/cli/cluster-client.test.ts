@@ -1,5 +1,5 @@
 import { afterEach, describe, expect, test } from "bun:test";
-import { ApiError, badField, type ErrorCode } from "../../../src/api/errors.ts";
+import { ApiError, type ErrorCode } from "../../../src/api/errors.ts";
 import { callCluster, clusterClient } from "../../../src/cli/support/cluster/cluster-client.ts";
 import type { Caller } from "../../../src/library/client/caller.ts";
 import { cli } from "../../support/cli/cli-context.ts";
@@ -47,20 +47,6 @@ describe("the client of the commands", () => {
   test("says where to look when a leader is missing, which may be that of one shard", async () => {
     const client = clusterClient({ urls: [fake("node1", { answer: () => refusal("no_leader") }).url] });
     await expect(call(client)).rejects.toThrow('"mufakat status" shows');
-  });
-
-  test("says that a node is too old to list semaphores", async () => {
-    const { url } = fake("node1", { answer: () => refusal("not_found") });
-    expect((await cli(["semaphore", "ls", "--url", url])).stderr).toContain("upgrade it to 0.4.0");
-  });
-
-  test.each([
-    ["defaults", new ApiError("not_found")],
-    ["defaults --max-bytes 5", new ApiError("not_found")],
-    ["settings q --max-messages 5", badField("max_messages", "unknown field")],
-  ])("says that a node is too old for queue %s", async (line, error) => {
-    const { url } = fake("node1", { answer: () => Response.json(error.body(), { status: error.status }) });
-    expect((await cli(["queue", ...line.split(" "), "--url", url])).stderr).toContain("upgrade all nodes to 0.5.0");
   });
 
   test("stays with the node that answers", async () => {
@@ -134,7 +120,7 @@ describe("the client of the commands", () => {
     }
   });
 
-  test("names its version, and sends no request id, which earlier releases refuse", async () => {
+  test("names its version, and sends no request id", async () => {
     const one = fake("node1", { answer: ({ headers }) => Response.json({ id: headers.get("user-agent") }) });
     const { stdout } = await cli(["queue", "publish", "q", "1", "--dedupe-id", "d", "--url", one.url]);
     expect(stdout).toStartWith("mufakat/");

@@ -69,27 +69,6 @@ describe("a usage error sends no request", () => {
   });
 });
 
-test.each([
-  "add q 1",
-  "show q 1",
-  "wait q 1",
-  "logs q 1",
-  "search q",
-  "errors q",
-  "retry q 1 2",
-  "retry q --all",
-  "rm q 1",
-  "edit q 1 2",
-  "promote q 1",
-  "cancel q 1",
-  "schedulers ls q",
-  "schedulers set q s --every 1",
-  "schedulers rm q s",
-])("%s asks for an upgrade of an earlier release", async (line) => {
-  const unknown = () => refusal(404, "not_found", "Unknown path. A name must be a single path segment.");
-  expect(await run(line, unknown)).toMatchObject({ code: 1, stderr: expect.stringContaining("0.7.0") });
-});
-
 test("search drops repeated jobs, and goes on until it has its limit", async () => {
   const reply = (ids: string[], next: string) => ({ jobs: ids.map((id) => ({ id })), scanned: 10, next });
   const replies = inTurn(reply(["1", "2"], "a"), reply([], "b"), reply(["2"], "c"), reply(["3"], "d"));

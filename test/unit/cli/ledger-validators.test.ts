@@ -31,7 +31,6 @@ class ScriptedNode implements AsyncDisposable {
   readonly directory = join(folder.path, crypto.randomUUID());
   readonly ledger: WrittenLedger;
   readonly received: Change[] = [];
-  level = 10;
   /** Replaces fields of the list of validators. */
   lie: object = {};
   /** Fails the next change, before or after it takes effect. */
@@ -66,7 +65,7 @@ class ScriptedNode implements AsyncDisposable {
   private async answer(request: Request): Promise<Response> {
     const { genesis, present, changes } = this.ledger;
     if (!request.url.endsWith("/pbft/validators")) {
-      return Response.json({ ...view, feature_level: { current: this.level, supported: 10, hold: null } });
+      return Response.json(view);
     }
     if (request.method === "POST") return this.change((await request.json()) as Change);
     const validators = [...present.members.keys()].map((node) => ({ node, public_key: this.keyOf(node) }));
@@ -117,7 +116,7 @@ test("rotate replaces the key file, sets the old key aside, and says what to do 
   expect(stdout).toMatch(
     /^validator set 2 since entry 1: node1, node2, node3, node4 .*\n.*node3.secrets.json. Copy it/,
   );
-  expect(stderr).toMatch(/upgrade every program.*\n.*Destroy every copy .*node3.secrets.json.retired-/);
+  expect(stderr).toMatch(/Destroy every copy .*node3.secrets.json.retired-/);
 });
 
 test.each([true, false])(
@@ -207,7 +206,6 @@ test.each<[string, string, (node: ScriptedNode) => unknown, number, string]>([
   ],
   ["add node2", "with a wrong key", (node) => copy(node, "node1", "operator"), 78, "is not the operator's key"],
   ["rotate node1", "over another's key", (node) => copy(node, "operator", "node1"), 78, "move it away"],
-  ["rotate node1", "below level 10", (node) => (node.level = 9), 1, "needs feature level 10"],
   ["rotate node1", "on another ledger", (node) => (node.lie = { cluster_id: "0" }), 78, "another ledger"],
   ["rotate node2", "for no validator", () => {}, 1, "not a validator: the ledger has node1"],
   ["remove node2", "for no validator", () => {}, 1, "not a validator"],

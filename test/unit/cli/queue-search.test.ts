@@ -37,12 +37,6 @@ describe("queue search", () => {
     const after = /--after ([\d.]+\d)/.exec(stderr)![1]!;
     expect((await parsed("search mail --error bounced --after", after)).id).toBe("3-1001");
   });
-
-  test("says that a node of an earlier release cannot search", async () => {
-    const missing = { error: { code: "not_found", message: "No such route." } };
-    node.intercept = ({ url }) => (url.endsWith("/search") ? Response.json(missing, { status: 404 }) : undefined);
-    expect((await queue("search mail --text 7")).stderr).toContain("0.7.0");
-  });
 });
 
 test("queue errors prints the groups, the most frequent first", async () => {

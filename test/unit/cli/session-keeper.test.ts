@@ -1,7 +1,6 @@
 import { afterEach, expect, jest, test } from "bun:test";
 import { SessionKeeper } from "../../../src/cli/commands/lock-run/session-keeper.ts";
 import type { Caller } from "../../../src/library/client/caller.ts";
-import { MufakatError } from "../../../src/library/client/errors.ts";
 
 afterEach(() => jest.useRealTimers());
 
@@ -36,12 +35,11 @@ test("in an outage, a session is lost a grace period before its TTL ends, counte
   expect(reason).toBe("its session could not be renewed in time");
 });
 
-test("a session goes without a name on release 0.2.0, and is lost but not closed when the cluster is replaced", async () => {
+test("a session has the name of its process, and is lost but not closed when the cluster is replaced", async () => {
   const sent: unknown[] = [];
   const listeners = new Map<string, () => void>();
   const call = async (operation: string, { name }: { name?: string }) => {
     sent.push([operation, name]);
-    if (name !== undefined) throw new MufakatError("bad_request", "name: is not a field of this request");
     return { session: "1" };
   };
   const on = (event: string, listener: () => void) => (listeners.set(event, listener), () => listeners.delete(event));
@@ -50,10 +48,7 @@ test("a session goes without a name on release 0.2.0, and is lost but not closed
   const keeper = await SessionKeeper.open({ client, ttlMs: 60_000, graceMs: 100, untilMs: Infinity, signal });
   listeners.get("replaced")?.();
   expect([keeper.lostBecause, await keeper.close()]).toEqual(["the cluster was replaced", false]);
-  expect(sent).toEqual([
-    ["sessions.open", expect.stringContaining(`:${process.pid}`)],
-    ["sessions.open", undefined],
-  ]);
+  expect(sent).toEqual([["sessions.open", expect.stringContaining(`:${process.pid}`)]]);
 });
 
 /** Opens a session that holds `job`, on a node whose replies `answer` gives. @returns also the requests that follow */
@@ -69,7 +64,7 @@ async function holding(answer: (operation: string, input: { locks?: string[] }) 
   const client = { call, on: () => () => {} } as unknown as Caller;
   const { signal } = new AbortController();
   const keeper = await SessionKeeper.open({ client, ttlMs: 900, graceMs: 100, untilMs: Infinity, signal });
-  keeper.watch({ lock_name: "job", owner: "session-1" });
+  keeper.watch({ lock_name: "job" });
   return { keeper, sent };
 }
 
@@ -78,17 +73,4 @@ test("the renewal itself reveals an operator's release", async () => {
   await pass(310);
   expect(keeper.lostBecause).toBe("it was released");
   expect(sent).toEqual(["sessions.renew"]);
-});
-
-test("a node before 0.7.0 renews the session, and reveals an operator's release in a second request", async () => {
-  let owners = ["session-1"];
-  const { keeper } = await holding((_, { locks }) => {
-    if (locks !== undefined) throw new MufakatError("bad_request", "locks: is not a field of this request");
-    return { owners };
-  });
-  await pass(1_000);
-  expect(keeper.lostBecause).toBeUndefined();
-  owners = ["next"];
-  await pass(310);
-  expect(keeper.lostBecause).toBe("it was released");
 });

@@ -29,16 +29,15 @@ function statusOf(own: string, shardIndex: number, address: string): object {
 }
 
 test.each([
-  ["refuses a replica that is behind", true, [0, 900, 5], "shard 1 is not in sync on node3"],
-  ["refuses a silent member", true, [0, 900], "node3 answers neither directly nor through node1"],
-  ["ignores the index of a node without the shard", true, [999, 900, 900], ""],
-  ["relies on a node that is too old to relay", false, [0], ""],
-])("--wait-for %s", async (_, relays, shardIndexes, reason) => {
+  ["refuses a replica that is behind", [0, 900, 5], "shard 1 is not in sync on node3"],
+  ["refuses a silent member", [0, 900], "node3 answers neither directly nor through node1"],
+  ["ignores the index of a node without the shard", [999, 900, 900], ""],
+])("--wait-for %s", async (_, shardIndexes, reason) => {
   let nowMs = performance.now();
   using _clock = spyOn(performance, "now").mockImplementation(() => nowMs);
   using _pause = spyOn(pauses, "pause").mockImplementation(async () => void (nowMs += 4_000));
   const fetch = ({ headers, url }: Request): Response => {
-    const id = (relays ? headers.get(RELAY_HEADER) : null) ?? "node1";
+    const id = headers.get(RELAY_HEADER) ?? "node1";
     const index = shardIndexes[NODES.indexOf(id)];
     if (index === undefined) return new Response(null, { status: 503 });
     return Response.json(statusOf(id, index, new URL(url).host));

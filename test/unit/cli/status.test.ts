@@ -15,7 +15,11 @@ afterEach(async () => {
 });
 
 function serve(port: number, answer: (path: string) => Response): string {
-  const server = Bun.serve({ hostname: "127.0.0.1", port, fetch: (request) => answer(new URL(request.url).pathname) });
+  const fetch = ({ url }: Request): Response => {
+    const { pathname } = new URL(url);
+    return pathname === "/topics" ? Response.json({ topics: [] }) : answer(pathname);
+  };
+  const server = Bun.serve({ hostname: "127.0.0.1", port, fetch });
   servers.push(server);
   return `http://127.0.0.1:${server.port}`;
 }
@@ -133,7 +137,11 @@ describe("status", () => {
     const view = cluster("node1", "node2", ports, ["node3", "node4"]);
     const control = { ...view.groups[0], in_sync: ["node1", "node2", "node3"] };
     const groups = [control, { ...control, group: 1, role: "none", commit_index: 0 }];
-    const url = serve(0, () => Response.json({ ...view, groups }));
+    const hears = [
+      { node_id: "node1", peers: ["node2"] },
+      { node_id: "node2", peers: ["node1", "node3"] },
+    ];
+    const url = serve(0, () => Response.json({ ...view, groups, hears }));
     const { code, stdout } = await cli(["status", "--url", url]);
     expect([code, stdout]).toEqual([0, expect.stringContaining("3 of 4 nodes are up, leader node2\n")]);
     expect(stdout).toMatch(/^node2 is up, but seen only through node1: .*\(connection refused\)\.$/m);
@@ -222,14 +230,11 @@ describe("status", () => {
     expect(nodes).toMatchObject([{ disk: "ok", unfit_to_lead: unhealthy }]);
   });
 
-  test.each([
-    [15, "publishes, new jobs and new locks"],
-    [16, "publishes and new jobs"],
-  ])("at feature level %d, says that a shortage of memory refuses %s", async (current, refused) => {
+  test("says what a shortage of memory refuses", async () => {
     const ports = { node1: freePort() };
-    const short = { memory_short: true, feature_level: { current, supported: 16, hold: null } };
+    const short = { memory_short: true };
     const url = serve(ports.node1, () => Response.json({ ...cluster("node1", "node1", ports), ...short }));
-    expect((await cli(["status", "--url", url])).stdout).toContain(`so ${refused} are refused`);
+    expect((await cli(["status", "--url", url])).stdout).toContain("so publishes and new jobs are refused");
   });
 
   test.each([
@@ -238,7 +243,7 @@ describe("status", () => {
     ["unknown", true],
   ])("with a job bound of %p, admits that it cannot list the full job queues: %p", async (max_bytes, isSaid) => {
     const ports = { node1: freePort() };
-    const view = { ...cluster("node1", "node1", ports), feature_level: { current: 16, supported: 16, hold: null } };
+    const view = cluster("node1", "node1", ports);
     const url = serve(ports.node1, (path) => {
       const fails = path === "/queues/largest" || (path === "/job-bound" && max_bytes === "unknown");
       if (fails) return new Response("", { status: 503 });
@@ -426,39 +431,31 @@ describe("status", () => {
     expect(nodes[1].error).toMatchObject({ code: "wrong_cluster" });
   });
 
-  test("shows the modes and the feature level, beside nodes of releases that do not report them", async () => {
-    const ports = { node1: freePort(), node2: freePort(), node3: freePort(), node4: freePort(), node5: freePort() };
+  test("shows the modes and the feature level", async () => {
+    const ports = { node1: freePort(), node2: freePort(), node3: freePort() };
     const security = { peer_tls: "off", client_tls: "off", tokens: "accept" };
-    const level = { current: 7, supported: 8, hold: null };
+    const level = { current: 18, supported: 19, hold: null };
     const details = {
-      node1: { all: { security, feature_level: { ...level, hold: 7 } } },
-      node2: { all: { security, feature_level: { ...level, hold: 6 }, of_a_later_release: 1 } },
-      node3: { all: { security: { ...security, tokens: "require" }, feature_level: level } },
-      node4: { full: {} },
-      node5: { null: {} },
+      node1: { security, feature_level: { ...level, hold: 18 } },
+      node2: { security, feature_level: { ...level, hold: 17 }, of_a_later_release: 1 },
+      node3: { security: { ...security, tokens: "require" }, feature_level: level },
     };
-    for (const [id, known] of Object.entries<Record<string, object>>(details)) {
-      const fetch = ({ url }: Request): Response => {
-        const detail = String(new URL(url).searchParams.get("detail"));
-        if (detail in known || detail === "null")
-          return Response.json({ ...cluster(id, "node1", ports), ...known[detail] });
-        return Response.json({ error: { code: "bad_request", message: "detail: is unknown" } }, { status: 400 });
-      };
-      servers.push(Bun.serve({ hostname: "127.0.0.1", port: ports[id as keyof typeof ports], fetch }));
+    for (const [id, detail] of Object.entries(details)) {
+      serve(ports[id as keyof typeof ports], () => Response.json({ ...cluster(id, "node1", ports), ...detail }));
     }
-    const command = ["status", "--url", `127.0.0.1:${ports.node4}`];
-    expect((await cli(command)).stdout.split("\n").slice(-8, -1)).toEqual([
-      "cluster mufakat: 5 of 5 nodes answer, leader node1",
-      "feature level 7 of 8: it rises once all members are up, support a higher one and hold no lower one",
-      "node1 holds the feature level at 7",
-      "node2 has --hold-level 6, which came too late: a level never falls",
-      "node1, node2: --peer-tls off, --client-tls off, --tokens accept",
-      "node3: --peer-tls off, --client-tls off, --tokens require",
-      "node4, node5: an earlier release, which reports neither its modes nor its feature level",
-    ]);
+    const command = ["status", "--url", `127.0.0.1:${ports.node3}`];
+    expect((await cli(command)).stdout).toContain(
+      [
+        "feature level 18 of 19: it rises once all members are up, support a higher one and hold no lower one",
+        "node1 holds the feature level at 18",
+        "node2 has --hold-level 17, which came too late: a level never falls",
+        "node1, node2: --peer-tls off, --client-tls off, --tokens accept",
+        "node3: --peer-tls off, --client-tls off, --tokens require",
+      ].join("\n"),
+    );
     expect(JSON.parse((await cli([...command, "--json"])).stdout)).toMatchObject({
-      feature_level: 7,
-      nodes: [details.node1.all, {}, details.node3.all, { security: null, feature_level: null }, { reachable: true }],
+      feature_level: 18,
+      nodes: [details.node1, {}, details.node3],
     });
   });
 

@@ -22,7 +22,7 @@ test("an ack and the next delivery take one log entry", async () => {
   expect(shard.machine.appliedIndex).toBe(before + 1);
 });
 
-test("a delivery tells its failures only on request, because released commands reject unknown fields", async () => {
+test("a delivery tells its failures only on request", async () => {
   const { surface, subscribe } = await working();
   await surface.ask("POST", "/queue/q/batch", { messages: [3, 4, 5, 6, 7].map((data) => ({ data })) });
   const requests = [

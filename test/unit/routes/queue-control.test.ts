@@ -184,20 +184,14 @@ describe("schedules", () => {
     expect(setSchedule.output.parse(body).next_at_ms % 10_000).toBe(0);
   });
 
-  test("take an interval and skip overlaps, and show release 0.2.0 only the fields that it knows", async () => {
+  test("take an interval and skip overlaps", async () => {
     const { ask } = surface();
     const { body } = await ask("PUT", path, { every: 1.5, overlap: "skip", data: null });
     expect(setSchedule.output.parse(body).next_at_ms % 1_500).toBe(0);
-    const list = async (release: string) => {
-      const listed = await ask("GET", "/queue/x/schedules", undefined, {
-        headers: { "User-Agent": `mufakat/${release}` },
-      });
-      return listSchedules.output.parse(listed.body).schedules;
-    };
-    const [{ every_ms, overlap, skipped, ...released } = {}] = await list("0.3.0");
-    expect([every_ms, overlap, skipped]).toEqual([1_500, "skip", 0]);
-    expect(released).toMatchObject({ cron: "@every 1.5s", zone: "UTC" });
-    expect((await list("0.2.0")).map(Object.keys)).toEqual([Object.keys(released)]);
+    const { schedules } = listSchedules.output.parse((await ask("GET", "/queue/x/schedules")).body);
+    expect(schedules).toMatchObject([
+      { cron: "@every 1.5s", zone: "UTC", every_ms: 1_500, overlap: "skip", skipped: 0 },
+    ]);
   });
 
   test.each([

@@ -26,8 +26,7 @@ const removal =
   (source: ItemSource, filter: Filter): Planner =>
   (caller) =>
     planMatches(caller, source, source.verbs[1]!, filter);
-const messagesOf = async ({ cluster }: JsonJobs) =>
-  messageSource(await cluster.call("queues.stats", { queue: "q" }), true);
+const messagesOf = async ({ cluster }: JsonJobs) => messageSource(await cluster.call("queues.stats", { queue: "q" }));
 
 test("a removal leaves the older jobs that enter the state after the count", async () => {
   await using jobs = new JsonJobs();

@@ -75,7 +75,7 @@ test("the longest wait names its lock, and is never that of a standby", () => {
 });
 
 test("waits and long polls do not count as latency", () => {
-  const requests = ["locks.acquire (waiting)", "sqs.ReceiveMessage", "cache.poll", "cache.borrow"].map(
+  const requests = ["locks.acquire (waiting)", "cache.poll (waiting)", "cache.borrow"].map(
     (route) => ({ route }) as RouteCounts,
   );
   expect(withoutWaits(requests).map(({ route }) => route)).toEqual(["cache.borrow"]);

@@ -131,12 +131,6 @@ describe("the page", () => {
     expect([page.reads, ...hits()]).toEqual([3, 10, 10, 10, 10, 10]);
   });
 
-  test("charts a node without a history from its opening, and asks it only once", async () => {
-    const { page, poll, hits } = watching(() => Promise.reject(new MufakatError("feature_level", "upgrade it")));
-    for (let second = 100; second <= 110; second++) await poll(countersAt(second * 1000));
-    expect([page.reads, ...hits()]).toEqual([1, 10, 10, 10]);
-  });
-
   test("continues the queues' history by steps, and notes each break in its own samples", () => {
     const seen = new SeenQueues();
     const add = (second: number) => seen.add({ atMs: second * 1000, queues: [queue("a", second, 2 * second)] });

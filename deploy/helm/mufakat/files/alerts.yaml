@@ -243,19 +243,18 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The ledger keeps changing its primary. The dashboard's timeline names each one."
-      # Nodes of 0.2.0 report no time for renewal.
       - alert: MufakatCertificateExpiring
-        expr: time() > (mufakat_certificate_renewal_timestamp_seconds or mufakat_certificate_expiry_timestamp_seconds - 30 * 86400)
+        expr: time() > mufakat_certificate_renewal_timestamp_seconds
         labels: { severity: warning }
         annotations:
           summary: "The certificate of {{ $labels.instance }} is due for renewal."
       - alert: MufakatClientCertificateExpiring
-        expr: time() > (mufakat_client_certificate_renewal_timestamp_seconds or mufakat_client_certificate_expiry_timestamp_seconds - 30 * 86400)
+        expr: time() > mufakat_client_certificate_renewal_timestamp_seconds
         labels: { severity: warning }
         annotations:
           summary: "The --client-cert of {{ $labels.instance }} is due for renewal."
       - alert: MufakatCaExpiring
-        expr: time() > min by (job) (mufakat_ca_renewal_timestamp_seconds or mufakat_ca_expiry_timestamp_seconds - 30 * 86400)
+        expr: time() > min by (job) (mufakat_ca_renewal_timestamp_seconds)
         labels: { severity: warning }
         annotations:
           summary: "The CA certificate is due for renewal."

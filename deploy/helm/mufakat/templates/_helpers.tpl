@@ -1,4 +1,4 @@
-{{- /* The name ignores an alias. Otherwise an upgrade from 0.4.0 would rename the StatefulSet, and leave its volumes behind. */ -}}
+{{- /* The name ignores an alias. Otherwise an upgrade of an old installation would rename the StatefulSet, and leave its volumes behind. */ -}}
 {{- define "mufakat.name" -}}
 {{- $suffix := .Values.nameOverride | default "mufakat" -}}
 {{- $name := .Values.fullnameOverride | default (contains $suffix .Release.Name | ternary .Release.Name (print .Release.Name "-" $suffix)) -}}

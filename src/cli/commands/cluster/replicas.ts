@@ -40,7 +40,7 @@ export const clusterReplicasCommand = clientCommand({
   details: [
     'With "all", queues and jobs survive the same failures as locks, also after the cluster grows. The cluster ' +
       "serves while it copies the queues, and goes on copying after a crash. A change is refused while a node is " +
-      "down or lacks space, below feature level 16, and with queues in Redis.",
+      "down or lacks space, and with queues in Redis.",
   ],
   json: "{queue_replicas, nodes, shards, settled_shards}, and status with COUNT",
   exitCodes: "0 done, 1 refused or --wait timed out, 69 node unavailable",
@@ -76,10 +76,6 @@ function parseCount(text: string): ReplicaCount {
 
 async function change(target: ClusterTarget, count: ReplicaCount) {
   const { firstStatus, answering } = await surveyCluster(target);
-  if (firstStatus.current_queue_replicas === undefined) {
-    const message = plain`${firstStatus.node_id} runs release ${firstStatus.version}: upgrade all nodes to 0.6.0 first.`;
-    throw new CliError("feature_level", message);
-  }
   const statuses = answering.map(({ status }) => status);
   if (countOf(firstStatus) !== count) refuseSmallDisks(firstStatus, statuses, count);
   const choice = count as 3 | 5 | "all";

@@ -3,7 +3,6 @@ import { z } from "zod";
 import { JobDelay } from "../../../api/job-queue/fields.ts";
 import { getJob, listJobChildren } from "../../../api/job-queue/jobs.ts";
 import { MufakatError } from "../../../library/client/errors.ts";
-import { UPGRADE_FOR_JOBS } from "../../../library/client/job-queue/old-nodes.ts";
 import { waitForJob } from "../../../library/client/job-queue/wait.ts";
 import type { Input, Output } from "../../../library/client/operations.ts";
 import { CliError } from "../../support/cli-error.ts";
@@ -90,8 +89,7 @@ export const logsCommand = clientCommand({
 });
 
 function explainWait(error: unknown): never {
-  if (!(error instanceof MufakatError)) throw error;
-  throw error.message === UPGRADE_FOR_JOBS ? new CliError("feature_level", error.message) : commandError(error);
+  throw error instanceof MufakatError ? commandError(error) : error;
 }
 
 async function showChildren(context: ClientContext, input: Input<"jobs.children">): Promise<void> {

@@ -1,6 +1,5 @@
 /** How the commands reach the JSON API of jobs. */
 import { JobId, JobQueueName, withPrefix } from "../../../api/job-queue/fields.ts";
-import { isUnknownRoute, UPGRADE_FOR_JOBS } from "../../../library/client/job-queue/old-nodes.ts";
 import { type Input, type OperationName, type Output, routes } from "../../../library/client/operations.ts";
 import { CliError } from "../../support/cli-error.ts";
 import { once } from "../../support/cluster/cluster-client.ts";
@@ -18,16 +17,12 @@ export const queueArgument = {
 export const idArgument = { brief: "Id of the job", placeholder: "ID", parse: fieldParser("ID", JobId) } as const;
 
 /** Sends a change with an idempotency key, so that retries are safe. @throws {CliError} */
-export async function callJobs<Name extends OperationName>(
+export function callJobs<Name extends OperationName>(
   context: ClientContext,
   name: Name,
   input: Input<Name>,
 ): Promise<Output<Name>> {
-  try {
-    return await context.call(name, input, routes[name].isRead === true ? {} : once());
-  } catch (error) {
-    throw error instanceof CliError && isUnknownRoute(error) ? new CliError("feature_level", UPGRADE_FOR_JOBS) : error;
-  }
+  return context.call(name, input, routes[name].isRead === true ? {} : once());
 }
 
 /** Like {@link callJobs}, after a check of the queue's name. */

@@ -34,7 +34,7 @@ export const boundCommand = clientCommand({
       max_bytes === undefined
         ? context.call("jobs.bound", {})
         : context.call("jobs.setBound", { max_bytes }, { repeatable: true });
-    const found = await call.catch(explainUnknownBound);
+    const found = await call;
     const bound =
       found.max_bytes === 0 ? "job queues have no bound" : `a job queue is full at ${found.max_bytes} bytes`;
     context.print(
@@ -43,11 +43,6 @@ export const boundCommand = clientCommand({
     );
   },
 });
-
-function explainUnknownBound(error: unknown): never {
-  if (!(error instanceof CliError) || error.code !== "not_found") throw error;
-  throw new CliError("feature_level", "A node's release has no bound for jobs: upgrade all nodes to 0.6.0 or later.");
-}
 
 export const purgeCommand = clientCommand({
   brief: "Delete all jobs of one state with their children, or a job queue's events",

@@ -3,7 +3,6 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { listValidators } from "../../../api/ledger/operations.ts";
 import { parseReply } from "../../../api/parse-reply.ts";
-import { capability, supports } from "../../../core/kernel/feature-level.ts";
 import {
   GENESIS_FILE,
   type LedgerGenesis,
@@ -21,7 +20,6 @@ import {
 import { NotProvenError } from "../../../node/server/features/ledger/verify-text.ts";
 import { isPresent } from "../../../api/text/read-file.ts";
 import { CliError } from "../../support/cli-error.ts";
-import { firstNode } from "../../support/cluster/choose-node.ts";
 import type { ClientContext } from "../../support/definition/client-command.ts";
 
 /** The time for one attempt at a change. It exceeds the node's own timeout, so that the node's answer arrives first. */
@@ -52,16 +50,6 @@ export class Operator {
     if (this.secrets.keys.publicKey.toHex() !== this.genesis.operatorKey.toHex()) {
       throw new CliError("configuration", `${keyFile} is not the operator's key of ${genesisFile}.`);
     }
-  }
-
-  /** Checks the feature level first, because an earlier release lacks the validator operations. @throws {CliError} */
-  async checkLevel(): Promise<void> {
-    const { status } = await firstNode(this.context.target());
-    if (supports(status.feature_level?.current ?? 0, capability.validatorChanges)) return;
-    throw new CliError(
-      "feature_level",
-      `changing validators needs feature level ${capability.validatorChanges}: upgrade all nodes, and remove --hold-level. "mufakat status" shows the level.`,
-    );
   }
 
   /**

@@ -36,15 +36,12 @@ interface Outcome {
   readonly retired?: string | undefined;
 }
 
-const OLD_VERIFIERS =
-  "Releases before 0.3.0 cannot verify entries after a change, so upgrade every program that verifies receipts first.";
-
 function changeCommand(verb: Verb, brief: string, details: string): Command<CliContext> {
   return clientCommand({
     brief,
     details: [
       details,
-      `The ledger keeps serving, and its receipts verify with the same genesis file. ${OLD_VERIFIERS} If the ` +
+      "The ledger keeps serving, and its receipts verify with the same genesis file. If the " +
         "command is interrupted, run it again.",
     ],
     json: "{status, node, validator_set, sequence, validators, secrets, retired}",
@@ -59,7 +56,6 @@ function changeCommand(verb: Verb, brief: string, details: string): Command<CliC
       if (node === "operator") throw new CliError("usage", "operator is the name of a key, and not of a validator.");
       checkWorkingDirectory(dir);
       const operator = new Operator(context, dir, context.flags.operator);
-      await operator.checkLevel();
       const sets = await operator.sets();
       const present = sets.at(-1);
       assert(present !== undefined, "the genesis is the first set");
@@ -162,9 +158,7 @@ function report({ verb, node, files }: ValidatorChange, { set, sequence, keys }:
 function warnings({ verb, node }: ValidatorChange, { retired }: Outcome): string[] {
   const where = retired === undefined ? "" : `, also ${retired}`;
   const destroy = `Destroy every copy of the retired key of ${node}${where}: a quorum of retired keys can forge receipts.`;
-  return (verb === "add" && retired === undefined ? [OLD_VERIFIERS] : [OLD_VERIFIERS, destroy]).map(
-    (text) => `warning: ${text}`,
-  );
+  return verb === "add" && retired === undefined ? [] : [`warning: ${destroy}`];
 }
 
 function lines(texts: readonly string[]): string {

@@ -16,7 +16,7 @@ export interface KeeperOptions {
   readonly signal: AbortSignal;
 }
 
-type Grant = Pick<Output<"locks.acquire">, "lock_name" | "owner">;
+type Grant = Pick<Output<"locks.acquire">, "lock_name">;
 
 const PAUSE_AFTER_FAILURE_MS = 50;
 const CLOSE_TIMEOUT_MS = 5_000;
@@ -58,17 +58,10 @@ export class SessionKeeper {
     // Count from the first attempt, which may have opened the session even if a later one got the reply.
     const startedAtMs = performance.now();
     const retries = { attemptMs: attemptMsOf(ttlMs), retryMs: untilMs - startedAtMs, signal, ...once() };
-    const open = (name?: string): Promise<{ session: string }> =>
-      client.call("sessions.open", { ttl: ttlMs / 1000, name }, retries).catch((error: MufakatError) => {
-        // Earlier releases refuse a session that has a name.
-        if (name === undefined || error.code !== "bad_request") throw error;
-        return open();
-      });
-    const { session: id } = await open(
-      processName()
-        ?.replaceAll(/[^\w.:-]/g, "_")
-        .slice(-limits.maxClientNameBytes),
-    );
+    const name = processName()
+      ?.replaceAll(/[^\w.:-]/g, "_")
+      .slice(-limits.maxClientNameBytes);
+    const { session: id } = await client.call("sessions.open", { ttl: ttlMs / 1000, name }, retries);
     return new SessionKeeper(options, id, startedAtMs);
   }
 
@@ -133,37 +126,15 @@ export class SessionKeeper {
   }
 
   private async renew(): Promise<void> {
-    const { grant } = this;
-    try {
-      const { locks } = await this.sendRenewal(grant && [grant.lock_name]);
-      if (locks?.[0]?.fencing_token === null) this.lose(RELEASED);
-    } catch (error) {
-      // Nodes before 0.7.0 refuse a renewal that has the field `locks`, without renewing the session.
-      if (grant === undefined || !(error instanceof MufakatError) || error.code !== "bad_request") throw error;
-      await this.sendRenewal(undefined);
-      await this.inspectHold(grant);
-    }
-  }
-
-  private async sendRenewal(locks: string[] | undefined): Promise<Output<"sessions.renew">> {
     const { ttlMs, client } = this.options;
     let sentAtMs = this.renewedAtMs;
     const onSend = (): void => void (sentAtMs = performance.now());
     // The retries have no limit of their own. They are aborted when the session is lost or closed.
     const retries = { attemptMs: attemptMsOf(ttlMs), repeatable: true, signal: this.closed.signal, onSend };
-    const renewed = await client.call("sessions.renew", { session: this.id, locks }, retries);
+    const input = { session: this.id, locks: this.grant && [this.grant.lock_name] };
+    const { locks } = await client.call("sessions.renew", input, retries);
     this.renewedAtMs = sentAtMs;
-    return renewed;
-  }
-
-  /**
-   * Checks that the session still holds the lock, for nodes that cannot report this in a renewal. The request times out
-   * before the next renewal is due. If the request fails, the check is repeated after that renewal.
-   */
-  private async inspectHold({ lock_name, owner }: Grant): Promise<void> {
-    const options = { timeoutMs: attemptMsOf(this.options.ttlMs), signal: this.closed.signal };
-    const { owners } = await this.options.client.call("locks.inspect", { lock_name }, options);
-    if (owners.length < limits.maxListedNames && !owners.includes(owner)) this.lose(RELEASED);
+    if (locks?.[0]?.fencing_token === null) this.lose(RELEASED);
   }
 
   private async watchDeadline(): Promise<void> {

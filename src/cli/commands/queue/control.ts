@@ -142,7 +142,7 @@ export const settingsCommand = clientCommand({
     const settings =
       changes.length === 0
         ? await readAllSettings(context, queue)
-        : await context.call("queues.configure", { queue, ...fields }, { repeatable: true }).catch(explainUnknownBound);
+        : await context.call("queues.configure", { queue, ...fields }, { repeatable: true });
     context.print(settings, () => settingsText(knownFields(readSettings.output, settings)));
   },
 });
@@ -167,23 +167,11 @@ export const defaultsCommand = clientCommand({
       (max_messages ?? max_bytes) === undefined
         ? context.call("queues.defaults", {})
         : context.call("queues.setDefaults", { max_messages, max_bytes }, { repeatable: true });
-    const found = await call.catch(explainUnknownDefaults);
+    const found = await call;
     const bounds = settingsText({ max_messages: found.max_messages || "", max_bytes: found.max_bytes || "" });
     context.print(found, found.partial ? `${bounds}Some shards have other bounds: repeat the last change.\n` : bounds);
   },
 });
-
-/** This message names no node, because the command may have failed over from the node that refused the request. */
-const LACKS_BOUNDS = "A node's release has no bounds for queues: upgrade all nodes to 0.5.0 or later.";
-
-function explainUnknownBound(error: unknown): never {
-  const isOld = error instanceof CliError && /\bmax_(messages|bytes): unknown field/.test(error.message);
-  throw isOld ? new CliError("feature_level", LACKS_BOUNDS) : error;
-}
-
-function explainUnknownDefaults(error: unknown): never {
-  throw error instanceof CliError && error.code === "not_found" ? new CliError("feature_level", LACKS_BOUNDS) : error;
-}
 
 /** Says what a redrive has left in a dead-letter queue, if anything. */
 async function describeRest(context: ClientContext, queue: string): Promise<string> {
@@ -194,10 +182,7 @@ async function describeRest(context: ClientContext, queue: string): Promise<stri
   return plain`${count} stay in ${queue}: they exceed --max, are new or not visible, or came from no queue that still uses it\n`;
 }
 
-/**
- * Reads a queue's settings and, for an SQS queue, the queues whose dead letters move to it. Sends the field `include`
- * only after a reply that has `fifo`, because the releases that lack `fifo` refuse `include`.
- */
+/** Reads a queue's settings and, for an SQS queue, the queues whose dead letters move to it. */
 async function readAllSettings(context: ClientContext, queue: string): Promise<Output<"queues.settings">> {
   const settings = await context.call("queues.settings", { queue });
   if (settings.fifo === undefined) return settings;

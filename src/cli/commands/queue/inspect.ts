@@ -102,7 +102,7 @@ export const workersCommand = clientCommand({
   brief: "List a queue's workers",
   details: [
     "Shows each worker's client name and the messages that it holds. A worker that has died stays in the list for " +
-      `${limits.workerKeepMs / 1000} s. Plain receivers and the clients of earlier releases are not listed.`,
+      `${limits.workerKeepMs / 1000} s. Plain receivers are not listed.`,
   ],
   args: [queueParameter],
   async run(context, queue) {
@@ -157,7 +157,7 @@ function workersText(context: CliContext, { queue, workers, truncated }: Output<
   return truncated ? `${table}more workers are not shown\n` : table;
 }
 
-/** @returns undefined if the cluster cannot tell, for example because it runs an earlier release */
+/** @returns undefined if the cluster cannot tell */
 async function countWorkers(context: ClientContext, queue: string): Promise<string | undefined> {
   try {
     const { workers, truncated } = await context.call("queues.workers", { queue }, { retryMs: 0 });

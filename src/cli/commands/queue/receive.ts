@@ -173,9 +173,7 @@ export const nackCommand = clientCommand({
     deadLetter: switchFlag("Dead-letter immediately, without further attempts"),
   },
   async run(context, ...tokens) {
-    const { delay, reason, unstarted, deadLetter } = context.flags;
-    // Nodes of earlier releases refuse `dead_letter` even if it is false, so it is sent only when set.
-    const dead_letter = deadLetter || undefined;
+    const { delay, reason, unstarted, deadLetter: dead_letter } = context.flags;
     await settleAndPrint(context, "queues.nack", { ack_tokens: tokens, delay, reason, unstarted, dead_letter });
   },
 });

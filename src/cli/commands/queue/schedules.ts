@@ -35,8 +35,7 @@ export const scheduleSetCommand = clientCommand({
     checkExpiry(fields);
     const data = jsonOf(new TextEncoder().encode(message), "the message");
     const missed = fields.missed as Input<"schedules.set">["missed"];
-    // Release 0.2.0 refuses `overlap`, even with the default value.
-    const overlap = fields.overlap === "skip" ? fields.overlap : undefined;
+    const overlap = fields.overlap as Input<"schedules.set">["overlap"];
     await checkQueueName(context, queue, { create });
     const input = { queue, schedule, data, ...fields, missed, overlap } as const;
     const set = await context.call("schedules.set", input, { repeatable: true });

@@ -1,5 +1,5 @@
 import { dropMatches, groupErrors, searchMessages } from "../../../api/queues/search.ts";
-import type { Input, OperationName, Output } from "../../../library/client/operations.ts";
+import type { Input, Output } from "../../../library/client/operations.ts";
 import type { CliContext } from "../../context.ts";
 import { CliError } from "../../support/cli-error.ts";
 import { checkQueueName } from "../../support/cluster/unknown-queues.ts";
@@ -41,7 +41,7 @@ export const searchCommand = clientCommand({
     const { scanned, next } = await follow(context, {
       step: "searching",
       total: await sizeOf(context, queue, state),
-      request: (after = start) => call(context, "queues.search", { ...input, after, limit: limit - found.size }),
+      request: (after = start) => context.call("queues.search", { ...input, after, limit: limit - found.size }),
       take({ messages }) {
         for (const message of messages) found.set(message.id, message);
         return found.size < limit;
@@ -69,7 +69,7 @@ export const errorsCommand = clientCommand({
     const state = (context.flags.state ?? "dead") as State;
     const input = { queue, state, ...filterFields(context.flags) };
     await checkQueueName(context, queue, { forJobs: "errors" });
-    const request = (after: string | undefined) => call(context, "queues.errors", { ...input, after });
+    const request = (after: string | undefined) => context.call("queues.errors", { ...input, after });
     const result = await followErrors(context, request, await sizeOf(context, queue, state));
     context.print({ queue, ...result }, () => errorGroupsText(context, result.groups));
   },
@@ -111,7 +111,7 @@ export async function changeMatches(
   const { scanned } = await follow(context, {
     step: dryRun ? "counting" : step,
     total: await sizeOf(context, queue, action === "redrive" ? "dead" : state),
-    request: (after) => call(context, name, { ...input, after }),
+    request: (after) => context.call(name, { ...input, after }),
     take(reply) {
       count += reply.count;
       skipped += reply.skipped;
@@ -125,18 +125,6 @@ export async function changeMatches(
   const rest = skipped === 0 ? "" : `; ${skipped} other matches were in flight, or had changed their state`;
   const text = plain`${dryRun ? `would ${action}` : done} ${count} of ${scanned} ${noun} in ${queue}${rest}\n`;
   context.print({ queue, dry_run: dryRun, count, skipped, scanned }, text);
-}
-
-/** Like `context.call`, but reports an unknown route as a node that runs an earlier release. */
-function call<Name extends OperationName>(
-  context: ClientContext,
-  name: Name,
-  input: Input<Name>,
-): Promise<Output<Name>> {
-  return context.call(name, input).catch((error: unknown) => {
-    if (!(error instanceof CliError) || error.code !== "not_found") throw error;
-    throw new CliError("feature_level", "A node's release cannot search: upgrade all nodes to 0.7.0 or later.");
-  });
 }
 
 /** The number of messages to examine, for the progress bar. Undefined without a terminal, where there is no bar. */

@@ -7,8 +7,7 @@ export type PeerNotice = NonNullable<ClusterStatus["peer_notices"]>[number];
 
 /** Uses the nodes' own view of their peers, because this command may not reach every node that is up. */
 export function connectivityOf(statuses: readonly ClusterStatus[]): Connectivity<string> {
-  const relayed = statuses.flatMap((status) => relayedBy(status).map(({ node_id: id, peers }) => [id, peers] as const));
-  // Releases up to 0.6.0 report only which peers they are connected to, and not from which ones messages arrive.
+  const relayed = statuses.flatMap(({ hears = [] }) => hears.map(({ node_id: id, peers }) => [id, peers] as const));
   const own = statuses.map((status) => {
     const { node_id: id, hears } = status;
     const connected = connectedOf(status);
@@ -20,17 +19,6 @@ export function connectivityOf(statuses: readonly ClusterStatus[]): Connectivity
 
 function connectedOf({ members }: ClusterStatus): string[] {
   return members.filter((member) => member.connected).map((member) => member.node_id);
-}
-
-/**
- * What a node reports about its peers' links. An earlier release reports none, so for such a node this assumes that the
- * leader reaches the voters that are in sync.
- */
-function relayedBy(status: ClusterStatus): NonNullable<ClusterStatus["hears"]> {
-  if (status.hears !== undefined) return status.hears;
-  const { leader, in_sync: inSync = [] } = status.groups[0] ?? {};
-  const connected = connectedOf(status);
-  return leader && connected.includes(leader) ? [{ node_id: leader, peers: [...connected, ...inSync] }] : [];
 }
 
 export function cutLinksText(connectivity: Connectivity<string>, members: readonly string[]): string {

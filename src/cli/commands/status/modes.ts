@@ -2,7 +2,7 @@
 import type { ClusterStatus } from "../../support/cluster/cluster-client.ts";
 import { printable } from "../../support/streams/output.ts";
 
-/** `security` and `feature_level` are null if the node did not answer, or runs a release before 0.3.0. */
+/** `security` and `feature_level` are null if the node did not answer. */
 export interface NodeModes {
   readonly node_id: string;
   readonly security: NonNullable<ClusterStatus["security"]> | null;
@@ -38,6 +38,6 @@ function holdLine({ node_id: id, feature_level: level }: NodeModes, current: num
 }
 
 function securityText({ security }: NodeModes): string {
-  if (security === null) return "an earlier release, which reports neither its modes nor its feature level";
+  if (security === null) return "modes unknown";
   return `--peer-tls ${security.peer_tls}, --client-tls ${security.client_tls}, --tokens ${security.tokens}`;
 }

@@ -5,7 +5,6 @@
 import { shellWord } from "../../../api/text/shell-word.ts";
 import type { Output } from "../../../library/client/operations.ts";
 import { callNode, type NodeTarget } from "../../../node/server/plumbing/outgoing/node-client.ts";
-import { capability, supports } from "../../../core/kernel/feature-level.ts";
 import { limits } from "../../../core/kernel/limits.ts";
 import { errorCode } from "../../../core/kernel/thrown.ts";
 import { ANSWER_MS, type AnsweringNode } from "../../support/cluster/choose-node.ts";
@@ -16,10 +15,7 @@ export type LargestQueues = Output<"queues.largest">["queues"];
 const TIMEOUT_MS = 5_000;
 const MIB = 2 ** 20;
 
-/**
- * The largest queues, or null if the node cannot list them: it runs an earlier release, it lacks a shard, or the token
- * is restricted.
- */
+/** The largest queues, or null if the node cannot list them, because it lacks a shard or the token is restricted. */
 export function queryLargest(node: NodeTarget): Promise<LargestQueues | null> {
   return callNode(node, "queues.largest", {}, { timeoutMs: TIMEOUT_MS }).then(
     ({ queues }) => queues,
@@ -32,7 +28,6 @@ export function queryLargest(node: NodeTarget): Promise<LargestQueues | null> {
  * shard has no leader.
  */
 export async function queryFull({ node, status }: AnsweringNode): Promise<LargestQueues | null> {
-  if (!supports(status.feature_level?.current ?? 0, capability.jobBounds)) return [];
   if (status.groups.some(({ leader, in_sync: inSync }) => leader === null || inSync === undefined)) return [];
   try {
     if ((await callNode(node, "jobs.bound", {}, { timeoutMs: ANSWER_MS })).max_bytes === 0) return [];
@@ -62,8 +57,7 @@ export function largestText(queues: LargestQueues | null | undefined): string {
  * The lines about the largest topics. A failed query is ignored: the node then either keeps its queues in Redis, or has
  * a problem that the line about queues already shows.
  */
-export async function largestTopicsText({ node, status }: AnsweringNode): Promise<string> {
-  if (!supports(status.feature_level?.current ?? 0, capability.search)) return "";
+export async function largestTopicsText({ node }: AnsweringNode): Promise<string> {
   const listing = { largest: true, limit: limits.maxLargestQueues };
   const { topics } = await callNode(node, "topics.list", listing, { timeoutMs: TIMEOUT_MS }).catch(() => ({
     topics: [],

@@ -1,6 +1,6 @@
 import type { z } from "zod";
 import type { clusterStatus } from "../../../api/cluster.ts";
-import { type Expiry, expiryOfPeriod, expiryWarning, remoteRenewal } from "../../../node/server/plumbing/tls/expiry.ts";
+import { type Expiry, expiryWarning, remoteRenewal } from "../../../node/server/plumbing/tls/expiry.ts";
 import { OUTSIDE_RENEWAL } from "../../../node/server/plumbing/tls/outside-certificate.ts";
 import { printable } from "../../support/streams/output.ts";
 
@@ -25,9 +25,8 @@ function day(ms: number): string {
   return new Date(ms).toISOString().slice(0, 10);
 }
 
-/** A node of release 0.2.0 reports no renewal time, so it is derived from the expiry. */
-function expiry(expiresAtMs: number, renewAtMs: number | undefined): Expiry {
-  return renewAtMs === undefined ? expiryOfPeriod(expiresAtMs) : { expiresAtMs, renewAtMs };
+function expiry(expiresAtMs: number, renewAtMs: number = expiresAtMs): Expiry {
+  return { expiresAtMs, renewAtMs };
 }
 
 function outsideLines({ node_id: id, client_certificate: outside }: NodeWithTls, nowMs: number): string[] {

@@ -129,9 +129,7 @@ function listMissing(
  * between these nodes and the current ones.
  */
 function describeFault(group: Group, wanted: readonly string[] | undefined, own: string): string | undefined {
-  const { learners = [], in_sync: inSync } = group;
-  // A joined node of release 0.3.0 lists no voters for a shard that has never moved.
-  const voters = (group.role === "none" && group.voters?.length === 0 ? inSync : group.voters) ?? [];
+  const { voters = [], learners = [], in_sync: inSync } = group;
   if (group.stopped !== undefined) return `has stopped on ${own}`;
   if (group.repair !== undefined) return `is being repaired on ${own}`;
   if (group.leader === null) return group.lost === undefined ? "has no leader" : "has lost its majority";

@@ -2,7 +2,6 @@
 import { readTopic } from "../../../api/topics.ts";
 import type { CallOptions } from "../../../library/client/caller.ts";
 import type { Input, OperationName, Output } from "../../../library/client/operations.ts";
-import { CliError } from "../../support/cli-error.ts";
 import type { ClientContext } from "../../support/definition/client-command.ts";
 import { fieldParser, optionalFlag } from "../../support/definition/flags.ts";
 import { validName } from "../../support/definition/names.ts";
@@ -15,7 +14,7 @@ export const keysFlag = optionalFlag(
   (keys) => fieldParser("--keys", readTopic.input.shape.key)(keys.replaceAll(/, +/g, ",")),
 );
 
-/** Like `context.call`, but checks the names first, and explains the refusal of a node that has no topics. */
+/** Like `context.call`, but checks the names first. */
 export async function callTopics<Name extends Extract<OperationName, `topics.${string}`>>(
   context: ClientContext,
   name: Name,
@@ -25,11 +24,5 @@ export async function callTopics<Name extends Extract<OperationName, `topics.${s
   const { topic, queue } = input as { readonly topic?: string; readonly queue?: string };
   if (topic !== undefined) validName("topic", topic);
   if (queue !== undefined) validName("queue", queue);
-  try {
-    return await context.call(name, input, options);
-  } catch (error) {
-    // A missing subscription and an unknown route both give `not_found`, but only the subscription's error has details.
-    if (!(error instanceof CliError) || error.code !== "not_found" || error.details !== undefined) throw error;
-    throw new CliError("feature_level", "A node's release has no topics: upgrade all nodes to 0.7.0 or later.");
-  }
+  return await context.call(name, input, options);
 }

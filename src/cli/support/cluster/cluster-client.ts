@@ -58,8 +58,8 @@ async function openLink({ url, ...credentials }: NodeTarget, events: LinkEvents)
   return {
     ...link,
     view: withGuessedAddresses(link.view),
-    // Drop `request_id`, which earlier releases refuse. The commands do not need it: each of their changes to a queue
-    // has an idempotency key or a dedupe id, or is safe to repeat.
+    // Drop `request_id`, or the shards would have to remember every run of a command. Each of the commands' changes to
+    // a queue has an idempotency key or a dedupe id, or is safe to repeat.
     send: (attempt) => link.send({ ...attempt, input: { ...attempt.input, request_id: undefined } }),
   };
 }
@@ -172,14 +172,8 @@ export async function queryStatus(
   timeoutMs: number,
   consistency: "local" | "linearizable" = "local",
 ): Promise<ClusterStatus> {
-  const call = (detail?: "all" | "full"): Promise<unknown> =>
-    callNode(node, "cluster.status", { consistency, detail }, { timeoutMs }).catch((error: unknown) => {
-      if (detail === undefined || !(error instanceof MufakatError) || error.code !== "bad_request") throw error;
-      // Release 0.2.0 refuses `detail: "all"`, and 0.1.0 refuses any `detail`.
-      return call(detail === "all" ? "full" : undefined);
-    });
   try {
-    const status = await call("all");
+    const status = await callNode(node, "cluster.status", { consistency, detail: "all" }, { timeoutMs });
     const parsed = parseReply(clusterStatus.output, status);
     if (parsed.success) return parsed.data;
   } catch (error) {

@@ -1,6 +1,5 @@
 // Works out from a node's ledger status which validators can still sign. This parses the text of `notices`, because the
-// reply has no field for a closed ledger or another validator that has stopped signing. None can be added, since the
-// commands of earlier releases refuse unknown fields.
+// reply has no field for a closed ledger or another validator that has stopped signing.
 import type { Output } from "../../../library/client/operations.ts";
 import { CLOSED } from "../../../node/server/features/ledger/silence.ts";
 

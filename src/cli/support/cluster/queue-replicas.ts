@@ -1,9 +1,9 @@
 import { type ReplicaCount, replicasAmong } from "../../../core/kernel/replica-count.ts";
 import type { ClusterStatus } from "./cluster-client.ts";
 
-/** The queues' replication factor. Releases before 0.6.0 report only its initial value. Before 0.2.0 it is always 3. */
+/** The queues' replication factor. The status must have all details. */
 export function countOf(status: ClusterStatus): ReplicaCount {
-  return status.current_queue_replicas ?? status.queue_replicas ?? 3;
+  return status.current_queue_replicas ?? 3;
 }
 
 /** A line that names the remedy if queues survive fewer failures than locks in a cluster of this size, or else "". */

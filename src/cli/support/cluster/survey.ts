@@ -17,8 +17,6 @@ export interface MemberAnswer {
   readonly answer: ClusterStatus | CliError;
   /** The member's answer as relayed by the node that listed the members, if the member did not answer directly. */
   readonly relayed?: AnsweringNode | undefined;
-  /** Whether the node that was asked to relay the request answered it itself, as releases before 0.4.0 do. */
-  readonly lacksRelay?: boolean;
 }
 
 export interface Survey extends Pick<ClusterTarget, "warn"> {
@@ -71,15 +69,9 @@ export async function surveyCluster(target: ClusterTarget, timeoutMs: number = A
       const answer = identify(node, await queryOnce(node).catch(expectedFailure));
       if (!(answer instanceof CliError) || !member.connected) return { member, node, answer };
       const relay = { ...first, relayTo: member.node_id };
-      const reply = await queryStatus(relay, slowMs).catch(expectedFailure);
-      const status = identify(relay, reply);
-      if (!(status instanceof CliError)) return { member, node, answer, relayed: { node: relay, status } };
-      return {
-        member,
-        node,
-        answer,
-        lacksRelay: !(reply instanceof CliError) && reply.node_id === firstStatus.node_id,
-      };
+      const status = identify(relay, await queryStatus(relay, slowMs).catch(expectedFailure));
+      if (status instanceof CliError) return { member, node, answer };
+      return { member, node, answer, relayed: { node: relay, status } };
     }),
   );
   const answering = members.flatMap(({ node, answer, relayed }) =>
@@ -88,9 +80,9 @@ export async function surveyCluster(target: ClusterTarget, timeoutMs: number = A
   return { firstStatus, members, answering, warn: target.warn };
 }
 
-/** Whether a member answered neither directly nor through a node that is able to relay requests. */
-export function isSilent({ answer, relayed, lacksRelay }: MemberAnswer): boolean {
-  return answer instanceof CliError && relayed === undefined && lacksRelay !== true;
+/** Whether a member answered neither directly nor through a relay. */
+export function isSilent({ answer, relayed }: MemberAnswer): boolean {
+  return answer instanceof CliError && relayed === undefined;
 }
 
 /** The other nodes that have a connection to a member, as far as the answering nodes know. */

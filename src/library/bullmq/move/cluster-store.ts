@@ -11,7 +11,7 @@ import { encode } from "../../../core/machine/variants.ts";
 import type { JobBackend } from "../backend.ts";
 import { expected } from "../remote-queue.ts";
 import { encodeText, encodeFailure, toJobJson, encodeJson, toNewJob, decodeText } from "../convert.ts";
-import { acrossPrefixes, isUnsupported, overLimit } from "../errors.ts";
+import { acrossPrefixes, overLimit } from "../errors.ts";
 import { MAX_COMMAND_BYTES } from "../link.ts";
 import {
   type Drop,
@@ -36,13 +36,7 @@ export class ClusterStore implements Store {
 
   async prepare(): Promise<void> {
     await this.backend.waitUntilReady();
-    try {
-      await this.backend.beginMove();
-    } catch (cause) {
-      if (!isUnsupported(cause)) throw cause;
-      const message = "moveJobs needs mufakat 0.4.0 on every node, and feature level 14. Finish the upgrade first.";
-      throw new MufakatError("feature_level", message, { cause });
-    }
+    await this.backend.beginMove();
   }
 
   async changeMeta({ set, isPaused, remove }: MetaChange): Promise<void> {

@@ -34,7 +34,7 @@ const IDLE_MS = 3_000;
 const POLL_TIMEOUT_MS = LEASE_MS;
 /** `close()` waits this long for a node to confirm that the client has given up its lease. */
 const GOODBYE_MS = 250;
-/** The pause after a node has refused a poll, for example because it runs an older release. */
+/** The pause after a node has refused a poll. */
 const REFUSED_MS = 10_000;
 
 export function momentOf(clock: Clock): Moment {
@@ -108,10 +108,7 @@ export class Trackers {
     const poll = this.copies.poll(tracker, intent);
     const sentAt = momentOf(this.caller.clock);
     const { clientId: borrower, ...fields } = poll;
-    // Nodes of 0.3.0 refuse a poll with a client name. They can be recognized by their lack of `cache.keep`.
-    const input = node.offers("cache.keep")
-      ? { borrower, ...fields, client: this.caller.name }
-      : { borrower, ...fields };
+    const input = { borrower, ...fields, client: this.caller.name };
     const request = { name: "cache.poll", route: routes["cache.poll"], input };
     const reply = (await node.send(request, timeoutMs)) as Output<"cache.poll">;
     const { borrower: clientId, recalled, recalls, lease_ms: leaseMs, barred_ms: barredMs } = reply;

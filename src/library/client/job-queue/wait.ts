@@ -1,7 +1,6 @@
 import { limits } from "../api/limits.ts";
 import type { Caller, CallOptions } from "../caller.ts";
 import type { Output } from "../operations.ts";
-import { explainOldNode } from "./old-nodes.ts";
 
 interface AwaitedJob {
   readonly queue: string;
@@ -25,7 +24,7 @@ export async function waitForJob(
   const untilMs = caller.clock.monotonicMs() + waitMs;
   for (let restMs = waitMs; ;) {
     const wait = Math.ceil(Math.min(restMs, limits.maxJobWaitStepMs)) / 1000;
-    const job = await caller.callUntilClosing("jobs.get", { queue, id, after, wait }, options).catch(explainOldNode);
+    const job = await caller.callUntilClosing("jobs.get", { queue, id, after, wait }, options);
     restMs = untilMs - caller.clock.monotonicMs();
     if ("removed" in job || job.state === "completed" || job.state === "failed" || restMs <= 0) return job;
     ({ after } = job);

@@ -191,7 +191,7 @@ export class Stamps {
     const { cells } = this;
     const { clock } = this.keys;
     const [found] = await cells.fetch([clock], budget);
-    // Clients before 0.7.0 write the clock without a TTL.
+    // A stored clock may lack a TTL, and its age is then unknown.
     const ageMs = found?.expiresInMs === undefined ? 0 : Math.max(0, CLOCK_TTL * 1000 - found.expiresInMs);
     if (found !== undefined) return { since: found.version, ageMs };
     const [created] = await cells.write([{ key: clock, data: TICK, ttl: CLOCK_TTL, if_version: "none" }], budget);

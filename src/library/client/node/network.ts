@@ -7,7 +7,7 @@ import type { Fetch, Network } from "../runtime.ts";
 
 /** Uses `ws`: the WebSockets of Node and Deno cannot be destroyed. */
 export function nodeNetwork(ca: string | undefined): Network {
-  // `maxPayload: 0` removes the size limit, because release 0.2.0 sends frames of any size.
+  // `maxPayload: 0` removes the size limit, because the node bounds its own frames.
   const options = { perMessageDeflate: false, maxPayload: 0, generateMask, ...(ca !== undefined && { ca }) };
   return {
     fetch: ca === undefined ? undefined : fetchTrusting(ca),

@@ -7,9 +7,9 @@ export interface Job {
   readonly id: string;
   /** The number of this delivery, from 1. It includes deliveries that were returned unstarted. */
   readonly attempt: number;
-  /** The earlier deliveries that failed, and so count towards `maxDeliveries`. May be 0 below feature level 9. */
+  /** The earlier deliveries that failed, and so count towards `maxDeliveries`. */
   readonly failures: number;
-  /** If this delivery fails, the message becomes a dead letter. May be false below feature level 9. */
+  /** If this delivery fails, the message becomes a dead letter. */
   readonly isLastAttempt: boolean;
   readonly group: string | undefined;
   readonly priority: number;

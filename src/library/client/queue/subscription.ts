@@ -40,8 +40,6 @@ const MAX_WAITING = 8;
 const MAX_POLLS = 2;
 /** The worker's description (name, capacity) makes a log entry larger, so a busy worker sends it only this often. */
 const DESCRIBE_MS = 2_000;
-/** After a node has refused the fields of feature level 9, they are left out for this long. */
-const OLD_NODE_MS = 60_000;
 /** This many requests in a row may lose their replies before the application is told. */
 const MAX_INTERRUPTIONS = 3;
 /**
@@ -89,7 +87,6 @@ export class Subscription {
   private failures = 0;
   private interruptions = 0;
   private describedAtMs = -Infinity;
-  private oldNodeUntilMs = -Infinity;
   /** The next request must describe the worker, because the cluster lists only workers it has heard from recently. */
   private mustDescribe = false;
   private stopDescribing: (() => void) | undefined;
@@ -256,25 +253,15 @@ export class Subscription {
     }
   }
 
-  /** Adds the fields of feature level 9, unless a node has refused them. */
-  private async call(
+  /** Sends the request, with the worker's description if that is due. */
+  private call(
     input: Input<"queues.subscribe">,
     options: CallOptions,
     nowMs: number,
   ): Promise<Output<"queues.subscribe">> {
-    const { caller } = this;
     const isDue = this.mustDescribe || !this.isConfirmed || input.held !== undefined;
     const worker = isDue || nowMs - this.describedAtMs >= DESCRIBE_MS ? this.describe(nowMs) : undefined;
-    if (nowMs >= this.oldNodeUntilMs) {
-      try {
-        return await caller.call("queues.subscribe", { ...input, with_failures: true, worker }, options);
-      } catch (error) {
-        // Release 0.2.0 refuses unknown fields. If another field is at fault, the next request fails too.
-        if ((error as MufakatError).code !== "bad_request") throw error;
-        this.oldNodeUntilMs = nowMs + OLD_NODE_MS;
-      }
-    }
-    return caller.call("queues.subscribe", input, options);
+    return this.caller.call("queues.subscribe", { ...input, with_failures: true, worker }, options);
   }
 
   private describe(nowMs: number): Input<"queues.subscribe">["worker"] {

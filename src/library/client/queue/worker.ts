@@ -8,7 +8,6 @@ import { closedError, inRange, MufakatError } from "../errors.ts";
 import type { Input } from "../operations.ts";
 import { type OptionReaders, readClosingOptions, readOptions } from "../options.ts";
 import { integerInRange, readHook, readNumber, readSignal, refuseGenerator } from "../values.ts";
-import { warnOnce } from "../warnings.ts";
 import { type Delivery, instant, type Job, type Thrown, tokensOf } from "./delivery.ts";
 import { toHandlerFailure } from "./failures.ts";
 import { HeldDeliveries } from "./held-deliveries.ts";
@@ -188,11 +187,6 @@ export class QueueWorker<Data> implements Worker {
   }
 
   private accept(deliveries: readonly Delivery[]): void {
-    if (deliveries[0] !== undefined && deliveries[0].message.failures === undefined) {
-      warnOnce(
-        "DeadLetterError, job.failures, job.isLastAttempt and crash isolation need feature level 9: upgrade all nodes.",
-      );
-    }
     this.held.add(deliveries);
     this.batching?.arrived(deliveries);
     this.waiting.push(...deliveries);
@@ -290,7 +284,7 @@ export class QueueWorker<Data> implements Worker {
 
   /** Acks, nacks or returns the message. @param cluster aborts when its cluster is replaced */
   private finish(delivery: Delivery, cluster: AbortSignal, thrown: Thrown | undefined): void {
-    const { loss, message } = delivery;
+    const { loss } = delivery;
     if (thrown === undefined && !this.isCutOff) {
       delivery.state = "succeeded";
       if (!cluster.aborted) this.subscription.ack(delivery);
@@ -302,9 +296,7 @@ export class QueueWorker<Data> implements Worker {
     const isStopped = isAbort === true && this.state !== "working";
     const isReported = loss !== undefined && error === loss;
     if (thrown !== undefined && !isStopped && !isReported) this.report(error, delivery.job);
-    // Below feature level 9, the cluster would refuse `dead_letter`.
-    const dead_letter = message.failures === undefined ? undefined : isFinal;
-    const fields = isStopped || this.isCutOff ? { unstarted: true } : { reason, delay, dead_letter };
+    const fields = isStopped || this.isCutOff ? { unstarted: true } : { reason, delay, dead_letter: isFinal };
     const input = { ack_tokens: tokensOf([delivery]), ...fields };
     delivery.nackAgain = () => void this.nack(delivery, input, error, cluster, STOP_ATTEMPT_MS);
     void this.nack(delivery, input, error, cluster);
@@ -330,12 +322,7 @@ export class QueueWorker<Data> implements Worker {
         return this.advance();
       } catch (refusal) {
         if (!held.all.has(delivery)) return;
-        // On Redis, `failures` does not prove support for `dead_letter`: a newer node may have delivered the message
-        // while nodes of release 0.2.0 remain.
-        if (input.dead_letter && (refusal as MufakatError).code === "bad_request") {
-          warnOnce("a node has refused a DeadLetterError, so it counts as an ordinary failure. Upgrade all nodes.");
-          input = { ...input, dead_letter: undefined };
-        } else this.requestFailed(refusal as MufakatError);
+        this.requestFailed(refusal as MufakatError);
         await new Promise<void>((resolve) => this.after(backOffMs(caller.clock, failures), resolve));
       }
     }

@@ -15,13 +15,13 @@ export const MESSAGE_STATES: Readonly<Record<Message["state"], Pick<State, "labe
 
 const READY_ORDER = "newest first within each priority, and retries last";
 
-export function messageSource(stats: Queue, canSearch: boolean): ItemSource {
+export function messageSource(stats: Queue): ItemSource {
   const { queue } = stats;
   const states = Object.entries(MESSAGE_STATES).map(([state, facts]) => ({
     ...facts,
     state,
     count: stats[state as Message["state"]],
-    order: canSearch ? (state === "ready" ? READY_ORDER : "newest first") : "oldest first",
+    order: state === "ready" ? READY_ORDER : "newest first",
   }));
   return {
     page: "queues",
@@ -30,17 +30,12 @@ export function messageSource(stats: Queue, canSearch: boolean): ItemSource {
     states,
     failedState: "dead",
     revision: JSON.stringify([states.map((each) => each.count), stats.published, stats.delivered]),
-    canSearch,
     verbs: messageVerbs(queue),
-    readAgain: async (caller) => messageSource(await caller.call("queues.stats", { queue }, SEARCH_STEP), canSearch),
+    readAgain: async (caller) => messageSource(await caller.call("queues.stats", { queue }, SEARCH_STEP)),
     async find(caller, filter, after, limit) {
       const input = { queue, ...(filter as MessageFilter), after, limit };
-      if (canSearch) {
-        const { messages, ...step } = await caller.call("queues.search", { ...input, order: "newest" }, SEARCH_STEP);
-        return { ...step, items: messages.map(toItem) };
-      }
-      const { messages, state, next } = await caller.call("queues.browse", input, SEARCH_STEP);
-      return { scanned: messages.length, next, items: messages.map((message) => toItem({ ...message, state })) };
+      const { messages, ...step } = await caller.call("queues.search", { ...input, order: "newest" }, SEARCH_STEP);
+      return { ...step, items: messages.map(toItem) };
     },
     errors: (caller, filter, after) =>
       caller.call("queues.errors", { queue, ...(filter as MessageFilter), after }, SEARCH_STEP),

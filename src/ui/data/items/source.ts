@@ -94,8 +94,6 @@ export interface ItemSource {
   readonly failedState: string;
   /** Changes whenever an item may have moved. */
   readonly revision: string;
-  /** False while the cluster's feature level allows only plain listings. */
-  readonly canSearch: boolean;
   readonly verbs: readonly Verb[];
   /** Reads the queue's counts again. Those in `states` may be a second old, or much older while the view is frozen. */
   readAgain(caller: Caller): Promise<ItemSource>;

@@ -16,22 +16,20 @@ import { SearchBox } from "./search-box.tsx";
 const ALL = "all";
 
 export function ItemBrowser({ source, place }: { source: ItemSource; place: Place }): VNode {
-  const { noun, states, canSearch } = source;
-  const text = canSearch ? (place.q ?? "") : "";
+  const { noun, states } = source;
+  const text = place.q ?? "";
   // Choose the initial tab only once, so that it does not jump when the counts change.
   const [firstTab] = useState(() => mostTelling(source));
   /** Incremented when the user presses Enter on an unchanged text, to run the same search again. */
   const [round, setRound] = useState(0);
   const query = useMemo(() => parseQuery(text, noun, Date.now()), [text, round]);
-  const isAll = canSearch && (place.state === ALL || (place.state === undefined && text.trim() !== ""));
+  const isAll = place.state === ALL || (place.state === undefined && text.trim() !== "");
   const state = isAll ? undefined : (states.find((each) => each.state === place.state)?.state ?? firstTab);
   const onSearch = (typed: string): void => {
     if (typed === text) setRound(round + 1);
     else location.replace(linkTo({ ...place, q: typed || undefined }));
   };
-  const tabs = canSearch
-    ? [{ state: ALL, label: "All", tone: "plain", count: countIn(source, undefined) }, ...states]
-    : states;
+  const tabs = [{ state: ALL, label: "All", tone: "plain", count: countIn(source, undefined) }, ...states];
   return (
     <section class="card" aria-label={noun === "job" ? "Jobs" : "Messages"}>
       <nav class="tabs" aria-label="States">
@@ -46,7 +44,7 @@ export function ItemBrowser({ source, place }: { source: ItemSource; place: Plac
           </a>
         ))}
       </nav>
-      {canSearch && <SearchBox noun={noun} text={text} onSearch={onSearch} />}
+      <SearchBox noun={noun} text={text} onSearch={onSearch} />
       {"fault" in query ? (
         <Notice tone="bad">{query.fault}</Notice>
       ) : (
@@ -58,7 +56,7 @@ export function ItemBrowser({ source, place }: { source: ItemSource; place: Plac
 
 function Results(props: { source: ItemSource; place: Place; filter: Filter; round: number }): VNode {
   const { source, place, filter, round } = props;
-  const isGrouped = source.canSearch && filter.state === source.failedState && filter.id === undefined;
+  const isGrouped = filter.state === source.failedState && filter.id === undefined;
   const failures = useScan(
     async function* (caller) {
       if (isGrouped) yield* groupFailures(caller, source, filter);

@@ -99,7 +99,7 @@ function Summary(props: Props & { scan: Scan<Found>; isFirstPage: boolean }): VN
 
 function Actions({ source, filter, items, selected }: Props & Record<"items" | "selected", readonly Item[]>): VNode {
   if (selected.length > 0) return <SelectionActions source={source} items={selected} />;
-  if (!source.canSearch || filter.id !== undefined) return <></>;
+  if (filter.id !== undefined) return <></>;
   const isSearch = hasConditions(filter);
   const buttons = source.verbs.map((verb) => {
     const { label, states, matches } = verb;

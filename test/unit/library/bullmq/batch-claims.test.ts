@@ -6,7 +6,6 @@ import { Worker as OldestWorker } from "bullmq-oldest";
 import { systemClock } from "../../../../src/library/client/clock.ts";
 import { backend } from "../../../../src/library/bullmq/index.ts";
 import { checkLoopTokens } from "../../../../src/library/bullmq/slots.ts";
-import { MufakatError } from "../../../../src/library/client/errors.ts";
 import { jobCommands } from "../../../../src/core/jobs/batch.ts";
 import { encode } from "../../../../src/core/machine/variants.ts";
 import { memoryCluster } from "../../../../src/testing/index.ts";
@@ -183,23 +182,6 @@ test.each<[string, (job: Job) => Promise<Error>]>([
   app.worker(run, { concurrency: 8 });
   await until("all jobs", async () => (await queue.getCompletedCount()) === 40);
   expect([app.sent("unclaim"), app.errors]).toEqual([[], []]);
-});
-
-test("on a cluster without shares, a Worker starts each job before it claims the next", async () => {
-  await using app = new BullmqApp(memoryCluster());
-  const held = new HeldJobs();
-  await app.queue().addBulk(jobs(6));
-  let refusals = 0;
-  app.beforeQuery = ({ type }) => {
-    if (type !== "backlog") return;
-    refusals++;
-    throw new MufakatError("bad_request", "", { details: { fields: [{ field: "question" }] } });
-  };
-  const startedAtClaims: number[] = [];
-  app.beforeSending = (all) => all.some(isClaim) && startedAtClaims.push(held.started.length);
-  app.worker(held.processor, { concurrency: 4 });
-  await until("four jobs", () => held.started.length === 4);
-  expect([startedAtClaims, refusals, app.errors]).toEqual([[0, 1, 2, 3], 1, []]);
 });
 
 test("jobs start in order when some of their predecessors have ended during the handover of a batch", async () => {

@@ -74,13 +74,3 @@ test("the shard adds the rest by itself if the producer is cut off after the las
   expect((await failure(app.flows().add(family(31)))).outcome).toBe("unknown");
   await eventually(async () => (await queue.count()) === 32, { what: "the whole flow" });
 });
-
-test("a cluster below the level of large flows is not asked again for each part", async () => {
-  let requests = 0;
-  app.beforeSending = () => {
-    requests++;
-    throw new MufakatError("bad_request", "unknown command", { details: { fields: [{ field: "commands" }] } });
-  };
-  expect((await failure(app.flows().add(family(39)))).details).toEqual({ limit: "maxFlowJobs" });
-  expect(requests).toBe(2);
-});

@@ -1,7 +1,6 @@
 /** Listings that take several answers, while another process changes the queue between them (rule J8). */
 import { afterEach, beforeEach, expect, test } from "bun:test";
 import type { Job, Queue, Worker } from "bullmq";
-import { MufakatError } from "../../../../src/library/client/errors.ts";
 import { memoryCluster } from "../../../../src/testing/index.ts";
 import { changeLimits } from "../../../support/engine/change-limits.ts";
 import { BullmqApp, failure, jobs } from "../../../support/jobs/bullmq-app.ts";
@@ -114,26 +113,4 @@ test("a listing that cannot catch up says so", async () => {
   await queue.addBulk(jobs(COUNT));
   meanwhile(() => queue.addBulk(jobs(40)), 10);
   expect((await failure(reader.queue().getWaiting())).message).toContain("smaller range");
-});
-
-test("a node that does not know the query is asked by rank", async () => {
-  const parent = await addFamily();
-  await parent.log("row");
-  await queue.upsertJobScheduler("s", { every: 1000, startDate: Date.now() + 60_000 });
-  const listed = reader.queue();
-  const read = async (): Promise<unknown> => {
-    const cursor = (await parent.getDependencies({ unprocessed: { count: 5 } })).nextUnprocessedCursor!;
-    return [
-      idsOf(await listed.getJobs(["wait", "paused", "delayed"] as never, 0, 9)),
-      await listed.getJobLogs(parent.id!),
-      await listed.getJobSchedulers(),
-      await parent.getDependenciesCount(),
-      await parent.getDependencies({ unprocessed: { cursor, count: 9 } }),
-    ];
-  };
-  const expected = await read();
-  reader.beforeQuery = ({ type }) => {
-    if (type === "list") throw new MufakatError("bad_request", "", { details: { fields: [{ field: "question" }] } });
-  };
-  expect(await read()).toEqual(expected);
 });

@@ -10,7 +10,7 @@ import { forgetWarnings } from "../../../../src/library/client/warnings.ts";
 import { memoryCluster } from "../../../../src/testing/index.ts";
 import { BullmqApp, failure, jobs } from "../../../support/jobs/bullmq-app.ts";
 
-test("the options of a job of 0.3.0 lose their nulls, and their text stays", () => {
+test("the options of a stored job lose their nulls, and their text stays", () => {
   const stored = '{"jobId":"a:null:b","removeOnFail":{"age":null,"count":9},"repeat":{"limit":null}}';
   expect(parseOptions(stored)).toStrictEqual({ jobId: "a:null:b", removeOnFail: { count: 9 }, repeat: {} });
 });
@@ -37,7 +37,7 @@ test.each<[unknown, number | undefined, number | undefined]>([
   [2.5, 2, 2],
   ["2", 2, 2],
   [Infinity, 2 ** 50, 2 ** 50],
-])("a group's limits of %p mean what they meant in 0.3.0", (value, concurrency, max) => {
+])("a group's limits of %p keep their meaning", (value, concurrency, max) => {
   const found = toGroupLimits({ concurrency: value as number, limit: { max: value as number, duration: 5 } });
   expect([found?.concurrency, found?.rate?.max]).toEqual([concurrency, max]);
 });

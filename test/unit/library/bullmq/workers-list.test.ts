@@ -15,16 +15,11 @@ test("a worker is listed with the id, address, age and name that bull-board show
   expect(workers[0]).toMatchObject({ addr: `${hostname()}:${process.pid}`, age: expect.stringMatching(/^\d+$/) });
 });
 
-test("a worker of an earlier release, or on a cluster of one, has an address too", async () => {
+test("a worker whose id names no process has an address too", async () => {
   await using app = new BullmqApp(memoryCluster());
   const entry = { type: "announce", queue: "mail", id: "old", name: "bull:bWFpbA==", forMs: 600_000 } as const;
   await new JobLink(app.cluster, "bull").execute(entry);
   expect(await app.queue().getWorkers()).toMatchObject([{ id: "old", addr: "unknown", age: "0" }]);
-  app.beforeQuery = ({ type }) => {
-    if (type === "clientEntries")
-      throw new MufakatError("bad_request", "", { details: { fields: [{ field: "question" }] } });
-  };
-  expect(await app.queue().getWorkers()).toMatchObject([{ addr: "unknown" }]);
 });
 
 test("a worker stays listed when its queue is obliterated and used again, until it closes", async () => {

@@ -1,9 +1,8 @@
-import { describe, expect, test } from "bun:test";
+import { expect, test } from "bun:test";
 import { shardOf } from "../../../../src/core/ring/shard-of.ts";
-import { connect, type JobQueue, RawJson } from "../../../../src/library/client/index.ts";
+import { RawJson } from "../../../../src/library/client/index.ts";
 import { libraryLimits } from "../../../../src/library/limits.ts";
 import { memoryCluster } from "../../../../src/testing/index.ts";
-import { fakeNode } from "../../../support/cli/fake-node.ts";
 import { scripted } from "../../../support/client/scripted-nodes.ts";
 import { completeNextJob } from "../../../support/jobs/settle-jobs.ts";
 
@@ -85,23 +84,4 @@ test.each([
 ])("a refused add says %p", async (words, args) => {
   await using cluster = memoryCluster();
   await expect(cluster.jobQueue("q").add(...(args as [string, unknown]))).rejects.toThrow(words);
-});
-
-describe.each([
-  "There is nothing at this path; a name is one segment of it, with / written as %2F.",
-  "Unknown path. A name must be a single path segment, with / written as %2F.",
-  'Unknown operation "jobs.get".',
-])("if a released node answers %p", (message) => {
-  test.each<[string, (jobs: JobQueue) => Promise<unknown>]>([
-    ["add", (jobs) => jobs.add("n", {})],
-    ["addBatch", (jobs) => jobs.addBatch([{ name: "n", data: {} }])],
-    ["get", (jobs) => jobs.get("1")],
-    ["result", (jobs) => jobs.result("1")],
-    ["search", (jobs) => Array.fromAsync(jobs.search())],
-  ])("%s asks for an upgrade", async (_, call) => {
-    await using node = fakeNode(() => Response.json({ error: { code: "not_found", message } }, { status: 404 }));
-    await using cluster = connect(node.url.origin, { transport: "http" });
-    const error = { code: "feature_level", message: expect.stringContaining("0.7.0") };
-    await expect(call(cluster.jobQueue("q"))).rejects.toMatchObject(error);
-  });
 });

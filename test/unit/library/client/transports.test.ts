@@ -86,7 +86,7 @@ describe("the connection", () => {
     await expect(write).rejects.toThrow("The socket is closed.");
   });
 
-  test("reuses an id only after its final reply, and sends an older node no short form", async () => {
+  test("reuses an id only after its final reply, and sends no short form that the node does not offer", async () => {
     await using cluster = connect("http://node:1", options);
     const sent = (count: number) => eventually(() => SilentSocket.last.requests.length === count, { what: "a frame" });
     const withdrawal = new AbortController();

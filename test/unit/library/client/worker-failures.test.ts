@@ -2,12 +2,7 @@ import { describe, expect, spyOn, test } from "bun:test";
 import { getEventListeners } from "node:events";
 import { runInNewContext } from "node:vm";
 import { connectionError, refusalError } from "../../../../src/library/client/errors.ts";
-import {
-  type ConnectOptions,
-  DeadLetterError,
-  type Job,
-  type MufakatError,
-} from "../../../../src/library/client/index.ts";
+import { type ConnectOptions, type Job, type MufakatError } from "../../../../src/library/client/index.ts";
 import { LossyQueues } from "../../../support/queues/lossy-queues.ts";
 
 const failure = (call: Promise<unknown>) =>
@@ -101,21 +96,6 @@ test("a worker that stops while its client connects takes no message afterwards"
   await world.run(worker.stop());
   await world.pass(1_000);
   expect(await stats()).toMatchObject({ ready: 1, inFlight: 0 });
-});
-
-test("a worker nacks plainly if a node of release 0.2.0 refuses its DeadLetterError", async () => {
-  using warn = spyOn(console, "warn").mockImplementation(() => {});
-  const { world, queue, onError, stats } = setUp();
-  await world.run(queue.configure({ maxDeliveries: 1 }));
-  await world.run(queue.publish(1));
-  world.fate = ({ input }) => {
-    if (input["dead_letter"] === undefined) return "served";
-    throw refusalError("http://node.invalid", 400, { code: "bad_request", message: "dead_letter: is unknown" });
-  };
-  const worker = queue.work(() => Promise.reject(new DeadLetterError("no address")), { onError });
-  await world.pass(1_000);
-  expect([worker.health().state, await stats()]).toMatchObject(["working", { nacked: 1, inFlight: 0 }]);
-  expect(warn.mock.calls).toEqual([[expect.stringContaining("refused a DeadLetterError")]]);
 });
 
 test("a nack that keeps failing leaves no timer after the client has closed", async () => {

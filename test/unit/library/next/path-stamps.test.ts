@@ -28,7 +28,7 @@ afterEach(() => cluster.close());
 const newStore = (): ClusterStore => new ClusterStore(cluster.connect().cacheNamespace("next"));
 const lose = (tag: string): Promise<boolean> => cluster.cache(`next:~tag:${tag}`).delete();
 const revalidate = (...paths: string[]): Promise<void> => newStore().invalidate(paths, false);
-/** As a server of 0.4.0 to 0.6.0 does it. */
+/** Leaves the stamps as old servers have stored them: no bucket lists the path. */
 const revalidateUnlisted = (path: string): Promise<void> =>
   cluster.cacheNamespace("next").invalidate([path, "_N_T_any"]);
 

@@ -404,24 +404,6 @@ describe("GET /cluster/backup", () => {
     const foreign = { headers: { "sec-fetch-site": "cross-site" } };
     expect((await app.request("/cluster/backup", foreign)).status).toBe(403);
   });
-
-  test.each([
-    ["/cluster/backup", { connection: "close" }, true],
-    ["/cluster/backup", { "x-forwarded-for": "192.0.2.1" }, true],
-    ["/cluster/backup", { "user-agent": "mufakat/0.2.0" }, true],
-    ["/cluster/backup", {}, false],
-    ["/cluster/backup", { connection: "close", accept: "*/*" }, false],
-    ["/v1/cluster/backup", { connection: "close" }, false],
-    ["/cluster/backup", { connection: "close", "user-agent": "mufakat/0.3.0" }, false],
-  ])("leaves out the parts only for the commands of 0.1.0 and 0.2.0: %s with %j", async (path, headers, isOld) => {
-    const asked: unknown[] = [];
-    const open = async ({ needsFirstFormat }: BackupRequest): Promise<OpenBackup> => {
-      asked.push(needsFirstFormat);
-      return { stream: new Blob([]).stream(), isOneMoment: true, unaudited: [] };
-    };
-    await appOver(new ScriptedControlGroup(), { open }).app.request(path, { headers });
-    expect(asked).toEqual([isOld]);
-  });
 });
 
 test("a backup looks for a shard on another node if it moves away during the read barrier", async () => {

@@ -1,7 +1,6 @@
 import { expect, test } from "bun:test";
 import { join } from "node:path";
 import { readTraceExport } from "../../../../src/node/settings/trace-export.ts";
-import { connect } from "../../../../src/library/client/connect.ts";
 import { parseTraceparent } from "../../../../src/node/server/plumbing/telemetry/tracing/trace.ts";
 import { ask } from "../../../support/http/app.ts";
 import { ScriptedControlGroup } from "../../../support/engine/scripted-control-group.ts";
@@ -49,25 +48,6 @@ test("the setting precedes the standard variables, which never stop a node", () 
   for (const name of ["OTEL_EXPORTER_OTLP_PROTOCOL", "OTEL_EXPORTER_OTLP_ENDPOINT"]) {
     expect(read({ [name]: "grpc" })).toEqual({ notices: [expect.stringContaining(`${name} must be`)] });
   }
-});
-
-test("the client sends no tracestate to a node whose welcome does not list it", async () => {
-  const view = { cluster_id: "c", node_id: "n", members: [], groups: [], abilities: ["locks.list"] };
-  await using node = Bun.serve({
-    hostname: "127.0.0.1",
-    port: 0,
-    fetch: (request, server) => void server.upgrade(request),
-    websocket: {
-      message(socket, text) {
-        const frame = JSON.parse(String(text));
-        // The reply repeats the request's options.
-        const reply = Array.isArray(frame) ? [[frame[0][0], 200, frame[0][3]]] : { type: "welcome", ...view };
-        socket.send(JSON.stringify(reply));
-      },
-    },
-  });
-  await using client = connect(node.url, { transport: "connection", trace: (_, call) => call(valid, "a=1") });
-  expect<object>(await client.call("locks.list", {})).toEqual({ traceparent: valid });
 });
 
 const withCollector = (variables: Record<string, string>) =>

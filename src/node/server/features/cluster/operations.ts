@@ -46,13 +46,13 @@ export function clusterOperations(
     // Unlike `readIndex`, allow local reads on a stopped group: membership does not depend on the applied state.
     const index = consistency === "local" ? group.state.appliedIndex : await group.readBarrier();
     const status = group.status();
-    const details = detail && (detail === "all" ? allView(status, group.state.lastBackupAtMs) : fullView(status));
-    const redis = detail === "all" && redisStatus(redisHealth);
+    const details = detail && allView(status, group.state.lastBackupAtMs);
+    const redis = detail && redisStatus(redisHealth);
     return {
       ...clusterView(status),
       ...details,
       ...redis,
-      ...(detail === "all" && space && { space: space() }),
+      ...(detail && space && { space: space() }),
       as_of_index: index,
     };
   });
@@ -124,7 +124,6 @@ function refused(reason: string, message: string): ApiError {
   return new ApiError("transfer_refused", { message, details: { reason } });
 }
 
-/** The commands and joining nodes of release 0.2.0 reject unknown fields here, so new ones go into {@link allView}. */
 function clusterView(status: NodeStatus) {
   return {
     cluster_name: status.clusterName,
@@ -150,16 +149,6 @@ function clusterView(status: NodeStatus) {
   };
 }
 
-/** The details for `detail=full`: exactly the fields that release 0.2.0 knows. */
-function fullView({ clientPort, tls }: NodeStatus) {
-  const { tlsPortOffset, outside } = clientPort ?? {};
-  return {
-    ...(tlsPortOffset !== undefined && { tls_port_offset: tlsPortOffset }),
-    ...(outside && { client_certificate: outsideView(outside) }),
-    ...(tls && { tls: tlsView(tls) }),
-  };
-}
-
 /** The details for `detail=all`. Clients that request them ignore unknown fields, so any release may add some. */
 function allView(status: NodeStatus, lastBackupAtMs: number) {
   const { clientPort, tls, security, featureLevel, supportedLevel = featureLevel, holdLevel = null } = status;
@@ -167,7 +156,7 @@ function allView(status: NodeStatus, lastBackupAtMs: number) {
   const outside = clientPort?.outside;
   const expectedNodes = status.members.filter(({ expected }) => expected).map(({ nodeId }) => nodeId);
   return {
-    ...fullView(status),
+    ...(clientPort?.tlsPortOffset !== undefined && { tls_port_offset: clientPort.tlsPortOffset }),
     incarnations: incarnationsOf(status),
     current_queue_replicas: status.replicaCount,
     ...(status.isReplicaCountSet === true && { queue_replicas_set: true }),

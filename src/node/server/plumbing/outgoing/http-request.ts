@@ -30,7 +30,7 @@ export type DialMember = <Answer>(
 
 export const dialPlainly: DialMember = (url, attempt) => attempt(url, undefined);
 
-/** Asks a node to pass a request on to the named member. Releases before 0.4.0 ignore it, and answer themselves. */
+/** Asks a node to pass a request on to the named member. */
 export const RELAY_HEADER = "mufakat-relay-to";
 
 interface Dialing extends Credentials {
@@ -70,7 +70,7 @@ function resolveTo(address: string): LookupFunction {
 
 /**
  * Starts every HTTP request that this program sends to a node. Uses `node:http` because Bun's `fetch` sends even
- * loopback requests through `HTTP_PROXY`. Without the `User-Agent`, a node would answer as it does to release 0.1.0.
+ * loopback requests through `HTTP_PROXY`.
  */
 function startRequest(
   url: string,

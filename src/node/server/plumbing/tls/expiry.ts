@@ -11,12 +11,8 @@ export interface Expiry {
   readonly renewAtMs: number;
 }
 
-/**
- * Warnings begin 30 days or a quarter of the lifetime before the certificate expires, whichever is less.
- *
- * @param validFromMs unknown for the certificate of a node that runs release 0.2.0
- */
-export function expiryOfPeriod(expiresAtMs: number, validFromMs: number = -Infinity): Expiry {
+/** Warnings begin 30 days or a quarter of the lifetime before the certificate expires, whichever is less. */
+export function expiryOfPeriod(expiresAtMs: number, validFromMs: number): Expiry {
   return { expiresAtMs, renewAtMs: expiresAtMs - Math.min(WARNING_MS, Math.round((expiresAtMs - validFromMs) / 4)) };
 }
 

@@ -69,8 +69,6 @@ test("the pages that released messages, alerts and deployment files name still e
   const kubernetes = ["backups", "changes", "stops"].map((topic) => `kubernetes-${topic}`);
   const pages = [
     ...[...operating, ...kubernetes].map((page) => `docs/operating/${page}.md`),
-    "docs/configuration.md",
-    "docs/operations.md",
     "docs/guides/from-bullmq.md#upgrading-from-bullmq-5",
     "docs/reference/own-client.md",
     "docs/reference/settings.md",

@@ -5,7 +5,7 @@ import { slug } from "github-slugger";
 import { defineConfig, type MarkdownRenderer } from "vitepress";
 import llmstxt from "vitepress-plugin-llms";
 import { deadAnchors } from "./anchors.ts";
-import { FILES_FOLDER, MOVED_PAGES, pageOf, stagePages } from "./pages.ts";
+import { FILES_FOLDER, pageOf, stagePages } from "./pages.ts";
 import { sidebarOf } from "./sidebar.ts";
 
 const pathOf = (path: string): string => fileURLToPath(new URL(path, import.meta.url));
@@ -16,7 +16,7 @@ const repositoryUrl = GITHUB_REPOSITORY ? `${GITHUB_SERVER_URL}/${GITHUB_REPOSIT
 const address = SITE_URL ? new URL(SITE_URL) : undefined;
 const base = (address?.pathname ?? "").replace(/\/?$/, "/");
 /** What the search and llms.txt leave out. The manual's index repeats the title of every page. */
-const UNLISTED = [`${FILES_FOLDER}/`, pageOf("docs/README.md"), "README.id.md", ...MOVED_PAGES];
+const UNLISTED = [`${FILES_FOLDER}/`, pageOf("docs/README.md"), "README.id.md"];
 
 stagePages(pathOf("../../.."), pathOf("../pages"), repositoryUrl);
 

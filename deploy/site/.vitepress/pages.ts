@@ -13,8 +13,6 @@ const PICTURE = /\.(png|svg)$/;
 /** These are served unchanged, because programs read them and they are too large to show. */
 const DOWNLOAD = /\.json$/;
 const LANGUAGES = new Set(["ts", "mjs", "yaml", "toml", "sql", "go"]);
-/** No page links to these, but release 0.2.0 names them. */
-export const MOVED_PAGES = ["docs/configuration.md", "docs/operations.md"];
 export const FILES_FOLDER = "files";
 /** Matches a JavaScript example that uses `cluster`. */
 const EXAMPLE = /^```js\n(?:(?!```)[^])*\bcluster\b[^]*?^```$/m;
@@ -26,7 +24,7 @@ const EXAMPLE_HINT = "Most examples leave out the lines that [connect and close 
  */
 export function stagePages(repository: string, folder: string, repositoryUrl: string | undefined): void {
   rmSync(folder, { recursive: true, force: true });
-  const paths = new Set(["README.md", ...MOVED_PAGES]);
+  const paths = new Set(["README.md"]);
   const isFolder = (path: string): boolean => statSync(join(repository, path)).isDirectory();
   const copy = (path: string, to: string): void => cpSync(join(repository, path), join(folder, to));
 

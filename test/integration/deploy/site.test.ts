@@ -33,7 +33,6 @@ const PAGE_FOR_TERM = {
   WebSocket: "reference/connection",
   webhook: "guides/push",
   "initial members": "operating/deploy",
-  "breaking change": "operating/upgrade-programs",
   // What the users of other products type.
   DLQ: "guides/managing-queues",
   SETNX: "guides/from-redlock-or-etcd",

@@ -23,7 +23,7 @@ def refusal(call):
 
 
 def test_the_variables_work_as_people_save_them(nodes, name, tmp_path, monkeypatch):
-    (tmp_path / "token").write_text(f"{nodes.token}\r\n", encoding="utf-16")
+    (tmp_path / "token").write_text(f"{nodes.token}\r\n", encoding="utf-8-sig")
     (tmp_path / "ca.pem").write_text(f"# Autorité\n{Path(nodes.ca).read_text()}", encoding="utf-8-sig", newline="\r\n")
     monkeypatch.setenv("MUFAKAT_URL", " , ".join(url.removeprefix("https://") for url in nodes.urls.values()))
     monkeypatch.setenv("MUFAKAT_TOKEN", "")
@@ -32,6 +32,15 @@ def test_the_variables_work_as_people_save_them(nodes, name, tmp_path, monkeypat
     monkeypatch.setenv("HTTPS_PROXY", "http://127.0.0.1:1")
     with mufakat.connect(name="shop/é") as cluster, cluster.lock(name) as lock:
         assert lock.owner.startswith("python/shop/é~")
+
+
+@pytest.mark.parametrize("variable", ["MUFAKAT_TOKEN_FILE", "MUFAKAT_CA"])
+@pytest.mark.parametrize("encoding", ["utf-16", "utf-16-le"])
+def test_a_file_in_another_encoding_is_refused(variable, encoding, tmp_path, monkeypatch):
+    (tmp_path / "file").write_text("mufakat_token", encoding=encoding)
+    monkeypatch.delenv("MUFAKAT_TOKEN", raising=False)
+    monkeypatch.setenv(variable, str(tmp_path / "file"))
+    assert "save it as UTF-8" in str(refusal(lambda: mufakat.connect("https://127.0.0.1:1")))
 
 
 def test_a_host_name_and_the_ca_s_contents_work(connect, nodes, name):

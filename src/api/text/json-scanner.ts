@@ -149,6 +149,22 @@ function isSpace(byte: number): boolean {
   return byte <= SPACE && (byte === SPACE || byte === 0x0a || byte === 0x0d || byte === 0x09);
 }
 
+class InvalidJsonError extends SyntaxError {
+  constructor(readonly offset: number) {
+    super(`The JSON is invalid at byte ${offset}.`);
+  }
+}
+
 function invalid(at: number): SyntaxError {
-  return new SyntaxError(`The JSON is invalid at byte ${at}.`);
+  return new InvalidJsonError(at);
+}
+
+/** The offset of the first byte that makes a document invalid, or the document's length if it is cut short. */
+export function faultOffset(json: Uint8Array): number {
+  try {
+    return skipSpace(json, new JsonScanner(json).skipValue(0));
+  } catch (error) {
+    if (error instanceof InvalidJsonError) return error.offset;
+    throw error;
+  }
 }

@@ -1,7 +1,15 @@
 import { limits } from "../../core/kernel/limits.ts";
-import { decodeText, placeIn, TextError, withoutMark } from "./decode.ts";
-import { findJsonFault } from "./json-fault.ts";
-import { BACKSLASH, CLOSE_LIST, CLOSE_OBJECT, COLON, OPEN_LIST, OPEN_OBJECT, QUOTE } from "./json-scanner.ts";
+import { decodeText, decodeUtf8, TextError, withoutMark } from "./decode.ts";
+import {
+  BACKSLASH,
+  CLOSE_LIST,
+  CLOSE_OBJECT,
+  COLON,
+  faultOffset,
+  OPEN_LIST,
+  OPEN_OBJECT,
+  QUOTE,
+} from "./json-scanner.ts";
 import { type JsonPlaces, JsonSplit } from "./json-split.ts";
 
 /** A parsed JSON document with its original bytes. Store the bytes, because parsing rounds large numbers. */
@@ -20,6 +28,7 @@ export interface JsonBounds {
 }
 
 const REQUEST: JsonBounds = { maxDepth: limits.maxJsonDepth, maxFields: limits.maxJsonFields };
+const keepingMarks = new TextDecoder("utf-8", { ignoreBOM: true });
 
 /**
  * Parses untrusted bytes as JSON. All external JSON input goes through this function or {@link scanJson}.
@@ -30,11 +39,11 @@ const REQUEST: JsonBounds = { maxDepth: limits.maxJsonDepth, maxFields: limits.m
 export function readJson(bytes: Uint8Array, { firstLine = 1, bounds = REQUEST } = {}): JsonDocument {
   const own = withoutMark(bytes);
   checkBounds(own, bounds);
-  const text = decodeText(own, firstLine);
+  const text = decodeUtf8(bytes);
   try {
     return { value: JSON.parse(text) as unknown, text, bytes: own };
   } catch {
-    throw new TextError(`is not JSON: ${whyNot(text, firstLine)}`);
+    throw notJson(own, firstLine);
   }
 }
 
@@ -49,19 +58,29 @@ export function scanJson(json: Uint8Array, places?: JsonPlaces, firstLine = 1): 
     split = JsonSplit.document(json, places, REQUEST.maxDepth);
   } catch {
     checkBounds(json);
-    throw new TextError(`is not JSON: ${whyNot(decodeText(json, firstLine), firstLine)}`);
+    throw notJson(json, firstLine);
   }
   if (split.mayExceed(REQUEST.maxDepth, REQUEST.maxFields)) checkBounds(json);
-  decodeText(json, firstLine);
+  decodeUtf8(json);
   return split;
 }
 
-function whyNot(text: string, firstLine: number): string {
-  if (/^[ \t\r\n]*$/.test(text)) return "it is empty";
-  const fault = findJsonFault(text);
-  if (fault === undefined) return "the parser rejected it";
-  const { line, column } = placeIn(text, fault.index, firstLine);
-  return `line ${line}, column ${column}: ${fault.reason}`;
+/** Takes the position from the scanner, because the runtime's parser reports none. @throws {TextError} unless it is text */
+function notJson(json: Uint8Array, firstLine: number): TextError {
+  if (decodeText(json).trim() === "") return new TextError("is not JSON: it is empty");
+  const at = faultOffset(json);
+  const lines = keepingMarks.decode(json.subarray(0, at)).split(/\r\n?|\n/);
+  const column = Iterator.from(lines.at(-1) ?? "").reduce((count) => count + 1, 1);
+  const [found] = keepingMarks.decode(json.subarray(at, at + 4));
+  const isUnquoted = /[\p{L}'‘“]/u.test(found ?? "") && json[at - 1] !== BACKSLASH;
+  const fault = `unexpected ${shown(found)}${isUnquoted ? ": strings need straight double quotes" : ""}`;
+  return new TextError(`is not JSON: line ${firstLine + lines.length - 1}, column ${column}: ${fault}`);
+}
+
+function shown(character: string | undefined): string {
+  if (character === undefined) return "end";
+  if (!/[\p{C}\p{Z}]/u.test(character)) return `"${character}"`;
+  return `U+${character.codePointAt(0)?.toString(16).toUpperCase().padStart(4, "0")}`;
 }
 
 /** Runs before the parser, which is fifteen times slower on very deep or wide documents. Tolerates invalid JSON. */

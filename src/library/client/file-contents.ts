@@ -1,6 +1,6 @@
 // Decodes file contents that an application passes to the client, as text or bytes. It accepts the same files as the
 // CLI.
-import { decodeText } from "../../api/text/decode.ts";
+import { decodeText, NOT_UTF8, TextError } from "../../api/text/decode.ts";
 import { messageOf } from "../../core/kernel/thrown.ts";
 import { MufakatError } from "./errors.ts";
 import { readText, wrongValue } from "./values.ts";
@@ -18,14 +18,14 @@ export function isFileContents(value: unknown): value is FileContents {
 
 /**
  * @returns the text without a byte order mark
- * @throws {MufakatError} `bad_request` if the file is in another encoding, which the message names
+ * @throws {MufakatError} `bad_request` if the file is in another encoding
  */
 export function readFileText(value: unknown, name: string): string {
   if (!isFileContents(value)) return readText(value, name);
   try {
     if (typeof value !== "string") return decodeText(bytesOf(value));
-    // UTF-16 that was read as UTF-8 has a zero beside each letter, after two characters for its byte order mark.
-    if (value.slice(0, 4).includes("\0")) throw new Error("is encoded in UTF-16: save it as UTF-8");
+    // UTF-16 that was read as UTF-8 has a NUL beside each letter.
+    if (value.includes("\0")) throw new TextError(NOT_UTF8);
     return value.replace(/^\uFEFF/, "");
   } catch (cause) {
     throw new MufakatError("bad_request", `${name} ${messageOf(cause)}.`, { cause });
@@ -43,7 +43,8 @@ export function readPem(value: unknown, name: string): string {
       `-----BEGIN ${label}-----\n${body.trim().replace(/\s+/g, "\n")}\n-----END ${label}-----\n`,
   );
   if (blocks.length > 0) return blocks.join("");
-  const isDamaged = readFileText(text, name).includes("-----BEGIN");
+  if (text.includes("\0")) throw new MufakatError("bad_request", `${name} ${NOT_UTF8}, in PEM format.`);
+  const isDamaged = text.includes("-----BEGIN");
   const fault = isDamaged ? "is damaged or cut short" : "must be the contents of ca.pem in PEM format, not its path";
   throw new MufakatError("bad_request", `${name} ${fault}.`);
 }

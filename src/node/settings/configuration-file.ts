@@ -46,43 +46,10 @@ function readText(path: string, source: string): string {
 
 function parse(text: string, path: string): Readonly<Record<string, unknown>> {
   try {
-    return parseToml(text);
+    return Bun.TOML.parse(text) as Record<string, unknown>;
   } catch (error) {
-    const fault = tomlErrorMessage(error);
-    throw new StartError(`${path}${lineOfFault(text, fault)} is not TOML: ${fault}.`);
+    throw new StartError(`${path} is not TOML: ${messageOf(error).replace(/^TOML Parse error: /, "")}.`);
   }
-}
-
-function parseToml(text: string): Readonly<Record<string, unknown>> {
-  return Bun.TOML.parse(text) as Record<string, unknown>;
-}
-
-function tomlErrorMessage(error: unknown): string {
-  return messageOf(error).replace(/^TOML Parse error: /, "");
-}
-
-/**
- * Returns the line of a syntax error, as `:3`. The parser reports no position, so this bisects for the shortest prefix
- * of the file that fails with the same message.
- */
-function lineOfFault(text: string, fault: string): string {
-  const lines = text.split("\n");
-  const hasFault = (count: number): boolean => {
-    try {
-      parseToml(`${lines.slice(0, count).join("\n")}\n`);
-      return false;
-    } catch (error) {
-      return tomlErrorMessage(error) === fault;
-    }
-  };
-  let without = 0;
-  let first = lines.length;
-  while (first - without > 1) {
-    const middle = (without + first) >> 1;
-    if (hasFault(middle)) first = middle;
-    else without = middle;
-  }
-  return hasFault(first) ? `:${first}` : "";
 }
 
 /** Returns the line of a key, as `:3`, if the key starts a line or names a table. */

@@ -99,7 +99,7 @@ def _read_token(given: str | None) -> str | None:
 
 
 def _read_ca(given: str | bytes | os.PathLike[str] | None) -> str | None:
-    given = given.decode(errors="replace") if isinstance(given, bytes) else given
+    given = _decode("ca", given) if isinstance(given, bytes) else given
     is_pem = isinstance(given, str) and "-----BEGIN" in given
     pem = _read_variable_file("MUFAKAT_CA") if given is None else str(given) if is_pem else _read_file("ca", given)
     if pem is None:
@@ -123,5 +123,12 @@ def _read_file(name: str, path: str | os.PathLike[str]) -> str:
         # The message leaves out the path, which may be a token in the wrong variable.
         why = getattr(error, "strerror", None) or type(error).__name__
         raise bad_request(f"{name} must be the path of a readable file ({why}).") from None
-    # Windows PowerShell saves text as UTF-16.
-    return content.decode("utf-16" if content.startswith(b"\xff\xfe") else "utf-8", "replace")
+    return _decode(name, content)
+
+
+def _decode(name: str, content: bytes) -> str:
+    # UTF-16 has a zero byte beside each ASCII character.
+    if b"\0" in content:
+        raise bad_request(f"The file in {name} is not UTF-8 text: save it as UTF-8.")
+    # Tokens and certificates are ASCII, so the encoding of the comments in a CA bundle does not matter.
+    return content.decode("utf-8-sig", "replace")

@@ -10,7 +10,6 @@ import { memberSlices } from "../../../src/api/text/json-slices.ts";
 import { readUtf8 } from "../../../src/core/kernel/utf8.ts";
 import { TextError, withoutMark } from "../../../src/api/text/decode.ts";
 import { isSameJson, parseExactly } from "../../../src/api/text/exact-json.ts";
-import { findJsonFault } from "../../../src/api/text/json-fault.ts";
 import { jsonDocuments } from "../../../src/api/text/json-stream.ts";
 import { isObject, readJson, scanJson } from "../../../src/api/text/json.ts";
 import { bytesOf, jsonOf, streamOf, textOf, withChecksum } from "../inputs.ts";
@@ -27,13 +26,10 @@ const documents = [
 function slicesJson(input: Uint8Array): boolean {
   const document = unlessRefused([TextError], () => readJson(input));
   const split = unlessRefused([TextError], () => scanJson(withoutMark(input), { data: true }));
-  // Only the parser's decoder skips a second byte order mark.
-  if (document?.bytes[0] === 0xef) return false;
   assertSame(split === undefined, document === undefined, "the scanner and the parser disagree");
   if (document === undefined) return false;
   const { value, bytes, text } = document;
   const parse = (slice: Uint8Array | undefined): unknown => slice && JSON.parse(textOf(slice));
-  assertSame(findJsonFault(text), undefined, "valid JSON has a fault");
   assertSame(
     isSameJson(JSON.parse(JSON.stringify(value)), parseExactly(text)),
     true,

@@ -8,16 +8,14 @@ import { ProcessCluster } from "../../support/cluster/process-cluster.ts";
 
 const crlf = (text: string): string => text.replaceAll("\n", "\r\n");
 const utf16 = (text: string): Buffer => Buffer.from(`\uFEFF${crlf(text)}`, "utf16le");
-/**
- * The ways in which editors and shells save a file. The commands refuse UTF-16 with a message that names the encoding.
- */
+/** The ways in which editors and shells save a file. */
 const savings: [string, (text: string) => Buffer][] = [
   ["unchanged", (text) => Buffer.from(text)],
   ["with a byte order mark", (text) => Buffer.from(`\uFEFF${text}`)],
   ["with a byte order mark and CRLF", (text) => Buffer.from(`\uFEFF${crlf(text)}`)],
   ["indented", (text) => Buffer.from(text.replaceAll(/^/gm, "  "))],
   ["as UTF-16", utf16],
-  ["as big-endian UTF-16", (text) => utf16(text).swap16()],
+  ["as UTF-16 without a byte order mark", (text) => utf16(text).subarray(2)],
 ];
 const readings: [string, (bytes: Buffer) => FileContents][] = [
   ["text", (bytes) => bytes.toString()],
@@ -106,10 +104,15 @@ describe.each(Object.keys(jobs) as File[])("the %s file", (file) => {
     const { code, stdout, stderr } = await cli(jobs[file].command(path), {
       input: () => Bun.file(path("data")).stream(),
     });
-    expect([code === 0, (stdout + stderr).includes("UTF-16")], stdout + stderr).toEqual([isAccepted, !isAccepted]);
+    expect([code === 0, (stdout + stderr).includes("save it as UTF-8")], stdout + stderr).toEqual([
+      isAccepted,
+      !isAccepted,
+    ]);
     for (const [reading, read] of readings) {
       const outcome = await jobs[file].use(read(bytes)).then(() => "accepted", String);
-      expect(outcome, reading).toMatch(isAccepted ? /^accepted$/ : /^MufakatError: .* is encoded in UTF-16: save/);
+      expect(outcome, reading).toMatch(
+        isAccepted ? /^accepted$/ : /^MufakatError: .* is not UTF-8 text: save it as UTF-8/,
+      );
     }
   });
 });

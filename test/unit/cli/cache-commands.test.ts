@@ -51,8 +51,7 @@ describe("cache set and get", () => {
     const text = await cache("set", "x", "hello");
     expect([text.code, text.stderr]).toEqual([
       65,
-      'mufakat: the value is not JSON: line 1, column 1: expected a value, not "hello": only numbers, true, false and null may ' +
-        "be unquoted. Other content needs --type, such as --type text/plain.\n",
+      'mufakat: the value is not JSON: line 1, column 1: unexpected "h": strings need straight double quotes. Other content needs --type, such as --type text/plain.\n',
     ]);
     const absent = await cache("get", "x", "--json");
     expect(absent.code).toBe(1);

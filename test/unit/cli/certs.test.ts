@@ -42,7 +42,7 @@ const expiredCa = await createAuthority("test", days(-9, -1));
 const own = await certify(ca, "node1");
 const unusable: [cause: string, content: string | Uint8Array][] = [
   ["is not in PEM format", ""],
-  ["is encoded in UTF-16", Buffer.from(`\ufeff${fileOf(own, ca)}`, "utf16le")],
+  ["is not UTF-8 text", Buffer.from(`\ufeff${fileOf(own, ca)}`, "utf16le")],
   ["cut short in PEM block 3", fileOf(own, ca).slice(0, -60)],
   ["needs a passphrase", own.key.export({ type: "pkcs8", format: "pem", cipher: "aes-128-cbc", passphrase: "secret" })],
   ["has no private key", ca.certificate.toString()],

@@ -179,10 +179,8 @@ describe("a configuration file is refused for", () => {
     ["an array of tables", "[[nodes]]\na = 1", 'nodes in FILE:1 is a setting of "up", not of "serve".'],
     ["the name of an object's prototype", "__proto__ = 1", /^__proto__ in FILE:1 is not a setting/],
     ["a key of `up`", "port = 1", 'port in FILE:1 is a setting of "up", not of "serve".'],
-    ["a duplicate key", 'id = "a"\ncluster = "x"\nid = "b"\n\n', "FILE:3 is not TOML: Cannot redefine key 'id'."],
-    ["a duplicate table", '[peers]\na = "x:1"\n[peers]\n', "FILE:3 is not TOML: Cannot redefine table 'peers'."],
-    ["a value without quotes", 'id = "a"\n\nlisten = 127.0.0.1:1\ndata = "x"', /^FILE:3 is not TOML: /],
-    ["an unterminated string", 'id = "a"\ndata = """\nx\ny\n', /^FILE:2 is not TOML: Unterminated string/],
+    ["a duplicate key", 'id = "a"\ncluster = "x"\nid = "b"\n\n', "FILE is not TOML: Cannot redefine key 'id'."],
+    ["a value without quotes", 'id = "a"\n\nlisten = 127.0.0.1:1\ndata = "x"', /^FILE is not TOML: /],
     ["a number instead of a string", "listen = 8001", "listen in FILE:1 must be a quoted string, not a number."],
     ["a date instead of a string", "id = 2020-01-01", "id in FILE:1 must be a quoted string, not a date."],
     ["a list instead of a string", 'id = ["a"]', "id in FILE:1 must be a quoted string, not a list."],
@@ -262,13 +260,13 @@ describe("a configuration file is refused for", () => {
 
   test("being binary, too large or missing", () => {
     expect(refusal(new Uint8Array([0x69, 0xff]))).toBe(
-      "--config names FILE, which is not UTF-8: line 1, column 2 has the byte FF, as in Windows-1252 or Latin-1; save it as UTF-8.",
+      "--config names FILE, which is not UTF-8 text: save it as UTF-8.",
     );
     expect(refusal("#".repeat(65_536))).toBe("(not refused)");
     expect(refusal("#".repeat(65_537))).toBe("--config names FILE, which has more than 65536 bytes.");
     if (has("posix")) expect(refusal("", "/dev/zero")).toBe("--config names FILE, which has more than 65536 bytes.");
-    expect(refusal(Buffer.from('\ufeffid = "a"', "utf16le"))).toBe(
-      "--config names FILE, which is encoded in UTF-16: save or send it as UTF-8.",
+    expect(refusal(Buffer.from('id = "a"', "utf16le"))).toBe(
+      "--config names FILE, which is not UTF-8 text: save it as UTF-8.",
     );
     expect(refusal("", join(directory.path, "none"))).toBe(
       "--config names FILE, which cannot be read: there is no such file.",

@@ -114,12 +114,8 @@ test("a clear backup is refused with --identity, so that a rehearsal notices it"
 });
 
 describe("a key file", () => {
-  const windows = (text: string) => `\uFEFF${text.replaceAll("\n", " \r\n")}`;
-  test.each([
-    ["Notepad", (text: string) => Buffer.from(windows(text))],
-    ["Windows PowerShell", (text: string) => Buffer.from(windows(text), "utf16le")],
-    ["big-endian UTF-16", (text: string) => Buffer.from(windows(text), "utf16le").swap16()],
-  ])("works as %s saves it", async (_, saved) => {
+  test("works as Notepad saves it", async () => {
+    const saved = (text: string) => `\uFEFF${text.replaceAll("\n", " \r\n")}`;
     const backup = await encrypted(saved(`# Ann\n\nPublic key: ${PUBLIC}\n`));
     expect((await restore(backup, saved(KEY_FILE))).code).toBe(0);
   });
@@ -166,12 +162,6 @@ describe.each([
   test.each<[string, string | Uint8Array, string]>([
     ["has a passphrase", protectedKey, "passphrase"],
     ["has a passphrase and armor", ageArmor.encode(protectedKey), "passphrase"],
-    [
-      "has a passphrase and armor in UTF-16",
-      Buffer.from(`\uFEFF\r\n${ageArmor.encode(protectedKey)}`, "utf16le"),
-      "passphrase",
-    ],
-    ["is binary", Uint8Array.of(0x8c, 0x0d, 4, 9, 3, 2, 0xff), "binary"],
     ["is a secret SSH key", pem("OPENSSH PRIVATE KEY"), "SSH"],
     ["is encrypted with PGP", pem("PGP MESSAGE"), "PGP"],
     ["has a public SSH key", "ssh-ed25519 QUJD ann@laptop", "SSH"],
@@ -181,6 +171,15 @@ describe.each([
     expect(said(result)).toContain(cause);
     // Saving a binary file as text destroys it.
     expect(said(result)).not.toContain("UTF-8");
+  });
+
+  test.each([
+    ["UTF-16", Buffer.from(`\uFEFF${KEY_FILE}`, "utf16le")],
+    ["binary", Uint8Array.of(0x8c, 0x0d, 4, 9, 3, 2, 0xff)],
+  ])("is refused if it is %s, with advice that leaves the file intact", async (__, content) => {
+    const result = await run(content);
+    expect(result.code).toBe(78);
+    expect(said(result)).toContain("save a copy as UTF-8");
   });
 
   test("is not said to have a passphrase if it is encrypted for a key", async () => {
@@ -234,7 +233,6 @@ describe.each<[string, (text: string) => string | Uint8Array, string | undefined
   ["as age-keygen writes it", (text) => text, undefined],
   ["with CR LF", (text) => text.replaceAll("\n", "\r\n"), undefined],
   ["with a byte order mark", (text) => `\uFEFF${text}`, "byte order mark"],
-  ["in UTF-16", (text) => Buffer.from(`\uFEFF${text}`, "utf16le"), "UTF-16"],
   ["with a space after its key", (text) => `${text.trimEnd()} \n`, "spaces"],
   ["with an indented comment", (text) => `  # Ann\n${text}`, "spaces"],
   ["with CR alone", (text) => `# Ann\n${text}`.replaceAll("\n", "\r"), "carriage return"],

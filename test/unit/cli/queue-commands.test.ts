@@ -114,12 +114,12 @@ describe("queue publish --ndjson", () => {
     expect(await bodies("x")).toEqual(['{"a": 1.0}', "2", '"three"', "[4]"]);
   });
 
-  test("skips byte order marks, also in concatenated files, and reports the line with invalid UTF-8", async () => {
+  test("skips byte order marks, also in concatenated files, and refuses invalid UTF-8", async () => {
     await publish('\ufeff{"id":12345678901234567890}\r\n\ufeff2\n\ufeff\n');
     expect(await bodies("x")).toEqual(['{"id":12345678901234567890}', "2"]);
     const latin = new Blob([new TextEncoder().encode("1\n"), Buffer.from('"caf\u00e9"\n', "latin1")]);
     const { code, stderr } = await run(["publish", "y", "--ndjson"], { input: () => latin.stream() });
-    expect([code, stderr]).toEqual([65, expect.stringContaining("line 2, column 5 has the byte E9")]);
+    expect([code, stderr]).toEqual([65, expect.stringContaining("is not UTF-8 text: save it as UTF-8")]);
   });
 
   test("fills batches up to the message and byte limits", async () => {

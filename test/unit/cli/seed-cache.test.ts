@@ -20,11 +20,7 @@ describe("--cache-seed", () => {
   });
 
   test.each<[string, string | Uint8Array, string]>([
-    [
-      "text in Windows-1252",
-      Buffer.from('{"a": "caf\u00e9"}', "latin1"),
-      "is not UTF-8: line 1, column 11 has the byte E9",
-    ],
+    ["text in Windows-1252", Buffer.from('{"a": "caf\u00e9"}', "latin1"), "is not UTF-8 text: save it as UTF-8"],
     ["an empty key", '{"a": 1, "": 2}', 'has "": a key must be text of 1 to 512 bytes of UTF-8.'],
     ["a key that no URL can hold", '{"..": 2}', 'has "..": a key cannot be ".."'],
     [

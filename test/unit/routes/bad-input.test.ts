@@ -205,10 +205,10 @@ describe("a body", () => {
   test("is rejected with the position of the syntax error", async () => {
     const { body } = await refusal("POST", "/lock/x", { body: '{"ttl": 5,\n "owner": a}' });
     expect(body.detail).toBe(
-      'The body is not JSON: line 2, column 11: expected a value, not "a": only numbers, true, false and null may be unquoted.',
+      'The body is not JSON: line 2, column 11: unexpected "a": strings need straight double quotes.',
     );
     const utf16 = await refusal("POST", "/lock/x", { body: Buffer.from("{}", "utf16le") });
-    expect(utf16.body.detail).toBe("The body is encoded in UTF-16: save or send it as UTF-8.");
+    expect(utf16.body.detail).toBe("The body is not UTF-8 text: save it as UTF-8.");
   });
 
   test("over the limit is rejected, with or without Content-Length", async () => {

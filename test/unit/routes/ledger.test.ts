@@ -149,10 +149,10 @@ describe("a receipt", () => {
 
   test("is refused with the reason when it cannot be read", async () => {
     const [text = ""] = await receipts();
-    await expect(verify(Buffer.from(text, "utf16le"))).rejects.toThrow("this is encoded in UTF-16: ");
+    await expect(verify(Buffer.from(text, "utf16le"))).rejects.toThrow("this is not UTF-8 text: ");
     await expect(verify(text.slice(0, -1))).rejects.toThrow("this is not JSON: line 1, column ");
     await expect(verify(`${text}\n${text}`)).rejects.toThrow("this is more than one proof: check one at a time.");
-    await expect(verify(new Uint8Array(100_000))).rejects.toThrow("this is not text: it begins with zero bytes.");
+    await expect(verify(new Uint8Array(100_000))).rejects.toThrow("this is not UTF-8 text: ");
     await expect(verify("\n")).rejects.toThrow("this is empty: nothing is proven.");
   });
 });

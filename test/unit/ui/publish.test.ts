@@ -24,9 +24,9 @@ test("an action gets a new key after a refusal, and keeps it once an attempt may
 
 test.each([
   ["", "it is empty"],
-  ["hello", "only numbers, true, false and null may be unquoted"],
+  ["hello", "double quotes"],
   ["{“to”: 1}", "line 1, column 2"],
-  ["[1,\n2,]", "no trailing commas"],
+  ["[1,\n2,]", "line 2, column 3"],
   ["[".repeat(10_000), "The data "],
   [`"${"x".repeat(limits.maxBodyBytes)}"`, "larger than a request may be, 1 MiB"],
 ])("typed data %# is refused with its fault", (typed, fault) => {

@@ -73,7 +73,6 @@ export function identityFault(line: string): string {
  * may depend on that command.
  */
 export function differenceFromAge(bytes: Uint8Array, text: string): string | undefined {
-  if (bytes[0] === 0xff || bytes[0] === 0xfe) return "it is encoded in UTF-16 instead of UTF-8";
   if (bytes[0] === 0xef) return "it begins with a byte order mark";
   for (const [at, line] of text.split(/\r?\n|\r$/).entries()) {
     // age does not end a line at a lone carriage return, so it would read a key after one as part of the preceding

@@ -92,11 +92,10 @@ async function addKeys(
 /** @throws {TextError} */
 function readKeyFile(flag: KeyFlag, path: string): KeyFile {
   const bytes = readFileWithin(path, nodeLimits.maxAgeKeyFileBytes);
-  const utf16 = utf16Of(bytes);
-  // Check the format before strict decoding, whose advice to save the file as UTF-8 would destroy an encrypted key.
-  const fault = formatFault(flag, utf16 ?? new TextDecoder().decode(bytes));
+  // Check the format before strict decoding, because an encrypted key file is not text.
+  const fault = formatFault(flag, new TextDecoder().decode(bytes));
   if (fault !== undefined) throw new TextError(fault);
-  const content = utf16 ?? utf8Of(bytes);
+  const content = keyText(bytes);
   const lines = content.split(/\r\n?|\n/).map((line, at) => ({ number: at + 1, text: line.trim() }));
   const difference = differenceFromAge(bytes, content);
   return {
@@ -108,23 +107,14 @@ function readKeyFile(flag: KeyFlag, path: string): KeyFile {
   };
 }
 
-/** Windows PowerShell saves the output of a command as UTF-16. */
-function utf16Of(bytes: Uint8Array): string | undefined {
-  if (bytes[0] === 0xff && bytes[1] === 0xfe) return new TextDecoder("utf-16").decode(bytes);
-  if (bytes[0] === 0xfe && bytes[1] === 0xff) return new TextDecoder("utf-16be" as "utf-16").decode(bytes);
-  return undefined;
-}
-
 /** @throws {TextError} */
-function utf8Of(bytes: Uint8Array): string {
+function keyText(bytes: Uint8Array): string {
   try {
     return decodeText(bytes);
-  } catch (error) {
-    // Text in another encoding has no control characters, apart from white space and the zeros of UTF-16 and UTF-32.
-    const isBinary = bytes.some((byte) => byte > 0 && byte < 0x20 && !"\t\r\n".includes(String.fromCodePoint(byte)));
-    if (!isBinary) throw error;
+  } catch {
+    // The file may be the only copy of a key, and saving an encrypted file as text would destroy it.
     throw new TextError(
-      "is binary, not a key file of age: if it is encrypted or compressed, leave it as it is, and pipe in its text",
+      "is not UTF-8 text: save a copy as UTF-8, or pipe in its text if it is encrypted or compressed",
     );
   }
 }

@@ -149,8 +149,9 @@ test("the slices of an object parse to its members", async () => {
   );
 });
 
-test("a repeated byte order mark is dropped, as a single one is", () => {
-  expect(textOf(checkJson(bytes("\ufeff\ufeff[1]")))).toBe("[1]");
+test("checked JSON never begins with a byte order mark", () => {
+  expect(textOf(checkJson(bytes("\ufeff[1]")))).toBe("[1]");
+  expect(() => checkJson(bytes("\ufeff\ufeff[1]"))).toThrow("is not JSON");
 });
 
 test("a scan gives up at the limit on nesting, however long the document is", () => {

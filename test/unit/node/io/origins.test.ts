@@ -322,7 +322,7 @@ describe("an origin in a file", () => {
     ["nothing.json", undefined, "it cannot be read: there is no such file."],
     ["list.json", "[1]", "it is JSON, but not an object with a value for each key."],
     ["text.json", "a: 1", "it is not JSON: line 1, column 1: "],
-    ["utf16.json", Buffer.from("{}", "utf16le"), "it is encoded in UTF-16: "],
+    ["utf16.json", Buffer.from("{}", "utf16le"), "it is not UTF-8 text: "],
     ["large.json", JSON.stringify({ a: "x".repeat(2 ** 20) }), 'it has "a" with more than 1048576 bytes.'],
   ])("that is %s is refused at the start", (name, content, reason) => {
     using directory = temporaryDirectory();

@@ -93,7 +93,7 @@ describe("a node's ledger identity", () => {
     expect(readLedgerIdentity(genesis, secrets, "node1").genesis.nodes).toEqual(["node1", "node2"]);
     writeFileSync(genesis, text, "utf16le");
     expect(() => readGenesis(genesis)).toThrow(
-      `The genesis file ${genesis} is encoded in UTF-16: save or send it as UTF-8. Use the file that "mufakat init" wrote.`,
+      `The genesis file ${genesis} is not UTF-8 text: save it as UTF-8. Use the file that "mufakat init" wrote.`,
     );
     if (has("posix")) expect(() => readGenesis("/dev/zero")).toThrow("has more than 65536 bytes");
   });

@@ -6,7 +6,7 @@ import { createHmac, randomBytes } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import type { Logger } from "../../../../core/kernel/logger.ts";
 import { StartError } from "../../../../core/kernel/start-error.ts";
-import { TextError } from "../../../../api/text/decode.ts";
+import { decodeText, TextError } from "../../../../api/text/decode.ts";
 import { isPresent, readFileWithin } from "../../../../api/text/read-file.ts";
 import { MAX_KEY_FILE_BYTES, type SecurityConfiguration } from "../../plumbing/base/configuration.ts";
 import { checkKeyFileMode } from "../../plumbing/tls/pem-file.ts";
@@ -26,7 +26,7 @@ export class SqsKey {
   /** @returns undefined for an empty file @throws {StartError} without quoting the file */
   static read(path: string): SqsKey | undefined {
     try {
-      const text = new TextDecoder().decode(readFileWithin(path, MAX_KEY_FILE_BYTES)).trim();
+      const text = decodeText(readFileWithin(path, MAX_KEY_FILE_BYTES)).trim();
       if (text === "") return undefined;
       if (!KEY.test(text)) throw new TextError("is not the sqs.key of `mufakat init` or `mufakat token sqs-key`");
       checkKeyFileMode(path);

@@ -6,7 +6,7 @@ import type { Logger } from "../../../../core/kernel/logger.ts";
 import { StartError } from "../../../../core/kernel/start-error.ts";
 import { MAX_TIME_MS } from "../../../../core/control/access/codec.ts";
 import type { AccessToken } from "../../../../core/control/access/table.ts";
-import { TextError } from "../../../../api/text/decode.ts";
+import { decodeText, TextError } from "../../../../api/text/decode.ts";
 import { isPresent, readFileWithin } from "../../../../api/text/read-file.ts";
 import { ACCESS_FILE, MAX_KEY_FILE_BYTES, type SecurityConfiguration } from "../base/configuration.ts";
 import { adminToken, generateToken } from "./secret.ts";
@@ -42,18 +42,14 @@ const ACCESS_REMEDY = "give --access the access.json of `mufakat init` or `mufak
 /** @throws {StartError} without quoting the file, which may be `admin.token` by mistake */
 export function readFirstToken(path: string, remedy = ACCESS_REMEDY): AccessToken {
   const refusal = (fault: string): StartError => new StartError(`The access file ${path} ${fault}: ${remedy}.`);
-  let bytes: Uint8Array;
+  let text: string;
   try {
-    bytes = readFileWithin(path, MAX_KEY_FILE_BYTES);
+    text = decodeText(readFileWithin(path, MAX_KEY_FILE_BYTES));
   } catch (error) {
     throw error instanceof TextError ? refusal(error.message) : error;
   }
   try {
-    const {
-      id,
-      sha256,
-      created_at_ms: createdAtMs,
-    } = AccessFile.parse(JSON.parse(new TextDecoder().decode(bytes))).admin;
+    const { id, sha256, created_at_ms: createdAtMs } = AccessFile.parse(JSON.parse(text)).admin;
     return adminToken({ id, hash: sha256 }, createdAtMs);
   } catch {
     throw refusal("does not hold the hash of a token");

@@ -5,7 +5,6 @@ import { splitQueueKey } from "../core/jobs/fields.ts";
 import { type JobResult, jobResult } from "../core/jobs/results.ts";
 import { assert } from "../core/kernel/assert.ts";
 import { decode, encode } from "../core/machine/variants.ts";
-import { base64Of } from "./text/base64.ts";
 
 type SendCommands = (input: { key_prefix: string; commands: string }) => Promise<{ readonly results: string }>;
 
@@ -28,7 +27,7 @@ export async function dropEvents(send: SendCommands, key: string): Promise<numbe
  * Runs one command. An empty result means that the shard put other work first, so the command is sent again (rule J5).
  */
 async function runStep(send: SendCommands, prefix: string, command: JobCommand): Promise<JobResult> {
-  const input = { key_prefix: prefix, commands: base64Of(encode(jobCommands, [command])) };
+  const input = { key_prefix: prefix, commands: encode(jobCommands, [command]).toBase64() };
   for (;;) {
     const { results } = await send(input);
     if (results !== "") return decode(jobResult, Buffer.from(results, "base64"));

@@ -1,5 +1,4 @@
 import { z } from "zod";
-import { base64Of } from "../text/base64.ts";
 
 /** A cached value as raw bytes with their content type. */
 export class Content {
@@ -10,7 +9,7 @@ export class Content {
 
   /** The form used inside a JSON reply. */
   toJSON(): z.output<typeof contentText> {
-    return { type: this.type, base64: base64Of(this.bytes) };
+    return { type: this.type, base64: this.bytes.toBase64() };
   }
 }
 

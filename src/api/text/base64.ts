@@ -1,16 +1,11 @@
 const FOR_URLS = { alphabet: "base64url", omitPadding: true } as const;
 
-/** Encodes without copying the bytes first. */
-export function base64Of({ buffer, byteOffset, length }: Uint8Array): string {
-  return Buffer.from(buffer, byteOffset, length).toString("base64");
-}
-
 /** Bytes that become base64 only if they are sent as JSON. A binary frame takes them as an attachment. */
 export class Base64Bytes {
   constructor(readonly bytes: Uint8Array) {}
 
   toJSON(): string {
-    return base64Of(this.bytes);
+    return this.bytes.toBase64();
   }
 }
 

@@ -7,7 +7,7 @@ import { type JobResult, jobResult } from "../../core/jobs/results.ts";
 import { ByteReader, ByteWriter } from "../../core/kernel/bytes.ts";
 import { limits } from "../../core/kernel/limits.ts";
 import { decode, encode } from "../../core/machine/variants.ts";
-import { Base64Bytes, base64Of, bytesOfField } from "../../api/text/base64.ts";
+import { Base64Bytes, bytesOfField } from "../../api/text/base64.ts";
 
 /** The maximum size of a request's encoded commands. Two bytes are reserved for the number of commands. */
 export const MAX_COMMAND_BYTES: number = limits.maxJobRequestBytes - 2;
@@ -90,7 +90,7 @@ export class JobLink {
     signal: AbortSignal | undefined = this.options.signal,
   ): Promise<AnswerOf<Query["type"]>> {
     const wait = Math.ceil(Math.min(Math.max(timeoutMs, 0), limits.maxWaitMs)) / 1000;
-    const input = { key_prefix: this.prefix, question: base64Of(encode(jobQuery, query)), wait };
+    const input = { key_prefix: this.prefix, question: encode(jobQuery, query).toBase64(), wait };
     const { answer } = await this.cluster.call("jobs.ask", input, { timeoutMs: this.options.timeoutMs, signal });
     return decode(jobAnswer, Buffer.from(answer, "base64")) as AnswerOf<Query["type"]>;
   }

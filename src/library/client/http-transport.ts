@@ -1,5 +1,4 @@
 import { cacheStateOf, type LineState, type ServedBy, sourceOf } from "../../api/cache/words.ts";
-import { binaryText, fromBase64 } from "../../api/text/byte-text.ts";
 import { type JsonPlaces, JsonSplit } from "../../api/text/json-split.ts";
 import { limits } from "./api/limits.ts";
 import type { Clock } from "./clock.ts";
@@ -134,7 +133,7 @@ function requestOf({ route, input, idempotencyKey, traceparent, tracestate }: Ht
       throw new MufakatError("bad_request", "content: must have a type and base64");
     }
     headers["content-type"] = type;
-    body = fromBase64(base64);
+    body = Uint8Array.fromBase64(base64);
   } else if (route.body !== undefined || !hasQuery) {
     headers["content-type"] = "application/json";
     body = encoder.encode(
@@ -191,7 +190,7 @@ function contentOutput(key: unknown, headers: Headers, bytes: Uint8Array): objec
   );
   return {
     key,
-    content: { type: headers.get("content-type"), base64: btoa(binaryText(bytes)) },
+    content: { type: headers.get("content-type"), base64: bytes.toBase64() },
     source: sourceOf(servedBy as ServedBy),
     served_by: servedBy,
     cache_state: cacheStateOf(state as LineState),

@@ -1,5 +1,4 @@
 /** Writes the entries of Next.js as JSON. They hold Buffers, Maps and infinite numbers, which JSON would lose. */
-import { base64Of } from "../../api/text/base64.ts";
 
 /** Every array in the JSON is one of these tagged pairs, so no array of the application can be mistaken for one. */
 type Wrapped =
@@ -20,7 +19,7 @@ function wrap(value: unknown): unknown {
   if (typeof value === "number" && !Number.isFinite(value)) return ["number", String(value)];
   if (typeof value !== "object" || value === null) return value;
   if (value instanceof Uint8Array) {
-    return ["bytes", base64Of(value)];
+    return ["bytes", value.toBase64()];
   }
   if (Array.isArray(value)) return ["list", value.map(wrap)];
   if (value instanceof Map) return ["map", Array.from(value, ([key, each]) => [key, wrap(each)])];

@@ -5,7 +5,6 @@ import type { JobCommand } from "../../../src/core/jobs/commands.ts";
 import type { NewJob } from "../../../src/core/jobs/fields.ts";
 import { type JobQuery, jobQuery } from "../../../src/core/jobs/queries.ts";
 import { encode } from "../../../src/core/machine/variants.ts";
-import { base64Of } from "../../../src/api/text/base64.ts";
 
 export function add(queue: string, job: Partial<NewJob> = {}): JobCommand {
   const wallMs = Date.now();
@@ -34,12 +33,12 @@ export function finish(queue: string, id: string, state: "completed" | "failed",
 
 /** The input of `jobs.execute`. */
 export function commands(...all: JobCommand[]): { key_prefix: string; commands: string } {
-  return { key_prefix: "bull", commands: base64Of(encode(jobCommands, all)) };
+  return { key_prefix: "bull", commands: encode(jobCommands, all).toBase64() };
 }
 
 /** The input of `jobs.ask`. */
 export function queryInput(asked: JobQuery): { key_prefix: string; question: string } {
-  return { key_prefix: "bull", question: base64Of(encode(jobQuery, asked)) };
+  return { key_prefix: "bull", question: encode(jobQuery, asked).toBase64() };
 }
 
 /** Adds the first job of a queue, and fails it. */

@@ -1,4 +1,3 @@
-import { binaryText } from "../../../api/text/byte-text.ts";
 import { encoder } from "../json.ts";
 import { readText, wrongValue } from "../values.ts";
 
@@ -17,7 +16,7 @@ export async function hashedKey(subject: unknown, headers: Headers, vary: readon
 
 /** @returns the hash in base64 */
 export async function sha256(text: string): Promise<string> {
-  return btoa(binaryText(new Uint8Array(await crypto.subtle.digest("SHA-256", encoder.encode(text)))));
+  return new Uint8Array(await crypto.subtle.digest("SHA-256", encoder.encode(text))).toBase64();
 }
 
 /**

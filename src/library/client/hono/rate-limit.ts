@@ -126,7 +126,7 @@ export function rateLimit(cluster: Cluster, given: RateLimitMiddlewareOptions): 
 /** Hashes a key that the API would refuse, such as an empty or a very long one. */
 async function usableKey(given: unknown): Promise<string> {
   const key = readText(given, "The key");
-  const isUsable = key !== "" && utf8Length(key) <= limits.maxNameBytes && !/\p{Cs}/u.test(key);
+  const isUsable = key !== "" && utf8Length(key) <= limits.maxNameBytes && key.isWellFormed();
   return isUsable ? key : hashedKey(key, NO_HEADERS, []);
 }
 

@@ -1,5 +1,5 @@
-import { binaryText, fromBase64 } from "../../../api/text/byte-text.ts";
 import { limits } from "../api/limits.ts";
+import { concatBytes } from "../concat-bytes.ts";
 import { systemClock } from "../clock.ts";
 import { warnOnce } from "../warnings.ts";
 import { isSecretResponseHeader, isTracing } from "./names.ts";
@@ -40,7 +40,7 @@ export async function toStored(
   if (isMarkedPrivate(before, headers)) return undefined;
   // The original body reports a failure to its own reader.
   const body = await readBody(response.clone().body).catch(() => undefined);
-  return body === undefined ? undefined : { headers, base64: btoa(body), storedAtMs: systemClock.wallMs() };
+  return body === undefined ? undefined : { headers, base64: body.toBase64(), storedAtMs: systemClock.wallMs() };
 }
 
 /** Whether earlier middleware has set `Cache-Control: private`, and the route does not override it. */
@@ -49,7 +49,7 @@ export function isMarkedPrivate(before: Headers, own: StoredResponse["headers"])
 }
 
 export function replay(c: Context, { headers, base64, storedAtMs }: StoredResponse): void {
-  const bytes = fromBase64(base64);
+  const bytes = Uint8Array.fromBase64(base64);
   for (const [name, value, append = false] of headers) c.header(name, value, { append });
   c.header("Age", String(Math.max(0, Math.floor((systemClock.wallMs() - storedAtMs) / 1000))));
   c.res = c.body(bytes, 200);
@@ -78,22 +78,25 @@ function isShareable({ status, headers }: Response, vary: readonly string[]): bo
   return !missing;
 }
 
-/** @returns one character per byte, or undefined if the body is too large or too slow */
-async function readBody(body: ReadableStream<Uint8Array> | null): Promise<string | undefined> {
-  if (body === null) return "";
+/** @returns undefined if the body is too large or too slow */
+async function readBody(body: ReadableStream<Uint8Array> | null): Promise<Uint8Array | undefined> {
+  if (body === null) return new Uint8Array();
   const reader = body.getReader();
   let stopTimer = (): void => {};
   const late = new Promise<void>((resolve) => (stopTimer = systemClock.after(MAX_BODY_MS, resolve)));
   try {
-    for (let text = ""; ;) {
+    const chunks: Uint8Array[] = [];
+    for (let size = 0; ;) {
       const chunk = await Promise.race([reader.read(), late]);
-      if (chunk?.done === true) return text;
+      if (chunk?.done === true) return concatBytes(chunks);
       if (chunk?.value === undefined) return undefined;
-      if (text.length + chunk.value.length > MAX_BODY_BYTES) {
+      size += chunk.value.length;
+      if (size > MAX_BODY_BYTES) {
         warnOnce(`cached() does not store a response above ${MAX_BODY_BYTES / 1024} KiB.`);
         return undefined;
       }
-      text += binaryText(chunk.value);
+      // Copy, because the stream may reuse the chunk.
+      chunks.push(new Uint8Array(chunk.value));
     }
   } finally {
     stopTimer();

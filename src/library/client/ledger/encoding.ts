@@ -20,12 +20,12 @@ export function count(value: number): number {
 export function fromHex(text: string | undefined, length = 32): Bytes {
   const isHex = typeof text === "string" && text.length === 2 * length && /^[0-9a-f]*$/.test(text);
   demand(isHex, "a hash, key or signature is missing or malformed");
-  return Uint8Array.from({ length }, (_, at) => parseInt(text.slice(2 * at, 2 * at + 2), 16));
+  return Uint8Array.fromHex(text);
 }
 
 /** Refuses a lone surrogate, which would encode to the same bytes as U+FFFD. */
 export function utf8(text: string): Bytes {
-  demand(typeof text === "string" && !/\p{Cs}/u.test(text), "a text is missing or malformed");
+  demand(typeof text === "string" && text.isWellFormed(), "a text is missing or malformed");
   return encoder.encode(text);
 }
 

@@ -1,6 +1,6 @@
-import { fromBase64 } from "../../../api/text/byte-text.ts";
 import { limits } from "../api/limits.ts";
 import { systemClock } from "../clock.ts";
+import { concatBytes } from "../concat-bytes.ts";
 import { encoder } from "../json.ts";
 
 /** Why a request is not from the cluster. */
@@ -42,7 +42,7 @@ export async function verifiedBody(
   for (const bytes of keys) {
     const key = await crypto.subtle.importKey("raw", bytes, HMAC, false, ["verify"]);
     for (const signature of signatures) {
-      const claimed = fromBase64(signature);
+      const claimed = Uint8Array.fromBase64(signature);
       if (await crypto.subtle.verify(HMAC, key, claimed, signed))
         return new TextDecoder().decode(signed.subarray(head.length));
     }
@@ -63,7 +63,5 @@ async function readAfter(head: Uint8Array, { body }: Request): Promise<Uint8Arra
     size += next.value.length;
     if (size - head.length > limits.maxStoredBodyBytes) return void reader?.cancel().catch(() => {});
   }
-  const bytes = new Uint8Array(size);
-  chunks.reduce((at, chunk) => (bytes.set(chunk, at), at + chunk.length), 0);
-  return bytes;
+  return concatBytes(chunks);
 }

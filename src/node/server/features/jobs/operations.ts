@@ -6,7 +6,7 @@ import { isDrop } from "../../../../core/jobs/transfer-fields.ts";
 import { capability } from "../../../../core/kernel/feature-level.ts";
 import { encode } from "../../../../core/machine/variants.ts";
 import { isReservedBatch, runJobs } from "../../../../core/queue/jobs.ts";
-import { Base64Bytes, base64Of } from "../../../../api/text/base64.ts";
+import { Base64Bytes } from "../../../../api/text/base64.ts";
 import type { Register } from "../../plumbing/handlers/handler.ts";
 import { changeOptions } from "../queues/operations/store.ts";
 import { listFigures } from "./figures.ts";
@@ -45,7 +45,7 @@ export function jobOperations(register: Register, { shards, admit, wallMs }: Job
         wait > 0 && "queue" in query
           ? await shards().wait(prefix, query, wait, context.signal)
           : await shards().query(prefix, query);
-      return { answer: base64Of(encode(jobAnswer, answer)) };
+      return { answer: encode(jobAnswer, answer).toBase64() };
     } catch (error) {
       throw toFinalRefusal(error, "question", jobQuery.variantOf(query).since);
     }

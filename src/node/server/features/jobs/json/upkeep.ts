@@ -3,7 +3,6 @@
  * while that worker polls for jobs (rule J13).
  */
 import type { AnswerOf } from "../../../../../core/jobs/queries.ts";
-import { base64Of } from "../../../../../api/text/base64.ts";
 import type { JobQueue } from "./job-queue.ts";
 import { encodeText } from "./options.ts";
 
@@ -16,7 +15,7 @@ export async function stayListed(queue: JobQueue, worker: string): Promise<Answe
   const id = `${encodeURIComponent(worker.slice(0, 100).toWellFormed())} http`;
   const upkeep = await queue.peek({ type: "upkeep", client: id });
   if (upkeep.listedMs < LISTED_MS / 2) {
-    const name = `${queue.prefix}:${base64Of(encodeText(queue.name))}:w:${worker}`;
+    const name = `${queue.prefix}:${encodeText(queue.name).toBase64()}:w:${worker}`;
     // Ignore a failure: a worker can run without being listed, as in BullMQ. If there is an outage, its next command
     // reports it.
     await queue.run({ type: "announce", id, name, forMs: LISTED_MS }).catch(() => {});

@@ -2,7 +2,6 @@
 import "../library/client/node.ts";
 import type { Cluster } from "../library/client/cluster.ts";
 import { connect, type ConnectOptions, connectOptions } from "../library/client/connect.ts";
-import { asyncDispose } from "../library/client/dispose.ts";
 import { inRange, MufakatError } from "../library/client/errors.ts";
 import { readOptions } from "../library/client/options.ts";
 import { readNumber } from "../library/client/values.ts";
@@ -132,7 +131,7 @@ export function memoryCluster(options?: MemoryClusterOptions): MemoryCluster {
       genesis: node.genesis,
       connect: addClient,
       close,
-      [asyncDispose]: () => close(),
+      [Symbol.asyncDispose]: () => close(),
       now: () => clock.wallMs(),
       async advance(ms: number) {
         checkOpen();

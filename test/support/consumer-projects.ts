@@ -97,7 +97,7 @@ export async function installConsumerProjects(folder: string): Promise<ConsumerP
 
   const checks = { strict: true, target: "es2022", skipLibCheck: true, types: [] };
   writeJson(jest, "tsconfig.json", {
-    compilerOptions: { ...checks, module: "commonjs", outDir: "__tests__" },
+    compilerOptions: { ...checks, module: "node16", outDir: "__tests__" },
     include: ["src"],
   });
   writeJson(vitest, "tsconfig.json", {

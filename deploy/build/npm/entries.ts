@@ -38,17 +38,11 @@ const peers = { bullmq: "*", hono: ">=4", keyv: "*", next: "*", "socket.io-adapt
 /** Bundlers for these platforms may set the `node` condition as well. */
 const WEB_CONDITIONS = ["workerd", "edge-light", "browser"];
 
-/** The fields of package.json that describe the library. Resolvers that predate `exports` read the first three. */
+/** The fields of package.json that describe the library. Resolvers that predate `exports` read the first two. */
 export function entryFields(entries: readonly Entry[]): object {
-  const subpaths = entries.filter(({ subpath }) => subpath !== ".");
   return {
     main: `./${LIBRARY}/client/node.cjs`,
     types: `./${LIBRARY}/client/index.d.cts`,
-    typesVersions: {
-      "*": Object.fromEntries(
-        subpaths.map(({ subpath, module }) => [subpath.slice(2), [`./${LIBRARY}/${module}.d.cts`]]),
-      ),
-    },
     // The entry for Node completes the client as it loads. Bundlers still drop the functions that a program leaves unused.
     sideEffects: true,
     // The library imports only types from Hono and Keyv. In `mufakat`, pnpm and Yarn prefer this peer to the dependency.

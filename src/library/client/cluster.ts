@@ -2,7 +2,6 @@ import { type CacheMethods, cacheMethods } from "./cache.ts";
 import type { Caller, CallOptions, CloseOptions, RequestOptions } from "./caller.ts";
 import type { ConnectionState } from "./connection-watch.ts";
 import { bindContext, deferCallback } from "./context.ts";
-import { asyncDispose } from "./dispose.ts";
 import { MufakatError } from "./errors.ts";
 import { readInput } from "./inputs.ts";
 import { type JobQueueMethods, jobQueueMethods } from "./job-queue.ts";
@@ -119,7 +118,7 @@ export function clusterOver(caller: Caller, nearCache?: NearCacheOptions): Clust
     },
     // The default makes `close.length` 0. Otherwise `afterAll(cluster.close)` would wait for a `done` callback.
     close: async (given = {}) => caller.close(readClosingOptions("close", given, { timeoutMs: readNumber }).timeoutMs),
-    [asyncDispose]: () => caller.close(),
+    [Symbol.asyncDispose]: () => caller.close(),
   };
 }
 

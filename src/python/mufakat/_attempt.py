@@ -1,7 +1,5 @@
 """What a worker needs of a message or a job that it holds."""
 
-from __future__ import annotations
-
 import math
 import os
 from collections.abc import Callable

@@ -4,8 +4,6 @@ The signatures and docstrings are written out, because editors and mocks do not 
 them with the twins'.
 """
 
-from __future__ import annotations
-
 import functools
 import os
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping

@@ -1,7 +1,5 @@
 """Cached values by key, and the fill tokens that let one caller load a missing one."""
 
-from __future__ import annotations
-
 import functools
 import weakref
 from collections.abc import Awaitable, Callable, Hashable

@@ -1,7 +1,5 @@
 """Runs operations on a cluster. `Nodes` chooses the node for each attempt, and `Retries` allows another."""
 
-from __future__ import annotations
-
 import functools
 import json
 import math

@@ -4,8 +4,6 @@ Such a process handles SIGTERM by stopping its worker. A child inherits that han
 survive `terminate()`, and `multiprocessing.Pool` would wait for it indefinitely.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import threading

@@ -1,7 +1,5 @@
 """The life of a client: it follows its process through `fork`, and closes when the interpreter ends."""
 
-from __future__ import annotations
-
 import atexit
 import functools
 import os

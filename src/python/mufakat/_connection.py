@@ -4,8 +4,6 @@ Libraries that own their sockets may send a request again when a reused connecti
 a request was sent, and tie a connection to one event loop. This socket never blocks, so any `Waiter` can use it.
 """
 
-from __future__ import annotations
-
 import contextlib
 import errno
 import functools

@@ -1,7 +1,5 @@
 """A message that a worker holds, from its arrival until the cluster confirms its ack or nack."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 from typing import Any
 

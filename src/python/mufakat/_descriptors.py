@@ -1,7 +1,5 @@
 """How many sockets a client may use, and what it reports when the process can open no more."""
 
-from __future__ import annotations
-
 import errno
 import sys
 from typing import NamedTuple

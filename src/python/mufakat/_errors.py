@@ -1,7 +1,5 @@
 """The errors of the client. Their codes and outcomes are those of the JavaScript client."""
 
-from __future__ import annotations
-
 import functools
 import itertools
 import logging

@@ -4,8 +4,6 @@ A caller takes only a result whose read or loader began after its own call. So i
 invalidation that was confirmed before it arrived (rules C1 and C10).
 """
 
-from __future__ import annotations
-
 import itertools
 import math
 import threading

@@ -1,7 +1,5 @@
 """One acquisition of a lock or of permits, as "Holding a lock" in docs/reference/own-client.md describes it."""
 
-from __future__ import annotations
-
 import itertools
 import json
 import secrets

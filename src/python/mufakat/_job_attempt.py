@@ -1,7 +1,5 @@
 """A job that a worker has claimed, until the cluster confirms that it has completed, failed or been released."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 import traceback

@@ -1,7 +1,5 @@
 """Adding, reading and changing the jobs of a queue. They are the jobs that BullMQ sees."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Callable, Iterable
 from typing import Any, Unpack
 

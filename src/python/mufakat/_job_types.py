@@ -1,7 +1,5 @@
 """The options and the views of jobs. The options have the names and the units of the HTTP API, which checks them."""
 
-from __future__ import annotations
-
 import difflib
 from collections.abc import Mapping
 from dataclasses import dataclass

@@ -5,8 +5,6 @@ jobs and tokens. It numbers its claims as a client of its own, because a claim t
 the process's other request ids (rule Q1).
 """
 
-from __future__ import annotations
-
 import functools
 import json
 import re

@@ -1,7 +1,5 @@
 """Keeps locks, deliveries and fill tokens alive, and notices when they have ended."""
 
-from __future__ import annotations
-
 import functools
 import math
 import os

@@ -1,7 +1,5 @@
 """Submitting to the ledger."""
 
-from __future__ import annotations
-
 import json
 import os
 import threading

@@ -1,7 +1,5 @@
 """Lines in which threads or tasks wait for their turn."""
 
-from __future__ import annotations
-
 import math
 import threading
 from collections import OrderedDict

@@ -4,8 +4,6 @@ A listener has no thread or task. It reads the next page when the loop asks for 
 abandoned one holds nothing, and the child of a `fork` continues with its own connections.
 """
 
-from __future__ import annotations
-
 import re
 import reprlib
 from collections import deque

@@ -1,7 +1,5 @@
 """Locks, semaphores and elections, as the application sees them."""
 
-from __future__ import annotations
-
 import contextlib
 import weakref
 from collections.abc import AsyncIterator, Callable

@@ -1,7 +1,5 @@
 """Takes a queue's messages through a subscription (rule U4)."""
 
-from __future__ import annotations
-
 import contextlib
 import math
 

@@ -1,7 +1,5 @@
 """Cached values that can be invalidated by tag. JavaScript's `cacheNamespace` reads and writes the same entries."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from enum import Flag
 from typing import Any

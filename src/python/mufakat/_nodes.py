@@ -1,7 +1,5 @@
 """Finds the nodes, keeps connections to them, and chooses the node for each attempt."""
 
-from __future__ import annotations
-
 import contextlib
 import re
 import ssl

@@ -1,7 +1,5 @@
 """Runs a scheduled job in one of the replicas that schedule it."""
 
-from __future__ import annotations
-
 import annotationlib
 import functools
 import inspect

@@ -1,7 +1,5 @@
 """Tells whether the cache is unavailable, for the calls that fail open."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from ._caller import Call, Caller

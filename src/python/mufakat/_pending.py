@@ -1,7 +1,5 @@
 """Coroutines that refuse to be a condition. An ordinary one is always true, so a forgotten `await` would pass."""
 
-from __future__ import annotations
-
 import functools
 import inspect
 from collections.abc import Callable, Coroutine, Generator

@@ -1,7 +1,5 @@
 """Rate limits that all processes share."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from . import _limits as limits

@@ -1,7 +1,5 @@
 """The retry rules, applied to the failed attempts of one call. Times count from the start of the call."""
 
-from __future__ import annotations
-
 from ._errors import MufakatError, copy_error
 from ._routes import Repetition
 from ._values import jitter

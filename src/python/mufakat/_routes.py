@@ -1,7 +1,5 @@
 """Turns operations into HTTP requests, and replies into results or errors."""
 
-from __future__ import annotations
-
 import re
 from typing import Any, Literal, NamedTuple
 from urllib.parse import quote

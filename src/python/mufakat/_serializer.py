@@ -3,8 +3,6 @@
 *Data* is a value as requests and replies hold it: dicts, lists and scalars.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from typing import Any

@@ -1,7 +1,5 @@
 """Reads the arguments of `connect`, and the variables that stand in for them."""
 
-from __future__ import annotations
-
 import os
 import re
 import socket

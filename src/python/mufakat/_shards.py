@@ -1,7 +1,5 @@
 """Finds the shard of a name, as src/core/ring/shard-of.ts does. A test compares the two."""
 
-from __future__ import annotations
-
 import functools
 import struct
 

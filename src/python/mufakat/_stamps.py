@@ -1,7 +1,5 @@
 """Orders the loads and invalidations of a namespace (rule C10), as docs/reference/own-client.md describes."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Iterable
 from typing import Any, NamedTuple

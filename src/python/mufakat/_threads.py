@@ -1,7 +1,5 @@
 """Work in the background. It runs in threads under asyncio too, so a blocked or closed event loop does not stop it."""
 
-from __future__ import annotations
-
 import threading
 from collections import deque
 from collections.abc import Awaitable, Callable

@@ -1,7 +1,5 @@
 """Publishing to a topic, and managing its subscriptions and settings."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any, TypedDict

@@ -1,7 +1,5 @@
 """Checks the application's arguments, so that a message has its names and units instead of the API's."""
 
-from __future__ import annotations
-
 import json
 import math
 import reprlib

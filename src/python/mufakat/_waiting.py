@@ -4,8 +4,6 @@ The client is written once, as coroutines that wait only through a `Waiter`. Wit
 With `BLOCKING` they block their thread and never suspend, so `run` can finish a coroutine without an event loop.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import contextvars

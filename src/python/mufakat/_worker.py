@@ -3,8 +3,6 @@
 A subclass fetches the work, and each `Attempt` knows the requests that extend and end it.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import functools

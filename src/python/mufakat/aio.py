@@ -1,7 +1,5 @@
 """The client for asyncio. It may be made before an event loop runs, and be used by several."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping

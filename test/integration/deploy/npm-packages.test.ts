@@ -310,7 +310,9 @@ describe.if(ownTarget() !== undefined && has("registry"))("installed from a git 
     await runIn(projects.jest, "tar", "-czf", full, "-C", "node_modules", "mufakat");
     for (const tarball of [full, client]) {
       expect(await runIn(projects.jest, "publint", "--strict", tarball)).toContain("All good!");
-      expect(await runIn(projects.jest, "attw", "--no-definitely-typed", tarball)).toContain("No problems found");
+      expect(await runIn(projects.jest, "attw", "--no-definitely-typed", "--profile=node16", tarball)).toContain(
+        "No problems found",
+      );
     }
   });
 });

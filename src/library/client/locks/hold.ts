@@ -1,4 +1,3 @@
-import { asyncDispose } from "../dispose.ts";
 import { MufakatError } from "../errors.ts";
 import type { LockRequest } from "./lease-target.ts";
 import type { Lease } from "./lease.ts";
@@ -62,7 +61,7 @@ export class Hold implements Lock, LockSet, Permits {
     return this.lease.releaseInTime();
   };
 
-  async [asyncDispose](): Promise<void> {
+  async [Symbol.asyncDispose](): Promise<void> {
     await this.release();
     // If `assertHeld` has reported the loss, a second error would hide the first inside a `SuppressedError`.
     // A program that has closed its client has given the lock up itself.

@@ -3,7 +3,6 @@ import { onAbort } from "../abort.ts";
 import { limits } from "../api/limits.ts";
 import type { Caller } from "../caller.ts";
 import { bindContext } from "../context.ts";
-import { asyncDispose } from "../dispose.ts";
 import { closedError, inRange, MufakatError } from "../errors.ts";
 import type { Input } from "../operations.ts";
 import { type OptionReaders, readClosingOptions, readOptions } from "../options.ts";
@@ -182,7 +181,7 @@ export class QueueWorker<Data> implements Worker {
     this.advance();
   }
 
-  [asyncDispose](): Promise<void> {
+  [Symbol.asyncDispose](): Promise<void> {
     return this.stop();
   }
 

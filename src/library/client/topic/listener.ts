@@ -3,7 +3,6 @@ import { onAbort } from "../abort.ts";
 import type { Caller, RequestOptions } from "../caller.ts";
 import { sleep } from "../clock.ts";
 import { bindContext } from "../context.ts";
-import { asyncDispose } from "../dispose.ts";
 import { closedError, MufakatError } from "../errors.ts";
 import { readClosingOptions } from "../options.ts";
 import { failureWarning, warn } from "../warnings.ts";
@@ -122,7 +121,7 @@ class TopicListener<Data> implements Listener {
     this.stop.abort();
   };
 
-  [asyncDispose](): Promise<void> {
+  [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }
 

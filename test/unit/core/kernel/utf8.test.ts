@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import * as fc from "fast-check";
-import { readUtf8, utf8Length, writeUtf8 } from "../../../../src/core/kernel/utf8.ts";
+import { readUtf8, utf8Length, utf8Prefix, writeUtf8 } from "../../../../src/core/kernel/utf8.ts";
 
 /** Decodes with the platform's decoder. Undefined for invalid UTF-8. */
 function decoded(bytes: Uint8Array): string | undefined {
@@ -22,6 +22,34 @@ describe("UTF-8", () => {
         expect(written).toEqual(bytes);
         expect(readUtf8(bytes, 0, bytes.length)).toBe(decoded(bytes)!);
       }),
+    );
+  });
+
+  const short = fc.string({
+    unit: fc.constantFrom("a", "b", "\0", "é", "€", "😀", "\uFEFF", "\uD800", "\uDC00"),
+    maxLength: 60,
+    size: "max",
+  });
+
+  test("keeps a leading U+FEFF, and stores a lone surrogate as U+FFFD", async () => {
+    await fc.assert(
+      fc.property(short, (text) => {
+        const bytes = new Uint8Array(1 + utf8Length(text));
+        expect(writeUtf8(bytes, 1, text)).toBe(bytes.length);
+        expect(readUtf8(bytes, 1, bytes.length)).toBe(text.toWellFormed());
+      }),
+      { numRuns: 1_000 },
+    );
+  });
+
+  test("cuts a text after the last whole character that fits", async () => {
+    await fc.assert(
+      fc.property(short, fc.nat(100), (text, maxBytes) => {
+        let size = 0;
+        const fitting = Array.from(text).filter((character) => (size += utf8Length(character)) <= maxBytes);
+        expect(utf8Prefix(text, maxBytes)).toBe(fitting.join(""));
+      }),
+      { numRuns: 1_000 },
     );
   });
 

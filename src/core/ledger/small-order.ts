@@ -1,10 +1,10 @@
 /**
  * Ed25519 signatures that involve a point of small order. A signature consists of a point R and a number S.
  *
- * RFC 8032 accepts a valid signature whose R has small order, and so do releases up to 0.6.0. Bun and Node refuse it.
+ * RFC 8032 accepts a valid signature whose R has small order, and a stored ledger may hold one. Bun and Node refuse it.
  * Nodes and clients must all give one verdict, or a single such signature would make an entry unprovable. So both
- * check this case here. It uses no library, because the client has no dependencies. All inputs are public, so the time
- * that a check takes reveals nothing.
+ * check this case here. `@noble/curves` would add 12 kB, gzipped, to every bundle of the client. All inputs are public,
+ * so the time that a check takes reveals nothing.
  */
 
 /** The encodings of the points of small order, without the sign of x. The list is from libsodium. */

@@ -5,7 +5,10 @@ import { factsOfPairs } from "./server-checks.ts";
 
 export const SLOTS = 16_384;
 
-/** The CRC-16/XMODEM of the key's hash tag, or of the whole key without one. */
+/**
+ * The CRC-16/XMODEM of the key's hash tag, or of the whole key without one. `cluster-key-slot` 1.1.2 disagrees with Redis
+ * if a `}` follows an empty tag, as in `{}{a}`, and users choose the keys of the cache.
+ */
 export function slotOf(key: string): number {
   const open = key.indexOf("{");
   const close = open < 0 ? -1 : key.indexOf("}", open);

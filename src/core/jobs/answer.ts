@@ -15,7 +15,7 @@ import { noteBytes, type Queue, Queues } from "./queue.ts";
 import { search } from "./search.ts";
 import { countWaiting } from "./claim-batch.ts";
 import { countByState, listQueues, liveClients, overviewOf, readStats, summarizeQueue } from "./summaries.ts";
-import type { Range, Row, Rows } from "./store/rows.ts";
+import type { Range, Row, Rows } from "../rows/rows.ts";
 import type { JobTable } from "./table.ts";
 import { exportJob } from "./transfer.ts";
 import { viewBytes, toJobView } from "./views.ts";

@@ -3,7 +3,7 @@ import type { ListCursor, ListItem, ListSubject, Span } from "./listing-fields.t
 import type { AnswerOf, QueryOf } from "./queries.ts";
 import { noteBytes, type Queue } from "./queue.ts";
 import type { JobHead } from "./records.ts";
-import type { Range, Row, Rows } from "./store/rows.ts";
+import type { Range, Row, Rows } from "../rows/rows.ts";
 
 // A paginated listing that misses no row, even if rows move between its pages (rule J8).
 //

@@ -1,7 +1,7 @@
 import { blob, type Field, flag, optional, string, struct, type ValueOf, varint } from "../machine/fields.ts";
 import { union, variant } from "../machine/variants.ts";
 import { finishedState, jobGroup, jobKey, type JobState, parentLink, priority } from "./fields.ts";
-import type { Row } from "./store/rows.ts";
+import type { Row } from "../rows/rows.ts";
 
 // The heads and bodies of the rows that `table.ts` lists. They are stored data: a change needs a new format.
 

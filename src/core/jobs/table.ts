@@ -6,7 +6,7 @@
  * which `answer.ts` serves. In a job's usual life, `add.ts` stores it, `claim.ts` locks it for a worker, and
  * `active.ts` finishes it, or recovers it if the lock expires. Every change of state goes through `moves.ts`. Handlers
  * reach the rows through a `Queue` (`queue.ts`), which lives for one command or query. This file declares the tables,
- * `records.ts` defines their rows, and `store/` keeps them in pages.
+ * `records.ts` defines their rows, and `../rows` keeps them in pages.
  *
  * Storage terms:
  * - A *row* is identified by a *scope* and an id. The scope is the number of the row's owner, such as a queue or a job.
@@ -47,7 +47,7 @@ import {
   schedulerHead,
 } from "./records.ts";
 import { beyond, type JobLimit, type ResultOf } from "./results.ts";
-import { JobStore, type StoreDependencies } from "./store/store.ts";
+import { RowStore, type StoreDependencies } from "../rows/row-store.ts";
 
 export type JobLimits = Readonly<
   Record<
@@ -75,7 +75,7 @@ const noHead = struct({});
  * The order of these tables is part of the snapshot's format. Unless a comment says otherwise, a table's rows belong to
  * a queue, whose serial is their scope.
  */
-function declareTables(store: JobStore) {
+function declareTables(store: RowStore) {
   return {
     /** The queues themselves, keyed by `PREFIX:QUEUE`. They have no owner, so their scope is 0. */
     queues: store.table(queueHead, ["all"]),
@@ -133,7 +133,7 @@ export type Tables = ReturnType<typeof declareTables>;
  * store, which pages them, hashes their changes and writes their snapshot.
  */
 export class JobTable {
-  readonly store: JobStore;
+  readonly store: RowStore;
   readonly tables: Tables;
   /** Grows with each job that a command visits. It is not part of the state: only differences have a meaning. */
   work = 0;
@@ -141,7 +141,7 @@ export class JobTable {
   readonly touched = new Set<string>();
 
   constructor(readonly deps: JobTableDependencies) {
-    this.store = new JobStore(deps);
+    this.store = new RowStore(deps);
     this.tables = declareTables(this.store);
   }
 

@@ -5,7 +5,7 @@
  * `version` rises with each subscribe, so a late removal does not delete an inbox that is in use again. Deleting a
  * queue *closes* its inboxes. A closed inbox stays until the topic's shard has ended the subscription.
  */
-import type { Range } from "../jobs/store/rows.ts";
+import type { Range } from "../rows/rows.ts";
 import { hashText } from "../kernel/hash-table.ts";
 import type { Values } from "../machine/fields.ts";
 import type { inboxFields } from "./fields.ts";

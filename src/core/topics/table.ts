@@ -16,8 +16,8 @@
  *   restore is one, and so is the recovery of a lost shard. A new shard begins with one too, because a listener may
  *   bring a position from an earlier cluster.
  */
-import type { Row } from "../jobs/store/rows.ts";
-import { JobStore, type StoreDependencies } from "../jobs/store/store.ts";
+import type { Row } from "../rows/rows.ts";
+import { RowStore, type StoreDependencies } from "../rows/row-store.ts";
 import { ChurnMap } from "../kernel/churn.ts";
 import type { limits } from "../kernel/limits.ts";
 import type { BlockReader, Frozen } from "../kernel/snapshot-blocks.ts";
@@ -92,7 +92,7 @@ const counters = struct({
 });
 
 /** The order of these tables is part of the snapshot's format. */
-function declareTables(store: JobStore) {
+function declareTables(store: RowStore) {
   return {
     /**
      * The topics, keyed by name. The score is the lease time at which the topic next drops a batch, or is deleted as
@@ -119,7 +119,7 @@ function declareTables(store: JobStore) {
 
 /** The topics of one shard. The store pages their rows, hashes their changes and writes their snapshot. */
 export class TopicTable {
-  readonly store: JobStore;
+  readonly store: RowStore;
   readonly tables: ReturnType<typeof declareTables>;
   lastPosition = 0;
   vanishedFloor = 0;
@@ -142,7 +142,7 @@ export class TopicTable {
   sizes: ChurnMap<string, number> | undefined = new ChurnMap();
 
   constructor(readonly deps: TopicTableDependencies) {
-    this.store = new JobStore(deps);
+    this.store = new RowStore(deps);
     this.tables = declareTables(this.store);
   }
 

@@ -1,7 +1,7 @@
 import { assert } from "../../../src/core/kernel/assert.ts";
 import { FEATURE_LEVEL } from "../../../src/core/kernel/feature-level.ts";
 import { limits } from "../../../src/core/kernel/limits.ts";
-import type { StoreDependencies } from "../../../src/core/jobs/store/dependencies.ts";
+import type { StoreDependencies } from "../../../src/core/rows/dependencies.ts";
 
 /** A host for a store outside of a shard. */
 export function memoryHost(bounds: StoreDependencies["limits"] = limits): StoreDependencies {

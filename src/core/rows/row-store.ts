@@ -1,8 +1,8 @@
-import type { BlockReader, Frozen } from "../../kernel/snapshot-blocks.ts";
-import type { SnapshotPiece } from "../../kernel/snapshot-pages.ts";
-import type { Steps } from "../../kernel/steps.ts";
-import { readUpTo } from "../../machine/codec.ts";
-import type { Field } from "../../machine/fields.ts";
+import type { BlockReader, Frozen } from "../kernel/snapshot-blocks.ts";
+import type { SnapshotPiece } from "../kernel/snapshot-pages.ts";
+import type { Steps } from "../kernel/steps.ts";
+import { readUpTo } from "../machine/codec.ts";
+import type { Field } from "../machine/fields.ts";
 import { Events } from "./events.ts";
 import type { StoreDependencies } from "./dependencies.ts";
 import { Rows } from "./rows.ts";
@@ -15,10 +15,10 @@ const MAX_SERIAL = 2 ** 48;
 type Part = Pick<Rows<unknown>, "size" | "bytes" | "pageCount" | "freeze" | "read">;
 
 /**
- * All job state of a shard: a counter and some tables. The store pages their rows, notes their changes in the state
+ * The state of one tenant of a shard: a counter and some tables. The store pages their rows, notes their changes in the state
  * hash and writes their snapshot. The order in which the tables are declared is part of the snapshot's format.
  */
-export class JobStore {
+export class RowStore {
   private serial = 0;
   private readonly parts: Part[] = [];
   /** For each table, the lowest feature level at which snapshots include it. */

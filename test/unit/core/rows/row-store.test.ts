@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
-import type { Range, Row } from "../../../../src/core/jobs/store/rows.ts";
-import { JobStore } from "../../../../src/core/jobs/store/store.ts";
+import type { Range, Row } from "../../../../src/core/rows/rows.ts";
+import { RowStore } from "../../../../src/core/rows/row-store.ts";
 import { BlockRestoration, encodeHead } from "../../../../src/core/kernel/block-restoration.ts";
 import { DecodeError } from "../../../../src/core/kernel/bytes.ts";
 import { hashText } from "../../../../src/core/kernel/hash-table.ts";
@@ -39,7 +39,7 @@ class Subject {
       },
       drop: (id: number) => (this.pageSizes.delete(id), inner.drop(id)),
     };
-    this.store = new JobStore(this.host);
+    this.store = new RowStore(this.host);
     this.rows = this.store.table(string, LISTS);
     this.events = this.store.events(string);
   }

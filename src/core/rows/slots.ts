@@ -1,5 +1,5 @@
-import { assert } from "../../kernel/assert.ts";
-import { bucketOf } from "../../kernel/hash-table.ts";
+import { assert } from "../kernel/assert.ts";
+import { bucketOf } from "../kernel/hash-table.ts";
 import { IntColumn } from "./columns.ts";
 
 /** A row's index in the columns of its table, or 0 for no row. Slots differ between replicas. */

@@ -1,10 +1,10 @@
-import { ByteWriter } from "../../kernel/bytes.ts";
-import { capability, supports } from "../../kernel/feature-level.ts";
-import type { BlockReader, Frozen } from "../../kernel/snapshot-blocks.ts";
-import type { SnapshotPiece } from "../../kernel/snapshot-pages.ts";
-import type { Steps } from "../../kernel/steps.ts";
-import type { Field } from "../../machine/fields.ts";
-import { readCounter } from "../../machine/snapshot.ts";
+import { ByteWriter } from "../kernel/bytes.ts";
+import { capability, supports } from "../kernel/feature-level.ts";
+import type { BlockReader, Frozen } from "../kernel/snapshot-blocks.ts";
+import type { SnapshotPiece } from "../kernel/snapshot-pages.ts";
+import type { Steps } from "../kernel/steps.ts";
+import type { Field } from "../machine/fields.ts";
+import { readCounter } from "../machine/snapshot.ts";
 import type { StoreDependencies } from "./dependencies.ts";
 import { type Range, Rows } from "./rows.ts";
 

@@ -1,4 +1,4 @@
-import { assert } from "../../kernel/assert.ts";
+import { assert } from "../kernel/assert.ts";
 import { FloatColumn } from "./columns.ts";
 import type { Slot } from "./slots.ts";
 

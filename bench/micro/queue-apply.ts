@@ -1,7 +1,7 @@
 import { bench, group, run } from "mitata";
-import { encodeCommand, type QueueCommand } from "../../src/core/queue/commands.ts";
-import type { QueueResult } from "../../src/core/queue/results.ts";
-import { QueueMachine } from "../../src/core/queue/queue-machine.ts";
+import { encodeCommand, type ShardCommand } from "../../src/core/shard/commands.ts";
+import type { ShardResult } from "../../src/core/queue/results.ts";
+import { ShardMachine } from "../../src/core/shard/shard-machine.ts";
 
 /**
  * Measures publish, receive and ack of 100 B messages in the queue state machine, including the codec, singly and in
@@ -13,16 +13,16 @@ const body = new Uint8Array(100).fill(65);
 const message = { body, delayMs: 0, priority: 0, dedupeId: undefined, groupKey: undefined, expiresMs: 0 };
 
 class Feed {
-  readonly machine = new QueueMachine();
+  readonly machine = new ShardMachine();
   private index = 0;
   private sequence = 0;
-  private result: QueueResult | undefined;
+  private result: ShardResult | undefined;
 
   constructor() {
     this.ask({ type: "registerIngress", node: "node1" });
   }
 
-  ask(command: QueueCommand): QueueResult | undefined {
+  ask(command: ShardCommand): ShardResult | undefined {
     const sequence = ++this.sequence;
     const payload = encodeCommand({ ingress: 7, sequence, floor: sequence, idempotencyKey: undefined, command });
     this.machine.apply({ index: ++this.index, kind: "command", leaseTimeMs: this.index, payload }, this.keep);
@@ -48,7 +48,7 @@ class Feed {
     this.ask({ type: "settle", queue: "orders", receipts, settlement: { type: "ack" } });
   }
 
-  private readonly keep = ({ result }: { readonly result?: QueueResult }): void => {
+  private readonly keep = ({ result }: { readonly result?: ShardResult }): void => {
     this.result = result;
   };
 }

@@ -2,8 +2,8 @@ import type { CacheBounds } from "../core/cache/lines.ts";
 import type { Prng } from "../core/kernel/prng.ts";
 import type { ControlMachine } from "../core/control/control-machine.ts";
 import type { ControlResult } from "../core/control/types.ts";
-import type { QueueResult } from "../core/queue/results.ts";
-import type { QueueMachine } from "../core/queue/queue-machine.ts";
+import type { ShardResult } from "../core/queue/results.ts";
+import type { ShardMachine } from "../core/shard/shard-machine.ts";
 import type { GroupId, ReplicaId } from "../core/raft/types.ts";
 import type { ClientChecks } from "./checks/client-checks.ts";
 import type { AnyGroupChecks, GroupChecks } from "./checks/group-checks.ts";
@@ -20,7 +20,7 @@ export interface Checks extends GroupChecks<ControlResult, ControlMachine> {
   readonly clients: ClientChecks;
 }
 
-export type ShardChecks = GroupChecks<QueueResult, QueueMachine>;
+export type ShardChecks = GroupChecks<ShardResult, ShardMachine>;
 
 /** The progress of an upgrade from an earlier release. */
 export interface Upgrade {

@@ -5,7 +5,7 @@ import { SyncTimes } from "../node/engine/sync-times.ts";
 import { assert } from "../core/kernel/assert.ts";
 import { FEATURE_LEVEL } from "../core/kernel/feature-level.ts";
 import { finished, runAtOnce } from "../core/kernel/steps.ts";
-import { QueueMachine } from "../core/queue/queue-machine.ts";
+import { ShardMachine } from "../core/shard/shard-machine.ts";
 import type { NodeFacts } from "../core/raft/types.ts";
 import { assembleNode, type AssemblyDependencies } from "../node/server/assembly/assemble-node.ts";
 import type { NodeStatus } from "../node/server/plumbing/groups/control-group.ts";
@@ -140,7 +140,7 @@ function deadlineInMs({ raft }: AnyGroup, deadlineMs: number = Infinity): number
 
 function leapMsOf(host: AnyGroup): number {
   const { machine } = host;
-  if (!(machine instanceof QueueMachine)) return halfwayMs(deadlineInMs(host, machine.nextDeadlineMs()));
+  if (!(machine instanceof ShardMachine)) return halfwayMs(deadlineInMs(host, machine.nextDeadlineMs()));
   // A listener must renew its position before an unused topic expires, just as a lock's holder must renew its lease.
   const topicMs = halfwayMs(deadlineInMs(host, machine.topics.nextDueMs));
   return Math.min(topicMs, deadlineInMs(host, machine.nextMessageDeadlineMs()));

@@ -14,7 +14,7 @@ import { Prng } from "../../src/core/kernel/prng.ts";
 import type { AccessChange, AccessToken } from "../../src/core/control/access/table.ts";
 import type { ControlCommand } from "../../src/core/control/types.ts";
 import type { MachineEntry } from "../../src/core/machine/types.ts";
-import type { QueueCommand } from "../../src/core/queue/commands.ts";
+import type { ShardCommand } from "../../src/core/shard/commands.ts";
 import { adminToken } from "../../src/node/server/plumbing/access/secret.ts";
 import {
   BOUNDS_COMMANDS,
@@ -82,7 +82,7 @@ export function queueRun(level: number, seed: number, length: number = LENGTH): 
   const random = new Prng(seed);
   const harness = new Harness(QUEUE_LIMITS, 7, level);
   const receipts: QueueDelivery[] = [];
-  const ask = (command: QueueCommand, queue: string): void => {
+  const ask = (command: ShardCommand, queue: string): void => {
     const result = harness.ask(command, random.chance(0.1) ? `key-${random.int(3)}` : undefined);
     if (result?.type === "received") receipts.push(...result.messages.map((each) => ({ ...each, queue })));
   };
@@ -90,7 +90,7 @@ export function queueRun(level: number, seed: number, length: number = LENGTH): 
   if (level >= SQS_LEVEL) {
     // A record, and a run in flight.
     harness.publish("a", ...["x", "y", "z"].map((body) => message(body, { groupKey: "g0", priority: 9 })));
-    for (const command of SQS_COMMANDS.slice(0, 2)) ask({ ...command, queue: "a" } as QueueCommand, "a");
+    for (const command of SQS_COMMANDS.slice(0, 2)) ask({ ...command, queue: "a" } as ShardCommand, "a");
   }
   const fixed = [
     ...COMMANDS.slice(1),

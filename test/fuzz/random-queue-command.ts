@@ -1,6 +1,6 @@
 import { WORKER_LEVEL } from "../support/levels.ts";
 import type { Prng } from "../../src/core/kernel/prng.ts";
-import type { QueueCommand } from "../../src/core/queue/commands.ts";
+import type { ShardCommand } from "../../src/core/shard/commands.ts";
 import type { DeliveryId } from "../../src/core/queue/fields.ts";
 import type { NewMessage, Settlement } from "../../src/core/queue/types.ts";
 
@@ -15,7 +15,7 @@ export function queueCommand(
   nowMs: number,
   receipts: readonly QueueDelivery[],
   level: number,
-): QueueCommand {
+): ShardCommand {
   const queue = random.pick(["a", "b", "c"]);
   const wallMs = 1_700_000_000_000 + nowMs;
   const draw = random.int(100);
@@ -58,7 +58,7 @@ export function pushCommand(
   random: Prng,
   version: number | undefined,
   receipts: readonly QueueDelivery[],
-): QueueCommand {
+): ShardCommand {
   const queue = "a";
   if (version === undefined || random.chance(0.05)) {
     const limits = { concurrency: 1 + random.int(6), timeoutMs: 100 };

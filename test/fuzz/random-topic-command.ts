@@ -1,6 +1,6 @@
 import { limits } from "../../src/core/kernel/limits.ts";
 import type { Prng } from "../../src/core/kernel/prng.ts";
-import type { QueueCommand } from "../../src/core/queue/commands.ts";
+import type { ShardCommand } from "../../src/core/shard/commands.ts";
 import { DEFAULT_TOPIC_SETTINGS } from "../../src/core/topics/fields.ts";
 import { findInbox } from "../../src/core/topics/inboxes.ts";
 import { findSubscription, nextDelivery } from "../../src/core/topics/subscriptions.ts";
@@ -15,7 +15,7 @@ const FILTERS = [["*"], ["*"], ["paid"], ["paid", "refund.*"]];
  * A command of topics or of their queues, which all lie in one shard. It takes its ids and positions from the table, so that
  * most commands have an effect, but it follows no protocol.
  */
-export function topicCommand(random: Prng, table: TopicTable, nowMs: number): QueueCommand {
+export function topicCommand(random: Prng, table: TopicTable, nowMs: number): ShardCommand {
   const key = { topic: random.pick(TOPICS), queue: random.pick(QUEUES) };
   const { topic, queue } = key;
   const wallMs = 1_800_000_000_000 + nowMs;

@@ -1,9 +1,9 @@
 import type { MachineEntry } from "../../src/core/machine/types.ts";
-import { decodeCommand, encodeCommand, type QueueCommand } from "../../src/core/queue/commands.ts";
+import { decodeCommand, encodeCommand, type ShardCommand } from "../../src/core/shard/commands.ts";
 import type { QueueState } from "../../src/core/queue/state.ts";
 
 /** Returns the command that a faulty queue machine executes instead. */
-export type RewriteQueueCommand = (command: QueueCommand, state: QueueState) => QueueCommand;
+export type RewriteQueueCommand = (command: ShardCommand, state: QueueState) => ShardCommand;
 
 /** A copy of the entry with its command rewritten. */
 export function rewritten<Any extends MachineEntry>(entry: Any, state: QueueState, rewrite: RewriteQueueCommand): Any {

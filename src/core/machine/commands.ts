@@ -64,7 +64,7 @@ export interface CommandOptions<
  * Returns the function that declares a subsystem's commands.
  *
  * @example
- * const command = commandsOf<{ state: QueueState; operation: QueueOperation; result: QueueRefusal }>();
+ * const command = commandsOf<{ state: QueueState; operation: QueueOperation; result: ShardRefusal }>();
  * const pause = command({ type: "pause", code: 7, keyed: true, fields: { paused: flag }, result: done, execute });
  */
 export function commandsOf<Context extends CommandContext>() {

@@ -17,7 +17,7 @@ import { searchCursor } from "../search/message-cursor.ts";
 import { eventPage, subscriptionView, topicView } from "../topics/fields.ts";
 import { sentAttributes } from "./attributes.ts";
 import { queueBounds } from "./bounds.ts";
-import { jobBound, spaceHolders } from "./space.ts";
+import { jobBound, spaceHolders } from "../shard/space.ts";
 import { messageState, schedule, storedRecord } from "./fields.ts";
 import { moveTasks } from "./move-fields.ts";
 import { pushHealth, pushState } from "./push-fields.ts";
@@ -205,13 +205,13 @@ const answers = union([
   variant({ type: "jobs", code: 64, fields: { answer: jobAnswer } }),
 ]);
 
-export type QueueAnswer = ValueOf<typeof answers>;
+export type ShardAnswer = ValueOf<typeof answers>;
 
-export function encodeAnswer(answer: QueueAnswer): Uint8Array {
+export function encodeAnswer(answer: ShardAnswer): Uint8Array {
   return encode(answers, answer);
 }
 
 /** @throws {DecodeError} */
-export function decodeAnswer(bytes: Uint8Array): QueueAnswer {
+export function decodeAnswer(bytes: Uint8Array): ShardAnswer {
   return decode(answers, bytes);
 }

@@ -3,13 +3,13 @@ import { type Command, commandsOf } from "../machine/commands.ts";
 import { limitReached } from "../machine/types.ts";
 import type { Queue } from "./queue.ts";
 import type { QueueOperation } from "./records.ts";
-import type { QueueRefusal } from "./results.ts";
+import type { ShardRefusal } from "./results.ts";
 import type { QueueState } from "./state.ts";
 
 export interface QueueContext {
   state: QueueState;
   operation: QueueOperation;
-  result: QueueRefusal;
+  result: ShardRefusal;
 }
 
 export type Declared<Value extends object, Result> = Command<QueueContext, Value, Result>;
@@ -22,7 +22,7 @@ export function changeQueue<const Result>(
   state: QueueState,
   name: string,
   change: (queue: Queue) => Result,
-): Result | QueueRefusal {
+): Result | ShardRefusal {
   const queue = state.queues.findOrAdd(name);
   if (queue === undefined) return limitReached("maxQueues");
   state.touched.add(queue);

@@ -8,7 +8,7 @@ import { adjustRate } from "./rate-limit.ts";
 import { configured, done } from "./results.ts";
 import { hashedSettings, levelOfChanges, someSettings } from "./settings.ts";
 import type { QueueState } from "./state.ts";
-import { changes } from "./transitions.ts";
+import { changes } from "../tenant/transitions.ts";
 
 export const configure = command({
   type: "configure",

@@ -2,7 +2,7 @@ import { capability, supports } from "../kernel/feature-level.ts";
 import type { Queue } from "./queue.ts";
 import { DedupeRecord, type Message } from "./records.ts";
 import type { QueueState } from "./state.ts";
-import { changes } from "./transitions.ts";
+import { changes } from "../tenant/transitions.ts";
 
 /*
  * Dedupe ids. A purge drops millions of messages in one step without touching their ids. Instead, each record stores

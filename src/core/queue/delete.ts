@@ -13,7 +13,7 @@ import type { Message } from "./records.ts";
 import { counted } from "./results.ts";
 import { DEFAULT_SETTINGS } from "./settings.ts";
 import type { QueueState } from "./state.ts";
-import { changes } from "./transitions.ts";
+import { changes } from "../tenant/transitions.ts";
 import { inFlightOf } from "./views.ts";
 
 /** Drops the messages that are ready, delayed or in flight, and with `capability.fullSqs` the dead letters. */

@@ -3,7 +3,7 @@ import { forgetId } from "./dedupe.ts";
 import { deadLetter, makeReady } from "./messages.ts";
 import type { Queue } from "./queue.ts";
 import { expireReceiver } from "./receive.ts";
-import { forgetClient } from "./request-ids.ts";
+import { forgetClient } from "../shard/request-ids.ts";
 import { timeOut } from "./settle.ts";
 import type { Due, QueueState } from "./state.ts";
 import { expireSubscription } from "./subscribe.ts";

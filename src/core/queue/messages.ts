@@ -7,7 +7,7 @@ import { type DeliveryBatch, Expiry, Group, isUnpageable, type Message, type Sub
 import type { RetryOrder } from "./retries.ts";
 import { extendRun, leaveRun, waitInOrder, waitsForRun } from "./runs.ts";
 import type { QueueState } from "./state.ts";
-import { changes } from "./transitions.ts";
+import { changes } from "../tenant/transitions.ts";
 import type { DeadReason } from "./types.ts";
 import { wallTimeAt } from "./wall-clock.ts";
 

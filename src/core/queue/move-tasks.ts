@@ -7,7 +7,7 @@ import { type MoveTask, type TaskEnd, taskEnd, termFields } from "./move-fields.
 import type { Queue } from "./queue.ts";
 import { counted } from "./results.ts";
 import type { QueueState } from "./state.ts";
-import { changes } from "./transitions.ts";
+import { changes } from "../tenant/transitions.ts";
 
 // The queue's state only records a task and its progress. The shard's leader moves the messages through `moves.ts`.
 

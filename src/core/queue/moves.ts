@@ -16,7 +16,7 @@ import type { Queue } from "./queue.ts";
 import type { Message } from "./records.ts";
 import { counted, verdict } from "./results.ts";
 import type { QueueState } from "./state.ts";
-import { changes } from "./transitions.ts";
+import { changes } from "../tenant/transitions.ts";
 
 /*
  * A *move* transfers messages to a queue that may be in another shard, exactly once (rule U6). It has three steps:

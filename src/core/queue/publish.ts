@@ -11,11 +11,11 @@ import { hashMessage, newMessage } from "./fields.ts";
 import { makeDelayed, makeReady } from "./messages.ts";
 import type { Queue } from "./queue.ts";
 import { Message } from "./records.ts";
-import { published, type PublishedMessage, type QueueRefusal } from "./results.ts";
+import { published, type PublishedMessage, type ShardRefusal } from "./results.ts";
 import { markPublished } from "./retention.ts";
 import { DEFAULT_SETTINGS } from "./settings.ts";
 import type { QueueState } from "./state.ts";
-import { changes } from "./transitions.ts";
+import { changes } from "../tenant/transitions.ts";
 import type { NewMessage } from "./types.ts";
 import { noteWallTime } from "./wall-clock.ts";
 
@@ -95,7 +95,7 @@ function checkRoom(
   state: QueueState,
   messages: readonly NewMessage[],
   queue: Queue | undefined,
-): QueueRefusal | undefined {
+): ShardRefusal | undefined {
   return checkCapacity(state, messages, queue) ?? checkBounds(state, messages, queue);
 }
 
@@ -103,7 +103,7 @@ function checkRoom(
  * Like {@link checkRoom}, but the queue may exceed its bounds by one message for each of its schedules. Otherwise a
  * producer that keeps the queue full would starve the schedules.
  */
-export function checkRoomForSchedule(state: QueueState, message: NewMessage, queue: Queue): QueueRefusal | undefined {
+export function checkRoomForSchedule(state: QueueState, message: NewMessage, queue: Queue): ShardRefusal | undefined {
   const bounds = boundsInForce(queue.settings, state.defaultBounds);
   const others = queue.schedules.size - 1;
   const beyondSpare = { messages: queue.messageCount - others, bytes: queue.bytes - others * message.body.length };
@@ -119,7 +119,7 @@ function checkBounds(
   state: QueueState,
   messages: readonly NewMessage[],
   queue: Queue | undefined,
-): QueueRefusal | undefined {
+): ShardRefusal | undefined {
   const { settings = DEFAULT_SETTINGS, messageCount = 0, bytes = 0 } = queue ?? {};
   const bounds = boundsInForce(settings, state.defaultBounds);
   if (bounds === undefined) return undefined;
@@ -144,7 +144,7 @@ export function checkCapacity(
   state: QueueState,
   messages: readonly NewMessage[],
   queue?: Queue,
-): QueueRefusal | undefined {
+): ShardRefusal | undefined {
   // Do not count a dedupe id that the queue already stores. Otherwise a queue that is purged and refilled with the same
   // ids would be full at half the limit.
   const known = state.purgeForgetsDedupeIds ? queue?.dedupe : undefined;

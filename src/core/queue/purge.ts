@@ -11,7 +11,7 @@ import type { Message } from "./records.ts";
 import { counted } from "./results.ts";
 import { restartRetention } from "./retention.ts";
 import type { QueueState } from "./state.ts";
-import { changes } from "./transitions.ts";
+import { changes } from "../tenant/transitions.ts";
 
 const NONE = { type: "counted", count: 0 } as const;
 

@@ -10,12 +10,12 @@ import { freeMisses, pushHealth, pushTarget, pushVisibilityMs, type StoredPush }
 import type { Queue } from "./queue.ts";
 import { emptyResult, roomInFlight, takeOrWait } from "./receive.ts";
 import type { Message } from "./records.ts";
-import { counted, done, type QueueRefusal, received } from "./results.ts";
+import { counted, done, type ShardRefusal, received } from "./results.ts";
 import { isRetry, retryOrder, slotsForRetries } from "./retries.ts";
 import { DEFAULT_SETTINGS } from "./settings.ts";
 import { delivered, giveBackOne, settleOne } from "./settle.ts";
 import type { QueueState } from "./state.ts";
-import { changes } from "./transitions.ts";
+import { changes } from "../tenant/transitions.ts";
 
 // Push delivery to a webhook. The queue's state stores the target and counts the deliveries in flight. The shard's
 // leader sends the requests (rule U8).
@@ -48,7 +48,7 @@ export const setPushWithFreeMisses = command({
   execute: executeSetPush,
 });
 
-function executeSetPush(state: QueueState, request: SetPush): VariantValue<typeof counted> | QueueRefusal {
+function executeSetPush(state: QueueState, request: SetPush): VariantValue<typeof counted> | ShardRefusal {
   return changeQueue(state, request.queue, (queue) => {
     const { push } = queue;
     const { target, wallMs } = request;

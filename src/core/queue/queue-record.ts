@@ -7,7 +7,7 @@ import { queueRecord } from "./fields.ts";
 import { counted } from "./results.ts";
 import { markPublished, Retention } from "./retention.ts";
 import { levelOfChanges, someSettings } from "./settings.ts";
-import { changes } from "./transitions.ts";
+import { changes } from "../tenant/transitions.ts";
 
 /**
  * Sets a queue's SQS record and changes its settings, if the current record still has `version`. Version 0 means that

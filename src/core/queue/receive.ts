@@ -10,12 +10,12 @@ import { assignDelivery, deliver, takeFollower, takeNext } from "./messages.ts";
 import type { Queue } from "./queue.ts";
 import { allowance, countDelivery } from "./rate-limit.ts";
 import { DeliveryBatch, type Message, type QueueOperation, Receiver, type Subscriber } from "./records.ts";
-import { type QueueRefusal, type QueueResult, received, type Received, type TakenMessage } from "./results.ts";
+import { type ShardRefusal, type ShardResult, received, type Received, type TakenMessage } from "./results.ts";
 import { isRetry, retryOrder } from "./retries.ts";
 import { DEFAULT_SETTINGS, isLastAttempt } from "./settings.ts";
 import type { QueueState } from "./state.ts";
 import { isHeldBack, needsNewRequest } from "./suspects.ts";
-import { changes } from "./transitions.ts";
+import { changes } from "../tenant/transitions.ts";
 import type { QueueSettings } from "./queue-settings.ts";
 
 /** The fields that a receive and a subscribe share. */
@@ -68,7 +68,7 @@ function executeReceive(
   { queue: key, max, waitMs, visibilityMs, nonce }: Values<typeof fields>,
   operation: QueueOperation,
   { takesRuns, isSqs }: Pick<ReceiveParameters, "takesRuns" | "isSqs">,
-): Received | QueueRefusal | undefined {
+): Received | ShardRefusal | undefined {
   const queue = waitMs > 0 ? state.queues.findOrAdd(key) : state.queues.find(key);
   if (queue === undefined) return waitMs > 0 ? limitReached("maxQueues") : emptyResult(visibilityMs, DEFAULT_SETTINGS);
   const parameters = { operation, max, visibilityMs, nonce, subscriber: undefined, takesRuns, isSqs };
@@ -81,7 +81,7 @@ export function takeOrWait(
   queue: Queue,
   parameters: ReceiveParameters,
   waitMs: number,
-): Received | QueueRefusal | undefined {
+): Received | ShardRefusal | undefined {
   const { operation, max, visibilityMs, nonce, subscriber, takesRuns, isSqs } = parameters;
   state.touched.add(queue);
   // Waiting receivers go first, even if their message or rate allowance is due but the log entry that would serve them
@@ -212,7 +212,7 @@ function addReceiver(state: QueueState, receiver: Receiver): void {
 }
 
 /** Removes a waiting receiver and answers its operation. */
-export function finishReceiver(state: QueueState, receiver: Receiver, result: QueueResult): void {
+export function finishReceiver(state: QueueState, receiver: Receiver, result: ShardResult): void {
   const { queue, operation } = receiver;
   state.transitions.note(changes.receiverLeft, receiver.serial);
   queue.receivers.remove(receiver);

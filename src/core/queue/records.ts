@@ -7,8 +7,8 @@ import { type IngressRecord, KeyRecord, OperationWindow } from "../machine/dedup
 import type { AdmittedOperation } from "../machine/types.ts";
 import { haveSameAttributes } from "./attributes.ts";
 import type { Body, HotBody } from "./bodies.ts";
-import type { OwnQueueCommand } from "./commands.ts";
-import type { KeptReply, QueueResult } from "./results.ts";
+import type { OwnShardCommand } from "../shard/commands.ts";
+import type { KeptReply, ShardResult } from "./results.ts";
 import type { Queue } from "./queue.ts";
 import type { DeadReason, MessageState, WorkerReport } from "./types.ts";
 
@@ -365,7 +365,7 @@ export class DedupeRecord implements Timed, Hashed<DedupeRecord, number> {
 /**
  * An idempotency key. No queue command that takes a key ever waits, so the record is created together with its result.
  */
-export class QueueKey extends KeyRecord {
+export class ShardKey extends KeyRecord {
   constructor(
     { key, fingerprint }: Pick<KeyRecord, "key" | "fingerprint">,
     serial: number,
@@ -375,9 +375,9 @@ export class QueueKey extends KeyRecord {
   }
 }
 
-export type KeyClaim = Pick<KeyRecord, "key" | "fingerprint"> & { readonly command: OwnQueueCommand };
+export type KeyClaim = Pick<KeyRecord, "key" | "fingerprint"> & { readonly command: OwnShardCommand };
 export type QueueOperation = AdmittedOperation<KeyClaim>;
-export type QueueIngress = IngressRecord<QueueResult, Receiver, DeliveryBatch>;
+export type QueueIngress = IngressRecord<ShardResult, Receiver, DeliveryBatch>;
 
 /** The messages with one group key. Only the head can be delivered; the others wait until it is acked or removed. */
 export class Group {

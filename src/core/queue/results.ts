@@ -26,7 +26,7 @@ import { sentAttributes } from "./attributes.ts";
 import { nonce } from "./fields.ts";
 import { verdictFields } from "./move-fields.ts";
 import { allSettings, hashedSettings } from "./settings.ts";
-import { changes, type Transitions } from "./transitions.ts";
+import { changes, type Transitions } from "../tenant/transitions.ts";
 import type { FailureHistory } from "./types.ts";
 
 // The results of commands. They are sent to nodes without a replica of the shard, kept in snapshots for retries (rule
@@ -43,13 +43,13 @@ const ERROR_CODES = [
 const SETTLEMENT_RESULTS = ["done", "dead", "stale_attempt", "unknown_receipt"] as const;
 const SINGLE_RESULTS = ["done", "in_flight", "not_dead", "not_found"] as const;
 
-export type QueueRefusal =
+export type ShardRefusal =
   | Refusal
   /** The request id is older than any that its client may still retry, or belongs to another request. */
   | { readonly type: "error"; readonly code: "stale_request" | "request_id_reused" };
 
 const errorCode = oneOf(ERROR_CODES);
-const refused: Variant<QueueRefusal> = {
+const refused: Variant<ShardRefusal> = {
   type: "error",
   code: 0,
   since: 0,
@@ -185,23 +185,23 @@ export function keptBytes(reply: KeptReply): number {
 }
 
 /** The result of a command. Errors are values, and each means that the command had no effect (rule Q2). */
-export type QueueResult = ValueOf<typeof results>;
+export type ShardResult = ValueOf<typeof results>;
 export type Received = VariantValue<typeof received>;
 export type PartlyAcked = VariantValue<typeof partlyAcked>;
 
 export const { write: writeResult, read: readResult } = storedForm(results);
 
 /** Whether a retry with the same key or request id gets this result, instead of running again. */
-export function isKept({ type }: QueueResult): boolean {
+export function isKept({ type }: ShardResult): boolean {
   return type !== "error" && type !== "jobsUnchanged";
 }
 
-export function encodeResult(result: QueueResult): Uint8Array {
+export function encodeResult(result: ShardResult): Uint8Array {
   return encode(results, result);
 }
 
 /** Bodies are views into `bytes`. @throws {DecodeError} for anything that {@link encodeResult} does not write */
-export function decodeResult(bytes: Uint8Array): QueueResult {
+export function decodeResult(bytes: Uint8Array): ShardResult {
   return decode(results, bytes);
 }
 
@@ -210,7 +210,7 @@ export function noteResult(
   notes: Transitions,
   ingress: number,
   sequence: number,
-  result: QueueResult | undefined,
+  result: ShardResult | undefined,
 ): void {
   if (result === undefined) return notes.note(changes.result, ingress, sequence);
   const code = result.type === "error" ? 32 + ERROR_CODES.indexOf(result.code) : results.variantOf(result).code;
@@ -218,7 +218,7 @@ export function noteResult(
   noteFields(notes, result);
 }
 
-function noteFields(notes: Transitions, result: QueueResult): void {
+function noteFields(notes: Transitions, result: ShardResult): void {
   switch (result.type) {
     case "published":
       for (const { message, duplicate } of result.messages) notes.note(changes.result, message, duplicate ? 1 : 0);

@@ -3,7 +3,7 @@ import { advanceGroup, discard, leaveReady } from "./messages.ts";
 import type { Queue } from "./queue.ts";
 import type { Message } from "./records.ts";
 import type { QueueState } from "./state.ts";
-import { changes } from "./transitions.ts";
+import { changes } from "../tenant/transitions.ts";
 
 /*
  * Retention drops the messages that have been in a queue for longer than its SQS record allows. A message stores only

@@ -9,7 +9,7 @@ import { intervalMsOf } from "./intervals.ts";
 import { checkRoomForSchedule, publishNew } from "./publish.ts";
 import { counted, done } from "./results.ts";
 import { findLive } from "./single.ts";
-import { changes } from "./transitions.ts";
+import { changes } from "../tenant/transitions.ts";
 import type { Schedule } from "./types.ts";
 
 /**

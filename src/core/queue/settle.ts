@@ -11,7 +11,7 @@ import { done, settled } from "./results.ts";
 import { isLastAttempt } from "./settings.ts";
 import type { QueueState } from "./state.ts";
 import { becomesSuspect } from "./suspects.ts";
-import { changes } from "./transitions.ts";
+import { changes } from "../tenant/transitions.ts";
 import type { Settlement, SettlementResult } from "./types.ts";
 
 export const someReceipts = list(deliveryId, 1, limits.maxReceiveMessages);

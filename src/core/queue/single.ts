@@ -12,7 +12,7 @@ import { Message } from "./records.ts";
 import { counted, settled, single } from "./results.ts";
 import { settleOne, someReceipts } from "./settle.ts";
 import type { QueueState } from "./state.ts";
-import { changes } from "./transitions.ts";
+import { changes } from "../tenant/transitions.ts";
 import type { DropResult, MessageState, RedriveResult, SettlementResult } from "./types.ts";
 
 // Operations on a single message, addressed by number.

@@ -9,25 +9,25 @@ import { KeyTable } from "../machine/deduplication.ts";
 import { type MachineLimits, MachineState, type MachineTypes } from "../machine/state.ts";
 import { type TopicTableDependencies, TopicTable } from "../topics/table.ts";
 import { NO_BOUNDS, type QueueBounds } from "./bounds.ts";
-import type { OwnQueueCommand } from "./commands.ts";
-import { shorten } from "./kept-replies.ts";
+import type { OwnShardCommand } from "../shard/commands.ts";
+import { shorten } from "../jobs/kept-replies.ts";
 import { MoveTable } from "./move-table.ts";
-import { isKept, keptBytes, noteResult, type QueueResult } from "./results.ts";
+import { isKept, keptBytes, noteResult, type ShardResult } from "./results.ts";
 import type { PageDependencies } from "./paged-list.ts";
 import type { PageStore } from "./pages.ts";
-import { PinnedPages } from "./pinned-pages.ts";
+import { PinnedPages } from "../shard/pinned-pages.ts";
 import { Queue } from "./queue.ts";
 import {
   type DedupeRecord,
   type DeliveryBatch,
   type KeyClaim,
   type Message,
-  QueueKey,
+  ShardKey,
   type Receiver,
   type RequestClient,
   type Subscription,
 } from "./records.ts";
-import { type Change, changes, type Transitions } from "./transitions.ts";
+import { type Change, changes, type Transitions } from "../tenant/transitions.ts";
 
 export type QueueLimits = JobTableDependencies["limits"] &
   TopicTableDependencies["limits"] &
@@ -55,13 +55,13 @@ export type QueueLimits = JobTableDependencies["limits"] &
 /** The size of the cache of recently read pages, as a multiple of `pageBytes`. It always has room for two pages. */
 const RECENT_PAGES = 16;
 
-export interface QueueTypes extends MachineTypes {
-  command: OwnQueueCommand;
-  result: QueueResult;
+export interface ShardTypes extends MachineTypes {
+  command: OwnShardCommand;
+  result: ShardResult;
   wait: Receiver;
   grant: DeliveryBatch;
   timed: Due;
-  key: QueueKey;
+  key: ShardKey;
   claim: KeyClaim;
   change: Change;
   page: SnapshotPage;
@@ -69,7 +69,7 @@ export interface QueueTypes extends MachineTypes {
 
 /** The whole state of one shard. The other files in this folder are mostly functions over it. */
 export class QueueState
-  extends MachineState<QueueTypes>
+  extends MachineState<ShardTypes>
   implements PageDependencies, JobTableDependencies, TopicTableDependencies
 {
   /**
@@ -105,7 +105,7 @@ export class QueueState
 
   readonly deadlines = new QueueDeadlines(this.transitions);
   readonly queues = new Queues(this);
-  readonly keys = new KeyTable<QueueKey>(this.transitions, changes);
+  readonly keys = new KeyTable<ShardKey>(this.transitions, changes);
   readonly clients = new HashTable<RequestClient, number>();
   /** Dedupe ids whose messages a purge can drop, by message number. */
   readonly purgeable = new HashTable<DedupeRecord, number>();
@@ -328,14 +328,14 @@ export class QueueState
     this.hotBytes += bytes;
   }
 
-  protected noteOutcome(ingress: number, sequence: number, result: QueueResult | undefined): void {
+  protected noteOutcome(ingress: number, sequence: number, result: ShardResult | undefined): void {
     noteResult(this.transitions, ingress, sequence, result);
   }
 
-  protected finishKey(claim: KeyClaim, result: QueueResult): void {
+  protected finishKey(claim: KeyClaim, result: ShardResult): void {
     // A refused command had no effect, so a retry executes it again.
     if (!isKept(result)) return;
-    const record = new QueueKey(claim, this.nextSerial(), shorten(this, claim.command, result));
+    const record = new ShardKey(claim, this.nextSerial(), shorten(this, claim.command, result));
     this.keys.add(record);
     // The long results of a lower level do not count, or they would leave no room for new keys just after an upgrade.
     if (this.shortensReplies) this.keys.weigh(record, keptBytes(record.result));
@@ -344,7 +344,7 @@ export class QueueState
 }
 
 /** A message has its own deadline only while it is in flight. Otherwise its queue's deadline covers it. */
-export type Due = Message | Receiver | Queue | DedupeRecord | QueueKey | RequestClient | Subscription;
+export type Due = Message | Receiver | Queue | DedupeRecord | ShardKey | RequestClient | Subscription;
 
 /**
  * Orders equal deadlines of different kinds, because serials are unique only within a kind. These values enter the

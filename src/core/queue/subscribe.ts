@@ -7,12 +7,12 @@ import type { Tagged } from "../machine/variants.ts";
 import { command } from "./command.ts";
 import { type DeliveryId, deliveryId, workerReport } from "./fields.ts";
 import { emptyResult, expireReceiver, receiveFields, serveReceivers, takeOrWait } from "./receive.ts";
-import { type PartlyAcked, partlyAcked, type QueueRefusal, type Received, received } from "./results.ts";
+import { type PartlyAcked, partlyAcked, type ShardRefusal, type Received, received } from "./results.ts";
 import { type Message, type QueueOperation, Subscription } from "./records.ts";
 import { DEFAULT_SETTINGS } from "./settings.ts";
 import { delivered, giveBackOne, settleOne } from "./settle.ts";
 import type { QueueState } from "./state.ts";
-import { changes } from "./transitions.ts";
+import { changes } from "../tenant/transitions.ts";
 import type { Settlement, WorkerReport } from "./types.ts";
 
 const ACK: Settlement = { type: "ack" };
@@ -63,7 +63,7 @@ function executeSubscribe(
   state: QueueState,
   request: Subscribe,
   operation: QueueOperation,
-): Received | PartlyAcked | QueueRefusal | undefined {
+): Received | PartlyAcked | ShardRefusal | undefined {
   const ends = request.acks.map((receipt) => settleOne(state, request.queue, receipt, ACK));
   const isAcked = ends.every((each) => each === "done");
   // Wait only if all acks succeeded, because the worker assumes that its acks succeeded if the request waits.
@@ -101,7 +101,7 @@ function resumeAndTake(
   operation: QueueOperation,
   request: Subscribe,
   waitMs: number,
-): Received | QueueRefusal | undefined {
+): Received | ShardRefusal | undefined {
   const { epoch, max, visibilityMs, nonce, held, report } = request;
   if (max === 0 && held === undefined && report === undefined) return noMessages(request);
   const subscription = findOrAdd(state, request);
@@ -121,7 +121,7 @@ function resumeAndTake(
   return takeOrWait(state, queue, parameters, waitMs);
 }
 
-function findOrAdd(state: QueueState, request: Subscribe): Subscription | QueueRefusal {
+function findOrAdd(state: QueueState, request: Subscribe): Subscription | ShardRefusal {
   const queue = state.queues.findOrAdd(request.queue);
   if (queue === undefined) return limitReached("maxQueues");
   const known = queue.subscriptions.get(request.subscription);

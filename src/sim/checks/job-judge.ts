@@ -2,7 +2,7 @@ import type { CommandOf, JobCommand } from "../../core/jobs/commands.ts";
 import type { FinishedState, JobView, NewJob } from "../../core/jobs/fields.ts";
 import { type JobResult, jobResult } from "../../core/jobs/results.ts";
 import { ByteReader } from "../../core/kernel/bytes.ts";
-import type { QueueMachine } from "../../core/queue/queue-machine.ts";
+import type { ShardMachine } from "../../core/shard/shard-machine.ts";
 import { hashBytes } from "../hash-bytes.ts";
 import { check } from "./violation.ts";
 
@@ -55,7 +55,7 @@ export class JobJudge {
   }
 
   /** Checks that the machine holds exactly the jobs that were added, minus those removed when they finished. */
-  count(machine: QueueMachine): void {
+  count(machine: ShardMachine): void {
     for (const { added, end, isKept } of this.jobs.values()) {
       if (this.committed.includes(added)) continue;
       const { queue, id, data } = added;

@@ -1,6 +1,6 @@
 import type { ControlResult } from "../../core/control/types.ts";
-import { decodeAnswer, type QueueAnswer } from "../../core/queue/answers.ts";
-import { encodeQuery } from "../../core/queue/queries.ts";
+import { decodeAnswer, type ShardAnswer } from "../../core/queue/answers.ts";
+import { encodeQuery } from "../../core/shard/queries.ts";
 import { FEATURE_LEVEL } from "../../core/kernel/feature-level.ts";
 import { roleIn } from "../../core/raft/configuration.ts";
 import type { GroupId, ReplicaId } from "../../core/raft/types.ts";
@@ -211,7 +211,7 @@ export class Recovery {
     process.engine.wake();
     this.until(`${node.name} has read a queue`, () => answer !== undefined);
     const [view] =
-      answer === undefined ? [] : (decodeAnswer(answer) as Extract<QueueAnswer, { type: "queues" }>).queues;
+      answer === undefined ? [] : (decodeAnswer(answer) as Extract<ShardAnswer, { type: "queues" }>).queues;
     const isEmpty = view !== undefined && view.ready + view.delayed + view.inFlight === 0;
     check(isEmpty, "R4 a read sees all acknowledged writes", () => `${node.name} reads ${JSON.stringify(view)}`);
   }

@@ -1,5 +1,5 @@
 import { Hash } from "../../core/kernel/hash.ts";
-import type { QueueResult } from "../../core/queue/results.ts";
+import type { ShardResult } from "../../core/queue/results.ts";
 import type { RequestId } from "../../core/queue/types.ts";
 import { check } from "./violation.ts";
 
@@ -11,7 +11,7 @@ export class RequestIdChecks {
   private readonly results = new Map<string, number>();
 
   /** Call once per operation, in log order. @returns whether this operation executed the request */
-  answered({ client, sequence, floor: given }: RequestId, result: QueueResult): boolean {
+  answered({ client, sequence, floor: given }: RequestId, result: ShardResult): boolean {
     const name = `${client}:${sequence}`;
     const floor = Math.max(given, this.floors.get(client) ?? 0);
     this.floors.set(client, floor);

@@ -1,10 +1,10 @@
 import type { Outcome } from "../../node/engine/consensus/state-machine.ts";
 import { capability, supports } from "../../core/kernel/feature-level.ts";
-import { decodeCommand, type QueueCommand, type QueueEnvelope } from "../../core/queue/commands.ts";
+import { decodeCommand, type ShardCommand, type ShardEnvelope } from "../../core/shard/commands.ts";
 import type { DeliveryId } from "../../core/queue/fields.ts";
-import type { QueueResult, TakenMessage } from "../../core/queue/results.ts";
+import type { ShardResult, TakenMessage } from "../../core/queue/results.ts";
 import type { Subscribe } from "../../core/queue/subscribe.ts";
-import type { QueueMachine } from "../../core/queue/queue-machine.ts";
+import type { ShardMachine } from "../../core/shard/shard-machine.ts";
 import { DEFAULT_SETTINGS } from "../../core/queue/settings.ts";
 import type { SettlementResult } from "../../core/queue/types.ts";
 import type { Entry } from "../../core/raft/types.ts";
@@ -48,8 +48,8 @@ interface LiveMessage {
   readonly publishedMs: number;
 }
 
-type Receive = Extract<QueueCommand, { type: "receive" | "receiveRuns" | "receiveSqs" | "subscribe" }>;
-type Settle = Extract<QueueCommand, { type: "settle" }>;
+type Receive = Extract<ShardCommand, { type: "receive" | "receiveRuns" | "receiveSqs" | "subscribe" }>;
+type Settle = Extract<ShardCommand, { type: "settle" }>;
 
 /** All messages are counted once per this many entries. */
 const COUNT_EVERY = 16;
@@ -64,7 +64,7 @@ export class ShardJudge {
   private readonly live = new Map<number, LiveMessage>();
   /** The numbers of the messages that were acked or purged. */
   private readonly gone = new Set<number>();
-  private readonly asked = new Map<number, QueueCommand>();
+  private readonly asked = new Map<number, ShardCommand>();
   private readonly ended = new Set<number>();
   /** Idempotency keys that have been executed. */
   private readonly keys = new Set<string>();
@@ -95,7 +95,7 @@ export class ShardJudge {
     return this.live.size;
   }
 
-  apply(entry: Entry, outcomes: readonly Outcome<QueueResult>[], machine: QueueMachine): void {
+  apply(entry: Entry, outcomes: readonly Outcome<ShardResult>[], machine: ShardMachine): void {
     const nowMs = entry.leaseTimeMs;
     const envelope = entry.kind === "command" ? decodeCommand(entry.payload) : undefined;
     if (envelope !== undefined) this.asks(envelope);
@@ -119,7 +119,7 @@ export class ShardJudge {
   }
 
   /** Checks that the machine holds exactly the messages that were published and not acked or purged. */
-  count(machine: QueueMachine): void {
+  count(machine: ShardMachine): void {
     this.jobs.count(machine);
     const found = new Set<number>();
     for (const { queue } of machine.page({ prefix: "", after: "", limit: ALL })) {
@@ -138,7 +138,7 @@ export class ShardJudge {
     }
   }
 
-  private asks({ ingress, sequence, command }: QueueEnvelope): void {
+  private asks({ ingress, sequence, command }: ShardEnvelope): void {
     const operation = operationKey(ingress, sequence);
     if (!this.asked.has(operation)) this.asked.set(operation, command);
     // Cancelling a receive ends its deliveries.
@@ -150,10 +150,10 @@ export class ShardJudge {
    * even if the request then waits for messages.
    */
   private subscribes(
-    { ingress, sequence, command }: QueueEnvelope,
-    outcomes: readonly Outcome<QueueResult>[],
+    { ingress, sequence, command }: ShardEnvelope,
+    outcomes: readonly Outcome<ShardResult>[],
     nowMs: number,
-    machine: QueueMachine,
+    machine: ShardMachine,
   ): void {
     const operation = operationKey(ingress, sequence);
     if (command.type !== "subscribe" || this.ended.has(operation) || this.subscriptions.isWaiting(operation)) return;
@@ -167,7 +167,7 @@ export class ShardJudge {
     if (command.held !== undefined) this.resumes(command, machine);
   }
 
-  private resumes(resume: Subscribe, machine: QueueMachine): void {
+  private resumes(resume: Subscribe, machine: ShardMachine): void {
     for (const live of this.live.values()) {
       if (live.queue !== resume.queue || live.inFlight === undefined) continue;
       const asked = this.asked.get(live.inFlight.operation);
@@ -179,11 +179,11 @@ export class ShardJudge {
 
   private ends(
     operation: number,
-    command: QueueCommand,
-    result: QueueResult,
-    own: QueueEnvelope | undefined,
+    command: ShardCommand,
+    result: ShardResult,
+    own: ShardEnvelope | undefined,
     nowMs: number,
-    machine: QueueMachine,
+    machine: ShardMachine,
   ): void {
     if (command.type === "numbered") {
       if (this.requestIds.answered(command.id, result))
@@ -225,7 +225,7 @@ export class ShardJudge {
     else if (result.type === "counted") this.counts(command, result.count, machine);
   }
 
-  private counts(command: QueueCommand, count: number, machine: QueueMachine): void {
+  private counts(command: ShardCommand, count: number, machine: ShardMachine): void {
     if (command.type === "setRecord") {
       const { queue, record } = command;
       // The workload only creates a queue's record and never updates one, so the command succeeds only if there is
@@ -259,7 +259,7 @@ export class ShardJudge {
     }
   }
 
-  private acksLate({ receipts }: Extract<QueueCommand, { type: "ackLate" }>, ends: readonly SettlementResult[]): void {
+  private acksLate({ receipts }: Extract<ShardCommand, { type: "ackLate" }>, ends: readonly SettlementResult[]): void {
     for (const [i, receipt] of receipts.entries()) {
       if (ends[i] !== "done") continue;
       const message = this.current(receipt);
@@ -270,7 +270,7 @@ export class ShardJudge {
   }
 
   /** Forgets the messages that the machine has dropped because their retention period has ended. */
-  private retain(machine: QueueMachine): void {
+  private retain(machine: ShardMachine): void {
     if (this.retentions.size === 0) return;
     const gone = [...this.live.values()].filter((message) => {
       const mayGo = message.inFlight === undefined && this.isOverdue(message, machine);
@@ -280,7 +280,7 @@ export class ShardJudge {
     this.sqs.overdue += gone.length;
   }
 
-  private isOverdue({ queue, publishedMs }: LiveMessage, machine: QueueMachine): boolean {
+  private isOverdue({ queue, publishedMs }: LiveMessage, machine: ShardMachine): boolean {
     return publishedMs + (this.retentions.get(queue) ?? Number.POSITIVE_INFINITY) <= machine.leaseTimeMs;
   }
 
@@ -299,8 +299,8 @@ export class ShardJudge {
   }
 
   private publishes(
-    { queue, messages }: Extract<QueueCommand, { type: "publish" | "send" }>,
-    result: Extract<QueueResult, { type: "published" }>,
+    { queue, messages }: Extract<ShardCommand, { type: "publish" | "send" }>,
+    result: Extract<ShardResult, { type: "published" }>,
     nowMs: number,
   ): void {
     for (const [i, { message: number, duplicate }] of result.messages.entries()) {
@@ -333,7 +333,7 @@ export class ShardJudge {
     taken: TakenMessage,
     untilMs: number,
     nowMs: number,
-    machine: QueueMachine,
+    machine: ShardMachine,
   ): void {
     const message = this.live.get(taken.message);
     check(message !== undefined && message.queue === queue, "U1 only published, unacked messages are delivered", () => {
@@ -374,7 +374,7 @@ export class ShardJudge {
   private inTurn(
     { group, queue, number, attempt, redriven }: LiveMessage,
     operation: number,
-    machine: QueueMachine,
+    machine: ShardMachine,
   ): void {
     if (group === undefined) return;
     for (const other of this.live.values()) {
@@ -415,7 +415,7 @@ export class ShardJudge {
    * Checks that a message that an SQS receiver released does not overtake a group that was waiting for its first
    * delivery.
    */
-  private afterThoseWaiting(message: LiveMessage, priority: number, operation: number, machine: QueueMachine): void {
+  private afterThoseWaiting(message: LiveMessage, priority: number, operation: number, machine: ShardMachine): void {
     const { queue, number, group, releasedBehind } = message;
     if (releasedBehind === undefined) return;
     const own = [...this.live.values()].filter((other) => other.queue === queue);
@@ -464,7 +464,7 @@ export class ShardJudge {
     this.acked++;
   }
 
-  private purges(queue: string, count: number, machine: QueueMachine): void {
+  private purges(queue: string, count: number, machine: ShardMachine): void {
     const dead = new Set(machine.messages(queue, "dead", 0, ALL).map(({ message }) => message));
     const purged = [...this.live.values()].filter((message) => {
       return message.queue === queue && message.inFlight === undefined && !dead.has(message.number);
@@ -488,7 +488,7 @@ export class ShardJudge {
   }
 
   /** Expires the deliveries that are due. */
-  private pass(nowMs: number, machine: QueueMachine): void {
+  private pass(nowMs: number, machine: ShardMachine): void {
     const held = [...this.live.values()].filter(({ inFlight }) => inFlight !== undefined);
     const workers = held.map((message) => this.workerOf(message));
     for (const [i, message] of held.entries()) {
@@ -503,7 +503,7 @@ export class ShardJudge {
     }
   }
 
-  private countsTimeout(message: LiveMessage, hadCompany: boolean, machine: QueueMachine): void {
+  private countsTimeout(message: LiveMessage, hadCompany: boolean, machine: ShardMachine): void {
     const { queue, number } = message;
     const { maxDeliveries } = machine.view(queue).settings;
     const failures = ++message.failures;
@@ -541,7 +541,7 @@ export class ShardJudge {
 }
 
 /** Whether the machine refused this copy of an operation, so that another copy may still execute. */
-function isUnexecuted(result: QueueResult): boolean {
+function isUnexecuted(result: ShardResult): boolean {
   if (result.type !== "error") return false;
   return result.code === "stale_operation" || (result.code === "limit" && result.limit === "maxOperationWindow");
 }

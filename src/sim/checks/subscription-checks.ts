@@ -1,7 +1,7 @@
 import { capability, supports } from "../../core/kernel/feature-level.ts";
 import type { DeliveryId } from "../../core/queue/fields.ts";
 import type { Subscribe } from "../../core/queue/subscribe.ts";
-import type { QueueMachine } from "../../core/queue/queue-machine.ts";
+import type { ShardMachine } from "../../core/shard/shard-machine.ts";
 import { check } from "./violation.ts";
 
 /**
@@ -42,7 +42,7 @@ export class SubscriptionChecks {
    * @param owner the subscribe request that got the delivery, or undefined if a receive got it
    * @returns whether the resume returned the delivery to the queue
    */
-  resumes(resume: Subscribe, delivery: DeliveryId, owner: Subscribe | undefined, machine: QueueMachine): boolean {
+  resumes(resume: Subscribe, delivery: DeliveryId, owner: Subscribe | undefined, machine: ShardMachine): boolean {
     const { message, attempt } = delivery;
     const isOlder = !this.isLate(resume) && owner?.subscription === resume.subscription && owner.epoch < resume.epoch;
     const isLost =
@@ -65,7 +65,7 @@ export class SubscriptionChecks {
    * Checks the timeout of a delivery whose worker held other deliveries too. At the feature level of release 0.3.0,
    * such a timeout must not dead-letter the message.
    */
-  timesOutInCompany(queue: string, message: number, machine: QueueMachine): void {
+  timesOutInCompany(queue: string, message: number, machine: ShardMachine): void {
     this.counts.timedOutInCompany++;
     if (
       !supports(machine.featureLevel, capability.namedWorkers) ||
@@ -83,7 +83,7 @@ export class SubscriptionChecks {
   }
 
   /** @param mayBeHeldBack whether the request may be waiting because of a message that must be delivered alone */
-  afterEntry(machine: QueueMachine, mayBeHeldBack: (request: Subscribe) => boolean): void {
+  afterEntry(machine: ShardMachine, mayBeHeldBack: (request: Subscribe) => boolean): void {
     const queues = new Set<string>();
     for (const request of this.waiting.values()) {
       this.checkCurrent(request);

@@ -3,8 +3,8 @@ import type { PeerMessage } from "../../node/engine/peer-messages.ts";
 import type { StateMachine } from "../../node/engine/consensus/state-machine.ts";
 import type { ControlMachine } from "../../core/control/control-machine.ts";
 import type { ControlResult } from "../../core/control/types.ts";
-import type { QueueResult } from "../../core/queue/results.ts";
-import type { QueueMachine } from "../../core/queue/queue-machine.ts";
+import type { ShardResult } from "../../core/queue/results.ts";
+import type { ShardMachine } from "../../core/shard/shard-machine.ts";
 import type { ReplicaId } from "../../core/raft/types.ts";
 import type { WriteAheadLog } from "../../core/wal/records.ts";
 import type { Volume } from "../../core/wal/volume.ts";
@@ -19,7 +19,7 @@ export interface SimHooks {
   /** Rewrites each outgoing message. */
   readonly message?: (message: PeerMessage) => PeerMessage;
   readonly machine?: (machine: ControlMachine, place: HookedReplica) => StateMachine<ControlResult>;
-  readonly queueMachine?: (machine: QueueMachine) => StateMachine<QueueResult>;
+  readonly queueMachine?: (machine: ShardMachine) => StateMachine<ShardResult>;
   readonly journal?: (journal: ApplyJournal) => ApplyJournal;
   /** Whether this error is an intended crash rather than a failure of the run. */
   readonly meansDeath?: (cause: unknown) => boolean;

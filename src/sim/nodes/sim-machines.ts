@@ -2,8 +2,8 @@ import { limits } from "../../core/kernel/limits.ts";
 import type { StateMachine } from "../../node/engine/consensus/state-machine.ts";
 import { ControlMachine } from "../../core/control/control-machine.ts";
 import type { ControlResult } from "../../core/control/types.ts";
-import type { QueueResult } from "../../core/queue/results.ts";
-import { QueueMachine } from "../../core/queue/queue-machine.ts";
+import type { ShardResult } from "../../core/queue/results.ts";
+import { ShardMachine } from "../../core/shard/shard-machine.ts";
 import type { QueueLimits } from "../../core/queue/state.ts";
 import type { GroupId, ReplicaId } from "../../core/raft/types.ts";
 import type { SnapshotMachine } from "../fakes/sim-snapshots.ts";
@@ -35,8 +35,8 @@ export class SimMachines {
     return { machine: hooks.machine?.(locks, place) ?? locks, locks };
   }
 
-  queues(): { readonly machine: StateMachine<QueueResult>; readonly queues: QueueMachine } {
-    const queues = new QueueMachine(SMALL_QUEUES);
+  queues(): { readonly machine: StateMachine<ShardResult>; readonly queues: ShardMachine } {
+    const queues = new ShardMachine(SMALL_QUEUES);
     return { machine: this.world.hooks.queueMachine?.(queues) ?? queues, queues };
   }
 

@@ -3,9 +3,9 @@ import type { Engine } from "../../node/engine/engine.ts";
 import type { GroupHost } from "../../node/engine/consensus/group-host.ts";
 import type { ControlMachine } from "../../core/control/control-machine.ts";
 import type { ControlCommand, ControlResult } from "../../core/control/types.ts";
-import type { QueueCommand } from "../../core/queue/commands.ts";
-import type { QueueResult } from "../../core/queue/results.ts";
-import type { QueueMachine } from "../../core/queue/queue-machine.ts";
+import type { ShardCommand } from "../../core/shard/commands.ts";
+import type { ShardResult } from "../../core/queue/results.ts";
+import type { ShardMachine } from "../../core/shard/shard-machine.ts";
 import type { GroupId } from "../../core/raft/types.ts";
 import type { AnyGroupChecks } from "../checks/group-checks.ts";
 
@@ -13,17 +13,17 @@ import type { AnyGroupChecks } from "../checks/group-checks.ts";
 export interface SimGroup {
   // oxlint-disable-next-line typescript/no-explicit-any -- existential type: Command and Result differ by group
   readonly host: GroupHost<any, any>;
-  readonly machine: ControlMachine | QueueMachine;
+  readonly machine: ControlMachine | ShardMachine;
   readonly checks: AnyGroupChecks;
 }
 
 export interface SimShard {
-  readonly host: GroupHost<QueueCommand, QueueResult>;
-  readonly queues: QueueMachine;
+  readonly host: GroupHost<ShardCommand, ShardResult>;
+  readonly queues: ShardMachine;
 }
 
 /** Looks the host up on each access, since the engine replaces it when the node leaves the shard. */
-export function shardOf(engine: Engine, group: GroupId, queues: QueueMachine): SimShard {
+export function shardOf(engine: Engine, group: GroupId, queues: ShardMachine): SimShard {
   return {
     get host() {
       // The cast is safe: the process always hosts this group.

@@ -2,8 +2,8 @@ import type { JobCommand } from "../../core/jobs/commands.ts";
 import type { Claim, JobKey, NewJob } from "../../core/jobs/fields.ts";
 import { capability, FEATURE_LEVEL, supports } from "../../core/kernel/feature-level.ts";
 import type { Prng } from "../../core/kernel/prng.ts";
-import type { QueueCommand } from "../../core/queue/commands.ts";
-import type { QueueResult } from "../../core/queue/results.ts";
+import type { ShardCommand } from "../../core/shard/commands.ts";
+import type { ShardResult } from "../../core/queue/results.ts";
 import { executedJobCommands, SIM_PREFIX } from "../checks/job-judge.ts";
 import type { CommandSource } from "./queue-client.ts";
 import { RequestNumbers } from "./request-numbers.ts";
@@ -42,17 +42,17 @@ export class JobClient implements CommandSource {
     return this.numbers.last;
   }
 
-  next(): QueueCommand {
+  next(): ShardCommand {
     return this.numbers.retry() ?? this.batch(Array.from({ length: 1 + this.random.int(2) }, () => this.command()));
   }
 
-  drain(): QueueCommand {
+  drain(): ShardCommand {
     const queue = this.random.pick(QUEUES);
     const finishes = this.held.splice(0, 3).map((lock) => this.finish(lock, "completed"));
     return this.batch([...finishes, recoverStalled(queue), this.claim(queue, 5_000)]);
   }
 
-  learn(request: QueueCommand, result: QueueResult): void {
+  learn(request: ShardCommand, result: ShardResult): void {
     if (request.type !== "numbered" || request.command.type !== "jobs") return;
     if (result.type !== "jobResults") return this.unanswered(request);
     this.numbers.answered(request);
@@ -64,11 +64,11 @@ export class JobClient implements CommandSource {
     }
   }
 
-  unanswered(request: QueueCommand): void {
+  unanswered(request: ShardCommand): void {
     if (request.type === "numbered") this.numbers.unanswered(request);
   }
 
-  private batch(commands: readonly JobCommand[]): QueueCommand {
+  private batch(commands: readonly JobCommand[]): ShardCommand {
     return this.numbers.number({ type: "jobs", prefix: SIM_PREFIX, commands });
   }
 

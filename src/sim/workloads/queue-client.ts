@@ -1,7 +1,7 @@
 import type { Prng } from "../../core/kernel/prng.ts";
-import type { BasicCommand, QueueCommand } from "../../core/queue/commands.ts";
+import type { BasicCommand, ShardCommand } from "../../core/shard/commands.ts";
 import type { DeliveryId } from "../../core/queue/fields.ts";
-import type { QueueResult } from "../../core/queue/results.ts";
+import type { ShardResult } from "../../core/queue/results.ts";
 import type { NewMessage, Settlement } from "../../core/queue/types.ts";
 
 /** A delivery as its client remembers it. */
@@ -28,15 +28,15 @@ const utf8 = new TextEncoder();
 export interface CommandSource {
   readonly id: number;
   readonly requests: number;
-  next(): QueueCommand;
+  next(): ShardCommand;
   /** The next command that helps to empty the queue. */
-  drain(queue: string): QueueCommand;
-  learn(command: QueueCommand, result: QueueResult): void;
+  drain(queue: string): ShardCommand;
+  learn(command: ShardCommand, result: ShardResult): void;
   /** Called instead of `learn` if no result arrives. The command may have executed, or still may. */
-  unanswered?(command: QueueCommand): void;
+  unanswered?(command: ShardCommand): void;
 }
 
-type Receive = Extract<QueueCommand, { type: "receive" }>;
+type Receive = Extract<ShardCommand, { type: "receive" }>;
 
 /** Generates the commands of a client without request ids and subscriptions. */
 export class QueueClient implements CommandSource {
@@ -49,7 +49,7 @@ export class QueueClient implements CommandSource {
     private readonly random: Prng,
   ) {}
 
-  next(): QueueCommand {
+  next(): ShardCommand {
     this.requests++;
     const { random } = this;
     const unset = simQueues[this.requests - 1];
@@ -78,7 +78,7 @@ export class QueueClient implements CommandSource {
     return { type: "publish", queue, wallMs: 1, messages };
   }
 
-  drain(queue: string): QueueCommand {
+  drain(queue: string): ShardCommand {
     this.requests++;
     const held = this.held.find((each) => each.queue === queue);
     if (held !== undefined) return settle(held, { type: "ack" });
@@ -86,7 +86,7 @@ export class QueueClient implements CommandSource {
     return this.receive(queue, DRAIN_WAIT_MS, 2_000);
   }
 
-  learn(command: QueueCommand, result: QueueResult): void {
+  learn(command: ShardCommand, result: ShardResult): void {
     if (command.type === "receive" && result.type === "received") {
       for (const { message, attempt, nonce } of result.messages) {
         this.held.push({ queue: command.queue, message, attempt, nonce });
@@ -142,6 +142,6 @@ export class QueueClient implements CommandSource {
   }
 }
 
-function settle({ queue, ...receipt }: Held, settlement: Settlement): QueueCommand {
+function settle({ queue, ...receipt }: Held, settlement: Settlement): ShardCommand {
   return { type: "settle", queue, receipts: [receipt], settlement };
 }

@@ -3,9 +3,9 @@ import { queueOperationOptions } from "../../node/engine/shards/queue-protocol.t
 import { capability } from "../../core/kernel/feature-level.ts";
 import { Hash } from "../../core/kernel/hash.ts";
 import type { Prng } from "../../core/kernel/prng.ts";
-import type { QueueCommand } from "../../core/queue/commands.ts";
-import type { QueueResult } from "../../core/queue/results.ts";
-import type { QueueMachine } from "../../core/queue/queue-machine.ts";
+import type { ShardCommand } from "../../core/shard/commands.ts";
+import type { ShardResult } from "../../core/queue/results.ts";
+import type { ShardMachine } from "../../core/shard/shard-machine.ts";
 import type { AppliedLog } from "../checks/applied-log.ts";
 import { operationKey } from "../checks/map-keys.ts";
 import { JobClient } from "./job-client.ts";
@@ -20,7 +20,7 @@ import type { World } from "../world.ts";
 /** One request of a client to one node. */
 interface Attempt {
   readonly client: CommandSource;
-  readonly command: QueueCommand;
+  readonly command: ShardCommand;
   readonly idempotencyKey: string | undefined;
   readonly node: SimNode;
   shard: SimShard | undefined;
@@ -61,7 +61,7 @@ export class QueueWorkload {
 
   constructor(
     private readonly world: World,
-    private readonly applied: AppliedLog<QueueResult, QueueMachine>,
+    private readonly applied: AppliedLog<ShardResult, ShardMachine>,
     private readonly nodes: readonly SimNode[],
     private readonly random: Prng,
     private readonly parts: { readonly workers: boolean; readonly jobs: boolean },
@@ -133,7 +133,7 @@ export class QueueWorkload {
   private attempt(
     client: CommandSource,
     node: SimNode,
-    command: QueueCommand,
+    command: ShardCommand,
     idempotencyKey: string | undefined,
   ): void {
     if (node.process === undefined) {
@@ -179,7 +179,7 @@ export class QueueWorkload {
     });
   }
 
-  private answered(attempt: Attempt, result: QueueResult): void {
+  private answered(attempt: Attempt, result: ShardResult): void {
     const { client, command, shard, node, sequence } = attempt;
     const { process } = node;
     if (shard === undefined || process === undefined) return;
@@ -209,7 +209,7 @@ export class QueueWorkload {
     this.end(attempt, failure, true);
   }
 
-  private end(attempt: Attempt, how: string, retry: boolean, result?: QueueResult): void {
+  private end(attempt: Attempt, how: string, retry: boolean, result?: ShardResult): void {
     this.attempts.delete(attempt);
     this.count(how);
     const { client, command, idempotencyKey } = attempt;

@@ -1,5 +1,5 @@
 import type { Prng } from "../../core/kernel/prng.ts";
-import type { NumberedCommand } from "../../core/queue/request-ids.ts";
+import type { NumberedCommand } from "../../core/shard/request-ids.ts";
 
 /**
  * The fraction of unanswered requests that the client repeats. It abandons the others, so its floor (its lowest

@@ -1,8 +1,8 @@
 import { capability, supports } from "../../core/kernel/feature-level.ts";
 import type { Prng } from "../../core/kernel/prng.ts";
-import type { QueueCommand } from "../../core/queue/commands.ts";
+import type { ShardCommand } from "../../core/shard/commands.ts";
 import type { DeliveryId } from "../../core/queue/fields.ts";
-import type { QueueResult } from "../../core/queue/results.ts";
+import type { ShardResult } from "../../core/queue/results.ts";
 import { type CommandSource, QueueClient } from "./queue-client.ts";
 
 const queue = "tasks.fifo";
@@ -30,7 +30,7 @@ export class SqsClient implements CommandSource {
     return this.plain.requests;
   }
 
-  next(): QueueCommand {
+  next(): ShardCommand {
     const { random, plain } = this;
     const dice = random.next();
     if (++plain.requests === 1 || dice < 0.08) {
@@ -47,7 +47,7 @@ export class SqsClient implements CommandSource {
     return { type: "settle", queue, receipts, settlement: { type: "nack", delayMs: 0 } };
   }
 
-  drain(): QueueCommand {
+  drain(): ShardCommand {
     const { random } = this;
     const receive = this.plain.receive(queue, random.pick([0, 400]), random.pick([100, 300]));
     return supports(this.level(), capability.sqsReleaseOrder)
@@ -55,7 +55,7 @@ export class SqsClient implements CommandSource {
       : { ...receive, type: "receiveRuns" };
   }
 
-  learn(_: QueueCommand, result: QueueResult): void {
+  learn(_: ShardCommand, result: ShardResult): void {
     if (result.type !== "received") return;
     const taken = result.messages.map(({ message, attempt, nonce }) => ({ message, attempt, nonce }));
     this.receipts = [...this.receipts, ...taken].slice(-RECEIPTS);

@@ -1,8 +1,8 @@
 import { capability, supports } from "../../core/kernel/feature-level.ts";
 import type { Prng } from "../../core/kernel/prng.ts";
-import type { QueueCommand } from "../../core/queue/commands.ts";
+import type { ShardCommand } from "../../core/shard/commands.ts";
 import type { DeliveryId } from "../../core/queue/fields.ts";
-import type { QueueResult } from "../../core/queue/results.ts";
+import type { ShardResult } from "../../core/queue/results.ts";
 import type { Subscribe } from "../../core/queue/subscribe.ts";
 import type { Settlement } from "../../core/queue/types.ts";
 import { type CommandSource, QueueClient, simQueues } from "./queue-client.ts";
@@ -48,7 +48,7 @@ export class WorkerClient implements CommandSource {
     return this.numbers.last;
   }
 
-  next(): QueueCommand {
+  next(): ShardCommand {
     const { random, queue, running, plain } = this;
     const retry = this.numbers.retry();
     if (retry !== undefined) return retry;
@@ -65,11 +65,11 @@ export class WorkerClient implements CommandSource {
     return this.numbers.number(plain.publish(random.pick(simQueues)));
   }
 
-  drain(): QueueCommand {
+  drain(): ShardCommand {
     return this.subscribe(this.running.length, 1_000, CAPACITY);
   }
 
-  learn(command: QueueCommand, result: QueueResult): void {
+  learn(command: ShardCommand, result: ShardResult): void {
     if (result.type === "error") return this.unanswered(command);
     if (command.type === "numbered") this.numbers.answered(command);
     if (command.type !== "subscribe" || (result.type !== "received" && result.type !== "partlyAcked")) return;
@@ -80,7 +80,7 @@ export class WorkerClient implements CommandSource {
     for (const { message, attempt, nonce } of result.messages) this.running.push({ message, attempt, nonce });
   }
 
-  unanswered(command: QueueCommand): void {
+  unanswered(command: ShardCommand): void {
     if (command.type === "numbered") this.numbers.unanswered(command);
     else if (command.type === "subscribe" && command.epoch === this.epoch) {
       // A request that asked for no messages cannot have lost a delivery, so its epoch may continue.

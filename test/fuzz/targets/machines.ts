@@ -8,11 +8,11 @@ import * as lockCodec from "../../../src/core/control/commands.ts";
 import { ControlMachine } from "../../../src/core/control/control-machine.ts";
 import type { ControlResult } from "../../../src/core/control/types.ts";
 import type { MachineEntry } from "../../../src/core/machine/types.ts";
-import * as queueCodec from "../../../src/core/queue/commands.ts";
+import * as queueCodec from "../../../src/core/shard/commands.ts";
 import { decodePage, encodePage, type PagedMessage } from "../../../src/core/queue/pages.ts";
 import { decodeAnswer, encodeAnswer } from "../../../src/core/queue/answers.ts";
-import { answerTo, decodeQuery, encodeQuery, type QueueQuery } from "../../../src/core/queue/queries.ts";
-import { QueueMachine } from "../../../src/core/queue/queue-machine.ts";
+import { answerTo, decodeQuery, encodeQuery, type ShardQuery } from "../../../src/core/shard/queries.ts";
+import { ShardMachine } from "../../../src/core/shard/shard-machine.ts";
 import { decodeResult, encodeResult } from "../../../src/core/queue/results.ts";
 import { joined } from "../../support/cluster/backup-file.ts";
 import {
@@ -28,13 +28,13 @@ import { joinParts, splitParts } from "../inputs.ts";
 import { jobRun, LEVELS, lockLog, QUEUE_LIMITS, queueRun, topicRun } from "../machine-logs.ts";
 import { assertSame, encoderOf, roundTrip, type Subject, type Target, unlessRefused } from "../target.ts";
 
-type Machine = ControlMachine | QueueMachine;
+type Machine = ControlMachine | ShardMachine;
 
 const KINDS: readonly MachineEntry["kind"][] = ["noop", "command", "time", "feature", "roster"];
 const NOTHING = new Uint8Array(0);
 const STEP_MS = 10;
 const newLocks = (): Machine => new ControlMachine();
-const newQueues = (): Machine => new QueueMachine(QUEUE_LIMITS);
+const newQueues = (): Machine => new ShardMachine(QUEUE_LIMITS);
 let lockSamples: MachineEntry[][] | undefined;
 let queueSamples: ReturnType<typeof queueRun>[] | undefined;
 const lockLogs = () => (lockSamples ??= LEVELS.map((level, seed) => lockLog(level, seed)));
@@ -166,7 +166,7 @@ function queueResults(): Subject {
   return roundTrip({ values, encode: encodeResult, decode: decodeResult });
 }
 
-const QUERIES: readonly QueueQuery[] = [
+const QUERIES: readonly ShardQuery[] = [
   { type: "queue", queue: "a" },
   { type: "workers", queue: "a" },
   { type: "queues", prefix: "", after: "a", limit: 5 },
@@ -197,7 +197,7 @@ const QUERIES: readonly QueueQuery[] = [
 
 function queries(): Subject {
   const machines = [queueRuns().at(-1)!.machine, topicRuns().at(-1)!.machine];
-  const use = (query: QueueQuery) => machines.map((machine) => decodeAnswer(machine.answer(encodeQuery(query), 0)));
+  const use = (query: ShardQuery) => machines.map((machine) => decodeAnswer(machine.answer(encodeQuery(query), 0)));
   return roundTrip({ values: QUERIES, encode: encodeQuery, decode: decodeQuery, use });
 }
 

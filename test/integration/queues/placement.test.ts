@@ -2,7 +2,7 @@ import { describe, expect, test } from "bun:test";
 import { join } from "node:path";
 import type { clusterStatus } from "../../../src/api/cluster.ts";
 import type { OperationOutput } from "../../../src/api/operation.ts";
-import type { QueueMachine } from "../../../src/core/queue/queue-machine.ts";
+import type { ShardMachine } from "../../../src/core/shard/shard-machine.ts";
 import { checkBackup } from "../../../src/node/server/features/backup/restore-backup.ts";
 import { eventually } from "../../support/eventually.ts";
 import { success } from "../../support/cluster/node-client.ts";
@@ -108,7 +108,7 @@ describe("five nodes with three replicas of each shard", () => {
     const lists = (await Promise.all(all)).map((reply) => success(reply).queues);
     const messages = (lists[0] ?? []).reduce((sum, each) => sum + each.ready + each.delayed + each.in_flight, 0);
     const states = (await checkBackup({ file }, () => {})).shards.map(
-      ({ machine }) => (machine as QueueMachine).counts.messages,
+      ({ machine }) => (machine as ShardMachine).counts.messages,
     );
     expect([states.length, states.reduce((sum, each) => sum + each, 0)]).toEqual([SHARDS, messages]);
     const names = lists.map((queues) => queues.map(({ queue }) => queue).join());

@@ -1,7 +1,7 @@
 import { snapshotBytes, type SnapshotPiece } from "../../../src/core/kernel/snapshot-pages.ts";
-import type { QueueResult } from "../../../src/core/queue/results.ts";
+import type { ShardResult } from "../../../src/core/queue/results.ts";
 import { PagedList } from "../../../src/core/queue/paged-list.ts";
-import { QueueMachine } from "../../../src/core/queue/queue-machine.ts";
+import { ShardMachine } from "../../../src/core/shard/shard-machine.ts";
 import { CheckpointWriter } from "../../../src/core/wal/checkpoint-writer.ts";
 import { withApply } from "../machines.ts";
 import { patch, withPatches } from "../patch.ts";
@@ -44,7 +44,7 @@ export const checkpointPlants: Plants = {
     comparesNothing: true,
     queueMachine: (machine) =>
       Object.assign(
-        withApply<QueueResult>(machine, (entry, emit) => machine.apply(entry, emit)),
+        withApply<ShardResult>(machine, (entry, emit) => machine.apply(entry, emit)),
         { snapshot: () => withoutTails(machine) },
       ),
   },
@@ -77,8 +77,8 @@ function misnamed(by: number) {
 }
 
 /** A snapshot that lacks the tail of each paged list. */
-function withoutTails(machine: QueueMachine): Iterable<SnapshotPiece> {
-  const copy = new QueueMachine(machine["bounds"]);
+function withoutTails(machine: ShardMachine): Iterable<SnapshotPiece> {
+  const copy = new ShardMachine(machine["bounds"]);
   const lossy = patch(PagedList.prototype, PagedList.prototype.restore, (original) => {
     return function restore(part, message) {
       if (part === "head") original.call(this, part, message);

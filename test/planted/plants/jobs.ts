@@ -1,8 +1,8 @@
 import type { StateMachine } from "../../../src/node/engine/consensus/state-machine.ts";
 import { execute } from "../../../src/core/jobs/execute.ts";
 import { NEAR_CACHE_LEVEL } from "../../support/levels.ts";
-import type { QueueMachine } from "../../../src/core/queue/queue-machine.ts";
-import type { QueueResult } from "../../../src/core/queue/results.ts";
+import type { ShardMachine } from "../../../src/core/shard/shard-machine.ts";
+import type { ShardResult } from "../../../src/core/queue/results.ts";
 import { SIM_PREFIX } from "../../../src/sim/checks/job-judge.ts";
 import { withApply } from "../machines.ts";
 import { COMPLETE_AND_DELETE, dropPostponedJobs, forgetCompletions, releaseParents } from "../job-commands.ts";
@@ -44,8 +44,8 @@ export const jobPlants: Plants = {
   },
 };
 
-function droppingJobsAtUpgrade(machine: QueueMachine): StateMachine<QueueResult> {
-  return withApply<QueueResult>(machine, (entry, emit) => {
+function droppingJobsAtUpgrade(machine: ShardMachine): StateMachine<ShardResult> {
+  return withApply<ShardResult>(machine, (entry, emit) => {
     const previousLevel = machine.featureLevel;
     machine.apply(entry, emit);
     if (previousLevel !== NEAR_CACHE_LEVEL || machine.featureLevel === previousLevel) return;

@@ -4,10 +4,10 @@ import { OutcomeRelay } from "../../../src/node/engine/consensus/outcome-relay.t
 import { Shards } from "../../../src/node/engine/shards/shards.ts";
 import type { StateMachine } from "../../../src/node/engine/consensus/state-machine.ts";
 import type { KeptPages } from "../../../src/core/kernel/snapshot-pages.ts";
-import type { QueueResult } from "../../../src/core/queue/results.ts";
+import type { ShardResult } from "../../../src/core/queue/results.ts";
 import { requeue } from "../../../src/core/queue/messages.ts";
 import { PagedList } from "../../../src/core/queue/paged-list.ts";
-import type { QueueMachine } from "../../../src/core/queue/queue-machine.ts";
+import type { ShardMachine } from "../../../src/core/shard/shard-machine.ts";
 import { QueueDeadlines, QueueState } from "../../../src/core/queue/state.ts";
 import { withApply } from "../machines.ts";
 import { patch, patchGetter } from "../patch.ts";
@@ -247,26 +247,26 @@ export const queuePlants: Plants = {
   },
 };
 
-type Machine = StateMachine<QueueResult>;
+type Machine = StateMachine<ShardResult>;
 
 /** Executes a different command than the one in the log. */
-export function rewriting(machine: QueueMachine, rewrite: RewriteQueueCommand): Machine {
-  return withApply<QueueResult>(machine, (entry, emit) =>
+export function rewriting(machine: ShardMachine, rewrite: RewriteQueueCommand): Machine {
+  return withApply<ShardResult>(machine, (entry, emit) =>
     machine.apply(rewritten(entry, machine["state"], rewrite), emit),
   );
 }
 
 /** Runs `work` at each new leader's no-op entry. */
-function atNoop(machine: QueueMachine, work: (state: QueueState) => void): Machine {
-  return withApply<QueueResult>(machine, (entry, emit) => {
+function atNoop(machine: ShardMachine, work: (state: QueueState) => void): Machine {
+  return withApply<ShardResult>(machine, (entry, emit) => {
     machine.apply(entry, emit);
     if (entry.kind === "noop") work(machine["state"]);
   });
 }
 
-function afterRestore(machine: QueueMachine, work: (state: QueueState) => void): Machine {
+function afterRestore(machine: ShardMachine, work: (state: QueueState) => void): Machine {
   return Object.assign(
-    withApply<QueueResult>(machine, (entry, emit) => machine.apply(entry, emit)),
+    withApply<ShardResult>(machine, (entry, emit) => machine.apply(entry, emit)),
     {
       restore: (kept?: KeptPages) => {
         const restoration = machine.restore(kept);

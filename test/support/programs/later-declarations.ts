@@ -22,7 +22,7 @@ if (isDeclared) {
 // These modules read the declarations when they load.
 const { ApiError } = await import("../../../src/api/errors.ts");
 const { snapshotBytes } = await import("../../../src/core/kernel/snapshot-pages.ts");
-const { QueueMachine } = await import("../../../src/core/queue/queue-machine.ts");
+const { ShardMachine } = await import("../../../src/core/shard/shard-machine.ts");
 const { EmbeddedQueues } = await import("../../../src/node/server/features/queues/embedded/embedded-queues.ts");
 const { checkAttributes, checkSettings } = await import("../../../src/node/server/features/queues/capabilities.ts");
 const { ScriptedControlGroup } = await import("../engine/scripted-control-group.ts");
@@ -39,7 +39,7 @@ async function run(level: number) {
     (await app.request(path, { method, body: body ?? null })).json();
   const state = () => {
     const bytes = Buffer.concat([...snapshotBytes(shard.machine.snapshot())]);
-    const copy = new QueueMachine();
+    const copy = new ShardMachine();
     const restoration = copy.restore();
     restoration.take(bytes);
     restoration.finish();

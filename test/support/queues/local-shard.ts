@@ -1,9 +1,9 @@
 import { encodeFeatureLevel, FEATURE_LEVEL } from "../../../src/core/kernel/feature-level.ts";
-import { encodeCommand, type QueueCommand } from "../../../src/core/queue/commands.ts";
-import type { QueueResult } from "../../../src/core/queue/results.ts";
-import type { QueueAnswer } from "../../../src/core/queue/answers.ts";
-import { answerTo, type QueueQuery } from "../../../src/core/queue/queries.ts";
-import { QueueMachine } from "../../../src/core/queue/queue-machine.ts";
+import { encodeCommand, type ShardCommand } from "../../../src/core/shard/commands.ts";
+import type { ShardResult } from "../../../src/core/queue/results.ts";
+import type { ShardAnswer } from "../../../src/core/queue/answers.ts";
+import { answerTo, type ShardQuery } from "../../../src/core/shard/queries.ts";
+import { ShardMachine } from "../../../src/core/shard/shard-machine.ts";
 import { GroupError, type SubmitOptions } from "../../../src/node/server/plumbing/groups/control-group.ts";
 import type { QueueShard } from "../../../src/node/server/features/queues/embedded/shard-client.ts";
 
@@ -39,12 +39,12 @@ export class RunningClock implements LeaseClock {
 
 /** A single-replica shard without log or disk. It applies every command to the real state machine at once. */
 export class LocalShard implements QueueShard {
-  readonly machine = new QueueMachine();
+  readonly machine = new ShardMachine();
   readonly client: QueueShard["client"] = {
     submit: (command, options) => this.submit(command, options),
     close: () => this.clock.stop(),
   };
-  private readonly waiting = new Map<number, (result: QueueResult) => void>();
+  private readonly waiting = new Map<number, (result: ShardResult) => void>();
   private index = 0;
   private sequence = 0;
 
@@ -57,7 +57,7 @@ export class LocalShard implements QueueShard {
     void this.submit({ type: "registerIngress", node: "node1" });
   }
 
-  async read(query: QueueQuery): Promise<QueueAnswer> {
+  async read(query: ShardQuery): Promise<ShardAnswer> {
     return answerTo(this.machine, query, this.leaseTimeMs());
   }
 
@@ -81,11 +81,11 @@ export class LocalShard implements QueueShard {
     return this.clock.nowMs();
   }
 
-  private submit(command: QueueCommand, options: SubmitOptions = {}): Promise<QueueResult> {
+  private submit(command: ShardCommand, options: SubmitOptions = {}): Promise<ShardResult> {
     const { idempotencyKey, signal } = options;
     if (signal?.aborted === true) return Promise.reject(new GroupError("aborted"));
     const sequence = ++this.sequence;
-    const { promise, resolve, reject } = Promise.withResolvers<QueueResult>();
+    const { promise, resolve, reject } = Promise.withResolvers<ShardResult>();
     this.waiting.set(sequence, resolve);
     signal?.addEventListener("abort", () => {
       if (!this.waiting.delete(sequence)) return;

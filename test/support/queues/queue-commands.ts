@@ -1,6 +1,6 @@
 /* Samples of the queue commands. */
 import { limits } from "../../../src/core/kernel/limits.ts";
-import type { QueueCommand } from "../../../src/core/queue/commands.ts";
+import type { ShardCommand } from "../../../src/core/shard/commands.ts";
 import { message } from "../../unit/core/queue/harness.ts";
 
 const { dedupeId: _, ...scheduled } = message("tick", { priority: 3 });
@@ -9,7 +9,7 @@ const receipts = [
   { message: 1, attempt: 2, nonce: 2 ** 48 - 1 },
   { message: 2 ** 52, attempt: 1, nonce: 0 },
 ];
-export const COMMANDS: readonly QueueCommand[] = [
+export const COMMANDS: readonly ShardCommand[] = [
   { type: "registerIngress", node: "elsewhere" },
   {
     type: "publish",
@@ -45,7 +45,7 @@ export const COMMANDS: readonly QueueCommand[] = [
 ];
 
 /** Those of `SQS_LEVEL`. */
-export const SQS_COMMANDS: readonly QueueCommand[] = [
+export const SQS_COMMANDS: readonly ShardCommand[] = [
   {
     type: "setRecord",
     queue: "q",
@@ -64,7 +64,7 @@ const sent = { ...plain, dedupeId: undefined };
 const terms = { destination: undefined, sources: ["a", "b"], isSelective: false, perSecond: 2, max: undefined };
 
 /** Those of `LEVEL_0_4`. */
-export const MOVE_COMMANDS: readonly QueueCommand[] = [
+export const MOVE_COMMANDS: readonly ShardCommand[] = [
   { type: "send", queue: "q", wallMs: 5, messages: [sent] },
   { type: "startMoveTask", queue: "q", wallMs: 5, terms },
   { type: "beginMove", queue: "q", wallMs: 5, target: "b", task: 1, after: 0, messages: [1, 2, 3] },
@@ -74,7 +74,7 @@ export const MOVE_COMMANDS: readonly QueueCommand[] = [
 ];
 
 /** Those that need `LEVEL_0_5`. */
-export const BOUNDS_COMMANDS: readonly QueueCommand[] = [
+export const BOUNDS_COMMANDS: readonly ShardCommand[] = [
   { type: "configure", queue: "q", changes: { maxMessages: 12 } },
   { type: "configure", queue: "q", changes: { maxDeliveries: 2, maxBytes: 0 } },
   { type: "setDefaultBounds", maxMessages: 20, maxBytes: undefined },
@@ -82,7 +82,7 @@ export const BOUNDS_COMMANDS: readonly QueueCommand[] = [
 ];
 
 /** It needs `LEVEL_0_7`. */
-export const CHANGE_FOUND: QueueCommand = {
+export const CHANGE_FOUND: ShardCommand = {
   type: "changeFound",
   queue: "q",
   action: "drop",
@@ -95,7 +95,7 @@ export const CHANGE_FOUND: QueueCommand = {
 };
 
 /** It needs `LEVEL_0_6`. */
-export const SET_JOB_BOUND: QueueCommand = { type: "setJobBound", maxBytes: 300 };
+export const SET_JOB_BOUND: ShardCommand = { type: "setJobBound", maxBytes: 300 };
 
 /** It needs `LEVEL_0_5`. */
 export const RECEIVE_SQS = {
@@ -106,4 +106,4 @@ export const RECEIVE_SQS = {
   visibilityMs: 200,
   nonce: 3,
   takesRuns: true,
-} as const satisfies QueueCommand;
+} as const satisfies ShardCommand;

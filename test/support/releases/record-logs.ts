@@ -2,8 +2,8 @@
 import { CORRECTIONS_LEVEL } from "../levels.ts";
 import { Prng } from "../../../src/core/kernel/prng.ts";
 import type { MachineEntry } from "../../../src/core/machine/types.ts";
-import type * as Commands from "../../../src/core/queue/commands.ts";
-import type { QueueCommand } from "../../../src/core/queue/commands.ts";
+import type * as Commands from "../../../src/core/shard/commands.ts";
+import type { ShardCommand } from "../../../src/core/shard/commands.ts";
 import type * as JobWorkload from "../../../src/sim/workloads/job-client.ts";
 import type * as MachineLogs from "../../fuzz/machine-logs.ts";
 import type * as QueueCommands from "../../fuzz/random-queue-command.ts";
@@ -82,7 +82,7 @@ async function pushLog(seed: number, length: number): Promise<MachineEntry[]> {
   const harness = new Harness(QUEUE_LIMITS);
   const random = new Prng(seed);
   const receipts: QueueCommands.QueueDelivery[] = [];
-  const pushCommand = (queue: string): QueueCommand => {
+  const pushCommand = (queue: string): ShardCommand => {
     const wallMs = harness.nowMs;
     const version = harness.machine.pushView(queue)?.version;
     const dice = random.int(20);
@@ -129,11 +129,11 @@ function withPoints(log: readonly MachineEntry[]): MachineEntry[] {
 
 /** @throws unless the logs have every type of command that the release's shards know */
 async function demandEveryCommand(logs: readonly RecordedLog[]): Promise<void> {
-  const { queueCommands } = await importFrom<typeof Commands>(release, "src/core/queue/commands.ts");
-  const missing = new Set(Object.keys(queueCommands.traits));
+  const { shardCommands } = await importFrom<typeof Commands>(release, "src/core/shard/commands.ts");
+  const missing = new Set(Object.keys(shardCommands.traits));
   for (const { entries } of logs.filter(({ machine }) => machine === "queues")) {
     for (const [kind, , payload] of entries) {
-      if (kind === "command") missing.delete(queueCommands.decode(Uint8Array.fromBase64(payload)).command.type);
+      if (kind === "command") missing.delete(shardCommands.decode(Uint8Array.fromBase64(payload)).command.type);
     }
   }
   if (missing.size > 0) throw new Error(`No log has these commands: ${[...missing].join(", ")}`);

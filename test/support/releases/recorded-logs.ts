@@ -9,7 +9,7 @@ import { limits } from "../../../src/core/kernel/limits.ts";
 import { snapshotBytes } from "../../../src/core/kernel/snapshot-pages.ts";
 import { ControlMachine } from "../../../src/core/control/control-machine.ts";
 import type { MachineEntry } from "../../../src/core/machine/types.ts";
-import { QueueMachine } from "../../../src/core/queue/queue-machine.ts";
+import { ShardMachine } from "../../../src/core/shard/shard-machine.ts";
 import { projectRoot } from "../source-files.ts";
 
 export interface RecordedLog {
@@ -37,14 +37,14 @@ export function readLogs(commit: string): readonly RecordedLog[] {
 }
 
 /** The code that applies a log: that of a release, or that of this version. */
-const currentCode = { limits, ControlMachine, QueueMachine, snapshotBytes };
+const currentCode = { limits, ControlMachine, ShardMachine, snapshotBytes };
 export type MachineCode = typeof currentCode;
 
 type Log = Pick<RecordedLog, "machine" | "limits" | "entries">;
 
-function newMachine(log: Log, code: MachineCode): ControlMachine | QueueMachine {
+function newMachine(log: Log, code: MachineCode): ControlMachine | ShardMachine {
   const bounds = { ...code.limits, ...log.limits } as typeof limits;
-  return log.machine === "locks" ? new code.ControlMachine(bounds) : new code.QueueMachine(bounds);
+  return log.machine === "locks" ? new code.ControlMachine(bounds) : new code.ShardMachine(bounds);
 }
 
 /** Applies the log to a new machine. @returns its state hashes, and its snapshot after the last entry */

@@ -6,7 +6,7 @@ import { expect } from "bun:test";
 import type { JobCommand } from "../../../src/core/jobs/commands.ts";
 import type { JobState, NewJob } from "../../../src/core/jobs/fields.ts";
 import type { MachineEntry } from "../../../src/core/machine/types.ts";
-import type { QueueCommand } from "../../../src/core/queue/commands.ts";
+import type { ShardCommand } from "../../../src/core/shard/commands.ts";
 import type * as MachineLogs from "../../fuzz/machine-logs.ts";
 import type * as QueueHarness from "../../unit/core/queue/harness.ts";
 import type * as TestTable from "../jobs/test-table.ts";
@@ -145,7 +145,7 @@ function redrivesUnderRetention(shard: Shard): void {
 }
 
 function missingQueues(shard: Shard): void {
-  const commands: QueueCommand[] = [
+  const commands: ShardCommand[] = [
     { type: "purge", queue: "purged", part: "live" },
     { type: "purge", queue: "purged-dead", part: "dead" },
     { type: "pause", queue: "paused", paused: true },
@@ -295,7 +295,7 @@ function missesAndDeadLetters(shard: Shard): void {
 /** Sends the commands of topics under idempotency keys, and delivers events to a plain, a full and a FIFO queue. */
 function subscribedQueues(shard: Shard): void {
   const topic = "orders";
-  const twice = (command: QueueCommand, key: string) => {
+  const twice = (command: ShardCommand, key: string) => {
     const first = shard.ask(command, key);
     expect(shard.ask(command, key)).toEqual(first!);
     return first;

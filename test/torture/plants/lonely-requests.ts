@@ -1,10 +1,10 @@
 /** Planted: a push sends nothing while one of its requests is open. */
-import { QueueMachine } from "../../../src/core/queue/queue-machine.ts";
+import { ShardMachine } from "../../../src/core/shard/shard-machine.ts";
 import { patch } from "../../planted/patch.ts";
 
 patch(
-  QueueMachine.prototype,
-  QueueMachine.prototype.pushView,
+  ShardMachine.prototype,
+  ShardMachine.prototype.pushView,
   (original) =>
     function (queue) {
       const view = original.call(this, queue);

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import type { QueueCommand } from "../../../src/core/queue/commands.ts";
+import type { ShardCommand } from "../../../src/core/shard/commands.ts";
 import { ClockSetter } from "../../../src/node/server/features/queues/embedded/clock-setter.ts";
 import { Harness } from "../core/queue/harness.ts";
 
@@ -7,8 +7,8 @@ const WALL_MS = 1_800_000_000_000;
 
 function leader() {
   const harness = new Harness();
-  const sent: QueueCommand[] = [];
-  const client = { submit: async (command: QueueCommand) => (sent.push(command), harness.ask(command)) };
+  const sent: ShardCommand[] = [];
+  const client = { submit: async (command: ShardCommand) => (sent.push(command), harness.ask(command)) };
   const shard = { group: 1, machine: harness.machine, client, leads: () => true, leaseTimeMs: () => harness.nowMs };
   return { harness, sent, setter: new ClockSetter([shard as never]) };
 }

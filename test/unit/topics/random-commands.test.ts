@@ -1,9 +1,9 @@
 /** Random commands reach what the torture's short runs do not: deleted queues, vanished topics and frequent snapshots. */
 import { expect, test } from "bun:test";
 import { Prng } from "../../../src/core/kernel/prng.ts";
-import { decodeCommand } from "../../../src/core/queue/commands.ts";
-import { QueueMachine } from "../../../src/core/queue/queue-machine.ts";
-import { topicCommands } from "../../../src/core/queue/topics.ts";
+import { decodeCommand } from "../../../src/core/shard/commands.ts";
+import { ShardMachine } from "../../../src/core/shard/shard-machine.ts";
+import { topicCommands } from "../../../src/core/topics/commands.ts";
 import { readEvents } from "../../../src/core/topics/read.ts";
 import type { TopicTable } from "../../../src/core/topics/table.ts";
 import { QUEUE_LIMITS, topicRun } from "../../fuzz/machine-logs.ts";
@@ -23,7 +23,7 @@ test("the random commands include every command of topics", () => {
 test.each(variedSeeds(1, 3))("seed %d: a replica that keeps restoring its snapshot has the same topics", (seed) => {
   const original = topicRun(seed, 300);
   const replica = new Harness(QUEUE_LIMITS);
-  replica.machine = new QueueMachine(QUEUE_LIMITS);
+  replica.machine = new ShardMachine(QUEUE_LIMITS);
   for (const entry of original.log) {
     replica.machine.apply(entry, () => {});
     if (entry.index % 25 === 0) replica.machine = replica.restored();

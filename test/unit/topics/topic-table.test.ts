@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { limits } from "../../../src/core/kernel/limits.ts";
 import { MemoryPages } from "../../../src/core/queue/pages.ts";
-import { QueueMachine } from "../../../src/core/queue/queue-machine.ts";
+import { ShardMachine } from "../../../src/core/shard/shard-machine.ts";
 import { readEvents } from "../../../src/core/topics/read.ts";
 import { listTopics, viewTopic } from "../../../src/core/topics/views.ts";
 import { bodyOf, Harness, snapshotOf } from "../core/queue/harness.ts";
@@ -20,7 +20,7 @@ function subscribe(harness: Harness, topic: string, queue: string) {
   return harness.ask({ type: "subscribeQueue", topic, queue, inbox: inbox.id, version: inbox.version, keys: ["*"] });
 }
 
-function keptBy({ topics }: QueueMachine, topic: string): string[] {
+function keptBy({ topics }: ShardMachine, topic: string): string[] {
   return readEvents(topics, { topic, from: "start", after: 0, keys: ["*"], limit: 1_000 }).events.map(bodyOf);
 }
 
@@ -56,7 +56,7 @@ describe("small topics that come and go", () => {
   function afterWave(count: number) {
     const harness = new Harness();
     const pages = new MemoryPages();
-    harness.machine = new QueueMachine(limits, () => pages);
+    harness.machine = new ShardMachine(limits, () => pages);
     for (const entry of harness.log) harness.machine.apply(entry, () => {});
     for (let number = 0; number < count; number++) publish(harness, `answer-${number}`, "x".repeat(200), "end");
     harness.nowMs += 6 * MINUTE_MS;

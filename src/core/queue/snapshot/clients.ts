@@ -6,7 +6,7 @@ import { optional } from "../../machine/fields.ts";
 import { workerReport } from "../fields.ts";
 import type { Queue } from "../queue.ts";
 import { RequestClient, type Subscriber, Subscription } from "../records.ts";
-import { keepResult } from "../request-ids.ts";
+import { keepResult } from "../../shard/request-ids.ts";
 import { readKeptReply, writeKeptReply } from "../results.ts";
 import type { QueueState } from "../state.ts";
 import { addSubscription } from "../subscribe.ts";

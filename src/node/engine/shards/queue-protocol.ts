@@ -1,9 +1,9 @@
-import { encodeCommand, type QueueCommand, usesReserve } from "../../../core/queue/commands.ts";
-import { decodeResult, encodeResult, type QueueResult } from "../../../core/queue/results.ts";
+import { encodeCommand, type ShardCommand, usesReserve } from "../../../core/shard/commands.ts";
+import { decodeResult, encodeResult, type ShardResult } from "../../../core/queue/results.ts";
 import type { OperationOptions, OperationProtocol } from "../consensus/ingress.ts";
 
 /** The commands and codecs with which node `nodeId` submits operations to a shard's queue state machine. */
-export function queueProtocol(nodeId: string): OperationProtocol<QueueCommand, QueueResult> {
+export function queueProtocol(nodeId: string): OperationProtocol<ShardCommand, ShardResult> {
   return {
     encode: encodeCommand,
     register: { type: "registerIngress", node: nodeId },
@@ -18,7 +18,7 @@ export function queueProtocol(nodeId: string): OperationProtocol<QueueCommand, Q
  * The ingress options for a command. Commands that settle, return or purge messages use the reserved capacity
  * (rule R9).
  */
-export function queueOperationOptions(command: QueueCommand, idempotencyKey: string | undefined): OperationOptions {
+export function queueOperationOptions(command: ShardCommand, idempotencyKey: string | undefined): OperationOptions {
   if (
     command.type === "receive" ||
     command.type === "receiveRuns" ||
@@ -34,7 +34,7 @@ export function queueOperationOptions(command: QueueCommand, idempotencyKey: str
  * Purges and trims of job events free disk space, so they may use the reserved capacity. They are not part of
  * `usesReserve`, because the state machine also uses that function for replicated limits, which must not change.
  */
-function freesSpace(command: QueueCommand): boolean {
+function freesSpace(command: ShardCommand): boolean {
   const inner = command.type === "numbered" ? command.command : command;
   return inner.type === "jobs" ? inner.commands.every(({ type }) => type === "trimEvents") : inner.type === "purge";
 }

@@ -13,8 +13,8 @@ import {
   type MachineEntry,
   STALE_OPERATION,
 } from "../../../../src/core/machine/types.ts";
-import { encodeCommand as encodeQueueCommand, type OwnQueueCommand } from "../../../../src/core/queue/commands.ts";
-import { QueueMachine } from "../../../../src/core/queue/queue-machine.ts";
+import { encodeCommand as encodeQueueCommand, type OwnShardCommand } from "../../../../src/core/shard/commands.ts";
+import { ShardMachine } from "../../../../src/core/shard/shard-machine.ts";
 import { message } from "../queue/harness.ts";
 
 const bounds = {
@@ -26,7 +26,7 @@ const bounds = {
 };
 
 interface Subsystem<Command> {
-  readonly create: () => ControlMachine | QueueMachine;
+  readonly create: () => ControlMachine | ShardMachine;
   readonly encode: (envelope: Envelope<Command | CommonCommand>) => Uint8Array;
   /** An unreserved command that adds a session or a message. A different `n` makes it a different request. */
   readonly add: (n: number) => Command;
@@ -168,8 +168,8 @@ describeMachine<LockCommand>("locks", {
   reserved: { type: "closeSession", session: "unknown" },
 });
 
-describeMachine<OwnQueueCommand>("queues", {
-  create: () => new QueueMachine(bounds),
+describeMachine<OwnShardCommand>("queues", {
+  create: () => new ShardMachine(bounds),
   encode: encodeQueueCommand,
   add: (n) => ({ type: "publish", queue: "q", wallMs: 0, messages: [message(`m${n}`)] }),
   reserved: {

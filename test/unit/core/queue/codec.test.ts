@@ -3,8 +3,8 @@ import * as fc from "fast-check";
 import { InvariantError } from "../../../../src/core/kernel/assert.ts";
 import { DecodeError } from "../../../../src/core/kernel/bytes.ts";
 import { limits } from "../../../../src/core/kernel/limits.ts";
-import { decodeCommand, encodeCommand, type QueueCommand } from "../../../../src/core/queue/commands.ts";
-import { QueueMachine } from "../../../../src/core/queue/queue-machine.ts";
+import { decodeCommand, encodeCommand, type ShardCommand } from "../../../../src/core/shard/commands.ts";
+import { ShardMachine } from "../../../../src/core/shard/shard-machine.ts";
 import { bytesOf, Harness, message, small } from "./harness.ts";
 import {
   BOUNDS_COMMANDS,
@@ -28,7 +28,7 @@ const COMMANDS = [
   { type: "setClock", wallMs: 1_800_000_000_000 } as const,
 ];
 
-function encoded(command: QueueCommand): Uint8Array {
+function encoded(command: ShardCommand): Uint8Array {
   return encodeCommand({ ingress: 5, sequence: 6, floor: 6, idempotencyKey: "k", command });
 }
 
@@ -47,7 +47,7 @@ describe("a command", () => {
     { type: "receive", queue: "q", max: 1, waitMs: 0, visibilityMs: 1, nonce: 0 },
     { type: "configure", queue: "q", changes: { visibilityMs: 1 } },
     { type: "settle", queue: "q", receipts: [], settlement: { type: "ack" } },
-  ] as QueueCommand[])("is not encoded if it is invalid: %j", (command) => {
+  ] as ShardCommand[])("is not encoded if it is invalid: %j", (command) => {
     expect(() => encoded(command)).toThrow(InvariantError);
   });
 
@@ -111,7 +111,7 @@ describe("a snapshot", () => {
     for (let at = 0; at < bytes.length; at++) {
       const copy = Uint8Array.from(bytes);
       copy[at] = (copy[at] ?? 0) ^ (1 << (at % 8));
-      const restoration = new QueueMachine(small).restore();
+      const restoration = new ShardMachine(small).restore();
       try {
         restoration.take(copy);
         restoration.finish();
@@ -123,7 +123,7 @@ describe("a snapshot", () => {
     // Most undetected damage is in bodies, names and unconstrained numbers. The file's checksum catches that.
     expect(refused).toBeGreaterThan(bytes.length / 4);
     expect(() => {
-      const restoration = new QueueMachine(small).restore();
+      const restoration = new ShardMachine(small).restore();
       restoration.take(bytes.subarray(0, bytes.length - 1));
       restoration.finish();
     }).toThrow(DecodeError);
@@ -132,7 +132,7 @@ describe("a snapshot", () => {
   test("is restored from pieces of any size", () => {
     const harness = busy();
     const bytes = bytesOf(harness.machine);
-    const copy = new QueueMachine(small);
+    const copy = new ShardMachine(small);
     const restoration = copy.restore();
     for (let at = 0; at < bytes.length; at += 7) restoration.take(bytes.subarray(at, at + 7));
     restoration.finish();

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { fingerprint } from "../../../../src/core/queue/commands.ts";
+import { fingerprint } from "../../../../src/core/shard/commands.ts";
 
 const nack = (delayMs: number, reason?: string): number =>
   fingerprint({

@@ -2,15 +2,15 @@ import { encodeFeatureLevel, FEATURE_LEVEL } from "../../../../src/core/kernel/f
 import { limits } from "../../../../src/core/kernel/limits.ts";
 import { snapshotBytes } from "../../../../src/core/kernel/snapshot-pages.ts";
 import type { MachineEntry, Outcome } from "../../../../src/core/machine/types.ts";
-import { encodeCommand, type QueueCommand } from "../../../../src/core/queue/commands.ts";
+import { encodeCommand, type ShardCommand } from "../../../../src/core/shard/commands.ts";
 import type { DeliveryId } from "../../../../src/core/queue/fields.ts";
-import type { QueueResult, TakenMessage } from "../../../../src/core/queue/results.ts";
+import type { ShardResult, TakenMessage } from "../../../../src/core/queue/results.ts";
 import type { Subscribe } from "../../../../src/core/queue/subscribe.ts";
-import { QueueMachine } from "../../../../src/core/queue/queue-machine.ts";
+import { ShardMachine } from "../../../../src/core/shard/shard-machine.ts";
 import type { QueueLimits } from "../../../../src/core/queue/state.ts";
 import type { NewMessage, Settlement } from "../../../../src/core/queue/types.ts";
 
-export type QueueOutcome = Outcome<QueueResult>;
+export type QueueOutcome = Outcome<ShardResult>;
 
 const EMPTY = new Uint8Array(0);
 const utf8 = new TextEncoder();
@@ -35,7 +35,7 @@ export function bodyOf({ body }: { readonly body: Uint8Array }): string {
 
 /** A queue machine with its log and one ingress. */
 export class Harness {
-  machine: QueueMachine;
+  machine: ShardMachine;
   index = 0;
   nowMs = 1_000;
   sequence = 0;
@@ -50,14 +50,14 @@ export class Harness {
     /** The group's feature level. */
     level = FEATURE_LEVEL,
   ) {
-    this.machine = new QueueMachine(bounds);
+    this.machine = new ShardMachine(bounds);
     this.ingress = ingress;
     this.apply("feature", encodeFeatureLevel(level));
     this.ask({ type: "registerIngress", node: "node1" });
   }
 
   /** @returns the immediate result, or undefined if the operation waits */
-  ask(command: QueueCommand, idempotencyKey?: string): QueueResult | undefined {
+  ask(command: ShardCommand, idempotencyKey?: string): ShardResult | undefined {
     const sequence = ++this.sequence;
     const outcomes = this.entry({ ingress: this.ingress, sequence, floor: 1, idempotencyKey, command });
     return outcomes.findLast((outcome) => outcome.sequence === sequence)?.result;
@@ -132,8 +132,8 @@ export class Harness {
   }
 
   /** A new machine restored from this one's snapshot. */
-  restored(): QueueMachine {
-    const copy = new QueueMachine(this.bounds);
+  restored(): ShardMachine {
+    const copy = new ShardMachine(this.bounds);
     const restoration = copy.restore();
     restoration.take(bytesOf(this.machine));
     restoration.finish();
@@ -141,10 +141,10 @@ export class Harness {
   }
 }
 
-export function bytesOf(machine: QueueMachine): Buffer {
+export function bytesOf(machine: ShardMachine): Buffer {
   return Buffer.concat([...snapshotBytes(machine.snapshot())]);
 }
 
-export function snapshotOf(machine: QueueMachine): string {
+export function snapshotOf(machine: ShardMachine): string {
   return bytesOf(machine).toString("base64");
 }

@@ -3,7 +3,7 @@ import { describe, expect, test } from "bun:test";
 import { crc32c } from "../../../../src/core/kernel/crc32c.ts";
 import { LEVEL_0_4, LEVEL_0_5, LEVEL_0_6 } from "../../../support/levels.ts";
 import { decodeAnswer, encodeAnswer } from "../../../../src/core/queue/answers.ts";
-import { answerTo, levelOfQuery, type QueueQuery } from "../../../../src/core/queue/queries.ts";
+import { answerTo, levelOfQuery, type ShardQuery } from "../../../../src/core/shard/queries.ts";
 import { BOUNDS_COMMANDS, SET_JOB_BOUND } from "../../../support/queues/queue-commands.ts";
 import { bytesOf, Harness, message, small } from "./harness.ts";
 
@@ -22,7 +22,7 @@ function shardAt(level: number): Harness {
   return shard;
 }
 
-const QUERIES: readonly QueueQuery[] = [
+const QUERIES: readonly ShardQuery[] = [
   { type: "queues", prefix: "", after: "", limit: 10 },
   { type: "record", queue: "sqs" },
 ];

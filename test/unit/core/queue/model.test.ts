@@ -10,10 +10,10 @@ import {
 } from "../../../support/levels.ts";
 import { limits } from "../../../../src/core/kernel/limits.ts";
 import { Prng } from "../../../../src/core/kernel/prng.ts";
-import type { QueueCommand } from "../../../../src/core/queue/commands.ts";
+import type { ShardCommand } from "../../../../src/core/shard/commands.ts";
 import type { DeliveryId } from "../../../../src/core/queue/fields.ts";
-import type { QueueResult } from "../../../../src/core/queue/results.ts";
-import { QueueMachine } from "../../../../src/core/queue/queue-machine.ts";
+import type { ShardResult } from "../../../../src/core/queue/results.ts";
+import { ShardMachine } from "../../../../src/core/shard/shard-machine.ts";
 import type { MessageState, NewMessage } from "../../../../src/core/queue/types.ts";
 import { variedSeeds } from "../../../support/seed.ts";
 import { bodyOf, Harness, message, small, snapshotOf, subscribing } from "./harness.ts";
@@ -42,7 +42,7 @@ class RandomCommands {
     return this.level >= CORRECTIONS_LEVEL;
   }
 
-  learn(sequence: number, command: QueueCommand, result: QueueResult | undefined): void {
+  learn(sequence: number, command: ShardCommand, result: ShardResult | undefined): void {
     if (!("waitMs" in command)) return;
     if (result === undefined) this.waiting.push(sequence);
     else if (result.type === "received") {
@@ -53,7 +53,7 @@ class RandomCommands {
     }
   }
 
-  next(sequence: number, machine: QueueMachine): QueueCommand {
+  next(sequence: number, machine: ShardMachine): ShardCommand {
     const { random } = this;
     const queue = random.pick(QUEUES);
     if (this.level >= SQS_LEVEL && random.chance(0.25)) return this.forSqs(queue, machine);
@@ -97,7 +97,7 @@ class RandomCommands {
     return { type: "redrive", queue, max: 1 + random.int(5) };
   }
 
-  private forSqs(queue: string, machine: QueueMachine): QueueCommand {
+  private forSqs(queue: string, machine: ShardMachine): ShardCommand {
     const { random } = this;
     const draw = random.next();
     if (draw < 0.02) return { type: "deleteQueue", queue };
@@ -143,7 +143,7 @@ class RandomCommands {
     });
   }
 
-  private settlement(queue: string): QueueCommand {
+  private settlement(queue: string): ShardCommand {
     const { random } = this;
     const known = this.receipts.length > 0 && random.chance(0.9) ? random.pick(this.receipts) : undefined;
     const receipt = known ?? { queue, message: 1 + random.int(60), attempt: 1, nonce: 5 };
@@ -190,9 +190,9 @@ function run(seed: number, commands: number, level = FEATURE_LEVEL): { harness: 
   const random = new Prng(seed);
   const source = new RandomCommands(random, level);
   const harness = new Harness({ ...(seed % 2 === 0 ? CRAMPED : small), maxReceiveBytes: 12 }, 1, level);
-  const results = new Map<number, QueueResult | undefined>();
+  const results = new Map<number, ShardResult | undefined>();
   const model = new Model(harness.bounds, (sequence, result) => results.set(sequence, result), level);
-  const asked = new Map<number, QueueCommand>();
+  const asked = new Map<number, ShardCommand>();
   harness.outcomes.length = 0;
   model.nowMs = harness.nowMs;
   for (let i = 0; i < commands; i++) {
@@ -226,7 +226,7 @@ function run(seed: number, commands: number, level = FEATURE_LEVEL): { harness: 
 
 /** Checks that replaying the whole log gives the same state as the harness's restored machine. */
 function expectSameAfterReplay({ machine, log, bounds }: Harness): void {
-  const other = new QueueMachine(bounds);
+  const other = new ShardMachine(bounds);
   for (const entry of log) other.apply(entry, () => {});
   expect(other.stateHash()).toBe(machine.stateHash());
   expect(snapshotOf(other)).toBe(snapshotOf(machine));
@@ -281,7 +281,7 @@ describe("the queue machine matches the reference model", () => {
 
   test("and has the same state hash however much it pages out", () => {
     const { machine, log, bounds } = run(100, 400).harness;
-    const roomy = new QueueMachine({ ...limits, maxReceiveBytes: bounds.maxReceiveBytes });
+    const roomy = new ShardMachine({ ...limits, maxReceiveBytes: bounds.maxReceiveBytes });
     for (const entry of log) roomy.apply(entry, () => {});
     expect(roomy.digest()).not.toBe(machine.digest());
     expect(roomy.stateHash()).toBe(machine.stateHash());

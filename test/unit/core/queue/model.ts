@@ -1,8 +1,8 @@
 import { CORRECTIONS_LEVEL, LEVEL_0_4, LEVEL_0_8, WORKER_LEVEL } from "../../../support/levels.ts";
 import { backOffMs, deliveryNonce } from "../../../../src/core/queue/back-off.ts";
-import type { QueueCommand } from "../../../../src/core/queue/commands.ts";
+import type { ShardCommand } from "../../../../src/core/shard/commands.ts";
 import type { DeliveryId } from "../../../../src/core/queue/fields.ts";
-import type { QueueResult, TakenMessage } from "../../../../src/core/queue/results.ts";
+import type { ShardResult, TakenMessage } from "../../../../src/core/queue/results.ts";
 import { DEFAULT_SETTINGS } from "../../../../src/core/queue/settings.ts";
 import type { QueueLimits } from "../../../../src/core/queue/state.ts";
 import type { QueueSettings } from "../../../../src/core/queue/queue-settings.ts";
@@ -72,7 +72,7 @@ interface ModelQueue {
 /** The model does not know versions. Any other version above 0 stands for the present one. */
 export const STALE_VERSION = Number.MAX_SAFE_INTEGER;
 
-type Told = (sequence: number, result: QueueResult | undefined) => void;
+type Told = (sequence: number, result: ShardResult | undefined) => void;
 
 export class Model {
   nowMs = 0;
@@ -110,7 +110,7 @@ export class Model {
     return queue;
   }
 
-  apply(sequence: number, command: QueueCommand): void {
+  apply(sequence: number, command: ShardCommand): void {
     if (this.cancelled.has(sequence)) this.told(sequence, { type: "error", code: "cancelled" });
     else {
       const result = this.execute(sequence, command);
@@ -139,7 +139,7 @@ export class Model {
     return state === "dead" ? found.sort((a, b) => a.died - b.died) : found.sort((a, b) => a.number - b.number);
   }
 
-  private execute(sequence: number, command: QueueCommand): QueueResult | undefined {
+  private execute(sequence: number, command: ShardCommand): ShardResult | undefined {
     const isOfMessages = ["giveBack", "settle", "cancel", "ackLate", "setRecord"].includes(command.type);
     if (!isOfMessages && "queue" in command) this.touched.add(command.queue);
     switch (command.type) {
@@ -198,7 +198,7 @@ export class Model {
     }
   }
 
-  private executeForSqs(command: QueueCommand): QueueResult {
+  private executeForSqs(command: ShardCommand): ShardResult {
     switch (command.type) {
       case "setRecord":
         return { type: "counted", count: this.setRecord(command) ? 1 : 0 };
@@ -244,7 +244,7 @@ export class Model {
     return queue.settings;
   }
 
-  private setRecord({ queue: name, version, record, changes }: Extract<QueueCommand, { type: "setRecord" }>): boolean {
+  private setRecord({ queue: name, version, record, changes }: Extract<ShardCommand, { type: "setRecord" }>): boolean {
     const queue = this.queue(name);
     if (version === STALE_VERSION || (version === 0) !== (queue.retentionMs === undefined)) return false;
     for (const message of this.messages) {
@@ -327,7 +327,7 @@ export class Model {
     return waits;
   }
 
-  private giveBack({ queue, receipts }: Extract<QueueCommand, { type: "giveBack" }>): QueueResult {
+  private giveBack({ queue, receipts }: Extract<ShardCommand, { type: "giveBack" }>): ShardResult {
     const ends = receipts.map((receipt) => {
       const message = this.out(queue, receipt);
       if (typeof message === "string") return message;
@@ -441,7 +441,7 @@ export class Model {
     )[0];
   }
 
-  private receive(receiver: ModelReceiver, waitMs: number): QueueResult | undefined {
+  private receive(receiver: ModelReceiver, waitMs: number): ShardResult | undefined {
     this.touched.add(receiver.queue);
     const taken = this.firstInLine(receiver.queue) !== undefined ? undefined : this.takeUpTo(receiver);
     if (taken !== undefined) return taken;
@@ -452,7 +452,7 @@ export class Model {
     return this.nothingFor(receiver);
   }
 
-  private nothingFor({ queue, visibilityMs }: ModelReceiver): QueueResult {
+  private nothingFor({ queue, visibilityMs }: ModelReceiver): ShardResult {
     return { type: "received", visibilityMs: visibilityMs ?? this.queue(queue).settings.visibilityMs, messages: [] };
   }
 
@@ -492,7 +492,7 @@ export class Model {
     this.touched.clear();
   }
 
-  private takeUpTo(receiver: ModelReceiver): QueueResult | undefined {
+  private takeUpTo(receiver: ModelReceiver): ShardResult | undefined {
     const messages: TakenMessage[] = [];
     const queue = this.queues.get(receiver.queue);
     if (queue === undefined) return undefined;
@@ -548,7 +548,7 @@ export class Model {
   }
 
   private settle(
-    { queue, settlement }: Extract<QueueCommand, { type: "settle" }>,
+    { queue, settlement }: Extract<ShardCommand, { type: "settle" }>,
     receipt: { message: number; attempt: number; nonce: number },
   ): SettlementResult {
     const message = this.out(queue, receipt);

@@ -3,7 +3,7 @@ import { DecodeError } from "../../../../src/core/kernel/bytes.ts";
 import { CONTINUITY_LEVEL, LEVEL_0_5, LEVEL_0_6 } from "../../../support/levels.ts";
 import { pageSum, type KeptPages, type SnapshotPage } from "../../../../src/core/kernel/snapshot-pages.ts";
 import type { MemoryPages } from "../../../../src/core/queue/pages.ts";
-import { QueueMachine } from "../../../../src/core/queue/queue-machine.ts";
+import { ShardMachine } from "../../../../src/core/shard/shard-machine.ts";
 import formerContent from "./format-1.json";
 import { bodyOf, bytesOf, Harness, message, small } from "./harness.ts";
 
@@ -48,7 +48,7 @@ class Kept implements KeptPages {
   }
 }
 
-function restoredWithPages(machine: QueueMachine, limits = bounds): { copy: QueueMachine; kept: Kept } {
+function restoredWithPages(machine: ShardMachine, limits = bounds): { copy: ShardMachine; kept: Kept } {
   const pieces = [...machine.snapshot()];
   // Load the pages now, so that later changes to the original do not affect them.
   const contents = pieces.flatMap((piece) => {
@@ -57,7 +57,7 @@ function restoredWithPages(machine: QueueMachine, limits = bounds): { copy: Queu
     return [{ id: piece.id, load: () => content }];
   });
   const kept = new Kept(contents);
-  const copy = new QueueMachine(limits);
+  const copy = new ShardMachine(limits);
   const restoration = copy.restore(kept);
   for (const piece of pieces) {
     if (piece instanceof Uint8Array) restoration.take(piece);
@@ -119,7 +119,7 @@ describe("a long backlog", () => {
 
   test("rejects a misplaced or wrong page reference", () => {
     const [head, ...rest] = backlog(40).machine.snapshot();
-    const restoration = (): ReturnType<QueueMachine["restore"]> => new QueueMachine(bounds).restore(new Kept([]));
+    const restoration = (): ReturnType<ShardMachine["restore"]> => new ShardMachine(bounds).restore(new Kept([]));
     expect(() => restoration().refer(1)).toThrow(DecodeError);
     const first = restoration();
     first.take(head as Uint8Array);
@@ -131,7 +131,7 @@ describe("a long backlog", () => {
   });
 
   test("is restored from a format 1 snapshot", () => {
-    const machine = new QueueMachine(small);
+    const machine = new ShardMachine(small);
     const restoration = machine.restore();
     const content = Bun.gunzipSync(Buffer.from(formerContent.content, "base64"));
     for (let at = 0; at < content.length; at += 1_000) restoration.take(content.subarray(at, at + 1_000));
@@ -141,7 +141,7 @@ describe("a long backlog", () => {
       ...Array.from({ length: 700 }, (_, i) => `m${i}`),
       ...Array.from({ length: 40 }, (_, i) => `late ${i}`),
     ]);
-    const again = new QueueMachine(small);
+    const again = new ShardMachine(small);
     const next = again.restore();
     next.take(bytesOf(machine));
     next.finish();

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { MemoryPages } from "../../../../src/core/queue/pages.ts";
-import { PinnedPages } from "../../../../src/core/queue/pinned-pages.ts";
+import { PinnedPages } from "../../../../src/core/shard/pinned-pages.ts";
 
 function store(ids: readonly number[]) {
   const inner = new MemoryPages();

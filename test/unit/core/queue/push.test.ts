@@ -5,7 +5,7 @@ import { limits } from "../../../../src/core/kernel/limits.ts";
 import { decodeAnswer, encodeAnswer } from "../../../../src/core/queue/answers.ts";
 import { pushVisibilityMs } from "../../../../src/core/queue/push-fields.ts";
 import type { TakenMessage } from "../../../../src/core/queue/results.ts";
-import { QueueMachine } from "../../../../src/core/queue/queue-machine.ts";
+import { ShardMachine } from "../../../../src/core/shard/shard-machine.ts";
 import { QUEUE_LIMITS, queueRun } from "../../../fuzz/machine-logs.ts";
 import { variedSeeds } from "../../../support/seed.ts";
 import { contentOf, restoreInto } from "../locks/snapshots.ts";
@@ -35,7 +35,7 @@ function pushing() {
 test("a lost pusher keeps its places until its deadline, and fails no message, also after a snapshot", () => {
   const { shard, take } = pushing();
   expect([take(9).length, take(9).length]).toEqual([2, 0]);
-  const restored = new QueueMachine();
+  const restored = new ShardMachine();
   restoreInto(restored as never, contentOf(shard.machine as never));
   expect(restored.digest()).toBe(shard.machine.digest());
   shard.machine = restored;
@@ -161,7 +161,7 @@ describe("retries", () => {
   test.each(variedSeeds(1, 5))("seed %d: a replica that keeps restoring its snapshot takes the same ones", (seed) => {
     const original = queueRun(LEVEL_0_7, seed, 1_500);
     const replica = new Harness(QUEUE_LIMITS);
-    replica.machine = new QueueMachine(QUEUE_LIMITS);
+    replica.machine = new ShardMachine(QUEUE_LIMITS);
     for (const entry of original.log) {
       replica.machine.apply(entry, () => {});
       if (entry.index % 25 === 0) replica.machine = replica.restored();

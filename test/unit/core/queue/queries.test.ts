@@ -1,17 +1,17 @@
 import { describe, expect, test } from "bun:test";
-import { encodeCommand, type QueueCommand } from "../../../../src/core/queue/commands.ts";
-import { decodeResult, encodeResult, type QueueResult } from "../../../../src/core/queue/results.ts";
+import { encodeCommand, type ShardCommand } from "../../../../src/core/shard/commands.ts";
+import { decodeResult, encodeResult, type ShardResult } from "../../../../src/core/queue/results.ts";
 import { decodeAnswer, encodeAnswer } from "../../../../src/core/queue/answers.ts";
-import { answerTo, decodeQuery, encodeQuery, type QueueQuery } from "../../../../src/core/queue/queries.ts";
-import { QueueMachine } from "../../../../src/core/queue/queue-machine.ts";
+import { answerTo, decodeQuery, encodeQuery, type ShardQuery } from "../../../../src/core/shard/queries.ts";
+import { ShardMachine } from "../../../../src/core/shard/shard-machine.ts";
 import { DEFAULT_SETTINGS } from "../../../../src/core/queue/settings.ts";
 
 const body = (text: string): Uint8Array => new TextEncoder().encode(text);
 const plain = { delayMs: 0, priority: 0, dedupeId: undefined, groupKey: undefined, expiresMs: 0 };
 
-function machineAfter(commands: readonly QueueCommand[]): QueueMachine {
-  const machine = new QueueMachine();
-  const all: QueueCommand[] = [{ type: "registerIngress", node: "n" }, ...commands];
+function machineAfter(commands: readonly ShardCommand[]): ShardMachine {
+  const machine = new ShardMachine();
+  const all: ShardCommand[] = [{ type: "registerIngress", node: "n" }, ...commands];
   for (const [i, command] of all.entries()) {
     const payload = encodeCommand({ ingress: 1, sequence: i + 1, floor: 1, idempotencyKey: undefined, command });
     machine.apply({ index: i + 1, kind: "command", leaseTimeMs: 100, payload }, () => {});
@@ -39,7 +39,7 @@ describe("a query about a shard", () => {
       schedule: { id: "s", cron: "* * * * *", zone: "UTC", missed: "skip", message: { ...plain, body: body("tick") } },
     },
   ]);
-  const queries: QueueQuery[] = [
+  const queries: ShardQuery[] = [
     { type: "queue", queue: "a" },
     { type: "queue", queue: "never used" },
     { type: "queues", prefix: "", after: "", limit: 10 },
@@ -80,7 +80,7 @@ describe("a query about a shard", () => {
 });
 
 describe("a result", () => {
-  const results: QueueResult[] = [
+  const results: ShardResult[] = [
     { type: "registered" },
     {
       type: "published",

@@ -10,9 +10,9 @@ import {
   type BasicCommand,
   decodeCommand,
   encodeCommand,
-  type QueueCommand,
-} from "../../../../src/core/queue/commands.ts";
-import { decodeResult, encodeResult, type QueueResult } from "../../../../src/core/queue/results.ts";
+  type ShardCommand,
+} from "../../../../src/core/shard/commands.ts";
+import { decodeResult, encodeResult, type ShardResult } from "../../../../src/core/queue/results.ts";
 import { variedSeeds } from "../../../support/seed.ts";
 import { bytesOf, Harness, message, snapshotOf, subscribing } from "./harness.ts";
 
@@ -20,7 +20,7 @@ const PUBLISH = { type: "publish", queue: "q", wallMs: 1, messages: [message("a"
 const PURGE = { type: "purge", queue: "q", part: "live" } as const;
 const ENVELOPE = { ingress: 1, sequence: 1, floor: 1, idempotencyKey: undefined };
 
-function numbered(client: number, sequence: number, floor = 1, command: BasicCommand = PUBLISH): QueueCommand {
+function numbered(client: number, sequence: number, floor = 1, command: BasicCommand = PUBLISH): ShardCommand {
   return { type: "numbered", id: { client, sequence, floor }, command };
 }
 
@@ -90,7 +90,7 @@ test("seeded copies in any order execute once, on a replica that is restored and
     const random = new Prng(seed);
     const [steady, restored] = [new Harness(), new Harness()];
     const floors = [0, 1, 1, 1];
-    const results = new Map<string, QueueResult>();
+    const results = new Map<string, ShardResult>();
     for (let step = 0; step < 200; step++) {
       const client = 1 + random.int(3);
       const sequence = Math.max(1, floors[client]! - 2 + random.int(8));

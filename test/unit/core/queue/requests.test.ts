@@ -1,10 +1,10 @@
 import { describe, expect, test } from "bun:test";
 import { CORRECTIONS_LEVEL } from "../../../support/levels.ts";
 import { limits } from "../../../../src/core/kernel/limits.ts";
-import type { QueueCommand } from "../../../../src/core/queue/commands.ts";
+import type { ShardCommand } from "../../../../src/core/shard/commands.ts";
 import { bodyOf, Harness, message, small } from "./harness.ts";
 
-function publishOf(body: string): QueueCommand {
+function publishOf(body: string): ShardCommand {
   return { type: "publish", queue: "q", wallMs: 1, messages: [message(body)] };
 }
 
@@ -150,7 +150,7 @@ describe("a limit", () => {
   ] as const)("%s is named in the refusal", (limit, command) => {
     const harness = new Harness({ ...limits, maxReceivers: 0, maxDedupeIds: 1, maxQueuedBytes: 50 });
     harness.publish("other", message("a", { dedupeId: "1" }));
-    expect(harness.ask(command as QueueCommand)).toEqual({ type: "error", code: "limit", limit });
+    expect(harness.ask(command as ShardCommand)).toEqual({ type: "error", code: "limit", limit });
   });
 });
 

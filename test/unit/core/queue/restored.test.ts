@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { encodeCommand } from "../../../../src/core/queue/commands.ts";
+import { encodeCommand } from "../../../../src/core/shard/commands.ts";
 import { Harness, message, type QueueOutcome } from "./harness.ts";
 
 describe("a replica that was restored from a snapshot", () => {

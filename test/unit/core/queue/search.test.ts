@@ -4,8 +4,8 @@ import { limits } from "../../../../src/core/kernel/limits.ts";
 import { Prng } from "../../../../src/core/kernel/prng.ts";
 import { decodeAnswer } from "../../../../src/core/queue/answers.ts";
 import { MemoryPages } from "../../../../src/core/queue/pages.ts";
-import { encodeQuery } from "../../../../src/core/queue/queries.ts";
-import { QueueMachine } from "../../../../src/core/queue/queue-machine.ts";
+import { encodeQuery } from "../../../../src/core/shard/queries.ts";
+import { ShardMachine } from "../../../../src/core/shard/shard-machine.ts";
 import type { SearchRequest } from "../../../../src/core/queue/search/fields.ts";
 import type { SearchCursor } from "../../../../src/core/search/message-cursor.ts";
 import type { SearchStep } from "../../../../src/core/queue/search/step.ts";
@@ -268,7 +268,7 @@ describe("the work of a search", () => {
   function filled(kind: string, count: number): { harness: Harness; pages: CountedPages } {
     const harness = new Harness({ ...limits, maxHotMessages: 500, maxHotBytes: 100_000, pageBytes: 16_000 });
     const pages = new CountedPages();
-    harness.machine = new QueueMachine(harness.bounds, () => pages);
+    harness.machine = new ShardMachine(harness.bounds, () => pages);
     for (const entry of harness.log) harness.machine.apply(entry, () => {});
     FILLS[kind]!(harness, count);
     pages.reads = 0;

@@ -3,7 +3,7 @@ import { expect, test } from "bun:test";
 import { limits } from "../../../../src/core/kernel/limits.ts";
 import { Prng } from "../../../../src/core/kernel/prng.ts";
 import { limitReached } from "../../../../src/core/machine/types.ts";
-import type { QueueCommand } from "../../../../src/core/queue/commands.ts";
+import type { ShardCommand } from "../../../../src/core/shard/commands.ts";
 import { decodeResult, encodeResult, type TakenMessage } from "../../../../src/core/queue/results.ts";
 import type { Subscribe } from "../../../../src/core/queue/subscribe.ts";
 import { fixedAndVariedSeeds, fixedSeeds } from "../../../support/seed.ts";
@@ -69,7 +69,7 @@ class Workers {
     this.apply(command);
   }
 
-  apply(command: QueueCommand): void {
+  apply(command: ShardCommand): void {
     for (const shard of [this.steady, this.restored]) shard.ask(command);
     for (const { sequence, result } of this.steady.outcomes.splice(0)) {
       if (result?.type !== "received" && result?.type !== "partlyAcked") continue;

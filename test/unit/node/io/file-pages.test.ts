@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { FilePages } from "../../../../src/node/io/disk/file-pages.ts";
 import { Prng } from "../../../../src/core/kernel/prng.ts";
 import type { PageExtent } from "../../../../src/core/kernel/snapshot-pages.ts";
-import { PinnedPages } from "../../../../src/core/queue/pinned-pages.ts";
+import { PinnedPages } from "../../../../src/core/shard/pinned-pages.ts";
 import { variedSeed } from "../../../support/seed.ts";
 import { temporaryDirectory } from "../../../support/temporary-directory.ts";
 

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { LEVEL_0_4 } from "../../../support/levels.ts";
 import { limits } from "../../../../src/core/kernel/limits.ts";
-import type { QueueCommand } from "../../../../src/core/queue/commands.ts";
+import type { ShardCommand } from "../../../../src/core/shard/commands.ts";
 import type { NewMessage } from "../../../../src/core/queue/types.ts";
 import { GroupError } from "../../../../src/node/server/plumbing/groups/control-group.ts";
 import { recordsFor } from "../../../../src/node/server/features/queues/capabilities.ts";
@@ -56,7 +56,7 @@ class TwoShards implements AsyncDisposable {
   }
 
   /** Replaces the next submit of this type. */
-  intercept(type: QueueCommand["type"], instead: (submit: () => ReturnType<Submit>) => ReturnType<Submit>): void {
+  intercept(type: ShardCommand["type"], instead: (submit: () => ReturnType<Submit>) => ReturnType<Submit>): void {
     const { client } = this.shards[type === "publish" ? 1 : 0]!;
     const { submit } = client;
     client.submit = (command, options) => {

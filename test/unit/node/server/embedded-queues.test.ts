@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { ApiError } from "../../../../src/api/errors.ts";
 import { QueueError } from "../../../../src/node/server/features/queues/backend.ts";
-import type { QueueResult } from "../../../../src/core/queue/results.ts";
+import type { ShardResult } from "../../../../src/core/queue/results.ts";
 import { GroupError } from "../../../../src/node/server/plumbing/groups/control-group.ts";
 import { EmbeddedQueues } from "../../../../src/node/server/features/queues/embedded/embedded-queues.ts";
 import { localQueues } from "../../../support/queues/local-queues.ts";
@@ -84,7 +84,7 @@ describe("embedded queues", () => {
 });
 
 describe("group errors map to the backend's errors", () => {
-  function answering(answer: () => Promise<QueueResult>): EmbeddedQueues {
+  function answering(answer: () => Promise<ShardResult>): EmbeddedQueues {
     const client = { submit: answer, close: () => {} };
     const shard = { group: 1, client, read: () => answer() as Promise<never>, hasLevel: async () => true };
     return new EmbeddedQueues({ shards: [shard], shardOf: () => 0, nonce: () => 1, wallMs: () => 0 });

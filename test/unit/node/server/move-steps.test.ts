@@ -3,11 +3,11 @@ import { FEATURE_LEVEL } from "../../../../src/core/kernel/feature-level.ts";
 import { LEVEL_0_4 } from "../../../support/levels.ts";
 import { limits } from "../../../../src/core/kernel/limits.ts";
 import { Prng } from "../../../../src/core/kernel/prng.ts";
-import { encodeCommand, type QueueCommand } from "../../../../src/core/queue/commands.ts";
+import { encodeCommand, type ShardCommand } from "../../../../src/core/shard/commands.ts";
 import { decodeAnswer } from "../../../../src/core/queue/answers.ts";
 import type { MoveTerms } from "../../../../src/core/queue/move-fields.ts";
-import { encodeQuery } from "../../../../src/core/queue/queries.ts";
-import { QueueMachine } from "../../../../src/core/queue/queue-machine.ts";
+import { encodeQuery } from "../../../../src/core/shard/queries.ts";
+import { ShardMachine } from "../../../../src/core/shard/shard-machine.ts";
 import type { NewMessage } from "../../../../src/core/queue/types.ts";
 import { nodeLimits } from "../../../../src/node/limits.ts";
 import { GroupError } from "../../../../src/node/server/plumbing/groups/control-group.ts";
@@ -27,7 +27,7 @@ const numbers = (count: number): string[] => Array.from({ length: count }, (_, i
 class World {
   readonly shards: readonly Harness[];
   /** `held` commands fail for the mover, and can be applied later. An `unanswered` one is applied, and fails too. */
-  fateOf: (command: QueueCommand) => "applied" | "held" | "unanswered" = () => "applied";
+  fateOf: (command: ShardCommand) => "applied" | "held" | "unanswered" = () => "applied";
   readonly held: (() => void)[] = [];
   hasRoom = true;
   /** A shard answers no read until its promise resolves. */
@@ -42,7 +42,7 @@ class World {
     return this.shards[shardOf(queue)]!;
   }
 
-  ask(command: QueueCommand & { queue: string }) {
+  ask(command: ShardCommand & { queue: string }) {
     return this.of(command.queue).ask(command);
   }
 
@@ -95,7 +95,7 @@ class World {
 
   private restart(harness: Harness, group: number): MovedShard {
     const machine = (harness.machine = harness.restored());
-    const submit = async (command: QueueCommand) => {
+    const submit = async (command: ShardCommand) => {
       const fate = this.fateOf(command);
       if (fate === "applied") return harness.ask(command)!;
       if (fate === "held") this.held.push(() => harness.ask(command));
@@ -405,7 +405,7 @@ describe("a move between queues", () => {
     await world.move();
     expect(QUEUES.flatMap((queue) => world.bodies(queue)).sort()).toEqual([...expected].sort());
     for (const { machine, log } of world.shards) {
-      const replica = new QueueMachine(BOUNDS);
+      const replica = new ShardMachine(BOUNDS);
       for (const entry of log) replica.apply(entry, () => {});
       expect([replica.stateHash(), replica.counts, snapshotOf(replica)]).toEqual([
         machine.stateHash(),

@@ -8,7 +8,7 @@ import { BackupError } from "../../../../src/core/wal/backup-error.ts";
 import { encodeFeatureLevel, FEATURE_LEVEL } from "../../../../src/core/kernel/feature-level.ts";
 import { snapshotBytes } from "../../../../src/core/kernel/snapshot-pages.ts";
 import { ControlMachine } from "../../../../src/core/control/control-machine.ts";
-import type { QueueMachine } from "../../../../src/core/queue/queue-machine.ts";
+import type { ShardMachine } from "../../../../src/core/shard/shard-machine.ts";
 import { restoreBackup, type Restored } from "../../../../src/node/server/features/backup/restore-backup.ts";
 import { readSurvivor } from "../../../../src/node/server/features/backup/survivor.ts";
 import { backupFile, backupHead } from "../../../support/cluster/backup-file.ts";
@@ -208,7 +208,7 @@ describe("restoring a backup", () => {
     for (const wallMs of [takenAtMs - 3_600_000, takenAtMs - 3_600_000, 0]) {
       const options = { file, dataDirectory: join(folder, `data-${++made}`), nodeId: "node1", clusterName: undefined };
       const { shards } = readBack((await restoreBackup({ ...options, wallMs }, () => {})).path);
-      const { lastNumber } = shards[0]!.machine as QueueMachine;
+      const { lastNumber } = shards[0]!.machine as ShardMachine;
       expect(lastNumber).toBeGreaterThan(last + 2 ** 30);
       last = lastNumber;
     }

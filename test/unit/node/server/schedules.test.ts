@@ -1,9 +1,9 @@
 import { describe, expect, test } from "bun:test";
 import { CORRECTIONS_LEVEL } from "../../../support/levels.ts";
 import { limitReached } from "../../../../src/core/machine/types.ts";
-import type { QueueCommand } from "../../../../src/core/queue/commands.ts";
+import type { ShardCommand } from "../../../../src/core/shard/commands.ts";
 import { intervalText } from "../../../../src/core/queue/intervals.ts";
-import type { QueueResult } from "../../../../src/core/queue/results.ts";
+import type { ShardResult } from "../../../../src/core/queue/results.ts";
 import type { ScheduleState } from "../../../../src/core/queue/views.ts";
 import { dueInstant } from "../../../../src/node/server/features/queues/schedules/due-instant.ts";
 import { nextInstantOf } from "../../../../src/node/server/features/queues/schedules/next-instant.ts";
@@ -49,8 +49,8 @@ describe("schedules fire", () => {
       setAtMs: 0,
       firedAtMs: 0,
     };
-    const fired: QueueCommand[] = [];
-    const answers: (() => QueueResult)[] = [];
+    const fired: ShardCommand[] = [];
+    const answers: (() => ShardResult)[] = [];
     const warned: string[] = [];
     let leads = true;
     const shard = {
@@ -61,7 +61,7 @@ describe("schedules fire", () => {
         },
       },
       client: {
-        submit: async (command: QueueCommand): Promise<QueueResult> => {
+        submit: async (command: ShardCommand): Promise<ShardResult> => {
           fired.push(command);
           return (answers.shift() ?? (() => ({ type: "counted", count: 1 }) as const))();
         },

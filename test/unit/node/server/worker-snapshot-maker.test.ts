@@ -9,8 +9,8 @@ import { SqliteCheckpoints } from "../../../../src/node/io/sqlite/checkpoints.ts
 import { crc32c } from "../../../../src/core/kernel/crc32c.ts";
 import { snapshotBytes } from "../../../../src/core/kernel/snapshot-pages.ts";
 import { ControlMachine } from "../../../../src/core/control/control-machine.ts";
-import { encodeCommand } from "../../../../src/core/queue/commands.ts";
-import { QueueMachine } from "../../../../src/core/queue/queue-machine.ts";
+import { encodeCommand } from "../../../../src/core/shard/commands.ts";
+import { ShardMachine } from "../../../../src/core/shard/shard-machine.ts";
 import type { Entry, Snapshot } from "../../../../src/core/raft/types.ts";
 import { machineOf, openCheckpoints } from "../../../../src/node/server/plumbing/groups/group-kinds.ts";
 import {
@@ -158,7 +158,7 @@ describe("the snapshot worker", () => {
     let store = open();
     for (const index of [55, 60]) {
       const base = store.newest(1);
-      const machine = new QueueMachine();
+      const machine = new ShardMachine();
       for (const entry of entries.slice(0, index)) machine.apply(entry, () => {});
       const { excerpt } = log.pin(1, (base?.index ?? 0) + 1, index);
       const point = { index, term: 1, leaseTimeMs: 1, configuration };
@@ -184,7 +184,7 @@ describe("the snapshot worker", () => {
     "stays after a large capture only if its pages are on disk: %s",
     async (where) => {
       await using place = new Place();
-      const machine = where === "disk" ? machineOf("queue", place.snapshotDirectory) : new QueueMachine();
+      const machine = where === "disk" ? machineOf("queue", place.snapshotDirectory) : new ShardMachine();
       for (const entry of publishes(75)) machine.apply(entry, () => {});
       const state = freezeState(machine);
       // No entry follows, so all of the state can count as frozen.

@@ -15,7 +15,7 @@ import { snapshotBytes } from "../../../../core/kernel/snapshot-pages.ts";
 import { StartError } from "../../../../core/kernel/start-error.ts";
 import type { EarlierTokens } from "../../../../core/control/generation.ts";
 import type { ControlMachine } from "../../../../core/control/control-machine.ts";
-import { QueueMachine } from "../../../../core/queue/queue-machine.ts";
+import { ShardMachine } from "../../../../core/shard/shard-machine.ts";
 import {
   CONTROL_GROUP,
   type Configuration,
@@ -120,7 +120,7 @@ export function requireKnownLevels({ machine, shards }: States): void {
  */
 export function raiseTokens({ machine, shards }: States, wallMs: number, earlier: EarlierTokens): void {
   requireKnownLevels({ machine, shards });
-  const queues = shards.map((shard) => shard.machine).filter((shard) => shard instanceof QueueMachine);
+  const queues = shards.map((shard) => shard.machine).filter((shard) => shard instanceof ShardMachine);
   const highest = Math.max(earlier.highest ?? 0, ...queues.map(({ lastNumber }) => lastNumber));
   if (machine.raiseGeneration(wallMs, { ...earlier, highest }) !== undefined) {
     throw new StartError(
@@ -132,7 +132,7 @@ export function raiseTokens({ machine, shards }: States, wallMs: number, earlier
 
 /** Lets the SQS messages of the old cluster keep their ids in the new one. */
 export function keepMessageIds({ shards }: States, oldClusterId: string): void {
-  for (const { machine } of shards) if (machine instanceof QueueMachine) machine.inheritFrom(oldClusterId);
+  for (const { machine } of shards) if (machine instanceof ShardMachine) machine.inheritFrom(oldClusterId);
 }
 
 /**
@@ -141,7 +141,7 @@ export function keepMessageIds({ shards }: States, oldClusterId: string): void {
  */
 export function messageIdWarnings({ shards }: States): string[] {
   const losesIds = shards.some(({ machine }) => {
-    if (!(machine instanceof QueueMachine) || supports(machine.featureLevel, capability.fullSqs)) return false;
+    if (!(machine instanceof ShardMachine) || supports(machine.featureLevel, capability.fullSqs)) return false;
     const names = machine.recorded({ prefix: "", after: "", limit: limits.maxQueues }, undefined);
     return names.some((name) => machine.view(name).bytes > 0);
   });

@@ -9,7 +9,7 @@ import { assert } from "../../../../core/kernel/assert.ts";
 import { BackupError } from "../../../../core/wal/backup-error.ts";
 import { DecodeError } from "../../../../core/kernel/bytes.ts";
 import { capability, supports } from "../../../../core/kernel/feature-level.ts";
-import { QueueMachine } from "../../../../core/queue/queue-machine.ts";
+import { ShardMachine } from "../../../../core/shard/shard-machine.ts";
 import { ControlMachine } from "../../../../core/control/control-machine.ts";
 import { CONTROL_GROUP, type GroupId, type Snapshot } from "../../../../core/raft/types.ts";
 import { isStoredFile } from "../../../../api/text/read-file.ts";
@@ -223,7 +223,7 @@ async function readBackup(source: BackupInput, progress: Progress, directory?: (
  * @returns a warning that names the paused queues, if there are any
  */
 function pauseWebhooks(shards: readonly InheritedGroup[]): string[] {
-  const queues = shards.flatMap(({ machine }) => (machine instanceof QueueMachine ? machine.pausePushes() : []));
+  const queues = shards.flatMap(({ machine }) => (machine instanceof ShardMachine ? machine.pausePushes() : []));
   if (queues.length === 0) return [];
   return [
     `these queues push to webhooks, and are paused in case this is a rehearsal: ${queues.toSorted().join(", ")}. ` +
@@ -234,7 +234,7 @@ function pauseWebhooks(shards: readonly InheritedGroup[]): string[] {
 function backlogOf(shards: readonly InheritedGroup[]): ReadBackup["backlog"] {
   const backlog = { messages: 0, jobs: 0 };
   for (const { machine } of shards) {
-    if (!(machine instanceof QueueMachine)) continue;
+    if (!(machine instanceof ShardMachine)) continue;
     backlog.messages += machine.counts.messages;
     backlog.jobs += machine.jobCount;
   }

@@ -2,7 +2,7 @@ import { splitQueueKey } from "../../../../core/jobs/fields.ts";
 import type { Logger } from "../../../../core/kernel/logger.ts";
 import { limits } from "../../../../core/kernel/limits.ts";
 import { messageOf } from "../../../../core/kernel/thrown.ts";
-import { runJobs } from "../../../../core/queue/jobs.ts";
+import { runJobs } from "../../../../core/jobs/log-commands.ts";
 import { nodeLimits } from "../../../limits.ts";
 import { submit } from "../queues/embedded/shard-client.ts";
 import type { QueueSubsystem } from "../queues/open.ts";

@@ -5,7 +5,7 @@ import { jobAnswer, jobQuery } from "../../../../core/jobs/queries.ts";
 import { isDrop } from "../../../../core/jobs/transfer-fields.ts";
 import { capability } from "../../../../core/kernel/feature-level.ts";
 import { encode } from "../../../../core/machine/variants.ts";
-import { isReservedBatch, runJobs } from "../../../../core/queue/jobs.ts";
+import { isReservedBatch, runJobs } from "../../../../core/jobs/log-commands.ts";
 import { Base64Bytes } from "../../../../api/text/base64.ts";
 import type { Register } from "../../plumbing/handlers/handler.ts";
 import { changeOptions } from "../queues/operations/store.ts";

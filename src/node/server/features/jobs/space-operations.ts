@@ -3,7 +3,7 @@ import { changeJobBound, readJobBound } from "../../../../api/jobs.ts";
 import type { OperationOutput } from "../../../../api/operation.ts";
 import { largestQueues } from "../../../../api/queues/views.ts";
 import { capability } from "../../../../core/kernel/feature-level.ts";
-import { largestOf, setJobBound } from "../../../../core/queue/space.ts";
+import { largestOf, setJobBound } from "../../../../core/shard/space.ts";
 import type { Register } from "../../plumbing/handlers/handler.ts";
 import { QueueError } from "../queues/backend.ts";
 import { hasLevel, queryShard, type QueueShard, reachLevel, submit } from "../queues/embedded/shard-client.ts";

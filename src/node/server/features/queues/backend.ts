@@ -2,12 +2,12 @@ import type { Refusal } from "../../../admission.ts";
 import type { RedisDurability } from "../../../io/redis/server-checks.ts";
 import type { CancelSignal, Sender } from "../../../../core/kernel/interrupt.ts";
 import type { QueueSettings } from "../../../../core/queue/queue-settings.ts";
-import type { QueueAnswer } from "../../../../core/queue/answers.ts";
+import type { ShardAnswer } from "../../../../core/queue/answers.ts";
 import type { QueueBounds } from "../../../../core/queue/bounds.ts";
 import type { Declared } from "../../../../core/queue/command.ts";
-import type { BasicCommand } from "../../../../core/queue/commands.ts";
+import type { BasicCommand } from "../../../../core/shard/commands.ts";
 import type { MoveTask, MoveTerms } from "../../../../core/queue/move-fields.ts";
-import type { QueueQuery } from "../../../../core/queue/queries.ts";
+import type { ShardQuery } from "../../../../core/shard/queries.ts";
 import type { SearchRequest } from "../../../../core/queue/search/fields.ts";
 import type { SearchCursor } from "../../../../core/search/message-cursor.ts";
 import type {
@@ -243,10 +243,10 @@ export interface QueueCommands {
     fields: NoInfer<Omit<Command, "type">>,
     options?: ChangeOptions,
   ): Promise<Result>;
-  query<Type extends QueueAnswer["type"]>(
-    query: QueueQuery & { readonly queue: string },
+  query<Type extends ShardAnswer["type"]>(
+    query: ShardQuery & { readonly queue: string },
     answer: Type,
-  ): Promise<Extract<QueueAnswer, { type: Type }>>;
+  ): Promise<Extract<ShardAnswer, { type: Type }>>;
   /** The number by which commands address a message. Undefined if the id cannot belong to this queue. */
   messageNumber(queue: string, id: string): number | undefined;
 }

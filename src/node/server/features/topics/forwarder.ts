@@ -1,7 +1,7 @@
 import type { Logger } from "../../../../core/kernel/logger.ts";
 import { messageOf } from "../../../../core/kernel/thrown.ts";
 import { contentsOf, countAdmitted } from "../../../../core/queue/bounds.ts";
-import { advanceSubscriptions, deliverEvents } from "../../../../core/queue/topics.ts";
+import { advanceSubscriptions, deliverEvents } from "../../../../core/topics/commands.ts";
 import type { StoredEvent } from "../../../../core/topics/fields.ts";
 import { closedInboxes } from "../../../../core/topics/inboxes.ts";
 import {

@@ -4,7 +4,7 @@ import { shownName } from "../../../../api/names.ts";
 import * as api from "../../../../api/topics.ts";
 import { capability } from "../../../../core/kernel/feature-level.ts";
 import { limits } from "../../../../core/kernel/limits.ts";
-import { configureTopic, publishEvents, unsubscribeQueue } from "../../../../core/queue/topics.ts";
+import { configureTopic, publishEvents, unsubscribeQueue } from "../../../../core/topics/commands.ts";
 import type { RequestId } from "../../../../core/queue/types.ts";
 import { ageMs } from "../../../../core/queue/views.ts";
 import type { Backlog, TopicView } from "../../../../core/topics/fields.ts";

@@ -1,6 +1,6 @@
 import { ApiError } from "../../../../api/errors.ts";
 import { capability } from "../../../../core/kernel/feature-level.ts";
-import { forgetSubscription, openInbox, removeInbox, subscribeQueue } from "../../../../core/queue/topics.ts";
+import { forgetSubscription, openInbox, removeInbox, subscribeQueue } from "../../../../core/topics/commands.ts";
 import { shardOf } from "../../../../core/ring/shard-of.ts";
 import type { TopicView } from "../../../../core/topics/fields.ts";
 import type { Inbox } from "../../../../core/topics/inboxes.ts";

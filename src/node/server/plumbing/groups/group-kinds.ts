@@ -4,7 +4,7 @@ import { FilePages } from "../../../io/disk/file-pages.ts";
 import { unreachable } from "../../../../core/kernel/assert.ts";
 import { limits } from "../../../../core/kernel/limits.ts";
 import { ControlMachine } from "../../../../core/control/control-machine.ts";
-import { QueueMachine } from "../../../../core/queue/queue-machine.ts";
+import { ShardMachine } from "../../../../core/shard/shard-machine.ts";
 import { CONTROL_GROUP, type GroupId } from "../../../../core/raft/types.ts";
 import type { CheckpointDatabases } from "../../../../core/wal/checkpoint-rows.ts";
 import { Checkpoints } from "../../../../core/wal/checkpoints.ts";
@@ -40,22 +40,22 @@ export function machineOf(kind: GroupKind, directory?: string): StateMachine<unk
     case "control":
       return new ControlMachine();
     case "queue":
-      return directory === undefined ? new QueueMachine() : newQueueMachine(directory);
+      return directory === undefined ? new ShardMachine() : newShardMachine(directory);
     default:
       return unreachable(kind);
   }
 }
 
 /** Creates a queue machine that pages long backlogs to disk. */
-export function newQueueMachine(directory: string): QueueMachine {
-  return new QueueMachine(limits, () => new FilePages(join(directory, `pages-${randomId()}.tmp`)));
+export function newShardMachine(directory: string): ShardMachine {
+  return new ShardMachine(limits, () => new FilePages(join(directory, `pages-${randomId()}.tmp`)));
 }
 
 /** Creates a queue machine that verifies a snapshot and discards its pages, so it can deliver nothing afterwards. */
-export function checkingMachine(): QueueMachine {
+export function checkingMachine(): ShardMachine {
   const ignore = (): void => {};
   const get = (id: number): never => {
     throw new Error(`page ${id} was discarded`);
   };
-  return new QueueMachine(limits, () => ({ put: ignore, get, placeOf: get, delete: ignore, close: ignore }));
+  return new ShardMachine(limits, () => ({ put: ignore, get, placeOf: get, delete: ignore, close: ignore }));
 }

@@ -3,9 +3,9 @@ import { Heap } from "../../../../../src/core/kernel/heap.ts";
 import { FEATURE_LEVEL } from "../../../../../src/core/kernel/feature-level.ts";
 import { limits } from "../../../../../src/core/kernel/limits.ts";
 import { Prng } from "../../../../../src/core/kernel/prng.ts";
-import type { QueueCommand } from "../../../../../src/core/queue/commands.ts";
+import type { ShardCommand } from "../../../../../src/core/shard/commands.ts";
 import type { PushHealth } from "../../../../../src/core/queue/push-fields.ts";
-import type { QueueResult } from "../../../../../src/core/queue/results.ts";
+import type { ShardResult } from "../../../../../src/core/queue/results.ts";
 import type { QueueView } from "../../../../../src/core/queue/views.ts";
 import type { PushReply, PushRequest } from "../../../../../src/node/server/features/push/endpoints.ts";
 import type { PushedShard, PusherDependencies } from "../../../../../src/node/server/features/push/pusher.ts";
@@ -78,8 +78,8 @@ export class World {
     const changes = { maxDeliveries, maxInFlight, backoffMs: 1_000, rateLimit, rateIntervalMs: 1_000 };
     this.apply({ type: "configure", queue: "q", changes });
     this.apply({ type: "setPush", queue: "q", wallMs: 0, target, freeMisses });
-    const submit = (command: QueueCommand) =>
-      new Promise<QueueResult>((resolve) => this.after(COMMIT_MS, () => resolve(this.apply(command))));
+    const submit = (command: ShardCommand) =>
+      new Promise<ShardResult>((resolve) => this.after(COMMIT_MS, () => resolve(this.apply(command))));
     const shard: PushedShard = {
       group: 1,
       machine: harness.machine,
@@ -184,7 +184,7 @@ export class World {
     }
   }
 
-  private apply(command: QueueCommand): QueueResult {
+  private apply(command: ShardCommand): ShardResult {
     const { shard } = this;
     const sequence = ++shard.sequence;
     const outcomes = shard.entry({

@@ -5,7 +5,7 @@ import { FEATURE_LEVEL } from "../../../../../src/core/kernel/feature-level.ts";
 import { NEAR_CACHE_LEVEL } from "../../../../support/levels.ts";
 import { limits } from "../../../../../src/core/kernel/limits.ts";
 import { snapshotBytes } from "../../../../../src/core/kernel/snapshot-pages.ts";
-import { QueueMachine } from "../../../../../src/core/queue/queue-machine.ts";
+import { ShardMachine } from "../../../../../src/core/shard/shard-machine.ts";
 import { nodeLimits } from "../../../../../src/node/limits.ts";
 import { createRun } from "../../../../../src/node/server/plumbing/dispatch/run.ts";
 import { EmbeddedQueues } from "../../../../../src/node/server/features/queues/embedded/embedded-queues.ts";
@@ -114,7 +114,7 @@ describe("messages", () => {
     const queues = new Harness({ ...small, maxHotBytes: limits.maxStoredBodyBytes });
     for (const delayMs of [0, 0, 1]) queues.publish("q", message("m".repeat(limits.maxStoredBodyBytes), { delayMs }));
     queues.take("q");
-    const copy = new QueueMachine(queues.bounds);
+    const copy = new ShardMachine(queues.bounds);
     const restoration = copy.restore();
     for (const piece of snapshotBytes(queues.machine.snapshot())) restoration.take(piece);
     restoration.finish();

@@ -1,5 +1,5 @@
 import type { Logger } from "../../../../../core/kernel/logger.ts";
-import type { DueMove } from "../../../../../core/queue/queue-machine.ts";
+import type { DueMove } from "../../../../../core/shard/shard-machine.ts";
 import { type MovedShard, type MoveDependencies, MoveSteps } from "./move-steps.ts";
 
 /** How many queues may move messages at the same time. Each holds a few MiB of messages at most. */

@@ -7,7 +7,7 @@ import { withAttributes } from "../../../../../core/queue/message-attributes.ts"
 import type { MoveTask, OpenMove, TaskEnd } from "../../../../../core/queue/move-fields.ts";
 import { endMoveTask } from "../../../../../core/queue/move-tasks.ts";
 import { beginMove, finishMove, offerMove } from "../../../../../core/queue/moves.ts";
-import type { DueMove, QueueMachine } from "../../../../../core/queue/queue-machine.ts";
+import type { DueMove, ShardMachine } from "../../../../../core/shard/shard-machine.ts";
 import { dropMoved } from "../../../../../core/queue/single.ts";
 import type { NewMessage } from "../../../../../core/queue/types.ts";
 import type { StoredMessageView } from "../../../../../core/queue/views.ts";
@@ -18,7 +18,7 @@ import { encodeTraced, nativeData } from "../traced-message.ts";
 import { idOf, type QueueShard, submit } from "./shard-client.ts";
 
 export interface MovedShard extends QueueShard {
-  readonly machine: Pick<QueueMachine, "dueMoves" | "messages" | "message" | "featureLevel">;
+  readonly machine: Pick<ShardMachine, "dueMoves" | "messages" | "message" | "featureLevel">;
   /** Whether this node leads the shard and has applied all earlier entries. */
   leads(): boolean;
 }

@@ -1,7 +1,7 @@
 import { capability, supports } from "../../../../../core/kernel/feature-level.ts";
 import type { Logger } from "../../../../../core/kernel/logger.ts";
-import type { QueueCommand } from "../../../../../core/queue/commands.ts";
-import type { QueueMachine } from "../../../../../core/queue/queue-machine.ts";
+import type { ShardCommand } from "../../../../../core/shard/commands.ts";
+import type { ShardMachine } from "../../../../../core/shard/shard-machine.ts";
 import type { ScheduleState } from "../../../../../core/queue/views.ts";
 import type { QueueShard } from "./shard-client.ts";
 import { dueInstant } from "../schedules/due-instant.ts";
@@ -9,7 +9,7 @@ import { type NextInstant, nextInstantOf } from "../schedules/next-instant.ts";
 
 export interface FiredShard {
   readonly client: Pick<QueueShard["client"], "submit">;
-  readonly machine: Pick<QueueMachine, "allSchedules" | "featureLevel">;
+  readonly machine: Pick<ShardMachine, "allSchedules" | "featureLevel">;
   /** Whether this node leads the shard and has applied all earlier entries. */
   leads(): boolean;
 }
@@ -112,7 +112,7 @@ export class ScheduleFirer {
   private submit(
     shard: FiredShard,
     known: Known,
-    command: Extract<QueueCommand, { type: "fireSchedule" | "correctSchedule" }>,
+    command: Extract<ShardCommand, { type: "fireSchedule" | "correctSchedule" }>,
     wallMs: number,
   ): void {
     known.firing = true;

@@ -4,33 +4,33 @@ import { type QueueFailure, QueueError } from "../backend.ts";
 import { assert } from "../../../../../core/kernel/assert.ts";
 import { capability, supports } from "../../../../../core/kernel/feature-level.ts";
 import type { Declared } from "../../../../../core/queue/command.ts";
-import type { BasicCommand, QueueCommand } from "../../../../../core/queue/commands.ts";
-import type { QueueRefusal, QueueResult } from "../../../../../core/queue/results.ts";
-import type { QueueAnswer } from "../../../../../core/queue/answers.ts";
-import type { QueueQuery } from "../../../../../core/queue/queries.ts";
+import type { BasicCommand, ShardCommand } from "../../../../../core/shard/commands.ts";
+import type { ShardRefusal, ShardResult } from "../../../../../core/queue/results.ts";
+import type { ShardAnswer } from "../../../../../core/queue/answers.ts";
+import type { ShardQuery } from "../../../../../core/shard/queries.ts";
 import type { Subscribe } from "../../../../../core/queue/subscribe.ts";
 import type { StoredMessageView } from "../../../../../core/queue/views.ts";
 import type { MessageView, Receipt, RequestId, SettlementResult } from "../../../../../core/queue/types.ts";
 import type { GroupId } from "../../../../../core/raft/types.ts";
 import { GroupError, type SubmitOptions } from "../../../plumbing/groups/control-group.ts";
 import type { GroupClient } from "../../../plumbing/groups/group-client.ts";
-import type { JobBatch } from "../../../../../core/queue/jobs.ts";
+import type { JobBatch } from "../../../../../core/jobs/log-commands.ts";
 
 /** A queue shard, which this node may or may not replicate. */
 export interface QueueShard {
   readonly group: GroupId;
-  readonly client: Pick<GroupClient<QueueCommand, QueueResult>, "submit" | "close">;
+  readonly client: Pick<GroupClient<ShardCommand, ShardResult>, "submit" | "close">;
   /**
    * A linearizable read: the answer reflects every write that was acknowledged before the call (rule R4).
    *
    * @throws {GroupError}
    * @throws {ApiError} `feature_level`
    */
-  read(query: QueueQuery): Promise<QueueAnswer>;
+  read(query: ShardQuery): Promise<ShardAnswer>;
   /**
    * Answers from this node's replica as it is, which may be stale. @returns undefined if the node has no active replica
    */
-  readLocally?(query: QueueQuery): QueueAnswer | undefined;
+  readLocally?(query: ShardQuery): ShardAnswer | undefined;
   /** Whether the shard has reached a feature level. @throws {GroupError} */
   hasLevel(level: number): Promise<boolean>;
   /**
@@ -57,11 +57,11 @@ export async function submit<Command extends BasicCommand | Subscribe | JobBatch
 ): Promise<Result> {
   const command = { type: declared.type, ...fields } as unknown as Command;
   const level = Math.max(declared.levelOf(command), id === undefined ? 0 : capability.requestIds);
-  let result: QueueResult;
+  let result: ShardResult;
   try {
     const waiting = passLevel(shard, level);
     if (waiting !== undefined) await waiting;
-    const sent: QueueCommand = id === undefined ? command : { type: "numbered", id, command: command as BasicCommand };
+    const sent: ShardCommand = id === undefined ? command : { type: "numbered", id, command: command as BasicCommand };
     result = await shard.client.submit(sent, options);
   } catch (error) {
     rethrow(error);
@@ -85,14 +85,14 @@ function passLevel(shard: QueueShard, level: number): Promise<void> | undefined 
 }
 
 /** @throws {QueueError} */
-export async function queryShard<T extends QueueAnswer["type"]>(
+export async function queryShard<T extends ShardAnswer["type"]>(
   shard: QueueShard,
-  query: QueueQuery,
+  query: ShardQuery,
   type: T,
-): Promise<Extract<QueueAnswer, { type: T }>> {
+): Promise<Extract<ShardAnswer, { type: T }>> {
   const answer = await shard.read(query).catch(rethrow);
   assert(answer.type === type, `expected the answer ${type}, got ${answer.type}`);
-  return answer as Extract<QueueAnswer, { type: T }>;
+  return answer as Extract<ShardAnswer, { type: T }>;
 }
 
 /** @throws {QueueError} */
@@ -170,7 +170,7 @@ export function isQueueFull(error: unknown): boolean {
   return limit === "queueMaxMessages" || limit === "queueMaxBytes";
 }
 
-export function refusal(error: QueueRefusal): QueueError | ApiError {
+export function refusal(error: ShardRefusal): QueueError | ApiError {
   switch (error.code) {
     case "limit":
       return new ApiError("limit", { details: { limit: error.limit } });

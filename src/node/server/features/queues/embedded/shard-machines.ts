@@ -4,18 +4,18 @@ import type { Engine } from "../../../../engine/engine.ts";
 import { queueOperationOptions, queueProtocol } from "../../../../engine/shards/queue-protocol.ts";
 import { unreachable } from "../../../../../core/kernel/assert.ts";
 import { capability } from "../../../../../core/kernel/feature-level.ts";
-import type { QueueCommand } from "../../../../../core/queue/commands.ts";
-import type { QueueResult } from "../../../../../core/queue/results.ts";
-import { decodeAnswer, type QueueAnswer } from "../../../../../core/queue/answers.ts";
-import { answerTo, encodeQuery, levelOfQuery, type QueueQuery } from "../../../../../core/queue/queries.ts";
-import { QueueMachine } from "../../../../../core/queue/queue-machine.ts";
+import type { ShardCommand } from "../../../../../core/shard/commands.ts";
+import type { ShardResult } from "../../../../../core/queue/results.ts";
+import { decodeAnswer, type ShardAnswer } from "../../../../../core/queue/answers.ts";
+import { answerTo, encodeQuery, levelOfQuery, type ShardQuery } from "../../../../../core/shard/queries.ts";
+import { ShardMachine } from "../../../../../core/shard/shard-machine.ts";
 import { CONTROL_GROUP, type Configuration, type GroupId } from "../../../../../core/raft/types.ts";
 import { shardOf } from "../../../../../core/ring/shard-of.ts";
 import { DeadLetterMover } from "./dead-letter-mover.ts";
 import { EmbeddedQueues } from "./embedded-queues.ts";
 import type { MoveDependencies } from "./move-steps.ts";
 import { GroupClient } from "../../../plumbing/groups/group-client.ts";
-import { newQueueMachine } from "../../../plumbing/groups/group-kinds.ts";
+import { newShardMachine } from "../../../plumbing/groups/group-kinds.ts";
 import type { HostedGroups } from "../../../plumbing/groups/hosted-groups.ts";
 import { LevelGate } from "../../../plumbing/groups/level-gate.ts";
 import type { QueueCounts } from "../metrics/queue-metrics.ts";
@@ -31,7 +31,7 @@ const SHARD_BOUNDS = { maxLogCacheBytes: 4 * 1024 * 1024 };
 
 /** A shard with this node's state machine for it, which may be empty or stale if the node is not a replica. */
 export interface HostedShard extends QueueShard {
-  readonly machine: QueueMachine;
+  readonly machine: ShardMachine;
   /** True if this node has no replica. */
   isOutside(): boolean;
   /** True if this node has no replica, or a suspended one. The local machine is stale then. */
@@ -42,7 +42,7 @@ export interface HostedShard extends QueueShard {
 
 /** Owns a node's shard state machines and builds the queue backend on them. */
 export class QueueShards {
-  private readonly machines = new Map<GroupId, QueueMachine>();
+  private readonly machines = new Map<GroupId, ShardMachine>();
   private shards: readonly HostedShard[] = [];
 
   /** @param directory where long backlogs are paged to disk; undefined keeps them in memory */
@@ -52,7 +52,7 @@ export class QueueShards {
   ) {}
 
   readonly define = (group: GroupId, configuration: Configuration) => {
-    const machine = this.directory === undefined ? new QueueMachine() : newQueueMachine(this.directory);
+    const machine = this.directory === undefined ? new ShardMachine() : newShardMachine(this.directory);
     this.machines.set(group, machine);
     return { group, machine, protocol: queueProtocol(this.nodeId), configuration, bounds: SHARD_BOUNDS };
   };
@@ -114,8 +114,8 @@ export class QueueShards {
   }
 }
 
-function shardFrom(engine: Engine, groups: HostedGroups, group: GroupId, machine: QueueMachine): HostedShard {
-  const client = new GroupClient<QueueCommand, QueueResult>(engine, group, {
+function shardFrom(engine: Engine, groups: HostedGroups, group: GroupId, machine: ShardMachine): HostedShard {
+  const client = new GroupClient<ShardCommand, ShardResult>(engine, group, {
     optionsOf: queueOperationOptions,
     stoppedError: () => {
       const stopped = groups.stopOf(group);
@@ -158,12 +158,12 @@ class ShardReader {
 
   /** @param control used only to read the control group's feature level, which every node is known to support */
   constructor(
-    private readonly client: GroupClient<QueueCommand, QueueResult>,
-    private readonly machine: QueueMachine,
+    private readonly client: GroupClient<ShardCommand, ShardResult>,
+    private readonly machine: ShardMachine,
     private readonly control: GroupClient<never, unknown>,
   ) {}
 
-  async read(query: QueueQuery): Promise<QueueAnswer> {
+  async read(query: ShardQuery): Promise<ShardAnswer> {
     const { client, machine } = this;
     if (client.host.isRelayed) return this.query(query);
     try {
@@ -204,14 +204,14 @@ class ShardReader {
   }
 
   /** Sends the query to the shard's leader, which may run an older release. */
-  private async query(query: QueueQuery): Promise<QueueAnswer> {
+  private async query(query: ShardQuery): Promise<ShardAnswer> {
     const isKnown = await this.clusterHas(Math.max(capability.queueCorrections, levelOfQuery(query)));
     return decodeAnswer(await this.client.query(encodeQuery(isKnown ? query : downgradeQuery(query))));
   }
 }
 
 /** Rewrites the query in a form that every release can decode. @throws {ApiError} if it has no such form */
-function downgradeQuery(query: QueueQuery): QueueQuery {
+function downgradeQuery(query: ShardQuery): ShardQuery {
   if (query.type === "messages") return { ...query, withReasons: false };
   if (levelOfQuery(query) > 0) throw new ApiError("feature_level");
   return query;

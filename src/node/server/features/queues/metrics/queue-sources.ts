@@ -1,12 +1,12 @@
 import type { QueueBackend } from "../backend.ts";
-import type { QueueMachine } from "../../../../../core/queue/queue-machine.ts";
+import type { ShardMachine } from "../../../../../core/shard/shard-machine.ts";
 import type { QueueStatistics } from "../../../../../core/queue/types.ts";
 import { ageMs } from "../../../../../core/queue/views.ts";
 import { shardOf } from "../../../../../core/ring/shard-of.ts";
 import type { QueueSource } from "./queue-survey.ts";
 
 export interface ReportedShard {
-  readonly machine: QueueMachine;
+  readonly machine: ShardMachine;
   leads(): boolean;
 }
 

@@ -1,7 +1,7 @@
 import { capability } from "../../../../../core/kernel/feature-level.ts";
 import { decodeRecord, encodeRecord } from "./records.ts";
-import type { QueueCommand } from "../../../../../core/queue/commands.ts";
-import type { QueueResult } from "../../../../../core/queue/results.ts";
+import type { ShardCommand } from "../../../../../core/shard/commands.ts";
+import type { ShardResult } from "../../../../../core/queue/results.ts";
 import type { Schedule } from "../../../../../core/queue/types.ts";
 import type { ScheduleState } from "../../../../../core/queue/views.ts";
 import type { FiredShard } from "../embedded/schedule-firer.ts";
@@ -63,7 +63,7 @@ export class RedisSchedules implements FiredShard {
   ) {}
 
   readonly machine = { allSchedules: () => this.all(), featureLevel: capability.queueCorrections };
-  readonly client = { submit: (command: QueueCommand) => this.fire(command) };
+  readonly client = { submit: (command: ShardCommand) => this.fire(command) };
 
   leads(): boolean {
     return this.calls.router.primaries.some(({ isUsable }) => isUsable);
@@ -105,7 +105,7 @@ export class RedisSchedules implements FiredShard {
     for (const each of this.known) if (this.calls.isUsable(each.queue, "kept")) yield each;
   }
 
-  private async fire(command: QueueCommand): Promise<QueueResult> {
+  private async fire(command: ShardCommand): Promise<ShardResult> {
     let count: unknown;
     try {
       count = await this.runScheduleScript(command);
@@ -118,7 +118,7 @@ export class RedisSchedules implements FiredShard {
     return { type: "counted", count: Number(count) };
   }
 
-  private runScheduleScript(command: QueueCommand): Promise<unknown> {
+  private runScheduleScript(command: ShardCommand): Promise<unknown> {
     switch (command.type) {
       case "fireSchedule":
         return this.calls.call("fireSchedule", command.queue, [command.id, command.instantMs]);

@@ -1,15 +1,15 @@
-import { jobCommands } from "../jobs/batch.ts";
-import { type JobCommand, jobCommand, queuesOf, usesReserve } from "../jobs/commands.ts";
-import { execute } from "../jobs/execute.ts";
-import { Queues } from "../jobs/queue.ts";
-import { type JobResult, jobResult } from "../jobs/results.ts";
+import { jobCommands } from "./batch.ts";
+import { type JobCommand, jobCommand, queuesOf, usesReserve } from "./commands.ts";
+import { execute } from "./execute.ts";
+import { Queues } from "./queue.ts";
+import { type JobResult, jobResult } from "./results.ts";
 import { ByteWriter } from "../kernel/bytes.ts";
 import { capability } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
 import { list, optional, string, struct, text, type ValueOf, varint } from "../machine/fields.ts";
 import { encode } from "../machine/variants.ts";
-import { command } from "./command.ts";
-import { jobResults, jobsUnchanged } from "./results.ts";
+import { command } from "../queue/command.ts";
+import { jobResults, jobsUnchanged } from "../queue/results.ts";
 
 const scratch = new ByteWriter(64 * 1024);
 const keyPrefix = text(0, limits.maxNameBytes);

@@ -3,7 +3,7 @@ import type { TransitionHash } from "../machine/transition-hash.ts";
 /**
  * The version of the state hash. Increase it when the calls of `transitions.note`, their order or a code below changes.
  */
-export const QUEUE_FORMULA = 1;
+export const SHARD_FORMULA = 1;
 
 /** The kinds of state change. The codes enter the state hash. */
 export const changes = {

@@ -2,10 +2,10 @@ import { JOB_STATES } from "../jobs/fields.ts";
 import { capability } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
 import { flag, list, oneOf, string, struct, upTo, type ValueOf, varint } from "../machine/fields.ts";
-import { command } from "./command.ts";
-import { done } from "./results.ts";
-import type { QueueState } from "./state.ts";
-import { changes } from "./transitions.ts";
+import { command } from "../queue/command.ts";
+import { done } from "../queue/results.ts";
+import type { QueueState } from "../queue/state.ts";
+import { changes } from "../tenant/transitions.ts";
 
 // Reports which queues use the most space in a shard, and sets the size limit of its job queues (rule J10).
 

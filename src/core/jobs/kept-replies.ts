@@ -3,21 +3,21 @@
  * hold a megabyte of job data or a thousand ids, and is remembered for ten minutes. So the shard keeps only what it
  * cannot derive from the retry's command and from its own state, and rebuilds the result for a retry.
  */
-import type { CommandOf } from "../jobs/commands.ts";
-import type { JobView } from "../jobs/fields.ts";
-import { Queues } from "../jobs/queue.ts";
-import { counted, type ResultOf } from "../jobs/results.ts";
-import { toJobView, viewBytes } from "../jobs/views.ts";
+import type { CommandOf } from "./commands.ts";
+import type { JobView } from "./fields.ts";
+import { Queues } from "./queue.ts";
+import { counted, type ResultOf } from "./results.ts";
+import { toJobView, viewBytes } from "./views.ts";
 import { decode, encode } from "../machine/variants.ts";
-import type { OwnQueueCommand } from "./commands.ts";
-import { type JobReceipt, jobReceipt } from "./jobs.ts";
-import type { KeptReply, QueueResult } from "./results.ts";
-import type { QueueState } from "./state.ts";
+import type { OwnShardCommand } from "../shard/commands.ts";
+import { type JobReceipt, jobReceipt } from "./log-commands.ts";
+import type { KeptReply, ShardResult } from "../queue/results.ts";
+import type { QueueState } from "../queue/state.ts";
 
 /** A job receipt of at most this size is kept as it is. */
 const SMALL_RECEIPT_BYTES = 128;
 
-export function shorten(state: QueueState, command: OwnQueueCommand, result: QueueResult): KeptReply {
+export function shorten(state: QueueState, command: OwnShardCommand, result: ShardResult): KeptReply {
   if (!state.shortensReplies) return result;
   if (result.type === "published" && result.messages.length > 1) {
     const { messages } = result;
@@ -35,7 +35,7 @@ export function shorten(state: QueueState, command: OwnQueueCommand, result: Que
 }
 
 /** @param command the retry's */
-export function rebuild(state: QueueState, command: OwnQueueCommand, kept: KeptReply): QueueResult {
+export function rebuild(state: QueueState, command: OwnShardCommand, kept: KeptReply): ShardResult {
   if (kept.type === "publishedRun") {
     const messages = Array.from({ length: kept.count }, (_, at) => ({ message: kept.first + at, duplicate: false }));
     return { type: "published", messages };
@@ -55,7 +55,7 @@ export function rebuild(state: QueueState, command: OwnQueueCommand, kept: KeptR
 }
 
 /** The command of a request of the JSON API, if its result can be large. */
-function jobRequestOf(command: OwnQueueCommand): CommandOf<"add" | "claim"> | undefined {
+function jobRequestOf(command: OwnShardCommand): CommandOf<"add" | "claim"> | undefined {
   const last = command.type === "jobs" && command.request ? command.commands.at(-1) : undefined;
   return last?.type === "add" || last?.type === "claim" ? last : undefined;
 }

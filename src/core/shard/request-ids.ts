@@ -7,15 +7,15 @@ import { readUpTo, writePositive, writeUpTo } from "../machine/codec.ts";
 import type { Field } from "../machine/fields.ts";
 import { limitReached } from "../machine/types.ts";
 import { union, type Variant } from "../machine/variants.ts";
-import { command as declareCommand, type Declared } from "./command.ts";
+import { command as declareCommand, type Declared } from "../queue/command.ts";
 import type { BasicCommand } from "./commands.ts";
-import { type KeptResult, type QueueOperation, RequestClient } from "./records.ts";
-import { rebuild, shorten } from "./kept-replies.ts";
-import { isKept, type KeptReply, type QueueRefusal, type QueueResult } from "./results.ts";
-import type { QueueState } from "./state.ts";
-import { changes } from "./transitions.ts";
-import type { RequestId } from "./types.ts";
-import { isReservedBatch, type JobBatch } from "./jobs.ts";
+import { type KeptResult, type QueueOperation, RequestClient } from "../queue/records.ts";
+import { rebuild, shorten } from "../jobs/kept-replies.ts";
+import { isKept, type KeptReply, type ShardRefusal, type ShardResult } from "../queue/results.ts";
+import type { QueueState } from "../queue/state.ts";
+import { changes } from "../tenant/transitions.ts";
+import type { RequestId } from "../queue/types.ts";
+import { isReservedBatch, type JobBatch } from "../jobs/log-commands.ts";
 
 /** This many messages or receipts in a result count as one result, so that `maxRequestResults` bounds memory. */
 const ITEMS_PER_RESULT = 10;
@@ -30,7 +30,7 @@ export interface NumberedCommand {
   readonly command: BasicCommand | JobBatch;
 }
 
-type Basic = Declared<NumberedCommand["command"], QueueResult>;
+type Basic = Declared<NumberedCommand["command"], ShardResult>;
 
 const requestId: Field<RequestId> = {
   write(writer, { client, sequence, floor }) {
@@ -46,12 +46,12 @@ const requestId: Field<RequestId> = {
 };
 
 /** Declares the command `numbered`, which wraps one of `commands` and adds a request id. */
-export function numbered(commands: readonly Basic[]): Declared<NumberedCommand, QueueResult> {
+export function numbered(commands: readonly Basic[]): Declared<NumberedCommand, ShardResult> {
   const keyedTypes = new Set(commands.filter((each) => each.keyed).map(({ type }) => type));
   const keyed = union(commands.filter(({ type }) => keyedTypes.has(type)));
   const fields = { id: requestId, command: keyed as Field<NumberedCommand["command"]> };
 
-  return declareCommand<"numbered", typeof fields, Variant<QueueResult>>({
+  return declareCommand<"numbered", typeof fields, Variant<ShardResult>>({
     type: "numbered",
     code: 17,
     since: capability.requestIds,
@@ -70,7 +70,7 @@ function executeOnce(
   operation: QueueOperation,
   { id, command }: NumberedCommand,
   declared: Basic,
-): QueueResult {
+): ShardResult {
   const reserved = command.type === "jobs" ? isReservedBatch(command) : declared.reserved;
   state.transitions.note(changes.request, id.client, id.sequence, id.floor);
   const client = findOrAdd(state, id.client, reserved);
@@ -119,7 +119,7 @@ export function forgetClient(state: QueueState, client: RequestClient): void {
 }
 
 /** A full table refuses new clients. If it evicted an old one, that client's retry would execute again. */
-function findOrAdd(state: QueueState, id: number, isReserved: boolean): RequestClient | QueueRefusal {
+function findOrAdd(state: QueueState, id: number, isReserved: boolean): RequestClient | ShardRefusal {
   const known = state.clients.get(id);
   if (known !== undefined) return known;
   if (isFull(state.clients.size, state.limits.maxRequestClients, isReserved)) return limitReached("maxRequestClients");

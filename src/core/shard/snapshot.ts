@@ -1,20 +1,20 @@
-import { demand } from "../../kernel/bytes.ts";
-import { capability, supports } from "../../kernel/feature-level.ts";
-import { limits } from "../../kernel/limits.ts";
-import type { BlockReader, BlockWriter, Frozen, Pieces } from "../../kernel/snapshot-blocks.ts";
-import type { SnapshotPiece } from "../../kernel/snapshot-pages.ts";
-import type { Steps } from "../../kernel/steps.ts";
-import { readText, readUpTo } from "../../machine/codec.ts";
-import type { SnapshotCodec } from "../../machine/snapshot.ts";
-import { queueBounds } from "../bounds.ts";
-import { nodeId } from "../fields.ts";
-import { QueueKey } from "../records.ts";
-import { readKeptReply, readResult, writeKeptReply, writeResult } from "../results.ts";
-import { jobBound } from "../space.ts";
-import type { QueueState, QueueTypes } from "../state.ts";
-import { readClients, writeClients } from "./clients.ts";
-import { readShardMoves, writeShardMoves } from "./moves.ts";
-import { readQueues, writeQueues } from "./queues.ts";
+import { demand } from "../kernel/bytes.ts";
+import { capability, supports } from "../kernel/feature-level.ts";
+import { limits } from "../kernel/limits.ts";
+import type { BlockReader, BlockWriter, Frozen, Pieces } from "../kernel/snapshot-blocks.ts";
+import type { SnapshotPiece } from "../kernel/snapshot-pages.ts";
+import type { Steps } from "../kernel/steps.ts";
+import { readText, readUpTo } from "../machine/codec.ts";
+import type { SnapshotCodec } from "../machine/snapshot.ts";
+import { queueBounds } from "../queue/bounds.ts";
+import { nodeId } from "../queue/fields.ts";
+import { ShardKey } from "../queue/records.ts";
+import { readKeptReply, readResult, writeKeptReply, writeResult } from "../queue/results.ts";
+import { jobBound } from "./space.ts";
+import type { QueueState, ShardTypes } from "../queue/state.ts";
+import { readClients, writeClients } from "../queue/snapshot/clients.ts";
+import { readShardMoves, writeShardMoves } from "../queue/snapshot/moves.ts";
+import { readQueues, writeQueues } from "../queue/snapshot/queues.ts";
 
 const FORMAT = 13;
 const FORMAT_OF_0_7 = 12;
@@ -29,7 +29,7 @@ const FORMAT_OF_0_2 = 4;
 const CORRECTIONS_FORMAT = 3;
 const LEGACY_FORMAT = 2;
 
-export const queueSnapshot: SnapshotCodec<QueueTypes, QueueState> = {
+export const shardSnapshot: SnapshotCodec<ShardTypes, QueueState> = {
   format: { magic: "MUFQUEUE", format: FORMAT, oldest: 1, of: "the queue machine" },
   formatOf,
   writeCounters,
@@ -127,7 +127,7 @@ function* readKeys(input: BlockReader, state: QueueState): Steps {
     const fingerprint = bytes.varint();
     const deadlineMs = bytes.varint();
     const replyBytes = state.shortensReplies ? bytes.varint() : 0;
-    const record = new QueueKey({ key, fingerprint }, serial, yield* readKeptReply(input));
+    const record = new ShardKey({ key, fingerprint }, serial, yield* readKeptReply(input));
     state.keys.add(record);
     state.keys.weigh(record, replyBytes);
     state.deadlines.schedule(record, deadlineMs);

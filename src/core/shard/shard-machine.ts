@@ -2,7 +2,7 @@
  * The state machine of a shard: message queues, plus the shard's job table (`../jobs`) and topics (`../topics`). Rules
  * U1–U10 in docs/internals/rules.md state the invariants, and docs/internals/shards.md explains sharding.
  *
- * `QueueMachine` applies each committed log entry to a `QueueState` (`state.ts`), which holds a `Queue` (`queue.ts`)
+ * `ShardMachine` applies each committed log entry to a `QueueState` (`state.ts`), which holds a `Queue` (`queue.ts`)
  * for each name. `commands.ts` lists the commands, and each is declared beside its logic. A message's usual path is
  * `publish.ts`, then `receive.ts` or `subscribe.ts`, then `settle.ts`. They change its state through `messages.ts`, and
  * add its queue to `state.touched`. At the end of the entry, `after-entry.ts` serves each touched queue's waiting
@@ -47,31 +47,31 @@ import type { MachineEntry } from "../machine/types.ts";
 import { generationOf } from "../raft/group-generation.ts";
 import { expireTopics } from "../topics/retention.ts";
 import type { TopicTable } from "../topics/table.ts";
-import { afterEntry } from "./after-entry.ts";
-import { encodeAnswer, type FoundPush } from "./answers.ts";
-import type { QueueBounds } from "./bounds.ts";
-import { cancelWait, retire, revokeGrant } from "./cancel.ts";
-import { queueCommands, usesReserve } from "./commands.ts";
-import { expire } from "./expiry.ts";
-import { rebuild } from "./kept-replies.ts";
-import type { MoveTask, OpenMove } from "./move-fields.ts";
-import { MemoryPages, PagesOverSnapshot, type PageStore } from "./pages.ts";
-import type { PushHealth } from "./push-fields.ts";
-import { hasUntried, type PushView, pushViewOf } from "./push.ts";
+import { afterEntry } from "../queue/after-entry.ts";
+import { encodeAnswer, type FoundPush } from "../queue/answers.ts";
+import type { QueueBounds } from "../queue/bounds.ts";
+import { cancelWait, retire, revokeGrant } from "../queue/cancel.ts";
+import { shardCommands, usesReserve } from "./commands.ts";
+import { expire } from "../queue/expiry.ts";
+import { rebuild } from "../jobs/kept-replies.ts";
+import type { MoveTask, OpenMove } from "../queue/move-fields.ts";
+import { MemoryPages, PagesOverSnapshot, type PageStore } from "../queue/pages.ts";
+import type { PushHealth } from "../queue/push-fields.ts";
+import { hasUntried, type PushView, pushViewOf } from "../queue/push.ts";
 import { answerTo, decodeQuery } from "./queries.ts";
-import type { SearchRequest } from "./search/fields.ts";
-import { type SearchStep, searchStep } from "./search/step.ts";
-import { NumberWindows } from "./search/windows.ts";
-import type { QueueSettings } from "./queue-settings.ts";
-import type { Queue } from "./queue.ts";
-import { adoptRateLog } from "./rate-limit.ts";
-import { DEFAULT_SETTINGS } from "./settings.ts";
-import { findMessage } from "./single.ts";
-import { queueSnapshot } from "./snapshot/content.ts";
+import type { SearchRequest } from "../queue/search/fields.ts";
+import { type SearchStep, searchStep } from "../queue/search/step.ts";
+import { NumberWindows } from "../queue/search/windows.ts";
+import type { QueueSettings } from "../queue/queue-settings.ts";
+import type { Queue } from "../queue/queue.ts";
+import { adoptRateLog } from "../queue/rate-limit.ts";
+import { DEFAULT_SETTINGS } from "../queue/settings.ts";
+import { findMessage } from "../queue/single.ts";
+import { shardSnapshot } from "./snapshot.ts";
 import { largestQueues, type SpaceHolder } from "./space.ts";
-import { type QueueLimits, QueueState, type QueueTypes } from "./state.ts";
-import { changes, QUEUE_FORMULA } from "./transitions.ts";
-import type { MessageState, StoredRecord, WorkerView } from "./types.ts";
+import { type QueueLimits, QueueState, type ShardTypes } from "../queue/state.ts";
+import { changes, SHARD_FORMULA } from "../tenant/transitions.ts";
+import type { MessageState, StoredRecord, WorkerView } from "../queue/types.ts";
 import {
   loadOf,
   type QueueLoad,
@@ -83,8 +83,8 @@ import {
   viewMessages,
   viewOf,
   workersOf,
-} from "./views.ts";
-import { wallTimeAt } from "./wall-clock.ts";
+} from "../queue/views.ts";
+import { wallTimeAt } from "../queue/wall-clock.ts";
 
 /**
  * This many rows of jobs or topics count as one record in estimates of a snapshot's cost. Their data is in pages, so a
@@ -114,11 +114,11 @@ function earlierOf(oneMs: number | undefined, otherMs: number | undefined): numb
   return oneMs === undefined || otherMs === undefined ? (oneMs ?? otherMs) : Math.min(oneMs, otherMs);
 }
 
-const rules: MachineRules<QueueTypes, QueueState> = {
-  hashFormula: QUEUE_FORMULA,
+const rules: MachineRules<ShardTypes, QueueState> = {
+  hashFormula: SHARD_FORMULA,
   changes,
-  snapshot: queueSnapshot,
-  ...queueCommands,
+  snapshot: shardSnapshot,
+  ...shardCommands,
   isRenewal: (_state, command) => usesReserve(command),
   claimKey: (_state, key, fingerprint, command) => ({ key, fingerprint, command }),
   retry: (state, operation, key, command) => state.finish(operation, rebuild(state, command, key.result)),
@@ -146,10 +146,10 @@ const rules: MachineRules<QueueTypes, QueueState> = {
  * state, so a new leader knows which messages are in flight and until when.
  *
  * @example
- * const machine = new QueueMachine();
+ * const machine = new ShardMachine();
  * machine.apply(entry, ({ ingress, sequence, result }) => { … });
  */
-export class QueueMachine extends ReplicatedMachine<QueueTypes, QueueState> {
+export class ShardMachine extends ReplicatedMachine<ShardTypes, QueueState> {
   /** Called after a log entry, with the `PREFIX:QUEUE` of each job queue that the entry may have changed. */
   onJobQueueChanged: ((queue: string) => void) | undefined;
   /** Called after a log entry, with each changed queue that has a webhook and a ready message. */
@@ -168,7 +168,7 @@ export class QueueMachine extends ReplicatedMachine<QueueTypes, QueueState> {
     super(rules, new QueueState(bounds, newPages()));
   }
 
-  override apply(entry: MachineEntry, emit: Emit<QueueTypes>): void {
+  override apply(entry: MachineEntry, emit: Emit<ShardTypes>): void {
     const { readyPushes, jobs, topics, keepsTopics } = this.state;
     if (keepsTopics && entry.term !== undefined) topics.followGeneration(generationOf(entry.term));
     super.apply(entry, emit);
@@ -225,7 +225,7 @@ export class QueueMachine extends ReplicatedMachine<QueueTypes, QueueState> {
   freeze(): FrozenState {
     const { state } = this;
     const { pages } = state;
-    const parts = snapshotParts(queueSnapshot, state);
+    const parts = snapshotParts(shardSnapshot, state);
     return { ...parts, placeOf: (page) => pages.placeOf(page), release: pages.pin(state.pageCounter) };
   }
 
@@ -493,7 +493,7 @@ export class QueueMachine extends ReplicatedMachine<QueueTypes, QueueState> {
   }
 
   /**
-   * Answers an encoded `QueueQuery`.
+   * Answers an encoded `ShardQuery`.
    *
    * @param nowMs lease time
    * @throws {DecodeError}

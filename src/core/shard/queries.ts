@@ -6,18 +6,18 @@ import { readRequest } from "../topics/fields.ts";
 import { readEvents } from "../topics/read.ts";
 import type { TopicTable } from "../topics/table.ts";
 import { listTopics, viewSubscriptions, viewTopic } from "../topics/views.ts";
-import { type FoundPush, type QueueAnswer } from "./answers.ts";
-import type { QueueBounds } from "./bounds.ts";
-import { messageState } from "./fields.ts";
-import type { MoveTask } from "./move-fields.ts";
-import { type SearchRequest, searchRequest } from "./search/fields.ts";
-import type { SearchStep } from "./search/step.ts";
+import { type FoundPush, type ShardAnswer } from "../queue/answers.ts";
+import type { QueueBounds } from "../queue/bounds.ts";
+import { messageState } from "../queue/fields.ts";
+import type { MoveTask } from "../queue/move-fields.ts";
+import { type SearchRequest, searchRequest } from "../queue/search/fields.ts";
+import type { SearchStep } from "../queue/search/step.ts";
 import type { SpaceHolder } from "./space.ts";
-import type { MessageState, StoredRecord, WorkerView } from "./types.ts";
-import type { QueueView, ScheduleState, StoredMessageView } from "./views.ts";
+import type { MessageState, StoredRecord, WorkerView } from "../queue/types.ts";
+import type { QueueView, ScheduleState, StoredMessageView } from "../queue/views.ts";
 import { type JobAnswer, type JobQuery, jobQuery } from "../jobs/queries.ts";
 
-/** See `QueueMachine.messages`. `withReasons` includes nack reasons. */
+/** See `ShardMachine.messages`. `withReasons` includes nack reasons. */
 function messagesQuery(code: number, since: number, withReasons: boolean) {
   return variant({
     type: "messages",
@@ -67,24 +67,24 @@ const queries = union([
 ]);
 
 /** A read-only query of a shard. Nodes without a replica send it over the network. */
-export type QueueQuery = ValueOf<typeof queries>;
+export type ShardQuery = ValueOf<typeof queries>;
 
 /** The feature level that a node must support to decode the query. */
-export function levelOfQuery(query: QueueQuery): number {
+export function levelOfQuery(query: ShardQuery): number {
   const inner = query.type === "jobs" ? jobQuery.variantOf(query.query).since : 0;
   return Math.max(queries.variantOf(query).since, inner);
 }
 
-export function encodeQuery(query: QueueQuery): Uint8Array {
+export function encodeQuery(query: ShardQuery): Uint8Array {
   return encode(queries, query);
 }
 
 /** @throws {DecodeError} */
-export function decodeQuery(bytes: Uint8Array): QueueQuery {
+export function decodeQuery(bytes: Uint8Array): ShardQuery {
   return decode(queries, bytes);
 }
 
-/** The read methods of `QueueMachine`. */
+/** The read methods of `ShardMachine`. */
 interface ShardReader {
   readonly leaseTimeMs: number;
   readonly featureLevel: number;
@@ -107,7 +107,7 @@ interface ShardReader {
 }
 
 /** Answers as of the last applied entry. @param nowMs the latest known lease time */
-export function answerTo(machine: ShardReader, query: QueueQuery, nowMs: number): QueueAnswer {
+export function answerTo(machine: ShardReader, query: ShardQuery, nowMs: number): ShardAnswer {
   const leaseTimeMs = Math.max(nowMs, machine.leaseTimeMs);
   switch (query.type) {
     case "queue":

@@ -3,16 +3,16 @@ import { capability } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
 import { flag, list, name, optional, positive, struct, varint } from "../machine/fields.ts";
 import { limitReached } from "../machine/types.ts";
-import { capacity, eventBody, keyFilters, newEvents, retention } from "../topics/fields.ts";
-import * as inboxes from "../topics/inboxes.ts";
-import { appendEvents } from "../topics/publish.ts";
-import { configureTopic as configure } from "../topics/retention.ts";
-import * as subscriptions from "../topics/subscriptions.ts";
-import { boundsInForce, countAdmitted } from "./bounds.ts";
-import { changeQueue, command } from "./command.ts";
-import { checkCapacity, sendOne } from "./publish.ts";
-import { counted, done, inbox, topicConfigured } from "./results.ts";
-import { noteWallTime } from "./wall-clock.ts";
+import { capacity, eventBody, keyFilters, newEvents, retention } from "./fields.ts";
+import * as inboxes from "./inboxes.ts";
+import { appendEvents } from "./publish.ts";
+import { configureTopic as configure } from "./retention.ts";
+import * as subscriptions from "./subscriptions.ts";
+import { boundsInForce, countAdmitted } from "../queue/bounds.ts";
+import { changeQueue, command } from "../queue/command.ts";
+import { checkCapacity, sendOne } from "../queue/publish.ts";
+import { counted, done, inbox, topicConfigured } from "../queue/results.ts";
+import { noteWallTime } from "../queue/wall-clock.ts";
 
 // The commands of topics. `src/core/topics` has their state, and explains the protocol of subscriptions.
 

@@ -1,6 +1,6 @@
 import { bench, group, run } from "mitata";
 import { encodeCommand, type ShardCommand } from "../../src/core/shard/commands.ts";
-import type { ShardResult } from "../../src/core/queue/results.ts";
+import type { ShardResult } from "../../src/core/shard/results.ts";
 import { ShardMachine } from "../../src/core/shard/shard-machine.ts";
 
 /**

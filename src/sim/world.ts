@@ -2,7 +2,7 @@ import type { CacheBounds } from "../core/cache/lines.ts";
 import type { Prng } from "../core/kernel/prng.ts";
 import type { ControlMachine } from "../core/control/control-machine.ts";
 import type { ControlResult } from "../core/control/types.ts";
-import type { ShardResult } from "../core/queue/results.ts";
+import type { ShardResult } from "../core/shard/results.ts";
 import type { ShardMachine } from "../core/shard/shard-machine.ts";
 import type { GroupId, ReplicaId } from "../core/raft/types.ts";
 import type { ClientChecks } from "./checks/client-checks.ts";

@@ -116,7 +116,7 @@ export function queueRun(level: number, seed: number, length: number = LENGTH): 
       ask({ type: "numbered", id: { client: 9, sequence: 1 + random.int(4), floor: 1 }, command }, queue);
     } else ask(command, queue);
     if (level >= LEVEL_0_7 && random.chance(0.3))
-      ask(pushCommand(random, harness.machine.pushView("a")?.version, receipts), "a");
+      ask(pushCommand(random, harness.machine.queues.pushView("a")?.version, receipts), "a");
     if (random.chance(0.15)) harness.pass(random.int(300));
   }
   return harness;

@@ -1,33 +1,16 @@
-/*
- * What a shard remembers of a result, to answer the retry of an idempotency key or a request id (rule Q1). A result can
- * hold a megabyte of job data or a thousand ids, and is remembered for ten minutes. So the shard keeps only what it
- * cannot derive from the retry's command and from its own state, and rebuilds the result for a retry.
- */
+/** The short forms of the job table's results: see `Tenant.shorten`. */
 import type { CommandOf } from "./commands.ts";
 import type { JobView } from "./fields.ts";
 import { Queues } from "./queue.ts";
 import { counted, type ResultOf } from "./results.ts";
 import { toJobView, viewBytes } from "./views.ts";
 import { decode, encode } from "../machine/variants.ts";
-import type { OwnShardCommand } from "../shard/commands.ts";
-import { type JobReceipt, jobReceipt } from "./log-commands.ts";
-import type { KeptReply, ShardResult } from "../queue/results.ts";
-import type { QueueState } from "../queue/state.ts";
+import { type JobBatch, type JobHost, type JobReceipt, jobReceipt, type JobsResult } from "./log-commands.ts";
 
 /** A job receipt of at most this size is kept as it is. */
 const SMALL_RECEIPT_BYTES = 128;
 
-export function shorten(state: QueueState, command: OwnShardCommand, result: ShardResult): KeptReply {
-  if (!state.shortensReplies) return result;
-  if (result.type === "published" && result.messages.length > 1) {
-    const { messages } = result;
-    const first = messages[0]?.message ?? 0;
-    const isRun = messages.every(({ message, duplicate }, at) => !duplicate && message === first + at);
-    return isRun ? { type: "publishedRun", first, count: messages.length } : result;
-  }
-  if (result.type === "settled" && result.ends.length > 1 && result.ends.every((end) => end === "done")) {
-    return { type: "allSettled", count: result.ends.length };
-  }
+export function shorten(command: JobBatch, result: JobsResult): JobsResult {
   const request = jobRequestOf(command);
   if (request === undefined || result.type !== "jobResults") return result;
   if (request.type !== "claim" && result.bytes.length <= SMALL_RECEIPT_BYTES) return result;
@@ -35,28 +18,23 @@ export function shorten(state: QueueState, command: OwnShardCommand, result: Sha
 }
 
 /** @param command the retry's */
-export function rebuild(state: QueueState, command: OwnShardCommand, kept: KeptReply): ShardResult {
-  if (kept.type === "publishedRun") {
-    const messages = Array.from({ length: kept.count }, (_, at) => ({ message: kept.first + at, duplicate: false }));
-    return { type: "published", messages };
-  }
-  if (kept.type === "allSettled") return { type: "settled", ends: Array.from({ length: kept.count }, () => "done") };
+export function rebuild(shard: JobHost, command: JobBatch, kept: JobsResult): JobsResult {
   const request = jobRequestOf(command);
-  if (request === undefined || command.type !== "jobs" || kept.type !== "jobResults") return kept;
+  if (request === undefined || kept.type !== "jobResults") return kept;
   const receipt = decode(jobReceipt, kept.bytes);
   const { result } = receipt;
   let rebuilt = receipt;
   if (request.type === "add" && result?.type === "count")
     rebuilt = { ...receipt, result: added(request, result.count) };
   if (request.type === "claim" && result?.type === "ids") {
-    rebuilt = { ...receipt, ...stillHeld(state, command.prefix, request.queue, result.ids, receipt.memo.split(",")) };
+    rebuilt = { ...receipt, ...stillHeld(shard, command.prefix, request.queue, result.ids, receipt.memo.split(",")) };
   }
   return { type: "jobResults", bytes: encode(jobReceipt, rebuilt) };
 }
 
 /** The command of a request of the JSON API, if its result can be large. */
-function jobRequestOf(command: OwnShardCommand): CommandOf<"add" | "claim"> | undefined {
-  const last = command.type === "jobs" && command.request ? command.commands.at(-1) : undefined;
+function jobRequestOf(command: JobBatch): CommandOf<"add" | "claim"> | undefined {
+  const last = command.request ? command.commands.at(-1) : undefined;
   return last?.type === "add" || last?.type === "claim" ? last : undefined;
 }
 
@@ -87,13 +65,14 @@ function added(request: CommandOf<"add">, first: number): ResultOf<"added"> {
 
 /** Leaves out the jobs that the claim's tokens no longer hold, because another worker may be running them. */
 function stillHeld(
-  { jobs: table, nowMs, limits }: QueueState,
+  { tables: { jobs: table }, nowMs }: JobHost,
   prefix: string,
   name: string,
   ids: readonly string[],
   tokens: readonly string[],
 ): Pick<JobReceipt, "result" | "memo"> {
   const queue = new Queues(table, prefix, nowMs).open(name);
+  const { limits } = table.deps;
   const jobs: JobView[] = [];
   const held: string[] = [];
   let bytes = 0;

@@ -6,10 +6,39 @@ import { type JobResult, jobResult } from "./results.ts";
 import { ByteWriter } from "../kernel/bytes.ts";
 import { capability } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
-import { list, optional, string, struct, text, type ValueOf, varint } from "../machine/fields.ts";
-import { encode } from "../machine/variants.ts";
-import { command } from "../queue/command.ts";
-import { jobResults, jobsUnchanged } from "../queue/results.ts";
+import { blob, list, optional, string, struct, text, upTo, type ValueOf, varint } from "../machine/fields.ts";
+import { encode, variant, type VariantValue } from "../machine/variants.ts";
+import { commandsOf } from "../machine/commands.ts";
+import { bytesUpTo, done } from "../tenant/results.ts";
+import type { Shard, TenantContext } from "../tenant/tenant.ts";
+import { changes } from "../tenant/transitions.ts";
+import type { JobTable } from "./table.ts";
+
+// The commands that carry the job table's own commands (`commands.ts`) in a shard's log, and their results.
+
+export interface JobHost extends Shard<{ readonly jobs: JobTable }> {
+  jobBoundBytes: number;
+}
+
+const command = commandsOf<TenantContext<JobHost>>();
+
+/** The encoded results of the job commands that ran. */
+export const jobResults = variant({
+  type: "jobResults",
+  code: 64,
+  since: capability.jobs,
+  fields: { bytes: bytesUpTo(limits.maxFrameBytes) },
+});
+
+/** Like `jobResults`, for a refusal or an empty claim. It is not stored, so a retry runs the command again. */
+export const jobsUnchanged = variant({
+  type: "jobsUnchanged",
+  code: 65,
+  since: capability.jobApi,
+  fields: { bytes: blob },
+});
+
+export type JobsResult = VariantValue<typeof jobResults | typeof jobsUnchanged>;
 
 const scratch = new ByteWriter(64 * 1024);
 const keyPrefix = text(0, limits.maxNameBytes);
@@ -31,7 +60,7 @@ export const runJobs = command({
       prefix === "" ? capability.jobMaintenance : 0,
     ),
   result: jobResults,
-  execute({ jobs }, { prefix, commands }) {
+  execute({ tables: { jobs } }, { prefix, commands }) {
     const lastWork = jobs.work + limits.maxJobsPerStep;
     scratch.reset();
     for (const each of commands) {
@@ -62,7 +91,7 @@ export const runJobRequest = command({
   levelOf: ({ commands }) => Math.max(...commands.map((each) => jobCommand.variantOf(each).since)),
   fingerprint: (hash, { request }) => hash.integer(request.fingerprint),
   result: [jobResults, jobsUnchanged],
-  execute({ jobs, nowMs }, { prefix, commands, request }) {
+  execute({ tables: { jobs }, nowMs }, { prefix, commands, request }) {
     const last = commands.at(-1) as JobCommand;
     const [name = ""] = queuesOf(last);
     const lastEvent = jobs.tables.events.last(new Queues(jobs, prefix, nowMs).open(name).scope);
@@ -99,3 +128,21 @@ export interface JobBatch {
 export function isReservedBatch({ commands }: Pick<JobBatch, "commands">): boolean {
   return commands.every(usesReserve);
 }
+
+/** The size limit of each job queue, in bytes. 0 means no limit. */
+export const jobBound = upTo(limits.maxKeptJobBytes);
+
+/** Sets the size limit of the shard's job queues (rule J10). */
+export const setJobBound = command({
+  type: "setJobBound",
+  code: 38,
+  since: capability.jobBounds,
+  keyed: false,
+  fields: { maxBytes: jobBound },
+  result: done,
+  execute(state, { maxBytes }) {
+    state.transitions.note(changes.jobBound, maxBytes, 0);
+    state.jobBoundBytes = maxBytes;
+    return { type: "done" };
+  },
+});

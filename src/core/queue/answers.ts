@@ -12,12 +12,10 @@ import {
   type ValueOf,
   varint,
 } from "../machine/fields.ts";
-import { decode, encode, union, variant } from "../machine/variants.ts";
+import { variant, type VariantValue } from "../machine/variants.ts";
 import { searchCursor } from "../search/message-cursor.ts";
-import { eventPage, subscriptionView, topicView } from "../topics/fields.ts";
 import { sentAttributes } from "./attributes.ts";
 import { queueBounds } from "./bounds.ts";
-import { jobBound, spaceHolders } from "../shard/space.ts";
 import { messageState, schedule, storedRecord } from "./fields.ts";
 import { moveTasks } from "./move-fields.ts";
 import { pushHealth, pushState } from "./push-fields.ts";
@@ -26,9 +24,8 @@ import { deadRange } from "./search/fields.ts";
 import { allSettings } from "./settings.ts";
 import type { WorkerView } from "./types.ts";
 import type { QueueView, ScheduleState, StoredMessageView } from "./views.ts";
-import { jobAnswer } from "../jobs/queries.ts";
 
-// The answers to read queries, and their wire format.
+// The answers to the queues' queries, and their wire format.
 
 const counters = Object.fromEntries(COUNTERS.map((name) => [name, varint]));
 
@@ -136,7 +133,7 @@ function messagesAnswer(code: number, withReasons: boolean, withDeathTimes = fal
   });
 }
 
-const answers = union([
+export const queueAnswers = [
   variant({
     type: "queues",
     code: 0,
@@ -146,7 +143,6 @@ const answers = union([
   messagesAnswer(1, false),
   variant({ type: "schedules", code: 2, fields: { isTruncated: flag, schedules: list(scheduleState) } }),
   messagesAnswer(3, true),
-  variant({ type: "level", code: 4, fields: { level: varint } }),
   variant({ type: "workers", code: 5, fields: { workers: list(workerView) } }),
   variant({
     type: "record",
@@ -181,8 +177,6 @@ const answers = union([
     code: 40,
     fields: { ...described, view: fullView, firstClusterId: optional(string) },
   }),
-  variant({ type: "jobBound", code: 41, fields: { maxBytes: jobBound } }),
-  variant({ type: "largest", code: 42, fields: { queues: spaceHolders } }),
   variant({ type: "push", code: 43, fields: { found: optional(pushWithFreeMisses) } }),
   variant({
     type: "found",
@@ -197,21 +191,6 @@ const answers = union([
     },
   }),
   messagesAnswer(45, true, true),
-  // `page` is absent after a restore or recovery, until a command such as `setClock` has given the shard the wall time:
-  // see `topics/table.ts`.
-  variant({ type: "events", code: 46, fields: { page: optional(eventPage) } }),
-  variant({ type: "topic", code: 47, fields: { view: topicView, subscriptions: list(subscriptionView) } }),
-  variant({ type: "topics", code: 48, fields: { topics: list(topicView) } }),
-  variant({ type: "jobs", code: 64, fields: { answer: jobAnswer } }),
-]);
+] as const;
 
-export type ShardAnswer = ValueOf<typeof answers>;
-
-export function encodeAnswer(answer: ShardAnswer): Uint8Array {
-  return encode(answers, answer);
-}
-
-/** @throws {DecodeError} */
-export function decodeAnswer(bytes: Uint8Array): ShardAnswer {
-  return decode(answers, bytes);
-}
+export type QueueAnswer = VariantValue<(typeof queueAnswers)[number]>;

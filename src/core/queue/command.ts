@@ -1,21 +1,13 @@
 import { capability, supports } from "../kernel/feature-level.ts";
-import { type Command, commandsOf } from "../machine/commands.ts";
+import { commandsOf } from "../machine/commands.ts";
 import { limitReached } from "../machine/types.ts";
 import type { Queue } from "./queue.ts";
-import type { QueueOperation } from "./records.ts";
-import type { ShardRefusal } from "./results.ts";
+import type { TenantContext } from "../tenant/tenant.ts";
+import type { ShardRefusal } from "../tenant/results.ts";
 import type { QueueState } from "./state.ts";
 
-export interface QueueContext {
-  state: QueueState;
-  operation: QueueOperation;
-  result: ShardRefusal;
-}
-
-export type Declared<Value extends object, Result> = Command<QueueContext, Value, Result>;
-
-/** Declares a command of a shard. List it in `commands.ts`. Durations are integer ms of lease time. */
-export const command = commandsOf<QueueContext>();
+/** Declares a command of the queues. List it in `commands.ts`. Durations are integer ms of lease time. */
+export const command = commandsOf<TenantContext<QueueState>>();
 
 /** Runs `change` on the named queue, which is created if it does not exist. */
 export function changeQueue<const Result>(

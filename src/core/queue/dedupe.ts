@@ -29,7 +29,7 @@ function isValid(state: QueueState, record: DedupeRecord): boolean {
 }
 
 export function rememberId(state: QueueState, queue: Queue, id: string, message: number): void {
-  const record = new DedupeRecord(state.nextSerial(), queue, id, message, 0);
+  const record = new DedupeRecord(state.shard.nextSerial(), queue, id, message, 0);
   state.transitions.note(changes.dedupeAdded, record.serial, message);
   queue.dedupe.set(id, record);
   state.dedupeIds += 1;
@@ -53,7 +53,7 @@ export function noteMove(state: QueueState, { number }: Message, part: "live" | 
   const record = state.purgeable.get(number);
   if (record === undefined) return;
   record.part = part;
-  record.sinceIndex = state.appliedIndex;
+  record.sinceIndex = state.shard.appliedIndex;
 }
 
 /**
@@ -68,7 +68,7 @@ export function noteAck(state: QueueState, { number }: Message): void {
 
 /** Records the log index of a purge of the queue's live or dead messages, which invalidates their dedupe ids. */
 export function notePurge(
-  { featureLevel, appliedIndex }: QueueState,
+  { shard: { featureLevel, appliedIndex } }: QueueState,
   { purgedAt }: Queue,
   part: "live" | "dead",
 ): void {
@@ -90,7 +90,7 @@ export function makePurgeable(
   sinceIndex?: number,
 ): void {
   record.part = part;
-  record.sinceIndex = sinceIndex ?? state.appliedIndex;
+  record.sinceIndex = sinceIndex ?? state.shard.appliedIndex;
   state.purgeable.add(record);
 }
 

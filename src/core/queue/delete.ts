@@ -1,6 +1,5 @@
 import { capability } from "../kernel/feature-level.ts";
 import { name } from "../machine/fields.ts";
-import { closeInboxes } from "../topics/inboxes.ts";
 import { command } from "./command.ts";
 import { changeSettings } from "./configure.ts";
 import { forgetIdOf } from "./dedupe.ts";
@@ -10,7 +9,7 @@ import { purgeDead, purgeLive } from "./purge.ts";
 import { storePush } from "./push.ts";
 import { COUNTERS, type Queue } from "./queue.ts";
 import type { Message } from "./records.ts";
-import { counted } from "./results.ts";
+import { counted } from "../tenant/results.ts";
 import { DEFAULT_SETTINGS } from "./settings.ts";
 import type { QueueState } from "./state.ts";
 import { changes } from "../tenant/transitions.ts";
@@ -38,7 +37,7 @@ export const deleteQueue = command({
   fields: { queue: name },
   result: counted,
   execute(state, request) {
-    closeInboxes(state.topics, request.queue);
+    state.shard.queueDeleted(request.queue);
     return dropFrom(state, request.queue, dropEverything);
   },
 });
@@ -82,7 +81,7 @@ function dropEverything(state: QueueState, queue: Queue): number {
   state.moves.close(queue);
   const count = dropMessages(state, queue);
   // Setting `deletedAt` invalidates the queue's dedupe ids. There may be too many to remove in one entry (rule D10).
-  queue.deletedAt = state.nextSerial();
+  queue.deletedAt = state.shard.nextSerial();
   state.transitions.note(changes.deleted, queue.serial, queue.deletedAt);
   changeSettings(state, queue, DEFAULT_SETTINGS);
   queue.paused = false;

@@ -3,13 +3,12 @@ import { forgetId } from "./dedupe.ts";
 import { deadLetter, makeReady } from "./messages.ts";
 import type { Queue } from "./queue.ts";
 import { expireReceiver } from "./receive.ts";
-import { forgetClient } from "../shard/request-ids.ts";
 import { timeOut } from "./settle.ts";
-import type { Due, QueueState } from "./state.ts";
+import type { QueueDue, QueueState } from "./state.ts";
 import { expireSubscription } from "./subscribe.ts";
 
 /** Handles an item whose deadline has passed: see `MachineRules.expire`. */
-export function expire(state: QueueState, due: Due, budget: number): number {
+export function expire(state: QueueState, due: QueueDue, budget: number): number {
   switch (due.kind) {
     case "message":
       timeOut(state, due);
@@ -21,12 +20,6 @@ export function expire(state: QueueState, due: Due, budget: number): number {
       break;
     case "dedupe":
       forgetId(state, due);
-      break;
-    case "key":
-      state.keys.remove(due);
-      break;
-    case "client":
-      forgetClient(state, due);
       break;
     case "subscription":
       expireSubscription(state, due);

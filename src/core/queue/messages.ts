@@ -267,7 +267,7 @@ export function endDelivery(state: QueueState, message: Message): void {
   message.isWithSqs = false;
   if (batch === undefined) return;
   batch.left -= 1;
-  if (batch.left === 0) state.ingresses.find(batch.ingress)?.granted.delete(batch.sequence);
+  if (batch.left === 0) state.shard.ingresses.find(batch.ingress)?.granted.delete(batch.sequence);
 }
 
 /** Removes a ready or delayed message from its container. */

@@ -5,7 +5,7 @@ import { limitReached } from "../machine/types.ts";
 import { command } from "./command.ts";
 import { type MoveTask, type TaskEnd, taskEnd, termFields } from "./move-fields.ts";
 import type { Queue } from "./queue.ts";
-import { counted } from "./results.ts";
+import { counted } from "../tenant/results.ts";
 import type { QueueState } from "./state.ts";
 import { changes } from "../tenant/transitions.ts";
 

@@ -14,7 +14,8 @@ import { pageOutBodies } from "./page-out.ts";
 import { checkCapacity, sendOne } from "./publish.ts";
 import type { Queue } from "./queue.ts";
 import type { Message } from "./records.ts";
-import { counted, verdict } from "./results.ts";
+import { counted } from "../tenant/results.ts";
+import { verdict } from "./results.ts";
 import type { QueueState } from "./state.ts";
 import { changes } from "../tenant/transitions.ts";
 

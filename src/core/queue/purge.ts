@@ -8,7 +8,7 @@ import { makeReady } from "./messages.ts";
 import { pageOutBodies } from "./page-out.ts";
 import { DelayedMessages, newExpiries, type Queue } from "./queue.ts";
 import type { Message } from "./records.ts";
-import { counted } from "./results.ts";
+import { counted } from "../tenant/results.ts";
 import { restartRetention } from "./retention.ts";
 import type { QueueState } from "./state.ts";
 import { changes } from "../tenant/transitions.ts";

@@ -10,7 +10,8 @@ import { freeMisses, pushHealth, pushTarget, pushVisibilityMs, type StoredPush }
 import type { Queue } from "./queue.ts";
 import { emptyResult, roomInFlight, takeOrWait } from "./receive.ts";
 import type { Message } from "./records.ts";
-import { counted, done, type ShardRefusal, received } from "./results.ts";
+import { counted, done, type ShardRefusal } from "../tenant/results.ts";
+import { received } from "./results.ts";
 import { isRetry, retryOrder, slotsForRetries } from "./retries.ts";
 import { DEFAULT_SETTINGS } from "./settings.ts";
 import { delivered, giveBackOne, settleOne } from "./settle.ts";
@@ -56,7 +57,7 @@ function executeSetPush(state: QueueState, request: SetPush): VariantValue<typeo
     const isSame = JSON.stringify(push?.target) === JSON.stringify(target) && push?.freeMisses === request.freeMisses;
     if (isSame) return { type: "counted", count: 0 };
     const health = { state: "working", sinceMs: wallMs, failure: undefined } as const;
-    storePush(state, queue, { target, freeMisses: request.freeMisses, version: state.nextSerial(), health });
+    storePush(state, queue, { target, freeMisses: request.freeMisses, version: state.shard.nextSerial(), health });
     return { type: "counted", count: 1 };
   });
 }

@@ -4,7 +4,7 @@ import { name, varint } from "../machine/fields.ts";
 import { changeQueue, command } from "./command.ts";
 import { changeSettings } from "./configure.ts";
 import { queueRecord } from "./fields.ts";
-import { counted } from "./results.ts";
+import { counted } from "../tenant/results.ts";
 import { markPublished, Retention } from "./retention.ts";
 import { levelOfChanges, someSettings } from "./settings.ts";
 import { changes } from "../tenant/transitions.ts";
@@ -30,7 +30,7 @@ export const setRecord = command({
       if (deadLetterQueue !== "") queue.stranded = 0;
       else if (state.keepsMoves && queue.record?.deadLetterQueue !== undefined) queue.stranded = queue.dead.size;
       // Serials are never reused, so a version from before the queue was deleted cannot match a later record.
-      queue.record = { ...request.record, version: state.nextSerial() };
+      queue.record = { ...request.record, version: state.shard.nextSerial() };
       state.transitions.note(changes.recorded, hashText(content), retentionMs, hashText(deadLetterQueue));
       if (retentionMs === 0) queue.retention = undefined;
       else if (queue.retention === undefined) {

@@ -10,7 +10,8 @@ import { assignDelivery, deliver, takeFollower, takeNext } from "./messages.ts";
 import type { Queue } from "./queue.ts";
 import { allowance, countDelivery } from "./rate-limit.ts";
 import { DeliveryBatch, type Message, type QueueOperation, Receiver, type Subscriber } from "./records.ts";
-import { type ShardRefusal, type ShardResult, received, type Received, type TakenMessage } from "./results.ts";
+import type { ShardRefusal } from "../tenant/results.ts";
+import { type QueueResult, received, type Received, type TakenMessage } from "./results.ts";
 import { isRetry, retryOrder } from "./retries.ts";
 import { DEFAULT_SETTINGS, isLastAttempt } from "./settings.ts";
 import type { QueueState } from "./state.ts";
@@ -92,7 +93,7 @@ export function takeOrWait(
   if (waitMs === 0) return emptyResult(visibilityMs, queue.settings);
   if (state.receivers >= state.limits.maxReceivers) return limitReached("maxReceivers");
   const deadlineMs = state.nowMs + waitMs;
-  const serial = state.nextSerial();
+  const serial = state.shard.nextSerial();
   addReceiver(
     state,
     new Receiver(serial, queue, operation, max, visibilityMs, nonce, deadlineMs, subscriber, takesRuns, isSqs),
@@ -195,7 +196,7 @@ function takeUpTo(state: QueueState, queue: Queue, parameters: ReceiveParameters
     const taken = { message: number, attempt, nonce, body, priority, publishedAtMs, history };
     messages.push(withAttributes(taken, attributes));
   }
-  state.ingresses.find(ingress)?.granted.set(sequence, batch);
+  state.shard.ingresses.find(ingress)?.granted.set(sequence, batch);
   return { type: "received", visibilityMs, messages };
 }
 
@@ -208,11 +209,11 @@ function addReceiver(state: QueueState, receiver: Receiver): void {
   receiver.subscriber?.subscription.receivers.add(receiver);
   state.receivers += 1;
   state.deadlines.schedule(receiver, deadlineMs);
-  state.suspend(operation, receiver);
+  state.shard.suspend(operation, receiver);
 }
 
 /** Removes a waiting receiver and answers its operation. */
-export function finishReceiver(state: QueueState, receiver: Receiver, result: ShardResult): void {
+export function finishReceiver(state: QueueState, receiver: Receiver, result: QueueResult | ShardRefusal): void {
   const { queue, operation } = receiver;
   state.transitions.note(changes.receiverLeft, receiver.serial);
   queue.receivers.remove(receiver);
@@ -220,5 +221,5 @@ export function finishReceiver(state: QueueState, receiver: Receiver, result: Sh
   state.receivers -= 1;
   state.deadlines.cancel(receiver);
   state.touched.add(queue);
-  state.finishWaiting(operation, result);
+  state.shard.finishWaiting(operation, result);
 }

@@ -3,12 +3,10 @@ import type { HeapElement } from "../kernel/heap.ts";
 import { type Linked, LinkedList } from "../kernel/linked-list.ts";
 import type { MessageAttributes } from "./message-attributes.ts";
 import type { Timed } from "../machine/deadlines.ts";
-import { type IngressRecord, KeyRecord, OperationWindow } from "../machine/deduplication.ts";
+import type { IngressRecord } from "../machine/deduplication.ts";
 import type { AdmittedOperation } from "../machine/types.ts";
 import { haveSameAttributes } from "./attributes.ts";
 import type { Body, HotBody } from "./bodies.ts";
-import type { OwnShardCommand } from "../shard/commands.ts";
-import type { KeptReply, ShardResult } from "./results.ts";
 import type { Queue } from "./queue.ts";
 import type { DeadReason, MessageState, WorkerReport } from "./types.ts";
 
@@ -300,36 +298,6 @@ export interface Subscriber {
   readonly epoch: number;
 }
 
-/** The result of a request with an id. */
-export interface KeptResult {
-  /** A hash that tells whether a retry is the same kind of command: see `shapeOf`. */
-  readonly shape: number;
-  readonly result: KeptReply;
-}
-
-/**
- * The stored results of one client's requests, from its *floor* upwards: the lowest sequence that the client may still
- * retry (rule Q1).
- */
-export class RequestClient implements Timed, Hashed<RequestClient, number> {
-  readonly kind = "client";
-  readonly hash: number;
-  chained: RequestClient | undefined = undefined;
-  heapIndex = -1;
-  deadlineMs = 0;
-  readonly window = new OperationWindow<KeptResult>();
-  /** What this client's results contribute to `QueueState.requestResults`. */
-  weight = 0;
-
-  constructor(
-    readonly serial: number,
-    /** The client's id. */
-    readonly key: number,
-  ) {
-    this.hash = hashNumber(key);
-  }
-}
-
 /** A dedupe id within its window. */
 export class DedupeRecord implements Timed, Hashed<DedupeRecord, number> {
   readonly kind = "dedupe";
@@ -362,22 +330,8 @@ export class DedupeRecord implements Timed, Hashed<DedupeRecord, number> {
   }
 }
 
-/**
- * An idempotency key. No queue command that takes a key ever waits, so the record is created together with its result.
- */
-export class ShardKey extends KeyRecord {
-  constructor(
-    { key, fingerprint }: Pick<KeyRecord, "key" | "fingerprint">,
-    serial: number,
-    readonly result: KeptReply,
-  ) {
-    super(key, fingerprint, serial);
-  }
-}
-
-export type KeyClaim = Pick<KeyRecord, "key" | "fingerprint"> & { readonly command: OwnShardCommand };
-export type QueueOperation = AdmittedOperation<KeyClaim>;
-export type QueueIngress = IngressRecord<ShardResult, Receiver, DeliveryBatch>;
+export type QueueOperation = AdmittedOperation<object>;
+export type QueueIngress = Pick<IngressRecord<unknown, Receiver, DeliveryBatch>, "waiting" | "granted">;
 
 /** The messages with one group key. Only the head can be delivered; the others wait until it is acked or removed. */
 export class Group {

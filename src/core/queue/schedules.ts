@@ -7,7 +7,7 @@ import { changeQueue, command } from "./command.ts";
 import { hashMessage, schedule as scheduleField } from "./fields.ts";
 import { intervalMsOf } from "./intervals.ts";
 import { checkRoomForSchedule, publishNew } from "./publish.ts";
-import { counted, done } from "./results.ts";
+import { counted, done } from "../tenant/results.ts";
 import { findLive } from "./single.ts";
 import { changes } from "../tenant/transitions.ts";
 import type { Schedule } from "./types.ts";

@@ -1,37 +1,21 @@
-import { type JobTableDependencies, JobTable } from "../jobs/table.ts";
 import { ChurnMap } from "../kernel/churn.ts";
 import { capability, supports } from "../kernel/feature-level.ts";
 import { HashTable } from "../kernel/hash-table.ts";
 import { LinkedList } from "../kernel/linked-list.ts";
-import type { SnapshotPage } from "../kernel/snapshot-pages.ts";
-import { Deadlines } from "../machine/deadlines.ts";
-import { KeyTable } from "../machine/deduplication.ts";
-import { type MachineLimits, MachineState, type MachineTypes } from "../machine/state.ts";
-import { type TopicTableDependencies, TopicTable } from "../topics/table.ts";
+import type { Deadlines } from "../machine/deadlines.ts";
+import type { MachineLimits } from "../machine/state.ts";
+import type { OperationId } from "../machine/types.ts";
+import type { ShardRefusal } from "../tenant/results.ts";
+import { changes, type Transitions } from "../tenant/transitions.ts";
 import { NO_BOUNDS, type QueueBounds } from "./bounds.ts";
-import type { OwnShardCommand } from "../shard/commands.ts";
-import { shorten } from "../jobs/kept-replies.ts";
 import { MoveTable } from "./move-table.ts";
-import { isKept, keptBytes, noteResult, type ShardResult } from "./results.ts";
 import type { PageDependencies } from "./paged-list.ts";
-import type { PageStore } from "./pages.ts";
-import { PinnedPages } from "../shard/pinned-pages.ts";
 import { Queue } from "./queue.ts";
-import {
-  type DedupeRecord,
-  type DeliveryBatch,
-  type KeyClaim,
-  type Message,
-  ShardKey,
-  type Receiver,
-  type RequestClient,
-  type Subscription,
-} from "./records.ts";
-import { type Change, changes, type Transitions } from "../tenant/transitions.ts";
+import type { DedupeRecord, Message, QueueIngress, QueueOperation, Receiver, Subscription } from "./records.ts";
+import type { QueueResult } from "./results.ts";
+import { NumberWindows } from "./search/windows.ts";
 
-export type QueueLimits = JobTableDependencies["limits"] &
-  TopicTableDependencies["limits"] &
-  MachineLimits<
+export type QueueLimits = MachineLimits<
     | "maxQueues"
     | "maxMessages"
     | "maxQueuedBytes"
@@ -40,7 +24,6 @@ export type QueueLimits = JobTableDependencies["limits"] &
     | "maxDedupeIds"
     | "maxInFlight"
     | "maxRequestClients"
-    | "maxRequestResults"
     | "requestClientKeepMs"
     | "maxSchedulesPerQueue"
     | "maxPushes"
@@ -52,34 +35,32 @@ export type QueueLimits = JobTableDependencies["limits"] &
     | "minPagedBodyBytes"
   >;
 
-/** The size of the cache of recently read pages, as a multiple of `pageBytes`. It always has room for two pages. */
-const RECENT_PAGES = 16;
+/** What has a deadline. A message has its own only while it is in flight. Otherwise its queue's deadline covers it. */
+export type QueueDue = Message | Receiver | Queue | DedupeRecord | Subscription;
 
-export interface ShardTypes extends MachineTypes {
-  command: OwnShardCommand;
-  result: ShardResult;
-  wait: Receiver;
-  grant: DeliveryBatch;
-  timed: Due;
-  key: ShardKey;
-  claim: KeyClaim;
-  change: Change;
-  page: SnapshotPage;
+/** The part of the shard that the queues use. */
+export interface QueueDependencies extends Pick<PageDependencies, "store" | "load" | "loadBodies" | "drop"> {
+  readonly limits: QueueLimits;
+  readonly transitions: Transitions;
+  readonly deadlines: Pick<Deadlines<QueueDue>, "schedule" | "cancel">;
+  readonly ingresses: { find(id: number): QueueIngress | undefined };
+  /** Receives the pages that are read from a snapshot. */
+  readonly pages: { put(id: number, content: Uint8Array): void };
+  readonly nowMs: number;
+  readonly featureLevel: number;
+  readonly appliedIndex: number;
+  readonly serialCounter: number;
+  readonly pageCounter: number;
+  nextSerial(): number;
+  suspend(operation: OperationId, receiver: Receiver): void;
+  finishWaiting(operation: QueueOperation, result: QueueResult | ShardRefusal): void;
+  /** Tells the other tenants. */
+  queueDeleted(queue: string): void;
 }
 
-/** The whole state of one shard. The other files in this folder are mostly functions over it. */
-export class QueueState
-  extends MachineState<ShardTypes>
-  implements PageDependencies, JobTableDependencies, TopicTableDependencies
-{
-  /**
-   * Shards start at this level, which every release that has shards supports (rule R7). If a shard started at level 1
-   * and lost a replica that had not yet reported its level, the shard's level could never rise, and so it could never
-   * remove that replica.
-   */
-  featureLevel = capability.membership;
+/** The message queues of one shard. The other files in this folder are mostly functions over it. */
+export class QueueState implements PageDependencies {
   messageCounter = 0;
-  pageCounter = 0;
   /** The number and body bytes of all messages in the shard. */
   messages = 0;
   bytes = 0;
@@ -89,12 +70,8 @@ export class QueueState
   receivers = 0;
   dedupeIds = 0;
   subscriptions = 0;
-  /** The number of results stored for request ids. A long result counts as several. */
-  requestResults = 0;
   /** The size limits of queues that set none of their own. Every shard has a copy. */
   defaultBounds: QueueBounds = NO_BOUNDS;
-  /** The size at which a job queue refuses new jobs, or 0 for no limit. Every shard has a copy. */
-  jobBoundBytes = 0;
   /** Wall time minus lease time, or 0 if it is unknown: see `wall-clock.ts`. */
   clockOffsetMs = 0;
   /**
@@ -103,10 +80,7 @@ export class QueueState
    */
   firstClusterId: string | undefined = undefined;
 
-  readonly deadlines = new QueueDeadlines(this.transitions);
   readonly queues = new Queues(this);
-  readonly keys = new KeyTable<ShardKey>(this.transitions, changes);
-  readonly clients = new HashTable<RequestClient, number>();
   /** Dedupe ids whose messages a purge can drop, by message number. */
   readonly purgeable = new HashTable<DedupeRecord, number>();
   /** The queues that have schedules. */
@@ -122,27 +96,28 @@ export class QueueState
   /** The messages in flight, by number. */
   readonly inFlight = new ChurnMap<number, Message>();
 
-  readonly pages: PinnedPages;
-  readonly jobs: JobTable;
-  readonly topics: TopicTable;
-
   /** The queues that the current entry has changed, for `afterEntry`. Empty between entries. */
   readonly touched = new Set<Queue>();
 
-  /** The cache of recently read pages, oldest first. Not part of the replicated state. */
-  private recentPages = new Map<number, Uint8Array>();
-  private recentBytes = 0;
-  /** The size of all pages that were read into `recentPages`. */
-  private loadedBytes = 0;
+  readonly searchWindows = new NumberWindows();
 
-  constructor(
-    readonly limits: QueueLimits,
-    pages: PageStore,
-  ) {
-    super();
-    this.pages = new PinnedPages(pages);
-    this.jobs = new JobTable(this);
-    this.topics = new TopicTable(this);
+  readonly limits: QueueLimits;
+  readonly transitions: Transitions;
+  readonly deadlines: QueueDependencies["deadlines"];
+
+  constructor(readonly shard: QueueDependencies) {
+    this.limits = shard.limits;
+    this.transitions = shard.transitions;
+    this.deadlines = shard.deadlines;
+  }
+
+  /** The lease time of the entry that is being applied. */
+  get nowMs(): number {
+    return this.shard.nowMs;
+  }
+
+  get featureLevel(): number {
+    return this.shard.featureLevel;
   }
 
   /** Whether the dedupe id of a purged or dropped message can be used again. */
@@ -180,11 +155,6 @@ export class QueueState
     return supports(this.featureLevel, capability.pagedBodies);
   }
 
-  /** Whether the shard can have job queues. */
-  get keepsJobs(): boolean {
-    return supports(this.featureLevel, capability.jobs);
-  }
-
   /** Whether the shard keeps the records of SQS queues. */
   get keepsRecords(): boolean {
     return supports(this.featureLevel, capability.sqs);
@@ -193,14 +163,6 @@ export class QueueState
   /** Whether a timeout on the last attempt makes a dead letter even if the worker held other messages (rule U5). */
   get countsEveryTimeout(): boolean {
     return supports(this.featureLevel, capability.countedTimeouts);
-  }
-
-  /**
-   * After a restore, new job queues number their jobs from the message counter, which follows the clock. A queue that
-   * was created after the backup may be created again, and must not reuse the job ids that it had issued.
-   */
-  get jobIdFloor(): number {
-    return this.firstClusterId === undefined ? 0 : this.messageCounter;
   }
 
   /** Whether the shard keeps track of moves between queues. */
@@ -236,11 +198,6 @@ export class QueueState
     return supports(this.featureLevel, capability.sqsReleaseOrder);
   }
 
-  /** Whether the shard's job queues can have a size limit. */
-  get keepsJobBound(): boolean {
-    return supports(this.featureLevel, capability.jobBounds);
-  }
-
   /** Whether the shard records when a message becomes a dead letter. */
   get keepsWallTime(): boolean {
     return supports(this.featureLevel, capability.history);
@@ -249,16 +206,6 @@ export class QueueState
   /** Whether the shard counts each message's unanswered webhook requests. */
   get countsMisses(): boolean {
     return supports(this.featureLevel, capability.pushMisses);
-  }
-
-  /** Whether the shard can have topics. */
-  get keepsTopics(): boolean {
-    return supports(this.featureLevel, capability.topics);
-  }
-
-  /** Whether keys and request ids remember the short form of a result. */
-  get shortensReplies(): boolean {
-    return supports(this.featureLevel, capability.shortKeptReplies);
   }
 
   get minPagedBodyBytes(): number {
@@ -270,118 +217,25 @@ export class QueueState
   }
 
   store(content: Uint8Array): number {
-    this.pageCounter += 1;
-    if (!this.pagesBodies) this.transitions.note(changes.paged, this.pageCounter, content.length);
-    this.pages.put(this.pageCounter, content);
-    return this.pageCounter;
+    return this.shard.store(content);
   }
 
   load(id: number): Uint8Array {
-    return this.pages.get(id);
+    return this.shard.load(id);
   }
 
   loadBodies(id: number): Uint8Array {
-    const { recentPages } = this;
-    let content = recentPages.get(id);
-    if (content !== undefined) return content;
-    for (const oldest of recentPages.keys()) {
-      if (this.recentBytes < RECENT_PAGES * this.limits.pageBytes || recentPages.size < 2) break;
-      this.forgetRecent(oldest);
-    }
-    content = this.pages.get(id);
-    recentPages.set(id, content);
-    this.recentBytes += content.length;
-    this.loadedBytes += content.length;
-    return content;
-  }
-
-  /** Runs `read` with a separate, empty page cache. `read` must not change the state. */
-  withOwnPageCache<Result>(read: (loadedBytes: () => number) => Result): Result {
-    const { recentPages, recentBytes, loadedBytes } = this;
-    this.recentPages = new Map();
-    this.recentBytes = 0;
-    try {
-      return read(() => this.loadedBytes - loadedBytes);
-    } finally {
-      this.recentPages = recentPages;
-      this.recentBytes = recentBytes;
-    }
+    return this.shard.loadBodies(id);
   }
 
   drop(id: number): void {
-    if (!this.pagesBodies) this.transitions.note(changes.unpaged, id);
-    this.forgetRecent(id);
-    this.pages.delete(id);
-  }
-
-  note(a: number, b: number, c: number): void {
-    this.transitions.note(changes.jobs, a, b, c);
-  }
-
-  private forgetRecent(id: number): void {
-    this.recentBytes -= this.recentPages.get(id)?.length ?? 0;
-    this.recentPages.delete(id);
+    this.shard.drop(id);
   }
 
   countHot(messages: number, bytes: number): void {
     this.hotMessages += messages;
     this.hotBytes += bytes;
   }
-
-  protected noteOutcome(ingress: number, sequence: number, result: ShardResult | undefined): void {
-    noteResult(this.transitions, ingress, sequence, result);
-  }
-
-  protected finishKey(claim: KeyClaim, result: ShardResult): void {
-    // A refused command had no effect, so a retry executes it again.
-    if (!isKept(result)) return;
-    const record = new ShardKey(claim, this.nextSerial(), shorten(this, claim.command, result));
-    this.keys.add(record);
-    // The long results of a lower level do not count, or they would leave no room for new keys just after an upgrade.
-    if (this.shortensReplies) this.keys.weigh(record, keptBytes(record.result));
-    this.retainKey(record);
-  }
-}
-
-/** A message has its own deadline only while it is in flight. Otherwise its queue's deadline covers it. */
-export type Due = Message | Receiver | Queue | DedupeRecord | ShardKey | RequestClient | Subscription;
-
-/**
- * Orders equal deadlines of different kinds, because serials are unique only within a kind. These values enter the
- * state hash.
- */
-const RANKS: Readonly<Record<Due["kind"], number>> = {
-  message: 0,
-  queue: 1,
-  receiver: 2,
-  dedupe: 3,
-  key: 4,
-  client: 5,
-  subscription: 6,
-};
-
-/** Notes new, moved and expired deadlines in the state hash. */
-export class QueueDeadlines extends Deadlines<Due> {
-  constructor(private readonly transitions: Transitions) {
-    super(isEarlier);
-  }
-
-  override schedule(item: Due, deadlineMs: number): boolean {
-    const isChanged = super.schedule(item, deadlineMs);
-    if (isChanged) this.transitions.note(changes.timer, RANKS[item.kind], item.serial, deadlineMs);
-    return isChanged;
-  }
-
-  override popDue(nowMs: number): Due | undefined {
-    const item = super.popDue(nowMs);
-    if (item !== undefined) this.transitions.note(changes.due, RANKS[item.kind], item.serial);
-    return item;
-  }
-}
-
-function isEarlier(a: Due, b: Due): boolean {
-  if (a.deadlineMs !== b.deadlineMs) return a.deadlineMs < b.deadlineMs;
-  return a.kind === b.kind ? a.serial < b.serial : RANKS[a.kind] < RANKS[b.kind];
 }
 
 /** The queues of a shard, by name. A queue is created on first use. At `maxQueues`, an idle one is evicted. */
@@ -410,7 +264,7 @@ class Queues {
       if (first === undefined) return undefined;
       this.evict(first);
     }
-    const queue = new Queue(name, state.nextSerial(), state);
+    const queue = new Queue(name, state.shard.nextSerial(), state);
     state.transitions.note(changes.queueAdded, queue.hash, queue.serial);
     this.byName.add(queue);
     this.updateIdle(queue);

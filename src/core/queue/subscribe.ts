@@ -7,7 +7,8 @@ import type { Tagged } from "../machine/variants.ts";
 import { command } from "./command.ts";
 import { type DeliveryId, deliveryId, workerReport } from "./fields.ts";
 import { emptyResult, expireReceiver, receiveFields, serveReceivers, takeOrWait } from "./receive.ts";
-import { type PartlyAcked, partlyAcked, type ShardRefusal, type Received, received } from "./results.ts";
+import { type PartlyAcked, partlyAcked, type Received, received } from "./results.ts";
+import type { ShardRefusal } from "../tenant/results.ts";
 import { type Message, type QueueOperation, Subscription } from "./records.ts";
 import { DEFAULT_SETTINGS } from "./settings.ts";
 import { delivered, giveBackOne, settleOne } from "./settle.ts";
@@ -127,7 +128,7 @@ function findOrAdd(state: QueueState, request: Subscribe): Subscription | ShardR
   const known = queue.subscriptions.get(request.subscription);
   if (known !== undefined) return known;
   if (state.subscriptions >= state.limits.maxRequestClients) return limitReached("maxRequestClients");
-  const subscription = new Subscription(state.nextSerial(), queue, request.subscription);
+  const subscription = new Subscription(state.shard.nextSerial(), queue, request.subscription);
   addSubscription(state, subscription);
   retain(state, subscription);
   state.touched.add(queue);

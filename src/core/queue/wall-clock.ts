@@ -3,25 +3,7 @@
  * day, a shard stores the offset from lease time to wall time. Each publish updates the offset, and the leader updates
  * it with `setClock` after an outage.
  */
-import { capability } from "../kernel/feature-level.ts";
-import { varint } from "../machine/fields.ts";
-import { command } from "./command.ts";
-import { done } from "./results.ts";
 import type { QueueState } from "./state.ts";
-
-export const setClock = command({
-  type: "setClock",
-  code: 42,
-  since: capability.history,
-  keyed: false,
-  fields: { wallMs: varint },
-  result: done,
-  execute(state, { wallMs }) {
-    noteWallTime(state, wallMs);
-    state.topics.resume(wallMs);
-    return { type: "done" };
-  },
-});
 
 export function noteWallTime(state: QueueState, wallMs: number): void {
   if (state.keepsWallTime) state.clockOffsetMs = Math.max(0, wallMs - state.nowMs);

@@ -1,77 +1,59 @@
-import { commandTable } from "../machine/commands.ts";
+import { capability } from "../kernel/feature-level.ts";
+import { type Command, commandsOf, commandTable } from "../machine/commands.ts";
+import { varint } from "../machine/fields.ts";
 import { type CommonCommand, type Envelope, isReserved } from "../machine/types.ts";
 import type { VariantValue } from "../machine/variants.ts";
-import type { QueueContext } from "../queue/command.ts";
-import { configureCommands } from "../queue/configure.ts";
-import { deleteCommands } from "../queue/delete.ts";
 import { nodeId } from "../queue/fields.ts";
-import { moveTaskCommands } from "../queue/move-tasks.ts";
-import { moveCommands } from "../queue/moves.ts";
-import { publish, send } from "../queue/publish.ts";
-import { purgeCommands } from "../queue/purge.ts";
-import { pushCommands, type SetPush } from "../queue/push.ts";
-import { setRecord } from "../queue/queue-record.ts";
-import { receive, receiveRuns, receiveSqs } from "../queue/receive.ts";
+import { done, type ShardRefusal } from "../tenant/results.ts";
+import type { TenantContext } from "../tenant/tenant.ts";
 import { numbered, type NumberedCommand } from "./request-ids.ts";
-import type { ShardResult } from "../queue/results.ts";
-import { scheduleCommands } from "../queue/schedules.ts";
-import { changeFound } from "../queue/search/change-found.ts";
-import { settleCommands } from "../queue/settle.ts";
-import { singleMessageCommands } from "../queue/single.ts";
-import { setJobBound } from "./space.ts";
-import { endsDeliveries, type Subscribe, subscribe, subscribeWithReport } from "../queue/subscribe.ts";
-import { isReservedBatch, type JobBatch, runJobRequest, runJobs } from "../jobs/log-commands.ts";
-import { topicCommands } from "../topics/commands.ts";
-import { setClock } from "../queue/wall-clock.ts";
+import type { ShardResult } from "./results.ts";
+import type { ShardState } from "./state.ts";
+import { ownersOf, tenants, type TenantValue } from "./tenants.ts";
 
-/** The plain commands, most of which act on one queue. Codes up to 52 are taken; a duplicate code throws at startup. */
-const basicCommands = [
-  publish,
-  send,
-  receive,
-  receiveRuns,
-  receiveSqs,
-  setRecord,
-  ...deleteCommands,
-  ...settleCommands,
-  ...configureCommands,
-  setJobBound,
-  setClock,
-  ...purgeCommands,
-  ...scheduleCommands,
-  ...singleMessageCommands,
-  changeFound,
-  ...moveCommands,
-  ...moveTaskCommands,
-  ...pushCommands,
-  ...topicCommands,
-];
+/** The declaration of a command of any tenant, for the code that submits it. */
+export interface Declared<Value extends object, Result> extends Omit<Executable<Value>, "execute"> {
+  readonly execute: (state: never, command: Value, operation: never) => Result | ShardRefusal | undefined;
+}
 
-const jobBatches = [runJobs, runJobRequest];
+/** The leader sends it after an outage, in which lease time has stood still. */
+export const setClock = commandsOf<TenantContext<ShardState>>()({
+  type: "setClock",
+  code: 42,
+  since: capability.history,
+  keyed: false,
+  fields: { wallMs: varint },
+  result: done,
+  execute(state, { wallMs }) {
+    for (const tenant of tenants) tenant.clockSet?.(state, wallMs);
+    return { type: "done" };
+  },
+});
 
-export type BasicCommand = VariantValue<(typeof basicCommands)[number]> | SetPush;
+/** A command without a request id. */
+export type PlainCommand = TenantValue<"commands"> | VariantValue<typeof setClock>;
 /** The commands that this subsystem executes. */
-export type OwnShardCommand = BasicCommand | Subscribe | JobBatch | NumberedCommand;
+export type OwnShardCommand = PlainCommand | NumberedCommand;
 export type ShardCommand = CommonCommand | OwnShardCommand;
 export type ShardEnvelope = Envelope<ShardCommand>;
+export type Executable<Value extends object> = Command<TenantContext<ShardState>, Value, ShardResult>;
 
-export const shardCommands = commandTable<QueueContext, OwnShardCommand, ShardResult>(
-  [...basicCommands, subscribe, subscribeWithReport, ...jobBatches, numbered([...basicCommands, ...jobBatches])],
+/** Codes up to 52 are taken, and 64 and 65. A duplicate code throws at startup. */
+const plain = [setClock, ...tenants.flatMap(({ commands }) => commands)] as Executable<PlainCommand>[];
+const owners = ownersOf("commands");
+
+export const shardCommands = commandTable<TenantContext<ShardState>, OwnShardCommand, ShardResult>(
+  [...plain, numbered(plain)],
   { registerIngress: 0, cancel: 5, node: nodeId },
 );
 
 export const { encode: encodeCommand, decode: decodeCommand, fingerprint } = shardCommands;
 
 /**
- * Whether the command may use reserved capacity (rule R9). A `subscribe` may use it only if it takes no message.
- * Otherwise, on a full disk, each ack would fetch the next message, and the workers would use up the space that
- * keepalives need.
- *
- * The machine calls this while it applies entries, so changing the result for a released command needs a new feature
- * level.
+ * Whether the command may use reserved capacity (rule R9). The machine calls this while it applies entries, so changing
+ * the result for a released command needs a new feature level.
  */
 export function usesReserve(command: ShardCommand): boolean {
-  if (command.type === "subscribe") return command.max === 0 && endsDeliveries(command);
   const inner = command.type === "numbered" ? command.command : command;
-  return inner.type === "jobs" ? isReservedBatch(inner) : isReserved(shardCommands.traits, inner);
+  return owners.get(inner.type)?.usesReserve?.(inner) ?? isReserved(shardCommands.traits, inner);
 }

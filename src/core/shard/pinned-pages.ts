@@ -1,5 +1,5 @@
 import type { PagePlace } from "../kernel/snapshot-pages.ts";
-import type { PageStore } from "../queue/pages.ts";
+import type { PageStore } from "./page-store.ts";
 
 interface Pin {
   /** The pin keeps the pages up to this id. */

@@ -1,36 +1,32 @@
 import { assert } from "../kernel/assert.ts";
 import { readPositive } from "../kernel/bytes.ts";
 import { capability } from "../kernel/feature-level.ts";
-import { hashText } from "../kernel/hash-table.ts";
 import { unreserved } from "../kernel/limits.ts";
 import { readUpTo, writePositive, writeUpTo } from "../machine/codec.ts";
 import type { Field } from "../machine/fields.ts";
 import { limitReached } from "../machine/types.ts";
 import { union, type Variant } from "../machine/variants.ts";
-import { command as declareCommand, type Declared } from "../queue/command.ts";
-import type { BasicCommand } from "./commands.ts";
-import { type KeptResult, type QueueOperation, RequestClient } from "../queue/records.ts";
-import { rebuild, shorten } from "../jobs/kept-replies.ts";
-import { isKept, type KeptReply, type ShardRefusal, type ShardResult } from "../queue/results.ts";
-import type { QueueState } from "../queue/state.ts";
-import { changes } from "../tenant/transitions.ts";
+import { commandsOf } from "../machine/commands.ts";
 import type { RequestId } from "../queue/types.ts";
-import { isReservedBatch, type JobBatch } from "../jobs/log-commands.ts";
+import type { ShardRefusal } from "../tenant/results.ts";
+import { usualShape } from "../tenant/shape.ts";
+import type { TenantContext } from "../tenant/tenant.ts";
+import { changes } from "../tenant/transitions.ts";
+import type { Executable, PlainCommand } from "./commands.ts";
+import { type KeptResult, RequestClient } from "./records.ts";
+import { isKept, rebuild, type ShardResult, shorten, weightOf } from "./results.ts";
+import type { ShardState } from "./state.ts";
+import { ownersOf } from "./tenants.ts";
 
-/** This many messages or receipts in a result count as one result, so that `maxRequestResults` bounds memory. */
-const ITEMS_PER_RESULT = 10;
-/** This many bytes of job results count as one result towards `maxRequestResults`. */
-const BYTES_PER_RESULT = 256;
+const owners = ownersOf("commands");
 
 /** A command that executes once per request id (rule Q1). */
 export interface NumberedCommand {
   readonly type: "numbered";
   readonly id: RequestId;
   /** The wrapped command, whose type must be declared as `keyed`. */
-  readonly command: BasicCommand | JobBatch;
+  readonly command: Exclude<PlainCommand, { readonly type: "subscribe" }>;
 }
-
-type Basic = Declared<NumberedCommand["command"], ShardResult>;
 
 const requestId: Field<RequestId> = {
   write(writer, { client, sequence, floor }) {
@@ -46,12 +42,12 @@ const requestId: Field<RequestId> = {
 };
 
 /** Declares the command `numbered`, which wraps one of `commands` and adds a request id. */
-export function numbered(commands: readonly Basic[]): Declared<NumberedCommand, ShardResult> {
+export function numbered(commands: readonly Executable<PlainCommand>[]): Executable<NumberedCommand> {
   const keyedTypes = new Set(commands.filter((each) => each.keyed).map(({ type }) => type));
   const keyed = union(commands.filter(({ type }) => keyedTypes.has(type)));
   const fields = { id: requestId, command: keyed as Field<NumberedCommand["command"]> };
 
-  return declareCommand<"numbered", typeof fields, Variant<ShardResult>>({
+  return commandsOf<TenantContext<ShardState>>()<"numbered", typeof fields, Variant<ShardResult>>({
     type: "numbered",
     code: 17,
     since: capability.requestIds,
@@ -66,12 +62,12 @@ export function numbered(commands: readonly Basic[]): Declared<NumberedCommand, 
  * retry (rule Q1).
  */
 function executeOnce(
-  state: QueueState,
-  operation: QueueOperation,
+  state: ShardState,
+  operation: TenantContext<ShardState>["operation"],
   { id, command }: NumberedCommand,
-  declared: Basic,
+  declared: Executable<PlainCommand>,
 ): ShardResult {
-  const reserved = command.type === "jobs" ? isReservedBatch(command) : declared.reserved;
+  const reserved = owners.get(command.type)?.usesReserve?.(command) ?? declared.reserved;
   state.transitions.note(changes.request, id.client, id.sequence, id.floor);
   const client = findOrAdd(state, id.client, reserved);
   if (!(client instanceof RequestClient)) return client;
@@ -93,33 +89,25 @@ function executeOnce(
   return result;
 }
 
-/**
- * A 31-bit hash of a command's kind, queue and number of items. It checks that a stored result fits a retried command.
- * Unlike a fingerprint, it does not read the messages.
- */
+/** A 31-bit hash that checks that a stored result fits a retried command. */
 export function shapeOf(command: NumberedCommand["command"]): number {
-  if (command.type === "jobs" && command.request !== undefined) return command.request.fingerprint % 2 ** 31;
-  if (command.type === "jobs") return (hashText(command.prefix) + command.commands.length) & 0x7fff_ffff;
-  if (command.type === "publishEvents") return (hashText(command.topic) + command.events.length) & 0x7fff_ffff;
-  const kind = command.type === "settle" ? command.settlement.type : command.type;
-  const items =
-    command.type === "publish" ? command.messages.length : command.type === "settle" ? command.receipts.length : 0;
-  return (Math.imul(hashText(kind), 31) + hashText("queue" in command ? command.queue : "") + items) & 0x7fff_ffff;
+  const own = owners.get(command.type)?.shapeOf?.(command);
+  return own ?? usualShape(command.type, "queue" in command ? command.queue : "", 0);
 }
 
-export function keepResult(state: QueueState, client: RequestClient, sequence: number, kept: KeptResult): void {
+export function keepResult(state: ShardState, client: RequestClient, sequence: number, kept: KeptResult): void {
   client.window.record(sequence, kept);
   addWeight(state, client, weightOf(kept.result));
   state.transitions.note(changes.requestKept, sequence, kept.shape, state.requestResults);
 }
 
-export function forgetClient(state: QueueState, client: RequestClient): void {
+export function forgetClient(state: ShardState, client: RequestClient): void {
   state.clients.remove(client);
   state.requestResults -= client.weight;
 }
 
 /** A full table refuses new clients. If it evicted an old one, that client's retry would execute again. */
-function findOrAdd(state: QueueState, id: number, isReserved: boolean): RequestClient | ShardRefusal {
+function findOrAdd(state: ShardState, id: number, isReserved: boolean): RequestClient | ShardRefusal {
   const known = state.clients.get(id);
   if (known !== undefined) return known;
   if (isFull(state.clients.size, state.limits.maxRequestClients, isReserved)) return limitReached("maxRequestClients");
@@ -132,13 +120,7 @@ function isFull(used: number, limit: number, isReserved: boolean): boolean {
   return used >= unreserved(limit) && (used >= limit || !isReserved);
 }
 
-function addWeight(state: QueueState, client: RequestClient, weight: number): void {
+function addWeight(state: ShardState, client: RequestClient, weight: number): void {
   client.weight += weight;
   state.requestResults += weight;
-}
-
-function weightOf(result: KeptReply): number {
-  if (result.type === "jobResults") return Math.ceil(result.bytes.length / BYTES_PER_RESULT);
-  if (result.type === "published") return Math.ceil(result.messages.length / ITEMS_PER_RESULT);
-  return result.type === "settled" ? Math.ceil(result.ends.length / ITEMS_PER_RESULT) : 1;
 }

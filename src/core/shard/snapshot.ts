@@ -1,4 +1,4 @@
-import { demand } from "../kernel/bytes.ts";
+import { demand, readPositive } from "../kernel/bytes.ts";
 import { capability, supports } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
 import type { BlockReader, BlockWriter, Frozen, Pieces } from "../kernel/snapshot-blocks.ts";
@@ -6,30 +6,35 @@ import type { SnapshotPiece } from "../kernel/snapshot-pages.ts";
 import type { Steps } from "../kernel/steps.ts";
 import { readText, readUpTo } from "../machine/codec.ts";
 import type { SnapshotCodec } from "../machine/snapshot.ts";
+import { jobBound } from "../jobs/log-commands.ts";
 import { queueBounds } from "../queue/bounds.ts";
 import { nodeId } from "../queue/fields.ts";
-import { ShardKey } from "../queue/records.ts";
-import { readKeptReply, readResult, writeKeptReply, writeResult } from "../queue/results.ts";
-import { jobBound } from "./space.ts";
-import type { QueueState, ShardTypes } from "../queue/state.ts";
-import { readClients, writeClients } from "../queue/snapshot/clients.ts";
 import { readShardMoves, writeShardMoves } from "../queue/snapshot/moves.ts";
 import { readQueues, writeQueues } from "../queue/snapshot/queues.ts";
+import { RequestClient, ShardKey } from "./records.ts";
+import { keepResult } from "./request-ids.ts";
+import { readKeptReply, readResult, writeKeptReply, writeResult } from "./results.ts";
+import type { ShardState, ShardTypes } from "./state.ts";
+import { tenants } from "./tenants.ts";
 
 const FORMAT = 13;
-const FORMAT_OF_0_7 = 12;
-const FORMAT_OF_0_6 = 11;
-const FORMAT_OF_0_5 = 10;
-const FORMAT_OF_0_4 = 9;
-const SQS_FORMAT = 8;
-const JOBS_FORMAT = 7;
-const CONTINUITY_FORMAT = 6;
-const WORKER_FORMAT = 5;
-const FORMAT_OF_0_2 = 4;
-const CORRECTIONS_FORMAT = 3;
-const LEGACY_FORMAT = 2;
+/** The format of each feature level that changed it, newest first. */
+const FORMATS = [
+  [capability.shortKeptReplies, FORMAT],
+  [capability.pushMisses, 12],
+  [capability.jobBounds, 11],
+  [capability.queueBounds, 10],
+  [capability.messageMoves, 9],
+  [capability.sqs, 8],
+  [capability.jobs, 7],
+  [capability.pagedBodies, 6],
+  [capability.namedWorkers, 5],
+  [capability.requestIds, 4],
+  [capability.queueCorrections, 3],
+] as const;
+const OLDEST_WRITTEN_FORMAT = 2;
 
-export const shardSnapshot: SnapshotCodec<ShardTypes, QueueState> = {
+export const shardSnapshot: SnapshotCodec<ShardTypes, ShardState> = {
   format: { magic: "MUFQUEUE", format: FORMAT, oldest: 1, of: "the queue machine" },
   formatOf,
   writeCounters,
@@ -43,66 +48,55 @@ export const shardSnapshot: SnapshotCodec<ShardTypes, QueueState> = {
 };
 
 /** A shard writes the format of its feature level, so that every replica's release can read it. */
-function formatOf(state: QueueState): number {
-  if (state.shortensReplies) return FORMAT;
-  if (state.countsMisses) return FORMAT_OF_0_7;
-  if (state.keepsJobBound) return FORMAT_OF_0_6;
-  if (state.keepsBounds) return FORMAT_OF_0_5;
-  if (state.keepsMoves) return FORMAT_OF_0_4;
-  if (state.keepsRecords) return SQS_FORMAT;
-  if (state.keepsJobs) return JOBS_FORMAT;
-  if (state.pagesBodies) return CONTINUITY_FORMAT;
-  if (state.knowsWorkers) return WORKER_FORMAT;
-  if (state.tracksClients) return FORMAT_OF_0_2;
-  return supports(state.featureLevel, capability.queueCorrections) ? CORRECTIONS_FORMAT : LEGACY_FORMAT;
+function formatOf({ featureLevel }: ShardState): number {
+  return FORMATS.find(([level]) => supports(featureLevel, level))?.[1] ?? OLDEST_WRITTEN_FORMAT;
 }
 
-function* writeTables(out: BlockWriter, state: QueueState): Pieces<SnapshotPiece> {
+/** The shard's own tables and those of the queues. Jobs and topics follow in the frozen part. */
+function* writeTables(out: BlockWriter, state: ShardState): Pieces<SnapshotPiece> {
+  const { queues } = state.tables;
   yield* writeKeys(out, state);
-  if (state.tracksClients) yield* writeClients(out, state);
-  if (state.keepsMoves) yield* writeShardMoves(out, state);
-  if (state.keepsBounds) queueBounds.write(out.bytes, state.defaultBounds);
-  if (state.keepsJobBound) jobBound.write(out.bytes, state.jobBoundBytes);
-  if (state.keepsWallTime) out.bytes.varint(state.clockOffsetMs);
-  yield* writeQueues(out, state);
+  if (queues.tracksClients) yield* writeClients(out, state);
+  if (queues.keepsMoves) yield* writeShardMoves(out, queues);
+  if (queues.keepsBounds) queueBounds.write(out.bytes, queues.defaultBounds);
+  if (supports(state.featureLevel, capability.jobBounds)) jobBound.write(out.bytes, state.jobBoundBytes);
+  if (queues.keepsWallTime) out.bytes.varint(queues.clockOffsetMs);
+  yield* writeQueues(out, queues);
 }
 
-function freezeTables(state: QueueState): Frozen<SnapshotPiece> | undefined {
-  if (!state.keepsJobs) return undefined;
-  const writeJobs = state.jobs.store.freeze();
-  const writeTopics = state.keepsTopics ? state.topics.freeze() : undefined;
+function freezeTables(state: ShardState): Frozen<SnapshotPiece> {
+  const parts = tenants.filter((tenant) => state.hosts(tenant)).flatMap((tenant) => tenant.freeze?.(state) ?? []);
   return function* (out) {
-    yield* writeJobs(out);
-    if (writeTopics !== undefined) yield* writeTopics(out);
+    for (const writePart of parts) yield* writePart(out);
   };
 }
 
-function* readTables(input: BlockReader, state: QueueState): Steps {
+function* readTables(input: BlockReader, state: ShardState): Steps {
+  const { queues } = state.tables;
   yield* readKeys(input, state);
-  if (state.tracksClients) yield* readClients(input, state);
-  if (state.keepsMoves) yield* readShardMoves(input, state);
-  if (state.keepsBounds) state.defaultBounds = queueBounds.read(input.bytes);
-  if (state.keepsJobBound) state.jobBoundBytes = jobBound.read(input.bytes);
-  if (state.keepsWallTime) state.clockOffsetMs = input.bytes.varint();
-  yield* readQueues(input, state);
-  if (state.keepsJobs) yield* state.jobs.store.read(input);
-  if (state.keepsTopics) yield* state.topics.read(input);
+  if (queues.tracksClients) yield* readClients(input, state);
+  if (queues.keepsMoves) yield* readShardMoves(input, queues);
+  if (queues.keepsBounds) queues.defaultBounds = queueBounds.read(input.bytes);
+  if (supports(state.featureLevel, capability.jobBounds)) state.jobBoundBytes = jobBound.read(input.bytes);
+  if (queues.keepsWallTime) queues.clockOffsetMs = input.bytes.varint();
+  yield* readQueues(input, queues);
+  for (const tenant of tenants) if (state.hosts(tenant) && tenant.read !== undefined) yield* tenant.read(state, input);
 }
 
-function writeCounters({ bytes }: BlockWriter, state: QueueState): void {
-  bytes.varint(state.messageCounter);
+function writeCounters({ bytes }: BlockWriter, state: ShardState): void {
+  bytes.varint(state.tables.queues.messageCounter);
   bytes.varint(state.serialCounter);
   bytes.varint(state.pageCounter);
 }
 
-function readCounters({ bytes, format }: BlockReader, state: QueueState): void {
-  demand(formatOf(state) === Math.max(format, LEGACY_FORMAT), "the format does not match the feature level");
-  state.messageCounter = bytes.varint();
+function readCounters({ bytes, format }: BlockReader, state: ShardState): void {
+  demand(formatOf(state) === Math.max(format, OLDEST_WRITTEN_FORMAT), "the format does not match the feature level");
+  state.tables.queues.messageCounter = bytes.varint();
   state.serialCounter = bytes.varint();
   state.pageCounter = bytes.varint();
 }
 
-function* writeKeys(out: BlockWriter, { keys, shortensReplies }: QueueState): Pieces {
+function* writeKeys(out: BlockWriter, { keys, shortensReplies }: ShardState): Pieces {
   out.bytes.varint(keys.size);
   for (const record of keys.ordered()) {
     if (out.isFull) yield out.take();
@@ -115,7 +109,7 @@ function* writeKeys(out: BlockWriter, { keys, shortensReplies }: QueueState): Pi
   }
 }
 
-function* readKeys(input: BlockReader, state: QueueState): Steps {
+function* readKeys(input: BlockReader, state: ShardState): Steps {
   if (input.isEmpty) yield;
   const count = readUpTo(input.bytes, state.limits.maxIdempotencyKeys);
   for (let i = 0; i < count; i++) {
@@ -131,5 +125,42 @@ function* readKeys(input: BlockReader, state: QueueState): Steps {
     state.keys.add(record);
     state.keys.weigh(record, replyBytes);
     state.deadlines.schedule(record, deadlineMs);
+  }
+}
+
+function* writeClients(out: BlockWriter, { clients }: ShardState): Pieces {
+  if (out.isFull) yield out.take();
+  out.bytes.varint(clients.size);
+  for (const { serial, key, deadlineMs, window } of clients.ordered()) {
+    if (out.isFull) yield out.take();
+    for (const value of [serial, key, deadlineMs, window.floor, window.size]) out.bytes.varint(value);
+    for (const [sequence, { shape, result }] of [...window.entries()].sort(([a], [b]) => a - b)) {
+      if (out.isFull) yield out.take();
+      out.bytes.varint(sequence);
+      out.bytes.varint(shape);
+      yield* writeKeptReply(out, result);
+    }
+  }
+}
+
+function* readClients(input: BlockReader, state: ShardState): Steps {
+  if (input.isEmpty) yield;
+  const count = readUpTo(input.bytes, state.limits.maxRequestClients);
+  for (let i = 0; i < count; i++) {
+    if (input.isEmpty) yield;
+    const client = new RequestClient(readUpTo(input.bytes, state.serialCounter), readPositive(input.bytes));
+    demand(state.clients.get(client.key) === undefined, "duplicate client");
+    state.clients.add(client);
+    state.deadlines.schedule(client, input.bytes.varint());
+    client.window.raiseFloor(readPositive(input.bytes));
+    const results = readUpTo(input.bytes, state.limits.maxRequestResults);
+    let last = client.window.floor - 1;
+    for (let k = 0; k < results; k++) {
+      if (input.isEmpty) yield;
+      const sequence = input.bytes.varint();
+      demand(sequence > last, "a client's results are out of order or below its floor");
+      last = sequence;
+      keepResult(state, client, sequence, { shape: input.bytes.varint(), result: yield* readKeptReply(input) });
+    }
   }
 }

@@ -1,30 +1,9 @@
 import { JOB_STATES } from "../jobs/fields.ts";
-import { capability } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
-import { flag, list, oneOf, string, struct, upTo, type ValueOf, varint } from "../machine/fields.ts";
-import { command } from "../queue/command.ts";
-import { done } from "../queue/results.ts";
-import type { QueueState } from "../queue/state.ts";
-import { changes } from "../tenant/transitions.ts";
+import { flag, list, oneOf, string, struct, type ValueOf, varint } from "../machine/fields.ts";
+import type { ShardState } from "./state.ts";
 
-// Reports which queues use the most space in a shard, and sets the size limit of its job queues (rule J10).
-
-/** The size limit of each job queue, in bytes. 0 means no limit. */
-export const jobBound = upTo(limits.maxKeptJobBytes);
-
-export const setJobBound = command({
-  type: "setJobBound",
-  code: 38,
-  since: capability.jobBounds,
-  keyed: false,
-  fields: { maxBytes: jobBound },
-  result: done,
-  execute(state, { maxBytes }) {
-    state.transitions.note(changes.jobBound, maxBytes, 0);
-    state.jobBoundBytes = maxBytes;
-    return { type: "done" };
-  },
-});
+// Reports which queues use the most space in a shard.
 
 const holder = struct({
   /** A job queue's name is `PREFIX:QUEUE`. */
@@ -51,7 +30,10 @@ export function largestOf(holders: readonly SpaceHolder[]): SpaceHolder[] {
 }
 
 /** The shard's largest message queues and job queues. Full job queues come first, and then the largest. */
-export function largestQueues({ queues, jobs: { tables }, jobBoundBytes }: QueueState): SpaceHolder[] {
+export function largestQueues(state: ShardState): SpaceHolder[] {
+  const { queues } = state.tables.queues;
+  const { tables } = state.tables.jobs;
+  const { jobBoundBytes } = state;
   const ofMessages = [...queues.values()].map(({ key, bytes, dead, messageCount }): SpaceHolder => {
     return {
       queue: key,

@@ -2,19 +2,36 @@ import { crc32c } from "../kernel/crc32c.ts";
 import { capability } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
 import { flag, list, name, optional, positive, struct, varint } from "../machine/fields.ts";
+import { commandsOf } from "../machine/commands.ts";
+import { variant } from "../machine/variants.ts";
 import { limitReached } from "../machine/types.ts";
-import { capacity, eventBody, keyFilters, newEvents, retention } from "./fields.ts";
+import { capacity, eventBody, inboxFields, keyFilters, newEvents, retention, topicSettings } from "./fields.ts";
 import * as inboxes from "./inboxes.ts";
 import { appendEvents } from "./publish.ts";
 import { configureTopic as configure } from "./retention.ts";
 import * as subscriptions from "./subscriptions.ts";
 import { boundsInForce, countAdmitted } from "../queue/bounds.ts";
-import { changeQueue, command } from "../queue/command.ts";
+import { changeQueue } from "../queue/command.ts";
 import { checkCapacity, sendOne } from "../queue/publish.ts";
-import { counted, done, inbox, topicConfigured } from "../queue/results.ts";
+import type { QueueState } from "../queue/state.ts";
+import { counted, done } from "../tenant/results.ts";
+import type { Shard, TenantContext } from "../tenant/tenant.ts";
+import type { TopicTable } from "./table.ts";
 import { noteWallTime } from "../queue/wall-clock.ts";
 
-// The commands of topics. `src/core/topics` has their state, and explains the protocol of subscriptions.
+// The commands of topics, and their results. `subscriptions.ts` explains the protocol of subscriptions.
+
+export type TopicHost = Shard<{ readonly topics: TopicTable; readonly queues: QueueState }>;
+
+const command = commandsOf<TenantContext<TopicHost>>();
+
+export const inbox = variant({ type: "inbox", code: 14, since: capability.topics, fields: inboxFields });
+export const topicConfigured = variant({
+  type: "topicConfigured",
+  code: 15,
+  since: capability.topics,
+  fields: { settings: topicSettings },
+});
 
 const since = capability.topics;
 const DONE = { type: "done" } as const;
@@ -33,7 +50,7 @@ export const publishEvents = command({
   fingerprint: (hash, { topic, events }) =>
     events.reduce((sum, { key, body }) => sum.text(key).integer(crc32c(body, 0, body.length) >>> 0), hash.text(topic)),
   execute(state, { topic, wallMs, events }) {
-    const first = appendEvents(state.topics, topic, events, wallMs);
+    const first = appendEvents(state.tables.topics, topic, events, wallMs);
     return typeof first === "number" ? { type: "counted", count: first } : limitReached(first);
   },
 });
@@ -48,7 +65,7 @@ export const configureTopic = command({
   fields: { topic: name, retentionMs: optional(retention), maxBytes: optional(capacity) },
   result: topicConfigured,
   execute(state, request) {
-    const settings = configure(state.topics, request.topic, request);
+    const settings = configure(state.tables.topics, request.topic, request);
     return typeof settings === "string" ? limitReached(settings) : { type: "topicConfigured", settings };
   },
 });
@@ -67,7 +84,7 @@ export const subscribeQueue = command({
   // Omit `inbox` and `version` from the fingerprint, because a retry has another version.
   fingerprint: (hash, { topic, queue, keys }) => hash.text(topic).text(queue).value(keys),
   execute(state, request) {
-    const limit = subscriptions.subscribe(state.topics, request, request, request.keys);
+    const limit = subscriptions.subscribe(state.tables.topics, request, request, request.keys);
     return limit === undefined ? DONE : limitReached(limit);
   },
 });
@@ -83,7 +100,7 @@ export const unsubscribeQueue = command({
   result: counted,
   execute: (state, request) => ({
     type: "counted",
-    count: Number(subscriptions.unsubscribe(state.topics, request, request.dropsBacklog)),
+    count: Number(subscriptions.unsubscribe(state.tables.topics, request, request.dropsBacklog)),
   }),
 });
 
@@ -96,7 +113,7 @@ export const advanceSubscriptions = command({
   fields: { topic: name, cursors: list(struct({ queue: name, through: varint }), 1, limits.maxSubscriptionsPerTopic) },
   result: done,
   execute(state, { topic, cursors }) {
-    subscriptions.advance(state.topics, topic, cursors);
+    subscriptions.advance(state.tables.topics, topic, cursors);
     return DONE;
   },
 });
@@ -116,7 +133,7 @@ export const forgetSubscription = command({
   execute(state, request) {
     const isOver = (known: subscriptions.Subscription): boolean =>
       known.version <= request.version && (request.isQueueDeleted || subscriptions.isFinished(known));
-    subscriptions.forget(state.topics, request, isOver);
+    subscriptions.forget(state.tables.topics, request, isOver);
     return DONE;
   },
 });
@@ -129,7 +146,7 @@ export const openInbox = command({
   fields: { ...subscriptionKey, wallMs: varint },
   result: inbox,
   execute(state, request) {
-    const opened = inboxes.openInbox(state.topics, request, request.wallMs);
+    const opened = inboxes.openInbox(state.tables.topics, request, request.wallMs);
     return typeof opened === "string" ? limitReached(opened) : { type: "inbox", ...opened };
   },
 });
@@ -151,23 +168,24 @@ export const deliverEvents = command({
   },
   result: inbox,
   execute(state, request) {
-    const known = inboxes.findInbox(state.topics, request);
+    const known = inboxes.findInbox(state.tables.topics, request);
     if (known.id !== request.inbox) return { type: "inbox", ...inboxes.MISSING_INBOX };
     const fresh = request.events.filter(({ position }) => position > known.mark);
     if (known.state !== "open" || fresh.length === 0) return { type: "inbox", ...known };
-    return changeQueue(state, request.queue, (queue) => {
-      const bounds = boundsInForce(queue.settings, state.defaultBounds);
+    const { queues } = state.tables;
+    return changeQueue(queues, request.queue, (queue) => {
+      const bounds = boundsInForce(queue.settings, queues.defaultBounds);
       const admitted = fresh.slice(
         0,
         countAdmitted(bounds, { messages: queue.messageCount, bytes: queue.bytes }, fresh),
       );
       const messages = admitted.map(({ body }) => ({ ...PLAIN_MESSAGE, body }));
-      const refusal = checkCapacity(state, messages, queue);
+      const refusal = checkCapacity(queues, messages, queue);
       if (refusal !== undefined) return refusal;
-      noteWallTime(state, request.wallMs);
-      for (const message of messages) sendOne(state, queue, message, messages.length, request.wallMs);
+      noteWallTime(queues, request.wallMs);
+      for (const message of messages) sendOne(queues, queue, message, messages.length, request.wallMs);
       const updated = { ...known, mark: admitted.at(-1)?.position ?? known.mark };
-      inboxes.setMark(state.topics, request, updated);
+      inboxes.setMark(state.tables.topics, request, updated);
       return { type: "inbox" as const, ...updated };
     });
   },
@@ -182,7 +200,7 @@ export const removeInbox = command({
   fields: { ...subscriptionKey, version: positive },
   result: done,
   execute(state, request) {
-    inboxes.removeInbox(state.topics, request, request.version);
+    inboxes.removeInbox(state.tables.topics, request, request.version);
     return DONE;
   },
 });

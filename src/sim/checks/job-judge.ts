@@ -59,7 +59,7 @@ export class JobJudge {
     for (const { added, end, isKept } of this.jobs.values()) {
       if (this.committed.includes(added)) continue;
       const { queue, id, data } = added;
-      const [found] = machine.queryJobs(SIM_PREFIX, { type: "jobs", queue, ids: [id] }).jobs;
+      const [found] = machine.jobs.query(SIM_PREFIX, { type: "jobs", queue, ids: [id] }).jobs;
       const isThere = found !== undefined && hashBytes(found.data) === hashBytes(data);
       check(isThere || !isKept, "J1 confirmed jobs are never lost", () => `job ${id} is missing or has other data`);
       if (end === undefined || found === undefined) continue;

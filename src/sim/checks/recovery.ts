@@ -1,6 +1,5 @@
 import type { ControlResult } from "../../core/control/types.ts";
-import { decodeAnswer, type ShardAnswer } from "../../core/queue/answers.ts";
-import { encodeQuery } from "../../core/shard/queries.ts";
+import { decodeAnswer, type ShardAnswer, encodeQuery } from "../../core/shard/queries.ts";
 import { FEATURE_LEVEL } from "../../core/kernel/feature-level.ts";
 import { roleIn } from "../../core/raft/configuration.ts";
 import type { GroupId, ReplicaId } from "../../core/raft/types.ts";
@@ -176,7 +175,7 @@ export class Recovery {
     const shards = (): SimShard[] =>
       this.processes().flatMap(({ shard }) => (shard && this.counts(shard) ? [shard] : []));
     const isDrained = (shard: SimShard): boolean => {
-      const states = simQueues.map((queue) => shard.queues.view(queue));
+      const states = simQueues.map((queue) => shard.queues.queues.view(queue));
       return states.every(({ ready, delayed, inFlight }) => ready + delayed + inFlight === 0);
     };
     queues.drain();

@@ -1,5 +1,5 @@
 import { Hash } from "../../core/kernel/hash.ts";
-import type { ShardResult } from "../../core/queue/results.ts";
+import type { ShardResult } from "../../core/shard/results.ts";
 import type { RequestId } from "../../core/queue/types.ts";
 import { check } from "./violation.ts";
 

@@ -2,7 +2,8 @@ import type { Outcome } from "../../node/engine/consensus/state-machine.ts";
 import { capability, supports } from "../../core/kernel/feature-level.ts";
 import { decodeCommand, type ShardCommand, type ShardEnvelope } from "../../core/shard/commands.ts";
 import type { DeliveryId } from "../../core/queue/fields.ts";
-import type { ShardResult, TakenMessage } from "../../core/queue/results.ts";
+import type { ShardResult } from "../../core/shard/results.ts";
+import type { TakenMessage } from "../../core/queue/results.ts";
 import type { Subscribe } from "../../core/queue/subscribe.ts";
 import type { ShardMachine } from "../../core/shard/shard-machine.ts";
 import { DEFAULT_SETTINGS } from "../../core/queue/settings.ts";
@@ -122,9 +123,9 @@ export class ShardJudge {
   count(machine: ShardMachine): void {
     this.jobs.count(machine);
     const found = new Set<number>();
-    for (const { queue } of machine.page({ prefix: "", after: "", limit: ALL })) {
+    for (const { queue } of machine.queues.page({ prefix: "", after: "", limit: ALL })) {
       for (const state of ["ready", "delayed", "in_flight", "dead"] as const) {
-        for (const { message } of machine.messages(queue, state, 0, ALL)) {
+        for (const { message } of machine.queues.messages(queue, state, 0, ALL)) {
           check(!found.has(message), "U1 a message is in one place", () => `message ${message} is in ${queue} twice`);
           check(this.live.has(message), "U1 acked messages are removed", () => `message ${message} is in ${queue}`);
           found.add(message);
@@ -236,14 +237,14 @@ export class ShardJudge {
       const named = command.messages.flatMap(({ message: number, attempt }) => {
         const message = this.live.get(number);
         const isEnded = message?.attempt === attempt && message.inFlight === undefined;
-        return isEnded && !this.isOverdue(message, machine) && !machine.message(message.queue, number) ? [message] : [];
+        return isEnded && !this.isOverdue(message, machine) && !machine.queues.message(message.queue, number) ? [message] : [];
       });
       check(new Set(named).size <= count, "U6 only moved dead letters are dropped", () => `${count} were reported`);
       this.dropped(named);
       this.sqs.moved += count;
     } else if (command.type === "purgeAll" || command.type === "deleteQueue") {
       const { queue } = command;
-      const dead = new Set(machine.messages(queue, "dead", 0, ALL).map(({ message }) => message));
+      const dead = new Set(machine.queues.messages(queue, "dead", 0, ALL).map(({ message }) => message));
       check(
         dead.size === 0 || !supports(machine.featureLevel, capability.fullSqs),
         "a purge of SQS leaves no dead letter",
@@ -274,7 +275,7 @@ export class ShardJudge {
     if (this.retentions.size === 0) return;
     const gone = [...this.live.values()].filter((message) => {
       const mayGo = message.inFlight === undefined && this.isOverdue(message, machine);
-      return mayGo && machine.message(message.queue, message.number) === undefined;
+      return mayGo && machine.queues.message(message.queue, message.number) === undefined;
     });
     this.dropped(gone);
     this.sqs.overdue += gone.length;
@@ -391,7 +392,7 @@ export class ShardJudge {
         return `message ${number} of ${queue} is delivered while ${other.number} of group ${group} is in flight`;
       });
       if (other.number > number || other.redriven || redriven || this.isOverdue(other, machine)) continue;
-      const isDead = machine.messages(queue, "dead", 0, ALL).some(({ message }) => message === other.number);
+      const isDead = machine.queues.messages(queue, "dead", 0, ALL).some(({ message }) => message === other.number);
       check(isDead, "U1 a group keeps its order", () => {
         return `message ${number} of ${queue} is delivered before ${other.number} of group ${group}`;
       });
@@ -424,7 +425,7 @@ export class ShardJudge {
     if (continuesRun === true) return;
     for (const [first] of groups.values()) {
       if (first === undefined || first.attempt > 0 || first.number > releasedBehind) continue;
-      const found = machine.message(queue, first.number);
+      const found = machine.queues.message(queue, first.number);
       const isPassed =
         found !== undefined && found.state !== "delayed" && found.state !== "dead" && found.priority >= priority;
       check(!isPassed, "U10 a released message goes behind those that wait", () => {
@@ -465,7 +466,7 @@ export class ShardJudge {
   }
 
   private purges(queue: string, count: number, machine: ShardMachine): void {
-    const dead = new Set(machine.messages(queue, "dead", 0, ALL).map(({ message }) => message));
+    const dead = new Set(machine.queues.messages(queue, "dead", 0, ALL).map(({ message }) => message));
     const purged = [...this.live.values()].filter((message) => {
       return message.queue === queue && message.inFlight === undefined && !dead.has(message.number);
     });
@@ -505,9 +506,9 @@ export class ShardJudge {
 
   private countsTimeout(message: LiveMessage, hadCompany: boolean, machine: ShardMachine): void {
     const { queue, number } = message;
-    const { maxDeliveries } = machine.view(queue).settings;
+    const { maxDeliveries } = machine.queues.view(queue).settings;
     const failures = ++message.failures;
-    const found = machine.message(queue, number);
+    const found = machine.queues.message(queue, number);
     // A message whose retention has ended is gone.
     if (found === undefined) return;
     const isUsedUp = maxDeliveries > 0 && failures >= maxDeliveries;

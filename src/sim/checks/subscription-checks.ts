@@ -47,7 +47,7 @@ export class SubscriptionChecks {
     const isOlder = !this.isLate(resume) && owner?.subscription === resume.subscription && owner.epoch < resume.epoch;
     const isLost =
       isOlder && resume.held?.some((held) => held.message === message && held.attempt === attempt) === false;
-    const found = machine.message(resume.queue, message);
+    const found = machine.queues.message(resume.queue, message);
     const isReturned = found?.state !== "in_flight" || found.attempt !== attempt;
     const rule = isLost ? "U4 a resume returns the lost deliveries" : "U4 a resume returns no other delivery";
     check(isReturned === isLost, rule, () => `message ${message} of epoch ${owner?.epoch}: ${JSON.stringify(resume)}`);
@@ -72,7 +72,7 @@ export class SubscriptionChecks {
       supports(machine.featureLevel, capability.countedTimeouts)
     )
       return;
-    const isKilled = machine.message(queue, message)?.deadReason === "deliveries";
+    const isKilled = machine.queues.message(queue, message)?.deadReason === "deliveries";
     check(!isKilled, "U5 a timeout in company makes no dead letter", () => `message ${message} of ${queue}`);
   }
 
@@ -90,10 +90,10 @@ export class SubscriptionChecks {
       if (!mayBeHeldBack(request)) queues.add(request.queue);
     }
     for (const queue of queues) {
-      const { paused, ready } = machine.view(queue);
+      const { paused, ready } = machine.queues.view(queue);
       if (paused || ready === 0) continue;
       // A message of a group may have to wait for its predecessor.
-      const free = machine.messages(queue, "ready", 0, ready).find(({ groupKey }) => groupKey === undefined);
+      const free = machine.queues.messages(queue, "ready", 0, ready).find(({ groupKey }) => groupKey === undefined);
       check(
         free === undefined,
         "no worker waits while a message is ready",

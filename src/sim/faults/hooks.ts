@@ -3,7 +3,7 @@ import type { PeerMessage } from "../../node/engine/peer-messages.ts";
 import type { StateMachine } from "../../node/engine/consensus/state-machine.ts";
 import type { ControlMachine } from "../../core/control/control-machine.ts";
 import type { ControlResult } from "../../core/control/types.ts";
-import type { ShardResult } from "../../core/queue/results.ts";
+import type { ShardResult } from "../../core/shard/results.ts";
 import type { ShardMachine } from "../../core/shard/shard-machine.ts";
 import type { ReplicaId } from "../../core/raft/types.ts";
 import type { WriteAheadLog } from "../../core/wal/records.ts";

@@ -2,15 +2,15 @@ import { limits } from "../../core/kernel/limits.ts";
 import type { StateMachine } from "../../node/engine/consensus/state-machine.ts";
 import { ControlMachine } from "../../core/control/control-machine.ts";
 import type { ControlResult } from "../../core/control/types.ts";
-import type { ShardResult } from "../../core/queue/results.ts";
+import type { ShardResult } from "../../core/shard/results.ts";
 import { ShardMachine } from "../../core/shard/shard-machine.ts";
-import type { QueueLimits } from "../../core/queue/state.ts";
+import type { ShardLimits } from "../../core/shard/state.ts";
 import type { GroupId, ReplicaId } from "../../core/raft/types.ts";
 import type { SnapshotMachine } from "../fakes/sim-snapshots.ts";
 import type { World } from "../world.ts";
 
 /** Tiny limits, so that short runs exercise paging. */
-const SMALL_QUEUES: QueueLimits = {
+const SMALL_QUEUES: ShardLimits = {
   ...limits,
   maxHotMessages: 3,
   headMessages: 1,

@@ -4,7 +4,7 @@ import type { GroupHost } from "../../node/engine/consensus/group-host.ts";
 import type { ControlMachine } from "../../core/control/control-machine.ts";
 import type { ControlCommand, ControlResult } from "../../core/control/types.ts";
 import type { ShardCommand } from "../../core/shard/commands.ts";
-import type { ShardResult } from "../../core/queue/results.ts";
+import type { ShardResult } from "../../core/shard/results.ts";
 import type { ShardMachine } from "../../core/shard/shard-machine.ts";
 import type { GroupId } from "../../core/raft/types.ts";
 import type { AnyGroupChecks } from "../checks/group-checks.ts";

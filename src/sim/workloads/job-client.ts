@@ -3,7 +3,7 @@ import type { Claim, JobKey, NewJob } from "../../core/jobs/fields.ts";
 import { capability, FEATURE_LEVEL, supports } from "../../core/kernel/feature-level.ts";
 import type { Prng } from "../../core/kernel/prng.ts";
 import type { ShardCommand } from "../../core/shard/commands.ts";
-import type { ShardResult } from "../../core/queue/results.ts";
+import type { ShardResult } from "../../core/shard/results.ts";
 import { executedJobCommands, SIM_PREFIX } from "../checks/job-judge.ts";
 import type { CommandSource } from "./queue-client.ts";
 import { RequestNumbers } from "./request-numbers.ts";

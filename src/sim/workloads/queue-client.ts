@@ -1,7 +1,8 @@
 import type { Prng } from "../../core/kernel/prng.ts";
-import type { BasicCommand, ShardCommand } from "../../core/shard/commands.ts";
+import type { BasicCommand } from "../../core/queue/commands.ts";
+import type { ShardCommand } from "../../core/shard/commands.ts";
 import type { DeliveryId } from "../../core/queue/fields.ts";
-import type { ShardResult } from "../../core/queue/results.ts";
+import type { ShardResult } from "../../core/shard/results.ts";
 import type { NewMessage, Settlement } from "../../core/queue/types.ts";
 
 /** A delivery as its client remembers it. */

@@ -4,7 +4,7 @@ import { capability } from "../../core/kernel/feature-level.ts";
 import { Hash } from "../../core/kernel/hash.ts";
 import type { Prng } from "../../core/kernel/prng.ts";
 import type { ShardCommand } from "../../core/shard/commands.ts";
-import type { ShardResult } from "../../core/queue/results.ts";
+import type { ShardResult } from "../../core/shard/results.ts";
 import type { ShardMachine } from "../../core/shard/shard-machine.ts";
 import type { AppliedLog } from "../checks/applied-log.ts";
 import { operationKey } from "../checks/map-keys.ts";

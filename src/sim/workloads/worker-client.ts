@@ -2,7 +2,7 @@ import { capability, supports } from "../../core/kernel/feature-level.ts";
 import type { Prng } from "../../core/kernel/prng.ts";
 import type { ShardCommand } from "../../core/shard/commands.ts";
 import type { DeliveryId } from "../../core/queue/fields.ts";
-import type { ShardResult } from "../../core/queue/results.ts";
+import type { ShardResult } from "../../core/shard/results.ts";
 import type { Subscribe } from "../../core/queue/subscribe.ts";
 import type { Settlement } from "../../core/queue/types.ts";
 import { type CommandSource, QueueClient, simQueues } from "./queue-client.ts";

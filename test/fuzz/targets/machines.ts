@@ -10,10 +10,9 @@ import type { ControlResult } from "../../../src/core/control/types.ts";
 import type { MachineEntry } from "../../../src/core/machine/types.ts";
 import * as queueCodec from "../../../src/core/shard/commands.ts";
 import { decodePage, encodePage, type PagedMessage } from "../../../src/core/queue/pages.ts";
-import { decodeAnswer, encodeAnswer } from "../../../src/core/queue/answers.ts";
-import { answerTo, decodeQuery, encodeQuery, type ShardQuery } from "../../../src/core/shard/queries.ts";
+import { decodeAnswer, encodeAnswer, decodeQuery, encodeQuery, type ShardQuery } from "../../../src/core/shard/queries.ts";
 import { ShardMachine } from "../../../src/core/shard/shard-machine.ts";
-import { decodeResult, encodeResult } from "../../../src/core/queue/results.ts";
+import { decodeResult, encodeResult } from "../../../src/core/shard/results.ts";
 import { joined } from "../../support/cluster/backup-file.ts";
 import {
   BOUNDS_COMMANDS,
@@ -203,13 +202,13 @@ function queries(): Subject {
 
 function answers(): Subject {
   const values = [...queueRuns(), ...topicRuns()].flatMap(({ machine }) =>
-    QUERIES.map((query) => answerTo(machine, query, 0)),
+    QUERIES.map((query) => machine.query(query, 0)),
   );
   return roundTrip({ values, encode: encodeAnswer, decode: decodeAnswer });
 }
 
 function pages(): Subject {
-  const views = queueRuns().map(({ machine }) => machine.messages("a", "ready", 0, 3));
+  const views = queueRuns().map(({ machine }) => machine.queues.messages("a", "ready", 0, 3));
   return roundTrip<PagedMessage[]>({
     values: views.map((page) =>
       page.map((view, i) => ({

@@ -108,7 +108,7 @@ describe("five nodes with three replicas of each shard", () => {
     const lists = (await Promise.all(all)).map((reply) => success(reply).queues);
     const messages = (lists[0] ?? []).reduce((sum, each) => sum + each.ready + each.delayed + each.in_flight, 0);
     const states = (await checkBackup({ file }, () => {})).shards.map(
-      ({ machine }) => (machine as ShardMachine).counts.messages,
+      ({ machine }) => (machine as ShardMachine).queues.counts.messages,
     );
     expect([states.length, states.reduce((sum, each) => sum + each, 0)]).toEqual([SHARDS, messages]);
     const names = lists.map((queues) => queues.map(({ queue }) => queue).join());

@@ -1,5 +1,5 @@
 import { snapshotBytes, type SnapshotPiece } from "../../../src/core/kernel/snapshot-pages.ts";
-import type { ShardResult } from "../../../src/core/queue/results.ts";
+import type { ShardResult } from "../../../src/core/shard/results.ts";
 import { PagedList } from "../../../src/core/queue/paged-list.ts";
 import { ShardMachine } from "../../../src/core/shard/shard-machine.ts";
 import { CheckpointWriter } from "../../../src/core/wal/checkpoint-writer.ts";

@@ -2,7 +2,7 @@ import type { StateMachine } from "../../../src/node/engine/consensus/state-mach
 import { execute } from "../../../src/core/jobs/execute.ts";
 import { NEAR_CACHE_LEVEL } from "../../support/levels.ts";
 import type { ShardMachine } from "../../../src/core/shard/shard-machine.ts";
-import type { ShardResult } from "../../../src/core/queue/results.ts";
+import type { ShardResult } from "../../../src/core/shard/results.ts";
 import { SIM_PREFIX } from "../../../src/sim/checks/job-judge.ts";
 import { withApply } from "../machines.ts";
 import { COMPLETE_AND_DELETE, dropPostponedJobs, forgetCompletions, releaseParents } from "../job-commands.ts";
@@ -49,7 +49,7 @@ function droppingJobsAtUpgrade(machine: ShardMachine): StateMachine<ShardResult>
     const previousLevel = machine.featureLevel;
     machine.apply(entry, emit);
     if (previousLevel !== NEAR_CACHE_LEVEL || machine.featureLevel === previousLevel) return;
-    const { jobs } = machine["state"];
+    const { jobs } = machine["state"].tables;
     for (const row of jobs.tables.queues.range({ scope: 0 }, { limit: Infinity })) {
       const queue = row.id.slice(`${SIM_PREFIX}:`.length);
       for (const { id } of jobs.tables.jobs.range({ scope: row.head.serial, list: "active" }, { limit: Infinity })) {

@@ -4,11 +4,12 @@ import { OutcomeRelay } from "../../../src/node/engine/consensus/outcome-relay.t
 import { Shards } from "../../../src/node/engine/shards/shards.ts";
 import type { StateMachine } from "../../../src/node/engine/consensus/state-machine.ts";
 import type { KeptPages } from "../../../src/core/kernel/snapshot-pages.ts";
-import type { ShardResult } from "../../../src/core/queue/results.ts";
+import type { ShardResult } from "../../../src/core/shard/results.ts";
 import { requeue } from "../../../src/core/queue/messages.ts";
 import { PagedList } from "../../../src/core/queue/paged-list.ts";
 import type { ShardMachine } from "../../../src/core/shard/shard-machine.ts";
-import { QueueDeadlines, QueueState } from "../../../src/core/queue/state.ts";
+import { ShardDeadlines } from "../../../src/core/shard/deadlines.ts";
+import { QueueState } from "../../../src/core/queue/state.ts";
 import { withApply } from "../machines.ts";
 import { patch, patchGetter } from "../patch.ts";
 import { type RewriteQueueCommand, rewritten, takeAnyReceipt } from "../queue-commands.ts";
@@ -49,7 +50,7 @@ export const queuePlants: Plants = {
     breaks: "a timeout resets the message's attempt count",
     check: "U1 attempts rise",
     patches: [
-      patch(QueueDeadlines.prototype, QueueDeadlines.prototype.popDue, (original) => {
+      patch(ShardDeadlines.prototype, ShardDeadlines.prototype.popDue, (original) => {
         return function popDue(nowMs) {
           const due = original.call(this, nowMs);
           if (due?.kind === "message") due.attempt = 0;
@@ -64,7 +65,7 @@ export const queuePlants: Plants = {
     breaks: "a visibility timeout expires early",
     check: "U1 no redelivery before the visibility timeout",
     patches: [
-      patch(QueueDeadlines.prototype, QueueDeadlines.prototype.popDue, (original) => {
+      patch(ShardDeadlines.prototype, ShardDeadlines.prototype.popDue, (original) => {
         return function popDue(nowMs) {
           return original.call(this, nowMs + 60);
         };
@@ -181,8 +182,8 @@ export const queuePlants: Plants = {
     breaks: "a new leader forgets the results of request ids",
     check: "Q1 a request id executes once",
     queueMachine: (machine) =>
-      atNoop(machine, ({ clients }) => {
-        for (const { window } of clients.ordered()) window["results"].clear();
+      atNoop(machine, () => {
+        for (const { window } of machine["state"].clients.ordered()) window["results"].clear();
       }),
   },
   "floor-ignored": {
@@ -252,7 +253,7 @@ type Machine = StateMachine<ShardResult>;
 /** Executes a different command than the one in the log. */
 export function rewriting(machine: ShardMachine, rewrite: RewriteQueueCommand): Machine {
   return withApply<ShardResult>(machine, (entry, emit) =>
-    machine.apply(rewritten(entry, machine["state"], rewrite), emit),
+    machine.apply(rewritten(entry, machine["state"].tables.queues, rewrite), emit),
   );
 }
 
@@ -260,7 +261,7 @@ export function rewriting(machine: ShardMachine, rewrite: RewriteQueueCommand): 
 function atNoop(machine: ShardMachine, work: (state: QueueState) => void): Machine {
   return withApply<ShardResult>(machine, (entry, emit) => {
     machine.apply(entry, emit);
-    if (entry.kind === "noop") work(machine["state"]);
+    if (entry.kind === "noop") work(machine["state"].tables.queues);
   });
 }
 
@@ -275,7 +276,7 @@ function afterRestore(machine: ShardMachine, work: (state: QueueState) => void):
           refer: (page: number) => restoration.refer(page),
           finish: () => {
             restoration.finish();
-            work(machine["state"]);
+            work(machine["state"].tables.queues);
           },
         };
       },

@@ -1,8 +1,7 @@
 import { encodeFeatureLevel, FEATURE_LEVEL } from "../../../src/core/kernel/feature-level.ts";
 import { encodeCommand, type ShardCommand } from "../../../src/core/shard/commands.ts";
-import type { ShardResult } from "../../../src/core/queue/results.ts";
-import type { ShardAnswer } from "../../../src/core/queue/answers.ts";
-import { answerTo, type ShardQuery } from "../../../src/core/shard/queries.ts";
+import type { ShardResult } from "../../../src/core/shard/results.ts";
+import { type ShardAnswer, type ShardQuery } from "../../../src/core/shard/queries.ts";
 import { ShardMachine } from "../../../src/core/shard/shard-machine.ts";
 import { GroupError, type SubmitOptions } from "../../../src/node/server/plumbing/groups/control-group.ts";
 import type { QueueShard } from "../../../src/node/server/features/queues/embedded/shard-client.ts";
@@ -58,7 +57,7 @@ export class LocalShard implements QueueShard {
   }
 
   async read(query: ShardQuery): Promise<ShardAnswer> {
-    return answerTo(this.machine, query, this.leaseTimeMs());
+    return this.machine.query(query, this.leaseTimeMs());
   }
 
   async hasLevel(level: number): Promise<boolean> {

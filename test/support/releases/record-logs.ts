@@ -84,7 +84,7 @@ async function pushLog(seed: number, length: number): Promise<MachineEntry[]> {
   const receipts: QueueCommands.QueueDelivery[] = [];
   const pushCommand = (queue: string): ShardCommand => {
     const wallMs = harness.nowMs;
-    const version = harness.machine.pushView(queue)?.version;
+    const version = harness.machine.queues.pushView(queue)?.version;
     const dice = random.int(20);
     if (version === undefined || dice === 0) {
       const secrets = { secret: "new", previousSecret: random.chance(0.5) ? "old" : undefined };
@@ -116,7 +116,7 @@ async function pushLog(seed: number, length: number): Promise<MachineEntry[]> {
   // The last snapshot must have a push in the state `failing`.
   harness.ask(pushCommand("c"));
   const health = { state: "failing", sinceMs: 1, failure: { atMs: 1, reason: "answered 500" } } as const;
-  harness.ask({ type: "reportPush", queue: "c", version: harness.machine.pushView("c")!.version, health });
+  harness.ask({ type: "reportPush", queue: "c", version: harness.machine.queues.pushView("c")!.version, health });
   return harness.log;
 }
 

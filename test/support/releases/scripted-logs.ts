@@ -41,7 +41,7 @@ class Shard extends Harness {
   }
 
   job(id: string) {
-    return this.machine.queryJobs("bull", { type: "jobs", queue: "q", ids: [id] }).jobs[0];
+    return this.machine.jobs.query("bull", { type: "jobs", queue: "q", ids: [id] }).jobs[0];
   }
 
   stateOf(id: string): JobState | undefined {
@@ -52,7 +52,7 @@ class Shard extends Harness {
   actOnMatch(action: "retry" | "retryAfresh" | "remove", id: string): void {
     const filter = { states: [this.stateOf(id)!], id, name: undefined, content: NO_CONDITIONS };
     const search = { queue: "q", filter, wanted: "places", isNewestFirst: false, limit: 1, cursor: undefined } as const;
-    const { places } = this.machine.queryJobs("bull", { type: "search", ...search });
+    const { places } = this.machine.jobs.query("bull", { type: "search", ...search });
     expect(places).toHaveLength(1);
     this.run({ type: "actOnMatches", queue: "q", action, places });
   }
@@ -153,7 +153,7 @@ function missingQueues(shard: Shard): void {
     { type: "redrive", queue: "redriven", max: 1 },
   ];
   for (const command of commands) shard.ask(command);
-  expect(shard.machine.counts.queues).toBe(commands.length);
+  expect(shard.machine.queues.counts.queues).toBe(commands.length);
   shard.ask({ type: "purgeAll", queue: "purged-by-sqs" });
   shard.ask({ type: "deleteQueue", queue: "purged" });
   shard.ask({ type: "purge", queue: "purged", part: "live" });
@@ -260,7 +260,7 @@ function rememberedReplies(shard: Shard): void {
   shard.ask({ type: "receive", ...receive }, "receive");
   shard.ask(subscribing(), "subscribe");
   shard.ask({ type: "receiveSqs", ...receive, takesRuns: false });
-  expect(shard.machine.counts.inFlight).toBe(3);
+  expect(shard.machine.queues.counts.inFlight).toBe(3);
 }
 
 /** Ends with a free miss, a miss that was a failure, and dead letters with and without a page. */
@@ -269,7 +269,7 @@ function missesAndDeadLetters(shard: Shard): void {
   const target = { url: "https://shop.example/hook", headers: [], ...secrets, concurrency: 4, timeoutMs: 1_000 };
   shard.ask({ type: "setPush", queue: "pushed", wallMs: WALL_MS, target, freeMisses: 2 }, "push");
   shard.publish("pushed", "free", "failed");
-  const { version } = shard.machine.pushView("pushed")!;
+  const { version } = shard.machine.queues.pushView("pushed")!;
   const taken = shard.ask({ type: "takePush", queue: "pushed", version, max: 2, nonce: 1, tried: [] });
   if (taken?.type !== "received") throw new Error(JSON.stringify(taken));
   for (const [at, receipt] of taken.messages.entries()) {

@@ -1,10 +1,10 @@
 /** Planted: a push sends nothing while one of its requests is open. */
-import { ShardMachine } from "../../../src/core/shard/shard-machine.ts";
+import { QueueReader } from "../../../src/core/queue/reader.ts";
 import { patch } from "../../planted/patch.ts";
 
 patch(
-  ShardMachine.prototype,
-  ShardMachine.prototype.pushView,
+  QueueReader.prototype,
+  QueueReader.prototype.pushView,
   (original) =>
     function (queue) {
       const view = original.call(this, queue);

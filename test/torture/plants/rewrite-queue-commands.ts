@@ -10,6 +10,6 @@ export function rewriteQueueCommands(rewrite: RewriteQueueCommand): void {
       ? { ...command, command: rewrite(command.command, state) as typeof command.command }
       : rewrite(command, state);
   ShardMachine.prototype.apply = function apply(entry, emit) {
-    inherited.call(this, rewritten(entry, this["state"], rewriteAny), emit);
+    inherited.call(this, rewritten(entry, this["state"].tables.queues, rewriteAny), emit);
   };
 }

@@ -7,5 +7,5 @@ const withoutId: RewriteQueueCommand = (command) =>
 
 const inherited = ShardMachine.prototype.apply;
 ShardMachine.prototype.apply = function apply(entry, emit) {
-  inherited.call(this, rewritten(entry, this["state"], withoutId), emit);
+  inherited.call(this, rewritten(entry, this["state"].tables.queues, withoutId), emit);
 };

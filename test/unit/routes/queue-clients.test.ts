@@ -60,7 +60,7 @@ test.each(["busy", "limit", "disk_full"] as const)(
     expect((await subscribe({})).body.error.code).toBe(cause === "busy" ? "limit" : cause);
     expect((await subscribe({ epoch: 2, held: [] })).body).toMatchObject({ messages: [] });
     expect((await subscribe({ epoch: 2, ack_tokens })).body).toMatchObject({ results: ["acknowledged"], messages: [] });
-    expect(shard.machine.view("q")).toMatchObject({ acked: 1, returned: 1, inFlight: 0 });
+    expect(shard.machine.queues.view("q")).toMatchObject({ acked: 1, returned: 1, inFlight: 0 });
   },
 );
 

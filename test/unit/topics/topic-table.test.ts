@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { limits } from "../../../src/core/kernel/limits.ts";
-import { MemoryPages } from "../../../src/core/queue/pages.ts";
+import { MemoryPages } from "../../../src/core/shard/page-store.ts";
 import { ShardMachine } from "../../../src/core/shard/shard-machine.ts";
 import { readEvents } from "../../../src/core/topics/read.ts";
 import { listTopics, viewTopic } from "../../../src/core/topics/views.ts";

@@ -7,7 +7,7 @@ import { advanceGroup, discard, takeOut } from "../messages.ts";
 import { redriveOne } from "../purge.ts";
 import type { Queue } from "../queue.ts";
 import type { Message } from "../records.ts";
-import { counted } from "../results.ts";
+import { counted } from "../../tenant/results.ts";
 import type { QueueState } from "../state.ts";
 import { indexOfPlace } from "./dead-places.ts";
 import { type DeadRange, deadRange } from "./fields.ts";

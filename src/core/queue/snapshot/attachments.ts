@@ -52,7 +52,7 @@ export function* readDedupe(input: BlockReader, state: QueueState, queue: Queue)
   for (let i = 0; i < count; i++) {
     if (input.isEmpty) yield;
     const { bytes } = input;
-    const serial = readUpTo(bytes, state.serialCounter);
+    const serial = readUpTo(bytes, state.shard.serialCounter);
     const id = readText(bytes, 1, limits.maxDedupeIdBytes);
     demand(!queue.dedupe.has(id), "duplicate dedupe id");
     const record = new DedupeRecord(serial, queue, id, readUpTo(bytes, state.messageCounter), 0);
@@ -127,7 +127,7 @@ export function* readReceivers(input: BlockReader, state: QueueState, queue: Que
   for (let i = 0; i < count; i++) {
     if (input.isEmpty) yield;
     const { bytes } = input;
-    const serial = readUpTo(bytes, state.serialCounter);
+    const serial = readUpTo(bytes, state.shard.serialCounter);
     const operation = { ingress: readPositive(bytes), sequence: readPositive(bytes), key: undefined };
     const max = readUpTo(bytes, limits.maxReceiveMessages);
     const visibilityMs = readFlag(bytes) ? visibility.read(bytes) : undefined;
@@ -137,7 +137,7 @@ export function* readReceivers(input: BlockReader, state: QueueState, queue: Que
     const takesRuns = (flags & TAKES_RUNS) !== 0;
     const isSqs = (flags & IS_SQS) !== 0;
     const receiver = new Receiver(serial, queue, operation, max, visibilityMs, nonce, 0, subscriber, takesRuns, isSqs);
-    const waiting = state.ingresses.find(operation.ingress)?.waiting;
+    const waiting = state.shard.ingresses.find(operation.ingress)?.waiting;
     demand(
       waiting !== undefined && !waiting.has(operation.sequence),
       "a receiver is a duplicate or has an unknown ingress",
@@ -167,7 +167,7 @@ export function* writeRecord(out: BlockWriter, queue: Queue): Pieces {
 export function* readRecord(input: BlockReader, state: QueueState, queue: Queue): Steps {
   if (input.isEmpty) yield;
   const { deletedAt, record, retention } = yield* recordSection.read(input);
-  demand(Math.max(deletedAt, record?.version ?? 0) <= state.serialCounter, "a serial is out of range");
+  demand(Math.max(deletedAt, record?.version ?? 0) <= state.shard.serialCounter, "a serial is out of range");
   demand((record?.retentionMs ?? 0) > 0 === (retention !== undefined), "a retention does not match its record");
   queue.deletedAt = deletedAt;
   queue.record = record;
@@ -193,7 +193,7 @@ export function* writePush(out: BlockWriter, state: QueueState, { push, pushed }
 export function* readPush(input: BlockReader, state: QueueState, queue: Queue): Steps {
   if (input.isEmpty) yield;
   const { push, pushed } = yield* pushSection.read(input);
-  demand((push?.version ?? 0) <= state.serialCounter, "a serial is out of range");
+  demand((push?.version ?? 0) <= state.shard.serialCounter, "a serial is out of range");
   for (const number of pushed) {
     const message = state.inFlight.get(number);
     demand(message?.queue === queue, "a pushed message is not in flight");

@@ -5,53 +5,14 @@ import { readUpTo } from "../../machine/codec.ts";
 import { optional } from "../../machine/fields.ts";
 import { workerReport } from "../fields.ts";
 import type { Queue } from "../queue.ts";
-import { RequestClient, type Subscriber, Subscription } from "../records.ts";
-import { keepResult } from "../../shard/request-ids.ts";
-import { readKeptReply, writeKeptReply } from "../results.ts";
+import { type Subscriber, Subscription } from "../records.ts";
 import type { QueueState } from "../state.ts";
 import { addSubscription } from "../subscribe.ts";
 
-// The snapshot sections for request ids and subscriptions. They exist with `capability.requestIds`.
+// The snapshot section for subscriptions. It exists with `capability.requestIds`.
 
 /** A worker's latest report about itself. Stored only with `capability.namedWorkers`. */
 const latestReport = optional(workerReport);
-
-export function* writeClients(out: BlockWriter, { clients }: QueueState): Pieces {
-  if (out.isFull) yield out.take();
-  out.bytes.varint(clients.size);
-  for (const { serial, key, deadlineMs, window } of clients.ordered()) {
-    if (out.isFull) yield out.take();
-    for (const value of [serial, key, deadlineMs, window.floor, window.size]) out.bytes.varint(value);
-    for (const [sequence, { shape, result }] of [...window.entries()].sort(([a], [b]) => a - b)) {
-      if (out.isFull) yield out.take();
-      out.bytes.varint(sequence);
-      out.bytes.varint(shape);
-      yield* writeKeptReply(out, result);
-    }
-  }
-}
-
-export function* readClients(input: BlockReader, state: QueueState): Steps {
-  if (input.isEmpty) yield;
-  const count = readUpTo(input.bytes, state.limits.maxRequestClients);
-  for (let i = 0; i < count; i++) {
-    if (input.isEmpty) yield;
-    const client = new RequestClient(readUpTo(input.bytes, state.serialCounter), readPositive(input.bytes));
-    demand(state.clients.get(client.key) === undefined, "duplicate client");
-    state.clients.add(client);
-    state.deadlines.schedule(client, input.bytes.varint());
-    client.window.raiseFloor(readPositive(input.bytes));
-    const results = readUpTo(input.bytes, state.limits.maxRequestResults);
-    let last = client.window.floor - 1;
-    for (let k = 0; k < results; k++) {
-      if (input.isEmpty) yield;
-      const sequence = input.bytes.varint();
-      demand(sequence > last, "a client's results are out of order or below its floor");
-      last = sequence;
-      keepResult(state, client, sequence, { shape: input.bytes.varint(), result: yield* readKeptReply(input) });
-    }
-  }
-}
 
 export function* writeSubscriptions(out: BlockWriter, state: QueueState, { subscriptions }: Queue): Pieces {
   out.bytes.varint(subscriptions.size);
@@ -70,7 +31,7 @@ export function* readSubscriptions(input: BlockReader, state: QueueState, queue:
   for (let i = 0; i < count; i++) {
     if (input.isEmpty) yield;
     const { bytes } = input;
-    const subscription = new Subscription(readUpTo(bytes, state.serialCounter), queue, readPositive(bytes));
+    const subscription = new Subscription(readUpTo(bytes, state.shard.serialCounter), queue, readPositive(bytes));
     demand(!queue.subscriptions.has(subscription.id), "duplicate subscription");
     subscription.epoch = bytes.varint();
     addSubscription(state, subscription);

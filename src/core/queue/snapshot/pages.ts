@@ -93,14 +93,14 @@ export function* readBodyPages(input: BlockReader, state: QueueState, { bodies }
   }
   for (const page of bodies.pages.values()) {
     const content = yield* readPageContent(input, page);
-    if (content !== undefined) state.pages.put(page.id, content);
+    if (content !== undefined) state.shard.pages.put(page.id, content);
   }
   if (input.isEmpty) yield;
 }
 
 function readIdAndSize({ bytes }: BlockReader, state: QueueState): Pick<Page, "id" | "size"> {
   const id = readPositive(bytes);
-  demand(id <= state.pageCounter, "a page id exceeds the page counter");
+  demand(id <= state.shard.pageCounter, "a page id exceeds the page counter");
   const size = readPositive(bytes);
   demand(size <= MAX_PAGE_BYTES, "a page is too large");
   return { id, size };
@@ -127,19 +127,19 @@ function storeContent(state: QueueState, where: ListPlace, page: Page, content: 
     isSame && found.minNumber === page.minNumber && found.maxNumber === page.maxNumber,
     "a page does not match its metadata",
   );
-  state.pages.put(page.id, content);
+  state.shard.pages.put(page.id, content);
 }
 
 /** Format 1 stores page contents inline. */
 function* readInlinePage(input: BlockReader, state: QueueState, where: ListPlace): Steps<Page> {
   if (input.isEmpty) yield;
   const id = readPositive(input.bytes);
-  demand(id <= state.pageCounter, "a page id exceeds the page counter");
+  demand(id <= state.shard.pageCounter, "a page id exceeds the page counter");
   const firstPublishedAtMs = input.bytes.varint();
   const content = yield* readBytes(input, MAX_PAGE_BYTES);
   const page = metadataOf(id, content, firstPublishedAtMs, where);
   demand(page.maxNumber <= state.messageCounter, "a paged message number is out of range");
-  state.pages.put(id, content);
+  state.shard.pages.put(id, content);
   return page;
 }
 

@@ -105,7 +105,7 @@ function writeMetadata({ bytes }: BlockWriter, state: QueueState, queue: Queue):
 function readMetadata({ bytes }: BlockReader, state: QueueState): Queue {
   const name = readName(bytes);
   demand(state.queues.find(name) === undefined, "duplicate queue");
-  const queue = new Queue(name, readUpTo(bytes, state.serialCounter), state);
+  const queue = new Queue(name, readUpTo(bytes, state.shard.serialCounter), state);
   queue.settings = allSettings.read(bytes, state.featureLevel);
   queue.paused = readFlag(bytes);
   if (!state.usesRateLog) queue.arrivalUs = bytes.varint();
@@ -214,7 +214,7 @@ function* readInFlight(input: BlockReader, state: QueueState, queue: Queue): Ste
     const sequence = input.bytes.varint();
     if (state.tracksClients) assignDelivery(message, readSubscriber(input.bytes, queue));
     if (ingress === 0) continue;
-    const granted = state.ingresses.find(ingress)?.granted;
+    const granted = state.shard.ingresses.find(ingress)?.granted;
     demand(granted !== undefined, "a message refers to an unknown ingress");
     let batch = granted.get(sequence);
     if (batch === undefined) granted.set(sequence, (batch = new DeliveryBatch(ingress, sequence)));

@@ -1,5 +1,5 @@
 import { encodeCommand, type ShardCommand, usesReserve } from "../../../core/shard/commands.ts";
-import { decodeResult, encodeResult, type ShardResult } from "../../../core/queue/results.ts";
+import { decodeResult, encodeResult, type ShardResult } from "../../../core/shard/results.ts";
 import type { OperationOptions, OperationProtocol } from "../consensus/ingress.ts";
 
 /** The commands and codecs with which node `nodeId` submits operations to a shard's queue state machine. */

@@ -1,6 +1,6 @@
 import { closeSync, ftruncateSync, openSync, readSync, unlinkSync, writeSync } from "node:fs";
 import { type PageExtent, type PagePlace, pageSum } from "../../../core/kernel/snapshot-pages.ts";
-import type { PageStore } from "../../../core/queue/pages.ts";
+import type { PageStore } from "../../../core/shard/page-store.ts";
 
 /** A page occupies whole blocks, which need not be contiguous. */
 const BLOCK_BYTES = 16 * 1024;

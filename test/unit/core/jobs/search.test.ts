@@ -4,8 +4,8 @@ import type { JobState } from "../../../../src/core/jobs/fields.ts";
 import type { SearchCursor } from "../../../../src/core/jobs/search-fields.ts";
 import { limits } from "../../../../src/core/kernel/limits.ts";
 import { Prng } from "../../../../src/core/kernel/prng.ts";
-import { QueueState } from "../../../../src/core/queue/state.ts";
-import { MemoryPages } from "../../../../src/core/queue/pages.ts";
+import { ShardState } from "../../../../src/core/shard/state.ts";
+import { MemoryPages } from "../../../../src/core/shard/page-store.ts";
 import { bytes, finishOf, newJob, NO_CONDITIONS, TestTable, under } from "../../../support/jobs/test-table.ts";
 import { variedSeeds } from "../../../support/seed.ts";
 
@@ -164,7 +164,7 @@ test("a bulk removal takes a parent that the removal of its child releases", () 
 
 test("a scan evicts no page from the shard's cache", () => {
   const pages = new MemoryPages();
-  const state = new QueueState(limits, pages);
+  const state = new ShardState(limits, pages);
   const ids = Array.from({ length: 40 }, () => state.store(new Uint8Array(limits.pageBytes)));
   state.loadBodies(ids[0]!);
   state.withOwnPageCache(() => ids.map((id) => state.loadBodies(id)));

@@ -46,7 +46,7 @@ function describeMachine<Command>(name: string, { create, encode, add, reserved 
 
     get added(): number {
       const { machine } = this;
-      return "locks" in machine ? machine.locks.counts.sessions : machine.counts.messages;
+      return "locks" in machine ? machine.locks.counts.sessions : machine.queues.counts.messages;
     }
 
     apply(kind: MachineEntry["kind"], payload: Uint8Array, leaseTimeMs = 0): unknown {

@@ -51,7 +51,7 @@ describe("messages are delivered", () => {
     const second = harness.take("q");
     expect([first.attempt, second.attempt]).toEqual([1, 2]);
     expect(second.nonce).not.toBe(first.nonce);
-    expect(harness.machine.view("q")).toMatchObject({ timedOut: 1, delivered: 2 });
+    expect(harness.machine.queues.view("q")).toMatchObject({ timedOut: 1, delivered: 2 });
   });
 
   // Rule U3.
@@ -92,9 +92,9 @@ describe("messages are delivered", () => {
       harness.ask({ type: "pause", queue: "q", paused: false });
     };
     const shown = () => [
-      harness.machine.view("q"),
+      harness.machine.queues.view("q"),
       ...(["ready", "delayed", "in_flight", "dead"] as const).map((state) =>
-        harness.machine.messages("q", state, 0, 99),
+        harness.machine.queues.messages("q", state, 0, 99),
       ),
       harness.machine.nextDeadlineMs(),
     ];
@@ -151,7 +151,7 @@ describe("a receipt (U1)", () => {
     const out = harness.take("q");
     expect(harness.ack("q", out)).toEqual(["done"]);
     expect(harness.ack("q", out)).toEqual(["stale_attempt"]);
-    expect(harness.machine.counts.messages).toBe(0);
+    expect(harness.machine.queues.counts.messages).toBe(0);
   });
 
   // Rule U1.
@@ -198,7 +198,7 @@ describe("a message is dead-lettered", () => {
     harness.take("q", 100);
     harness.pass(100);
     expect(harness.nack("q", harness.take("q"), 0)).toBe("dead");
-    expect(harness.machine.messages("q", "dead", 0, 10)).toMatchObject([
+    expect(harness.machine.queues.messages("q", "dead", 0, 10)).toMatchObject([
       { attempt: 3, failures: 3, deadReason: "deliveries" },
     ]);
   });
@@ -214,7 +214,7 @@ describe("a message is dead-lettered", () => {
     expect(harness.ack("q", out)).toEqual(["stale_attempt"]);
     const again = harness.take("q");
     expect(again.attempt).toBe(2);
-    expect(harness.machine.view("q")).toMatchObject({ returned: 1, dead: 0 });
+    expect(harness.machine.queues.view("q")).toMatchObject({ returned: 1, dead: 0 });
     expect(harness.nack("q", again, 0)).toBe("dead");
   });
 
@@ -232,7 +232,7 @@ describe("a message is dead-lettered", () => {
     harness.pass(0);
     expect(harness.bodies("q", "dead")).toEqual(["short"]);
     harness.pass(50);
-    expect(harness.machine.messages("q", "dead", 0, 9).map(({ deadReason }) => deadReason)).toEqual([
+    expect(harness.machine.queues.messages("q", "dead", 0, 9).map(({ deadReason }) => deadReason)).toEqual([
       "expired",
       "expired",
     ]);
@@ -246,8 +246,8 @@ describe("a message is dead-lettered", () => {
     harness.pass(100);
     expect(harness.receive("q", { waitMs: 1_000 })).toBeUndefined();
     expect(harness.nack("q", out, 0)).toBe("dead");
-    expect(harness.machine.messages("q", "dead", 0, 9)).toMatchObject([{ failures: 1, deadReason: "expired" }]);
-    expect(harness.machine.view("q")).toMatchObject({ receivers: 1, delivered: 1, inFlight: 0, bytes: 1 });
+    expect(harness.machine.queues.messages("q", "dead", 0, 9)).toMatchObject([{ failures: 1, deadReason: "expired" }]);
+    expect(harness.machine.queues.view("q")).toMatchObject({ receivers: 1, delivered: 1, inFlight: 0, bytes: 1 });
   });
 
   // Rule U3.

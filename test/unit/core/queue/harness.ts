@@ -4,10 +4,11 @@ import { snapshotBytes } from "../../../../src/core/kernel/snapshot-pages.ts";
 import type { MachineEntry, Outcome } from "../../../../src/core/machine/types.ts";
 import { encodeCommand, type ShardCommand } from "../../../../src/core/shard/commands.ts";
 import type { DeliveryId } from "../../../../src/core/queue/fields.ts";
-import type { ShardResult, TakenMessage } from "../../../../src/core/queue/results.ts";
+import type { ShardResult } from "../../../../src/core/shard/results.ts";
+import type { TakenMessage } from "../../../../src/core/queue/results.ts";
 import type { Subscribe } from "../../../../src/core/queue/subscribe.ts";
 import { ShardMachine } from "../../../../src/core/shard/shard-machine.ts";
-import type { QueueLimits } from "../../../../src/core/queue/state.ts";
+import type { ShardLimits } from "../../../../src/core/shard/state.ts";
 import type { NewMessage, Settlement } from "../../../../src/core/queue/types.ts";
 
 export type QueueOutcome = Outcome<ShardResult>;
@@ -16,7 +17,7 @@ const EMPTY = new Uint8Array(0);
 const utf8 = new TextEncoder();
 const text = new TextDecoder();
 
-export const small: QueueLimits = { ...limits, maxHotMessages: 20, pageMessages: 4, pageBytes: 64 };
+export const small: ShardLimits = { ...limits, maxHotMessages: 20, pageMessages: 4, pageBytes: 64 };
 
 export function message(body: string, options: Partial<Omit<NewMessage, "body">> = {}): NewMessage {
   const plain = { delayMs: 0, priority: 0, dedupeId: undefined, groupKey: undefined, expiresMs: 0 };
@@ -45,7 +46,7 @@ export class Harness {
   readonly log: MachineEntry[] = [];
 
   constructor(
-    readonly bounds: QueueLimits = limits,
+    readonly bounds: ShardLimits = limits,
     ingress = 1,
     /** The group's feature level. */
     level = FEATURE_LEVEL,
@@ -128,7 +129,7 @@ export class Harness {
   }
 
   bodies(queue: string, state: "ready" | "delayed" | "in_flight" | "dead"): string[] {
-    return this.machine.messages(queue, state, 0, 1_000).map(bodyOf);
+    return this.machine.queues.messages(queue, state, 0, 1_000).map(bodyOf);
   }
 
   /** A new machine restored from this one's snapshot. */

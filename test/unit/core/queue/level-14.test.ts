@@ -2,8 +2,7 @@
 import { describe, expect, test } from "bun:test";
 import { crc32c } from "../../../../src/core/kernel/crc32c.ts";
 import { LEVEL_0_4, LEVEL_0_5, LEVEL_0_6 } from "../../../support/levels.ts";
-import { decodeAnswer, encodeAnswer } from "../../../../src/core/queue/answers.ts";
-import { answerTo, levelOfQuery, type ShardQuery } from "../../../../src/core/shard/queries.ts";
+import { decodeAnswer, encodeAnswer, levelOfQuery, type ShardQuery } from "../../../../src/core/shard/queries.ts";
 import { BOUNDS_COMMANDS, SET_JOB_BOUND } from "../../../support/queues/queue-commands.ts";
 import { bytesOf, Harness, message, small } from "./harness.ts";
 
@@ -28,7 +27,7 @@ const QUERIES: readonly ShardQuery[] = [
 ];
 
 const answersOf = ({ machine }: Harness): Uint8Array[] =>
-  QUERIES.map((query) => encodeAnswer(answerTo(machine, query, 2_000)));
+  QUERIES.map((query) => encodeAnswer(machine.query(query, 2_000)));
 const formatOf = ({ machine }: Harness): number => bytesOf(machine).readUInt32LE("MUFQUEUE".length);
 const summaryOf = (bytes: Uint8Array) => ({ length: bytes.length, crc: crc32c(bytes) });
 
@@ -75,7 +74,7 @@ describe("a shard that has risen from level 14 to 15", () => {
     const shard = bounded();
     expect(formatOf(shard)).toBe(10);
     shard.machine = shard.restored();
-    expect(shard.machine.view("plain").bounds).toEqual({ maxMessages: 30, maxBytes: 100 });
+    expect(shard.machine.queues.view("plain").bounds).toEqual({ maxMessages: 30, maxBytes: 100 });
     expect(() => shard.publish("sqs", "one too many")).toThrow("queueMaxMessages");
   });
 
@@ -83,10 +82,10 @@ describe("a shard that has risen from level 14 to 15", () => {
     const shard = bounded();
     expect(shard.ask(SET_JOB_BOUND)).toBeUndefined();
     shard.raise(LEVEL_0_6);
-    expect(shard.machine.jobBoundBytes).toBe(0);
+    expect(shard.machine.jobs.boundBytes).toBe(0);
     shard.ask(SET_JOB_BOUND);
     expect(formatOf(shard)).toBe(11);
-    expect(shard.restored()).toMatchObject({ jobBoundBytes: 300, defaultBounds: { maxMessages: 30 } });
+    expect(shard.restored()).toMatchObject({ jobs: { boundBytes: 300 }, queues: { defaultBounds: { maxMessages: 30 } } });
   });
 
   test("reports them in answers with new codes", () => {

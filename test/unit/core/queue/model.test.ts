@@ -12,7 +12,7 @@ import { limits } from "../../../../src/core/kernel/limits.ts";
 import { Prng } from "../../../../src/core/kernel/prng.ts";
 import type { ShardCommand } from "../../../../src/core/shard/commands.ts";
 import type { DeliveryId } from "../../../../src/core/queue/fields.ts";
-import type { ShardResult } from "../../../../src/core/queue/results.ts";
+import type { ShardResult } from "../../../../src/core/shard/results.ts";
 import { ShardMachine } from "../../../../src/core/shard/shard-machine.ts";
 import type { MessageState, NewMessage } from "../../../../src/core/queue/types.ts";
 import { variedSeeds } from "../../../support/seed.ts";
@@ -102,15 +102,15 @@ class RandomCommands {
     const draw = random.next();
     if (draw < 0.02) return { type: "deleteQueue", queue };
     if (draw < 0.05) return { type: "purgeAll", queue };
-    if (draw < 0.2 || machine.describe(queue).record === undefined) {
-      const version = random.pick([0, STALE_VERSION, machine.describe(queue).record?.version ?? 1]);
+    if (draw < 0.2 || machine.queues.describe(queue).record === undefined) {
+      const version = random.pick([0, STALE_VERSION, machine.queues.describe(queue).record?.version ?? 1]);
       // Up to 256 ms, a retention is exact.
       const retentionMs = queue === "limited" ? random.pick([0, 150, 256]) : 0;
       const record = { content: `${draw}`, retentionMs, deadLetterQueue: random.pick([undefined, "a"]) };
       return { type: "setRecord", queue, version, record, changes: this.changes(queue) };
     }
     if (draw < 0.3) {
-      const dead = machine.messages(queue, "dead", 0, 3);
+      const dead = machine.queues.messages(queue, "dead", 0, 3);
       const messages = dead.map(({ message, attempt }) => ({
         message,
         attempt: attempt + (random.chance(0.2) ? 1 : 0),
@@ -235,13 +235,13 @@ function expectSameAfterReplay({ machine, log, bounds }: Harness): void {
 function compare(harness: Harness, model: Model): void {
   let messages = 0;
   for (const name of QUEUES) {
-    const view = harness.machine.view(name);
+    const view = harness.machine.queues.view(name);
     const counts = { ready: view.ready, delayed: view.delayed, in_flight: view.inFlight, dead: view.dead };
     for (const state of STATES) {
       const expected = model.where(name, state);
       messages += expected.length;
       expect([name, state, counts[state]]).toEqual([name, state, expected.length]);
-      const shown = harness.machine.messages(name, state, 0, 10_000);
+      const shown = harness.machine.queues.messages(name, state, 0, 10_000);
       expect(shown.map((each) => [each.message, each.attempt, each.failures, each.reason, bodyOf(each)])).toEqual(
         expected.map((each) => [each.number, each.attempt, each.failures, each.reason, bodyOf(each)]),
       );
@@ -249,7 +249,7 @@ function compare(harness: Harness, model: Model): void {
     const bytes = model.messages.filter(({ queue }) => queue === name).reduce((sum, { body }) => sum + body.length, 0);
     expect(view.bytes).toBe(bytes);
   }
-  expect(harness.machine.counts.messages).toBe(messages);
+  expect(harness.machine.queues.counts.messages).toBe(messages);
 }
 
 describe("the queue machine matches the reference model", () => {
@@ -296,7 +296,7 @@ describe("the queue machine matches the reference model", () => {
       if (bodies.length % 7 === 0) harness.publish("long", ...bodies.slice(-7));
     }
     const published = bodies.length - (bodies.length % 7);
-    expect(harness.machine.view("long").ready).toBe(published);
+    expect(harness.machine.queues.view("long").ready).toBe(published);
     harness.machine = harness.restored();
     const got: string[] = [];
     for (
@@ -308,7 +308,7 @@ describe("the queue machine matches the reference model", () => {
       harness.ack("long", ...taken!);
     }
     expect(got).toEqual(bodies.slice(0, published));
-    expect(harness.machine.counts).toMatchObject({ messages: 0, bytes: 0, inFlight: 0 });
+    expect(harness.machine.queues.counts).toMatchObject({ messages: 0, bytes: 0, inFlight: 0 });
   });
 });
 

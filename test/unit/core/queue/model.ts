@@ -2,9 +2,10 @@ import { CORRECTIONS_LEVEL, LEVEL_0_4, LEVEL_0_8, WORKER_LEVEL } from "../../../
 import { backOffMs, deliveryNonce } from "../../../../src/core/queue/back-off.ts";
 import type { ShardCommand } from "../../../../src/core/shard/commands.ts";
 import type { DeliveryId } from "../../../../src/core/queue/fields.ts";
-import type { ShardResult, TakenMessage } from "../../../../src/core/queue/results.ts";
+import type { ShardResult } from "../../../../src/core/shard/results.ts";
+import type { TakenMessage } from "../../../../src/core/queue/results.ts";
 import { DEFAULT_SETTINGS } from "../../../../src/core/queue/settings.ts";
-import type { QueueLimits } from "../../../../src/core/queue/state.ts";
+import type { ShardLimits } from "../../../../src/core/shard/state.ts";
 import type { QueueSettings } from "../../../../src/core/queue/queue-settings.ts";
 import type { MessageState, NewMessage, SettlementResult } from "../../../../src/core/queue/types.ts";
 
@@ -94,7 +95,7 @@ export class Model {
   private readonly touched = new Set<string>();
 
   constructor(
-    private readonly bounds: QueueLimits,
+    private readonly bounds: ShardLimits,
     private readonly told: Told,
     private readonly level: number,
   ) {

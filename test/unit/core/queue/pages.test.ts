@@ -2,7 +2,7 @@ import { describe, expect, test } from "bun:test";
 import { DecodeError } from "../../../../src/core/kernel/bytes.ts";
 import { CONTINUITY_LEVEL, LEVEL_0_5, LEVEL_0_6 } from "../../../support/levels.ts";
 import { pageSum, type KeptPages, type SnapshotPage } from "../../../../src/core/kernel/snapshot-pages.ts";
-import type { MemoryPages } from "../../../../src/core/queue/pages.ts";
+import type { MemoryPages } from "../../../../src/core/shard/page-store.ts";
 import { ShardMachine } from "../../../../src/core/shard/shard-machine.ts";
 import formerContent from "./format-1.json";
 import { bodyOf, bytesOf, Harness, message, small } from "./harness.ts";
@@ -99,7 +99,7 @@ describe("a long backlog", () => {
     const { copy, kept } = restoredWithPages(harness.machine);
     expect(kept.read).toEqual([]);
     expect(copy.stateHash()).toBe(harness.machine.stateHash());
-    expect(copy.counts).toEqual(harness.machine.counts);
+    expect(copy.queues.counts).toEqual(harness.machine.queues.counts);
     expect(copy.digest()).toBe(harness.machine.digest());
 
     const other = Object.assign(new Harness(bounds), { machine: copy, index: harness.index, nowMs: harness.nowMs });
@@ -136,7 +136,7 @@ describe("a long backlog", () => {
     const content = Bun.gunzipSync(Buffer.from(formerContent.content, "base64"));
     for (let at = 0; at < content.length; at += 1_000) restoration.take(content.subarray(at, at + 1_000));
     restoration.finish();
-    const bodies = machine.messages("jobs", "ready", 0, 1_000).map(bodyOf);
+    const bodies = machine.queues.messages("jobs", "ready", 0, 1_000).map(bodyOf);
     expect(bodies).toEqual([
       ...Array.from({ length: 700 }, (_, i) => `m${i}`),
       ...Array.from({ length: 40 }, (_, i) => `late ${i}`),
@@ -152,7 +152,7 @@ describe("a long backlog", () => {
 describe("the bodies of waiting messages", () => {
   const cramped = { ...small, maxHotBytes: 4_000, pageBytes: 2_000 };
   const BODIES = Array.from({ length: 100 }, (_, i) => `${i}`.padEnd(1_000, "."));
-  const hotBytes = ({ machine }: Harness): number => machine["state"].hotBytes;
+  const hotBytes = ({ machine }: Harness): number => machine["state"].tables.queues.hotBytes;
   const storedPages = ({ machine }: Harness): number => (machine["state"].pages["pages"] as MemoryPages)["pages"].size;
 
   /** Each makes one message wait in its own way. */
@@ -214,7 +214,7 @@ describe("the bodies of waiting messages", () => {
   test("do not keep their batch in memory if they are too short for a page", () => {
     const harness = new Harness();
     harness.publish("q", message("short", { delayMs: 100 }), ...BODIES);
-    expect(harness.machine["state"].queues.find("q")?.delayed.peek()?.body).toMatchObject({
+    expect(harness.machine["state"].tables.queues.queues.find("q")?.delayed.peek()?.body).toMatchObject({
       buffer: { byteLength: 5 },
     });
   });
@@ -234,7 +234,7 @@ test.each([300, 20_000])(
     const shard = new Harness();
     const large = "x".repeat(100_000);
     shard.publish("q", large, message("y".repeat(size), { delayMs: 60_000 }), large);
-    const [waiting] = shard.machine.messages("q", "delayed", 0, 1);
+    const [waiting] = shard.machine.queues.messages("q", "delayed", 0, 1);
     expect(waiting?.body.buffer.byteLength).toBe(size);
   },
 );

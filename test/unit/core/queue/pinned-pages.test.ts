@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { MemoryPages } from "../../../../src/core/queue/pages.ts";
+import { MemoryPages } from "../../../../src/core/shard/page-store.ts";
 import { PinnedPages } from "../../../../src/core/shard/pinned-pages.ts";
 
 function store(ids: readonly number[]) {

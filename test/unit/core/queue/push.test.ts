@@ -2,7 +2,7 @@
 import { describe, expect, test } from "bun:test";
 import { LEVEL_0_4, LEVEL_0_5, LEVEL_0_6, LEVEL_0_7 } from "../../../support/levels.ts";
 import { limits } from "../../../../src/core/kernel/limits.ts";
-import { decodeAnswer, encodeAnswer } from "../../../../src/core/queue/answers.ts";
+import { decodeAnswer, encodeAnswer } from "../../../../src/core/shard/queries.ts";
 import { pushVisibilityMs } from "../../../../src/core/queue/push-fields.ts";
 import type { TakenMessage } from "../../../../src/core/queue/results.ts";
 import { ShardMachine } from "../../../../src/core/shard/shard-machine.ts";
@@ -24,7 +24,7 @@ function pushing() {
   const shard = new Harness();
   shard.ask({ type: "configure", queue: "q", changes: { maxDeliveries: 1, rateLimit: 100, rateIntervalMs: 1_000 } });
   shard.ask({ type: "setPush", queue: "q", wallMs: 1, target });
-  const { version } = shard.machine.pushView("q")!;
+  const { version } = shard.machine.queues.pushView("q")!;
   const take = (max: number, tried: number[] = []) => {
     const result = shard.ask({ type: "takePush", queue: "q", version, max, nonce: 1, tried });
     return result?.type === "received" ? result.messages : [];
@@ -67,7 +67,7 @@ test("the leader's look at a push changes nothing", () => {
   take(1);
   shard.pass(2_000);
   const digest = shard.machine.digest();
-  expect(shard.machine.pushView("q")).toMatchObject({ available: 1, waiting: 2 });
+  expect(shard.machine.queues.pushView("q")).toMatchObject({ available: 1, waiting: 2 });
   expect(shard.machine.digest()).toBe(digest);
 });
 
@@ -77,10 +77,10 @@ test.each([
 ] as const)("at level %d, the report of a failing push leaves it %s", (level, stored, shown) => {
   const shard = new Harness(limits, 1, level);
   shard.ask({ type: "setPush", queue: "q", wallMs: 1, target });
-  const { version } = shard.machine.pushView("q")!;
+  const { version } = shard.machine.queues.pushView("q")!;
   shard.ask({ type: "reportPush", queue: "q", version, health: { state: "failing", sinceMs: 2, failure: undefined } });
-  expect(shard.machine.pushView("q")?.health.state).toBe(stored);
-  const answer = decodeAnswer(encodeAnswer({ type: "queues", queues: [shard.machine.view("q")] }));
+  expect(shard.machine.queues.pushView("q")?.health.state).toBe(stored);
+  const answer = decodeAnswer(encodeAnswer({ type: "queues", queues: [shard.machine.queues.view("q")] }));
   expect(answer.type === "queues" && answer.queues[0]!.push).toBe(shown);
 });
 
@@ -89,7 +89,7 @@ describe("retries", () => {
   function withMisses(names: string[], bounds: Harness["bounds"] = limits) {
     const shard = new Harness(bounds);
     shard.ask({ type: "setPush", queue: "q", wallMs: 1, target: { ...target, concurrency: 4 }, freeMisses: 3 });
-    const { version } = shard.machine.pushView("q")!;
+    const { version } = shard.machine.queues.pushView("q")!;
     const take = (max: number, tried: number[] = []): readonly TakenMessage[] => {
       const result = shard.ask({ type: "takePush", queue: "q", version, max, nonce: 1, tried });
       return result?.type === "received" ? result.messages : [];
@@ -112,7 +112,7 @@ describe("retries", () => {
     const { shard, take } = withMisses(["a2", "b2", "c2"]);
     const [first] = take(9);
     shard.machine = shard.restored();
-    expect(shard.machine.pushView("q")?.available).toBe(0);
+    expect(shard.machine.queues.pushView("q")?.available).toBe(0);
     expect(take(9)).toEqual([]);
     shard.ack("q", first!);
     expect(take(9).map(bodyOf)).toEqual(["c2"]);
@@ -146,12 +146,12 @@ describe("retries", () => {
   test("keep their counts while their bodies are paged out, and in a snapshot", () => {
     const names = Array.from({ length: 40 }, (_, at) => `${"x".repeat(200)}${9 - (at % 8)}`);
     const { shard, take } = withMisses(names, { ...small, maxHotBytes: 500, minPagedBodyBytes: 1 });
-    expect(shard.machine.bodyBytes).toBeLessThan(shard.machine.counts.bytes / 2);
+    expect(shard.machine.bodyBytes).toBeLessThan(shard.machine.queues.counts.bytes / 2);
     shard.machine = shard.restored();
-    expect(shard.machine.pushView("q")).toMatchObject({ freeMisses: 3 });
+    expect(shard.machine.queues.pushView("q")).toMatchObject({ freeMisses: 3 });
     const counts = names.map(() => {
       const taken = take(1)[0]!;
-      const misses = shard.machine.missesOf(taken.message);
+      const misses = shard.machine.queues.missesOf(taken.message);
       shard.ack("q", taken);
       return misses;
     });
@@ -176,19 +176,19 @@ describe("retries", () => {
     miss(taken, 4, "late");
     shard.pass(1);
     expect(take(1)).toMatchObject([{ history: { failures: 1 } }]);
-    expect(shard.machine.missesOf(taken.message)).toBe(3);
+    expect(shard.machine.queues.missesOf(taken.message)).toBe(3);
   });
 });
 
 test("a shard below level 17 takes no freeMisses, which 0.6.0 could not decode", () => {
   const shard = new Harness(limits, 1, LEVEL_0_6);
   shard.ask({ type: "setPush", queue: "q", wallMs: 1, target, freeMisses: 3 });
-  expect(shard.machine.pushView("q")).toBeUndefined();
+  expect(shard.machine.queues.pushView("q")).toBeUndefined();
 });
 
 test.each([undefined, 0])("a node without a replica reads freeMisses %p", (freeMisses) => {
   const shard = new Harness();
   shard.ask({ type: "setPush", queue: "q", wallMs: 1, target, freeMisses });
-  const bytes = encodeAnswer({ type: "push", found: shard.machine.describePush("q") });
+  const bytes = encodeAnswer({ type: "push", found: shard.machine.queues.describePush("q") });
   expect(decodeAnswer(bytes)).toMatchObject({ found: { freeMisses } });
 });

@@ -1,8 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { encodeCommand, type ShardCommand } from "../../../../src/core/shard/commands.ts";
-import { decodeResult, encodeResult, type ShardResult } from "../../../../src/core/queue/results.ts";
-import { decodeAnswer, encodeAnswer } from "../../../../src/core/queue/answers.ts";
-import { answerTo, decodeQuery, encodeQuery, type ShardQuery } from "../../../../src/core/shard/queries.ts";
+import { decodeResult, encodeResult, type ShardResult } from "../../../../src/core/shard/results.ts";
+import { decodeAnswer, encodeAnswer, decodeQuery, encodeQuery, type ShardQuery } from "../../../../src/core/shard/queries.ts";
 import { ShardMachine } from "../../../../src/core/shard/shard-machine.ts";
 import { DEFAULT_SETTINGS } from "../../../../src/core/queue/settings.ts";
 
@@ -53,7 +52,7 @@ describe("a query about a shard", () => {
 
   test.each(queries)("gets the same answer over the wire as locally: %j", (query) => {
     expect(decodeQuery(encodeQuery(query))).toEqual(query);
-    const answer = answerTo(machine, query, 200);
+    const answer = machine.query(query, 200);
     expect(decodeAnswer(encodeAnswer(answer))).toEqual(answer);
     expect(decodeAnswer(machine.answer(encodeQuery(query), 200))).toEqual(answer);
   });
@@ -65,14 +64,14 @@ describe("a query about a shard", () => {
       messages.map((message) => ({ type: "publish", queue: "q", wallMs: 1, messages: [message] })),
     );
     const ask = (after: number) =>
-      answerTo(full, { type: "messages", queue: "q", state: "ready", after, limit: 9, withReasons: true }, 0);
+      full.query({ type: "messages", queue: "q", state: "ready", after, limit: 9, withReasons: true }, 0);
     expect(ask(0)).toMatchObject({ messages: [{ message: 1 }], isTruncated: true });
     expect(ask(2)).toMatchObject({ messages: [{ message: 3 }], isTruncated: false });
   });
 
   test("is rejected if it is malformed, as is a truncated answer", () => {
     expect(() => decodeQuery(new Uint8Array([9]))).toThrow();
-    const answer = encodeAnswer(answerTo(machine, { type: "queues", prefix: "", after: "", limit: 10 }, 0));
+    const answer = encodeAnswer(machine.query({ type: "queues", prefix: "", after: "", limit: 10 }, 0));
     for (let length = 0; length < answer.length; length++) {
       expect(() => decodeAnswer(answer.subarray(0, length))).toThrow();
     }

@@ -13,7 +13,7 @@ const DAY_MS = 86_400_000;
 /** @returns whether the record was set */
 function setRecord(harness: Harness, queue: string, fields: Partial<QueueRecord> = {}, version?: number): boolean {
   const record = { content: "{}", retentionMs: 0, deadLetterQueue: undefined, ...fields };
-  version ??= harness.machine.describe(queue).record?.version ?? 0;
+  version ??= harness.machine.queues.describe(queue).record?.version ?? 0;
   const result = harness.ask({ type: "setRecord", queue, version, record, changes: { maxDeliveries: 0 } });
   return result?.type === "counted" && result.count === 1;
 }
@@ -22,13 +22,13 @@ describe("a queue's record", () => {
   test("is set only at its version, together with the settings, and no version survives a deletion", () => {
     const harness = new Harness();
     expect(setRecord(harness, "q", {}, 5)).toBe(false);
-    expect(harness.machine.page(ALL)).toEqual([]);
+    expect(harness.machine.queues.page(ALL)).toEqual([]);
     const content = "é".repeat(limits.maxQueueRecordBytes / 2);
     expect(setRecord(harness, "q", { content }, 0)).toBe(true);
     expect(setRecord(harness, "q", {}, 0)).toBe(false);
     harness.machine = harness.restored();
-    const { record } = harness.machine.describe("q");
-    expect([record?.content, harness.machine.view("q").settings.maxDeliveries]).toEqual([content, 0]);
+    const { record } = harness.machine.queues.describe("q");
+    expect([record?.content, harness.machine.queues.view("q").settings.maxDeliveries]).toEqual([content, 0]);
     harness.ask({ type: "deleteQueue", queue: "q" });
     expect(setRecord(harness, "q", {}, 0)).toBe(true);
     expect(setRecord(harness, "q", {}, record!.version)).toBe(false);
@@ -40,8 +40,8 @@ describe("a queue's record", () => {
     harness.ask({ type: "configure", queue: "b", changes: DEFAULT_SETTINGS });
     setRecord(harness, "a", { deadLetterQueue: "b" });
     for (const queue of ["c", "d", "e"]) harness.ask({ type: "configure", queue, changes: DEFAULT_SETTINGS });
-    expect(harness.machine.recorded(ALL, undefined)).toEqual(["a", "b"]);
-    expect(harness.machine.recorded(ALL, "b")).toEqual(["a"]);
+    expect(harness.machine.queues.recorded(ALL, undefined)).toEqual(["a", "b"]);
+    expect(harness.machine.queues.recorded(ALL, "b")).toEqual(["a"]);
   });
 
   // Rule R7.
@@ -67,22 +67,22 @@ describe("deleting a queue", () => {
     harness.receive("q", { waitMs: 9_000 });
 
     expect(harness.ask({ type: "deleteQueue", queue: "q" })).toEqual({ type: "counted", count: 603 });
-    expect([...harness.machine.allSchedules()]).toEqual([]);
+    expect([...harness.machine.queues.allSchedules()]).toEqual([]);
     harness.machine = harness.restored();
     const { machine } = harness;
-    expect(machine.view("q")).toEqual({ ...machine.view("never used"), queue: "q", receivers: 1 });
-    expect([machine.page(ALL), machine.describe("q")]).toEqual([
+    expect(machine.queues.view("q")).toEqual({ ...machine.queues.view("never used"), queue: "q", receivers: 1 });
+    expect([machine.queues.page(ALL), machine.queues.describe("q")]).toEqual([
       [],
       { record: undefined, isUsed: false, firstClusterId: undefined },
     ]);
-    expect(machine.counts).toMatchObject({ messages: 0, bytes: 0, inFlight: 0 });
+    expect(machine.queues.counts).toMatchObject({ messages: 0, bytes: 0, inFlight: 0 });
     expect(harness.ack("q", held)).toEqual(["stale_attempt"]);
 
     harness.publish("q", message("new", { dedupeId: "d" }), message("twice", { dedupeId: "d" }));
-    expect(machine.page(ALL)).toMatchObject([{ published: 1, duplicates: 1, inFlight: 1 }]);
+    expect(machine.queues.page(ALL)).toMatchObject([{ published: 1, duplicates: 1, inFlight: 1 }]);
     harness.ask({ type: "deleteQueue", queue: "q" });
     harness.pass(DEFAULT_SETTINGS.dedupeWindowMs);
-    expect([machine.counts.queues, machine.nextDeadlineMs()]).toEqual([0, undefined]);
+    expect([machine.queues.counts.queues, machine.nextDeadlineMs()]).toEqual([0, undefined]);
   });
 });
 
@@ -98,7 +98,7 @@ test("a late ack removes a message only until its next delivery", () => {
   expect(ackLate(again!)).toMatchObject({ ends: ["stale_attempt"] });
   harness.nack("q", second, 0);
   expect(ackLate(again!)).toMatchObject({ ends: ["stale_attempt"] });
-  expect([harness.bodies("q", "ready"), harness.machine.view("q").acked]).toEqual([["again"], 1]);
+  expect([harness.bodies("q", "ready"), harness.machine.queues.view("q").acked]).toEqual([["again"], 1]);
 });
 
 test("below feature level 14, a run holds its group until none of it is in flight, and returns in order", () => {
@@ -134,7 +134,7 @@ describe("retention", () => {
       const size = bytesOf(harness.machine).length;
       harness.machine = harness.restored();
       harness.pass(DAY_MS / 2);
-      const { ready, dead } = harness.machine.view("q");
+      const { ready, dead } = harness.machine.queues.view("q");
       expect([ready >= 1_024, ready <= 1_024 + 2_048 / 256 || retentionMs === 0, dead]).toEqual([true, true, 0]);
       return size;
     });
@@ -147,9 +147,9 @@ describe("retention", () => {
     for (let i = 0; i < 100; i++) harness.publish("q", "x");
     harness.pass(DAY_MS);
     setRecord(harness, "q", { retentionMs: 60_000 });
-    const left = [59_999, 1, 0, 0].map((ms) => (harness.pass(ms), harness.machine.view("q").ready));
+    const left = [59_999, 1, 0, 0].map((ms) => (harness.pass(ms), harness.machine.queues.view("q").ready));
     expect(left).toEqual([100, 60, 20, 0]);
-    expect([harness.machine.counts.bytes, harness.machine.nextDeadlineMs()]).toEqual([0, undefined]);
+    expect([harness.machine.queues.counts.bytes, harness.machine.nextDeadlineMs()]).toEqual([0, undefined]);
   });
 
   test.each(["redrive", "redriveMessage"] as const)("starts again with a %s", (type) => {
@@ -172,6 +172,6 @@ describe("retention", () => {
     harness.publish("q", "poison");
     for (let i = 0; i < 9; i++) harness.receive("q", { waitMs: 9_000, visibilityMs: 100 });
     for (let i = 0; i < 9; i++) harness.pass(100);
-    expect(harness.machine.view("q")).toMatchObject({ delivered: 3, purged: 1, inFlight: 0 });
+    expect(harness.machine.queues.view("q")).toMatchObject({ delivered: 3, purged: 1, inFlight: 0 });
   });
 });

@@ -44,7 +44,7 @@ describe("a message that an SQS receiver releases", () => {
     harness.publish("q", "young");
     release(harness, 2);
     const [old] = release(harness);
-    expect(harness.machine.view("q").oldestReadyAtMs).toBe(old!.publishedAtMs);
+    expect(harness.machine.queues.view("q").oldestReadyAtMs).toBe(old!.publishedAtMs);
     harness.pass(600);
     expect(harness.bodies("q", "ready")).toEqual(["young"]);
   });
@@ -57,9 +57,9 @@ describe("a message that an SQS receiver releases", () => {
     release(harness);
     const terms = { destination: "to", sources: [], isSelective: false, perSecond: undefined, max: undefined };
     harness.ask({ type: "startMoveTask", queue: "q", wallMs: 5, terms });
-    const task = harness.machine.moveTasks("q")[0]!.id;
+    const task = harness.machine.queues.moveTasks("q")[0]!.id;
     harness.ask({ type: "beginMove", queue: "q", wallMs: 5, target: "to", task, after: 0, messages });
-    expect(harness.restored().view("q")).toMatchObject({ ready: 0, inFlight: 2 });
+    expect(harness.restored().queues.view("q")).toMatchObject({ ready: 0, inFlight: 2 });
   });
 
   test("waits for only so many of a long backlog, also across a snapshot", () => {

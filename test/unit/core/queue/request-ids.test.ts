@@ -6,13 +6,9 @@ import { LEVEL_0_2 } from "../../../support/levels.ts";
 import { limits } from "../../../../src/core/kernel/limits.ts";
 import { Prng } from "../../../../src/core/kernel/prng.ts";
 import { limitReached } from "../../../../src/core/machine/types.ts";
-import {
-  type BasicCommand,
-  decodeCommand,
-  encodeCommand,
-  type ShardCommand,
-} from "../../../../src/core/shard/commands.ts";
-import { decodeResult, encodeResult, type ShardResult } from "../../../../src/core/queue/results.ts";
+import type { BasicCommand } from "../../../../src/core/queue/commands.ts";
+import { decodeCommand, encodeCommand, type ShardCommand } from "../../../../src/core/shard/commands.ts";
+import { decodeResult, encodeResult, type ShardResult } from "../../../../src/core/shard/results.ts";
 import { variedSeeds } from "../../../support/seed.ts";
 import { bytesOf, Harness, message, snapshotOf, subscribing } from "./harness.ts";
 
@@ -104,7 +100,7 @@ test("seeded copies in any order execute once, on a replica that is restored and
       else results.set(id, result);
       if (random.chance(0.1)) restored.machine = restored.restored();
     }
-    expect(steady.machine.counts.messages).toBe(results.size);
+    expect(steady.machine.queues.counts.messages).toBe(results.size);
     expect(snapshotOf(restored.machine)).toBe(snapshotOf(steady.machine));
   }
 });

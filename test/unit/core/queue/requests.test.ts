@@ -16,7 +16,7 @@ describe("an operation (Q1)", () => {
     const [first] = harness.entry(envelope);
     const [second] = harness.entry(envelope);
     expect(second).toEqual(first);
-    expect(harness.machine.view("q").ready).toBe(1);
+    expect(harness.machine.queues.view("q").ready).toBe(1);
   });
 
   test("below the window, or of a process that is not registered, is refused", () => {
@@ -68,7 +68,7 @@ describe("a consumer that disconnects (L7)", () => {
     harness.ask({ type: "cancel", ingress: 1, sequence: harness.sequence });
     harness.publish("q", "x");
     expect(harness.bodies("q", "ready")).toEqual(["x"]);
-    expect(harness.machine.counts.receivers).toBe(0);
+    expect(harness.machine.queues.counts.receivers).toBe(0);
   });
 
   // Rule L7.
@@ -97,7 +97,7 @@ describe("a consumer that disconnects (L7)", () => {
       idempotencyKey: undefined,
       command: { type: "registerIngress", node: "node1" },
     });
-    expect(harness.machine.counts).toMatchObject({ receivers: 0, inFlight: 1 });
+    expect(harness.machine.queues.counts).toMatchObject({ receivers: 0, inFlight: 1 });
     const command = { type: "settle", queue: "q", receipts: [out], settlement: { type: "ack" } } as const;
     const [told] = harness.entry({ ingress: 2, sequence: 2, floor: 1, idempotencyKey: undefined, command });
     expect(told?.result).toEqual({ type: "settled", ends: ["done"] });
@@ -116,7 +116,7 @@ describe("a dedupe id", () => {
     expect(harness.publish("other", once)).toEqual([2]);
     harness.pass(300_000);
     expect(harness.publish("q", once)).toEqual([3]);
-    expect(harness.machine.view("q")).toMatchObject({ published: 2, duplicates: 2 });
+    expect(harness.machine.queues.view("q")).toMatchObject({ published: 2, duplicates: 2 });
   });
 });
 
@@ -138,7 +138,7 @@ describe("a limit", () => {
     }
     harness.publish("b", "stays");
     harness.publish("c", "x");
-    expect(harness.machine.page({ prefix: "", after: "", limit: 9 }).map(({ queue }) => queue)).toEqual(["b", "c"]);
+    expect(harness.machine.queues.page({ prefix: "", after: "", limit: 9 }).map(({ queue }) => queue)).toEqual(["b", "c"]);
     const refused = harness.ask(publishOf("x"));
     expect(refused).toEqual({ type: "error", code: "limit", limit: "maxQueues" });
   });
@@ -169,7 +169,7 @@ describe("a schedule (T3)", () => {
     // A replaced schedule keeps its last firing.
     harness.ask({ type: "setSchedule", queue: "q", wallMs: 9_000, schedule: { ...schedule, cron: "0 4 * * *" } });
     expect(fire(6_000)).toEqual({ type: "counted", count: 0 });
-    expect(harness.machine.schedules("q")).toMatchObject([{ setAtMs: 9_000, firedAtMs: 6_000 }]);
+    expect(harness.machine.queues.schedules("q")).toMatchObject([{ setAtMs: 9_000, firedAtMs: 6_000 }]);
     expect(harness.receive("q", { max: 9 })!.map(bodyOf)).toEqual(["tick", "tick"]);
   });
 
@@ -184,12 +184,12 @@ describe("a schedule (T3)", () => {
     fire(3_000);
     harness.machine = harness.restored();
     fire(4_000);
-    expect(harness.machine.schedules("q")).toMatchObject([{ firedAtMs: 4_000, skipped: 2 }]);
+    expect(harness.machine.queues.schedules("q")).toMatchObject([{ firedAtMs: 4_000, skipped: 2 }]);
     const taken = harness.receive("q", { max: 99 })!;
     expect(taken.map(bodyOf)).toEqual([...others, "tick", ...others]);
     harness.ack("q", ...taken);
     expect([fire(4_000), fire(5_000)]).toMatchObject([{ count: 0 }, { count: 1 }]);
-    expect(harness.machine.schedules("q")).toMatchObject([{ firedAtMs: 5_000, skipped: 0 }]);
+    expect(harness.machine.queues.schedules("q")).toMatchObject([{ firedAtMs: 5_000, skipped: 0 }]);
   });
 
   test("that is set again keeps the run that is due, unless its instants change", () => {
@@ -200,9 +200,9 @@ describe("a schedule (T3)", () => {
     set(1_000);
     set(9_000);
     set(9_500, { message: message("tock") });
-    expect(harness.machine.schedules("q")).toMatchObject([{ setAtMs: 1_000 }]);
+    expect(harness.machine.queues.schedules("q")).toMatchObject([{ setAtMs: 1_000 }]);
     set(9_900, { zone: "Asia/Makassar" });
-    expect(harness.machine.schedules("q")).toMatchObject([{ setAtMs: 9_900 }]);
+    expect(harness.machine.queues.schedules("q")).toMatchObject([{ setAtMs: 9_900 }]);
   });
 
   test("recovers from a clock that was ahead", () => {
@@ -249,7 +249,7 @@ describe("a purge", () => {
     harness.nack("q", dead!);
     expect(harness.ask({ type: "purge", queue: "q", part: "live" })).toEqual({ type: "counted", count: 3 });
     harness.pass(60);
-    expect(harness.machine.view("q")).toMatchObject({
+    expect(harness.machine.queues.view("q")).toMatchObject({
       ready: 0,
       delayed: 0,
       inFlight: 1,

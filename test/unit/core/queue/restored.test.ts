@@ -29,7 +29,7 @@ test.each(["new", "returned"])("a snapshot is refused if a %s message waits unde
   const harness = new Harness();
   harness.publish("q", message("x", { priority: 1 }));
   if (kind === "returned") harness.nack("q", harness.take("q"), 0);
-  const { lanes } = harness.machine["state"].queues.find("q")!.ready;
+  const { lanes } = harness.machine["state"].tables.queues.queues.find("q")!.ready;
   expect(lanes[1]!.allReturned()).toHaveLength(kind === "returned" ? 1 : 0);
   [lanes[0], lanes[1]] = [lanes[1], undefined];
   expect(() => harness.restored()).toThrow("a message waits under another priority");

@@ -2,9 +2,8 @@ import { describe, expect, test } from "bun:test";
 import { LEVEL_0_6 } from "../../../support/levels.ts";
 import { limits } from "../../../../src/core/kernel/limits.ts";
 import { Prng } from "../../../../src/core/kernel/prng.ts";
-import { decodeAnswer } from "../../../../src/core/queue/answers.ts";
-import { MemoryPages } from "../../../../src/core/queue/pages.ts";
-import { encodeQuery } from "../../../../src/core/shard/queries.ts";
+import { decodeAnswer, encodeQuery } from "../../../../src/core/shard/queries.ts";
+import { MemoryPages } from "../../../../src/core/shard/page-store.ts";
 import { ShardMachine } from "../../../../src/core/shard/shard-machine.ts";
 import type { SearchRequest } from "../../../../src/core/queue/search/fields.ts";
 import type { SearchCursor } from "../../../../src/core/search/message-cursor.ts";
@@ -102,7 +101,7 @@ function mixedQueue(): Harness {
 }
 
 function listed(harness: Harness, states: readonly MessageState[], text: string): number[] {
-  const all = states.flatMap((state) => harness.machine.messages("q", state, 0, 1_000));
+  const all = states.flatMap((state) => harness.machine.queues.messages("q", state, 0, 1_000));
   return sorted(all.filter(({ body }) => Buffer.from(body).includes(text)).map((each) => each.message));
 }
 
@@ -123,7 +122,7 @@ describe("a search", () => {
   test("skips no dead letter while others are dropped", () => {
     const harness = mixedQueue();
     const steps = search(harness, { state: "dead", limit: 4 }, () => {
-      const victim = random.pick(harness.machine.messages("q", "dead", 0, 1_000));
+      const victim = random.pick(harness.machine.queues.messages("q", "dead", 0, 1_000));
       harness.ask({ type: "dropMessage", queue: "q", message: victim.message });
     });
     expect(numbersOf(steps)).toEqual(expect.arrayContaining(listed(harness, ["dead"], "needle")));
@@ -162,7 +161,7 @@ describe("a search for the newest", () => {
   test("skips no dead letter while others are dropped", () => {
     const harness = mixedQueue();
     const steps = search(harness, { state: "dead", limit: 4, isNewestFirst: true }, () => {
-      const victim = random.pick(harness.machine.messages("q", "dead", 0, 1_000));
+      const victim = random.pick(harness.machine.queues.messages("q", "dead", 0, 1_000));
       harness.ask({ type: "dropMessage", queue: "q", message: victim.message });
     });
     expect(numbersOf(steps)).toEqual(expect.arrayContaining(listed(harness, ["dead"], "needle")));
@@ -171,7 +170,7 @@ describe("a search for the newest", () => {
 
 describe("the time of a dead letter", () => {
   const timesOf = (harness: Harness) =>
-    new Set(harness.machine.messages("q", "dead", 0, 1_000).map((each) => each.deadAtMs));
+    new Set(harness.machine.queues.messages("q", "dead", 0, 1_000).map((each) => each.deadAtMs));
 
   test("follows the clock that the leader has set, and outlasts pages and snapshots", () => {
     const harness = new Harness(small);
@@ -196,7 +195,7 @@ describe("the time of a dead letter", () => {
   test("is gone after a redrive", () => {
     const harness = mixedQueue();
     harness.ask({ type: "redrive", queue: "q", max: 1_000 });
-    expect(harness.machine.messages("q", "ready", 0, 1_000).filter((each) => "deadAtMs" in each)).toEqual([]);
+    expect(harness.machine.queues.messages("q", "ready", 0, 1_000).filter((each) => "deadAtMs" in each)).toEqual([]);
   });
 });
 
@@ -291,15 +290,15 @@ describe("the work of a search", () => {
     for (let i = 0; i < 100; i++)
       harness.publish("q", ...Array.from({ length: 1_000 }, () => message("1", { delayMs: 1e6 })));
     expect(search(harness)).toHaveLength(100);
-    expect(harness.machine.searchWindows.passes).toBeLessThanOrEqual(33);
+    expect(harness.machine["state"].tables.queues.searchWindows.passes).toBeLessThanOrEqual(33);
   });
 
   test("evicts no page that the shard has cached", () => {
     const { harness, pages } = filled("messages with random delays", 6_000);
-    harness.machine.message("q", 3_000);
+    harness.machine.queues.message("q", 3_000);
     search(harness);
     pages.reads = 0;
-    harness.machine.message("q", 3_000);
+    harness.machine.queues.message("q", 3_000);
     expect(pages.reads).toBe(0);
   });
 });

@@ -28,11 +28,11 @@ describe("one message of a long backlog", () => {
       expect(drop(harness, number!)).toEqual(ended("not_found"));
       if (i % 50 === 0) harness.machine = harness.restored();
     }
-    expect(harness.machine.view("q")).toMatchObject({ ready: 300, purged: 300 });
+    expect(harness.machine.queues.view("q")).toMatchObject({ ready: 300, purged: 300 });
     expect(harness.bodies("q", "ready")).toEqual(left.map(String));
     const taken = Array.from({ length: 10 }, () => harness.receive("q", { max: 30 })!.map(bodyOf)).flat();
     expect(taken).toEqual(left.map(String));
-    expect(harness.machine.counts).toMatchObject({ messages: 300, inFlight: 300 });
+    expect(harness.machine.queues.counts).toMatchObject({ messages: 300, inFlight: 300 });
     expect(snapshotOf(harness.restored())).toBe(snapshotOf(harness.machine));
   });
 
@@ -54,7 +54,7 @@ describe("one message of a long backlog", () => {
       const [number] = dead.splice(random.int(dead.length), 1);
       if (i % 2 === 0) expect(drop(harness, number!)).toEqual(ended("done"));
       else {
-        expect(harness.machine.message("q", number!)).toMatchObject({ state: "dead", failures: 1 });
+        expect(harness.machine.queues.message("q", number!)).toMatchObject({ state: "dead", failures: 1 });
         expect(redrive(harness, number!)).toEqual(ended("done"));
         expect(redrive(harness, number!)).toEqual(ended("not_dead"));
         revived.push(number!);
@@ -64,8 +64,8 @@ describe("one message of a long backlog", () => {
     expect(harness.bodies("q", "dead")).toEqual(dead.map(String));
     expect(harness.bodies("q", "ready")).toEqual(revived.toSorted((a, b) => a - b).map(String));
     const bytes = [...dead, ...revived].reduce((sum, number) => sum + `${number}`.length, 0);
-    expect(harness.machine.view("q")).toMatchObject({ bytes, dead: 200, ready: 100, purged: 100, redriven: 100 });
-    expect(harness.machine.counts).toMatchObject({ messages: 300, bytes });
+    expect(harness.machine.queues.view("q")).toMatchObject({ bytes, dead: 200, ready: 100, purged: 100, redriven: 100 });
+    expect(harness.machine.queues.counts).toMatchObject({ messages: 300, bytes });
   });
 
   test("is dropped from the delayed messages together with its timer", () => {

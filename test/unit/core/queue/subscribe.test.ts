@@ -4,7 +4,8 @@ import { limits } from "../../../../src/core/kernel/limits.ts";
 import { Prng } from "../../../../src/core/kernel/prng.ts";
 import { limitReached } from "../../../../src/core/machine/types.ts";
 import type { ShardCommand } from "../../../../src/core/shard/commands.ts";
-import { decodeResult, encodeResult, type TakenMessage } from "../../../../src/core/queue/results.ts";
+import { decodeResult, encodeResult } from "../../../../src/core/shard/results.ts";
+import type { TakenMessage } from "../../../../src/core/queue/results.ts";
 import type { Subscribe } from "../../../../src/core/queue/subscribe.ts";
 import { fixedAndVariedSeeds, fixedSeeds } from "../../../support/seed.ts";
 import { Harness, message, small, snapshotOf, subscribing } from "./harness.ts";
@@ -14,7 +15,7 @@ test("a cancel returns the deliveries and keeps the acks", () => {
   shard.publish("q", "a", "b");
   shard.ask(subscribing({ acks: [shard.take("q")] }));
   shard.ask({ type: "cancel", ingress: shard.ingress, sequence: shard.sequence });
-  expect(shard.machine.view("q")).toMatchObject({ acked: 1, returned: 1, ready: 1 });
+  expect(shard.machine.queues.view("q")).toMatchObject({ acked: 1, returned: 1, ready: 1 });
 });
 
 // Rule Q2.
@@ -22,7 +23,7 @@ test.each(["maxReceivers", "maxRequestClients"])("%s refuses only a request that
   const shard = new Harness({ ...limits, [limit]: 0 });
   shard.publish("q", "a");
   expect(shard.ask(subscribing({ acks: [shard.take("q")], waitMs: 1 }))).toMatchObject({ type: "received" });
-  expect(shard.machine.counts.messages).toBe(0);
+  expect(shard.machine.queues.counts.messages).toBe(0);
   expect(shard.ask(subscribing({ waitMs: 1 }))).toEqual(limitReached(limit));
 });
 
@@ -86,7 +87,7 @@ class Workers {
 
   get inFlight(): string[] {
     return this.steady.machine
-      .messages("q", "in_flight", 0, 1_000)
+      .queues.messages("q", "in_flight", 0, 1_000)
       .map((each) => `${each.message}/${each.attempt}`)
       .sort();
   }
@@ -110,7 +111,7 @@ test("seeded workers never lose a started message, and their resumes return all 
       );
     }
     expect(run.inFlight).toEqual(run.started);
-    if (fixed.includes(seed)) expect(run.steady.machine.view("q").returned).toBeGreaterThan(0);
+    if (fixed.includes(seed)) expect(run.steady.machine.queues.view("q").returned).toBeGreaterThan(0);
     for (const shard of [run.steady, run.restored]) shard.pass(limits.requestClientKeepMs);
     expect(snapshotOf(run.restored.machine)).toBe(snapshotOf(run.steady.machine));
     expect(run.steady.machine.nextDeadlineMs()).toBeUndefined();

@@ -41,7 +41,7 @@ test("a job keeps its age over a restart", () => {
   const shard = new Harness();
   run(shard, add("mail"));
   idleThenRestart(shard, HOUR_MS);
-  const { queues } = shard.machine.queryJobs("", { type: "queues", startsWith: "", after: "", limit: 1, wallMs: 0 });
+  const { queues } = shard.machine.jobs.query("", { type: "queues", startsWith: "", after: "", limit: 1, wallMs: 0 });
   expect(queues[0]?.oldestWaitingMs).toBeGreaterThanOrEqual(HOUR_MS - 5_000);
 });
 

@@ -4,9 +4,8 @@ import { LEVEL_0_4 } from "../../../support/levels.ts";
 import { limits } from "../../../../src/core/kernel/limits.ts";
 import { Prng } from "../../../../src/core/kernel/prng.ts";
 import { encodeCommand, type ShardCommand } from "../../../../src/core/shard/commands.ts";
-import { decodeAnswer } from "../../../../src/core/queue/answers.ts";
+import { decodeAnswer, encodeQuery } from "../../../../src/core/shard/queries.ts";
 import type { MoveTerms } from "../../../../src/core/queue/move-fields.ts";
-import { encodeQuery } from "../../../../src/core/shard/queries.ts";
 import { ShardMachine } from "../../../../src/core/shard/shard-machine.ts";
 import type { NewMessage } from "../../../../src/core/queue/types.ts";
 import { nodeLimits } from "../../../../src/node/limits.ts";
@@ -47,7 +46,7 @@ class World {
   }
 
   setRecord(queue: string, hasPolicy = queue !== "dead", target = "dead"): void {
-    const version = this.of(queue).machine.describe(queue).record?.version ?? 0;
+    const version = this.of(queue).machine.queues.describe(queue).record?.version ?? 0;
     const record = { content: "", retentionMs: 0, deadLetterQueue: hasPolicy ? target : undefined };
     this.ask({ type: "setRecord", queue, version, record, changes: { maxDeliveries: hasPolicy ? 1 : 0 } });
   }
@@ -56,7 +55,7 @@ class World {
   fail(queue: string, ...messages: (NewMessage | string)[]): void {
     const shard = this.of(queue);
     for (const each of messages) shard.publish(queue, each);
-    while (shard.machine.view(queue).ready > 0) shard.nack(queue, shard.take(queue), 0);
+    while (shard.machine.queues.view(queue).ready > 0) shard.nack(queue, shard.take(queue), 0);
   }
 
   start(given: Partial<MoveTerms> = {}): void {
@@ -65,7 +64,7 @@ class World {
   }
 
   get task() {
-    return this.of("dead").machine.moveTasks("dead")[0];
+    return this.of("dead").machine.queues.moveTasks("dead")[0];
   }
 
   cancel(): void {
@@ -74,7 +73,7 @@ class World {
 
   bodies(queue: string, state: "ready" | "in_flight" | "dead" = "ready"): string[] {
     return this.of(queue)
-      .machine.messages(queue, state, 0, 9_999)
+      .machine.queues.messages(queue, state, 0, 9_999)
       .map(({ body }) => decodeEnvelope(body).body);
   }
 
@@ -137,7 +136,7 @@ test.each(["dead", "far"])("without room for new data, messages move as fast as 
     await world.move();
     await world.move();
     expect(world.bodies(target)).toEqual(numbers(250).slice(first, first + 100));
-    while (shard.machine.view(target).ready > 0) shard.ack(target, shard.take(target));
+    while (shard.machine.queues.view(target).ready > 0) shard.ack(target, shard.take(target));
   }
 });
 
@@ -274,7 +273,7 @@ describe("a move task", () => {
     await world.move();
     for (const apply of world.held) apply();
     expect([world.task, world.bodies("far")]).toMatchObject([{ end: "completed", moved }, numbers(moved)]);
-    expect(world.of("dead").machine.view("dead")).toMatchObject({ bytes: 0, purged: 5 - moved, sqs: { moved } });
+    expect(world.of("dead").machine.queues.view("dead")).toMatchObject({ bytes: 0, purged: 5 - moved, sqs: { moved } });
   });
 
   test("still serves the other sources after one is deleted", async () => {
@@ -359,7 +358,7 @@ describe("a move between queues", () => {
     world.setRecord(queue);
     world.held[0]!();
     const machine = world.of(queue).restored();
-    expect([machine.view(queue), [...machine.dueMoves()]]).toMatchObject([{ bytes: 0, inFlight: 0 }, []]);
+    expect([machine.queues.view(queue), [...machine.queues.dueMoves()]]).toMatchObject([{ bytes: 0, inFlight: 0 }, []]);
   });
 
   test("arrives although its shard has lost the entries of later ids", async () => {
@@ -377,7 +376,7 @@ describe("a move between queues", () => {
       "far",
       ...[500_000, 500_000, limits.maxBodyBytes].map((size) => JSON.stringify('"'.repeat(size / 2 - 1))),
     );
-    const { bytes } = world.of("far").machine.view("far");
+    const { bytes } = world.of("far").machine.queues.view("far");
     world.fateOf = (command) => {
       const entry = encodeCommand({ ingress: 1, sequence: 1, floor: 1, idempotencyKey: undefined, command });
       return entry.length <= nodeLimits.maxProposalBytes ? "applied" : "held";
@@ -385,7 +384,7 @@ describe("a move between queues", () => {
     await world.move();
     world.start();
     await world.move();
-    expect(world.of("far").machine.view("far")).toMatchObject({ ready: 3, bytes, sqs: { moved: 3 } });
+    expect(world.of("far").machine.queues.view("far")).toMatchObject({ ready: 3, bytes, sqs: { moved: 3 } });
   });
 
   const seeds = variedSeeds(0, Number(process.env["MUFAKAT_SIM_SEEDS"] ?? 200) / 20);
@@ -407,9 +406,9 @@ describe("a move between queues", () => {
     for (const { machine, log } of world.shards) {
       const replica = new ShardMachine(BOUNDS);
       for (const entry of log) replica.apply(entry, () => {});
-      expect([replica.stateHash(), replica.counts, snapshotOf(replica)]).toEqual([
+      expect([replica.stateHash(), replica.queues.counts, snapshotOf(replica)]).toEqual([
         machine.stateHash(),
-        machine.counts,
+        machine.queues.counts,
         snapshotOf(machine),
       ]);
     }
@@ -449,7 +448,7 @@ function act(world: World, random: Prng, expected: Set<string>, step: number): v
 
 /** During an open move, the test could not tell which messages the deletion has dropped. */
 function deleteIfSettled(world: World, queue: string, expected: Set<string>): void {
-  if ([...world.of(queue).machine.dueMoves()].some((due) => due.queue === queue && "move" in due)) return;
+  if ([...world.of(queue).machine.queues.dueMoves()].some((due) => due.queue === queue && "move" in due)) return;
   for (const state of ["ready", "in_flight", "dead"] as const)
     for (const body of world.bodies(queue, state)) expected.delete(body);
   world.ask({ type: "deleteQueue", queue });

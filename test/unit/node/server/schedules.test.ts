@@ -3,7 +3,7 @@ import { CORRECTIONS_LEVEL } from "../../../support/levels.ts";
 import { limitReached } from "../../../../src/core/machine/types.ts";
 import type { ShardCommand } from "../../../../src/core/shard/commands.ts";
 import { intervalText } from "../../../../src/core/queue/intervals.ts";
-import type { ShardResult } from "../../../../src/core/queue/results.ts";
+import type { ShardResult } from "../../../../src/core/shard/results.ts";
 import type { ScheduleState } from "../../../../src/core/queue/views.ts";
 import { dueInstant } from "../../../../src/node/server/features/queues/schedules/due-instant.ts";
 import { nextInstantOf } from "../../../../src/node/server/features/queues/schedules/next-instant.ts";
@@ -56,8 +56,10 @@ describe("schedules fire", () => {
     const shard = {
       machine: {
         featureLevel: CORRECTIONS_LEVEL,
-        *allSchedules() {
-          yield { queue: "q", schedules: [state as ScheduleState] };
+        queues: {
+          *allSchedules() {
+            yield { queue: "q", schedules: [state as ScheduleState] };
+          },
         },
       },
       client: {

@@ -142,8 +142,8 @@ export function keepMessageIds({ shards }: States, oldClusterId: string): void {
 export function messageIdWarnings({ shards }: States): string[] {
   const losesIds = shards.some(({ machine }) => {
     if (!(machine instanceof ShardMachine) || supports(machine.featureLevel, capability.fullSqs)) return false;
-    const names = machine.recorded({ prefix: "", after: "", limit: limits.maxQueues }, undefined);
-    return names.some((name) => machine.view(name).bytes > 0);
+    const names = machine.queues.recorded({ prefix: "", after: "", limit: limits.maxQueues }, undefined);
+    return names.some((name) => machine.queues.view(name).bytes > 0);
   });
   if (!losesIds) return [];
   return [

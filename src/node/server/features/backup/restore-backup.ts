@@ -235,8 +235,8 @@ function backlogOf(shards: readonly InheritedGroup[]): ReadBackup["backlog"] {
   const backlog = { messages: 0, jobs: 0 };
   for (const { machine } of shards) {
     if (!(machine instanceof ShardMachine)) continue;
-    backlog.messages += machine.counts.messages;
-    backlog.jobs += machine.jobCount;
+    backlog.messages += machine.queues.counts.messages;
+    backlog.jobs += machine.jobs.count;
   }
   return backlog;
 }

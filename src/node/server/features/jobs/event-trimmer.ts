@@ -34,7 +34,7 @@ export class EventTrimmer {
     this.marks = new Map();
     for (const [queue, atMs] of this.warnedAtMs) if (nowMs - atMs >= WARN_EVERY_MS) this.warnedAtMs.delete(queue);
     for (const shard of isShort ? this.shards.filter((each) => each.leads()) : []) {
-      for (const ring of shard.machine.eventRings(nodeLimits.keptEventBytes)) {
+      for (const ring of shard.machine.jobs.eventRings(nodeLimits.keptEventBytes)) {
         const { queue, last } = ring;
         this.marks.set(queue, last);
         const keep = ring.countAfter(Math.min(marks.get(queue) ?? 0, last - nodeLimits.keptEventBytes));

@@ -43,12 +43,12 @@ export class JobShards {
     this.observers = new Observers({ revision: (queue) => this.revisionOf(queue), observe }, clock);
     this.idle = new IdleWorkers(clock);
     for (const { machine } of shards) {
-      machine.onJobQueueChanged = (queue) => {
+      machine.onChanged("jobs", (queue) => {
         const watch = watched.get(queue);
         if (watch === undefined) return;
         watch.revision++;
         watch.listener();
-      };
+      });
     }
   }
 
@@ -159,7 +159,7 @@ export class JobShards {
     const shard = this.shard(prefix);
     return shard.isElsewhere()
       ? this.query(prefix, query)
-      : shard.machine.queryJobs(prefix, query, shard.leaseTimeMs());
+      : shard.machine.jobs.query(prefix, query, shard.leaseTimeMs());
   }
 
   private workSource(prefix: string, queue: string): WorkSource {

@@ -40,7 +40,7 @@ export function jobMetrics(shards: readonly TimedShard[], limit: number, wallMs:
         "mufakat_jobs_fill_ratio",
         "gauge",
         "How full of jobs the fullest shard that this node leads is, or a job queue in it that has a bound. At 1 it refuses new jobs.",
-        Math.max(0, ...shards.map((shard) => (shard.leads() ? shard.machine.jobsFill : 0))),
+        Math.max(0, ...shards.map((shard) => (shard.leads() ? shard.machine.jobs.fill : 0))),
       ],
     ],
     async text(page, mayShow) {
@@ -79,8 +79,8 @@ export function jobMetrics(shards: readonly TimedShard[], limit: number, wallMs:
 function sourceOf(shards: readonly TimedShard[], wallMs: () => number): QueueSource<QueueLoad, JobQueueFigures> {
   const read = (shard: TimedShard, startsWith: string, after: string, limit: number): JobQueueFigures[] =>
     shard.leads()
-      ? shard.machine
-          .queryJobs("", { type: "queues", startsWith, after, limit, wallMs: wallMs() }, shard.leaseTimeMs())
+      ? shard.machine.jobs
+          .query("", { type: "queues", startsWith, after, limit, wallMs: wallMs() }, shard.leaseTimeMs())
           .queues.map(figuresOf)
       : [];
   return {
@@ -98,7 +98,7 @@ function sourceOf(shards: readonly TimedShard[], wallMs: () => number): QueueSou
       const shard = shards[shardOf(prefix, shards.length)];
       const found = shard && read(shard, queue, "", 1).find((each) => each.queue === queue);
       if (shard === undefined || found === undefined || !needsWorker(found)) return found;
-      const { names } = shard.machine.queryJobs(prefix, { type: "clients", queue: name }, shard.leaseTimeMs());
+      const { names } = shard.machine.jobs.query(prefix, { type: "clients", queue: name }, shard.leaseTimeMs());
       return hasWorker(prefix, names) ? found : { ...found, no_worker: true };
     },
   };

@@ -49,7 +49,7 @@ function pushMetrics(
 ): SubsystemMetrics {
   return {
     text(page, mayShow) {
-      const pushes = shards.flatMap((shard) => (shard.leads() ? shard.machine.pushes() : []));
+      const pushes = shards.flatMap((shard) => (shard.leads() ? shard.machine.queues.pushes() : []));
       // A failed endpoint is probed only when there is a message to send, so an empty queue's stalled state may be
       // outdated and is not reported.
       const stalled = pushes

@@ -163,7 +163,7 @@ export class Pusher {
 
   /** The shard's current state of this push. Undefined once the target has been replaced or removed. */
   private get view(): PushView | undefined {
-    const view = this.shard.machine.pushView(this.queue);
+    const view = this.shard.machine.queues.pushView(this.queue);
     return view?.version === this.version ? view : undefined;
   }
 
@@ -198,7 +198,7 @@ export class Pusher {
     const { pace, troubles, shard } = this;
     const isProbing = pace.state !== "working";
     const tried = isProbing ? troubles.tried : [];
-    const hasUntried = isProbing && shard.machine.hasUntried(this.queue, tried);
+    const hasUntried = isProbing && shard.machine.queues.hasUntried(this.queue, tried);
     const dueAtMs = Math.max(this.takeAtMs, pace.dueAtMs(hasUntried), nowMs + view.dueAtMs - shard.leaseTimeMs());
     if (dueAtMs > nowMs) return dueAtMs;
     // Delay a probe (a single test request) until the pending settlements are applied, so that it can also use the
@@ -228,7 +228,7 @@ export class Pusher {
     if (retryRoom <= 0 || isYielding) {
       // Naming one message is enough: if `tried` is not empty, the shard takes all retries last.
       const tried = isLeftToShard ? [yielding.message] : troubles.likelyToHang;
-      if (this.shard.machine.hasUntried(this.queue, tried)) return { max: take.max, tried };
+      if (this.shard.machine.queues.hasUntried(this.queue, tried)) return { max: take.max, tried };
     }
     return { max: Math.min(take.max, retryRoom), tried: take.tried };
   }
@@ -260,7 +260,7 @@ export class Pusher {
     const span = deps.tracer?.startCall("queues.push");
     const request = builder.build(idOf(this.shard, taken.message), taken, startByMs, span?.traceparent);
     const fromMs = deps.clock.monotonicMs();
-    const begun = troubles.begin(taken.message, this.shard.machine.missesOf(taken.message), fromMs);
+    const begun = troubles.begin(taken.message, this.shard.machine.queues.missesOf(taken.message), fromMs);
     this.count(1, taken.body.length);
     const reply = await deps.endpoints.post(request);
     this.count(-1, -taken.body.length);
@@ -294,7 +294,7 @@ export class Pusher {
     const random = (): number => clock.random();
     const nowMs = clock.monotonicMs();
     const facts = troubles.endWithTrouble(begun, trouble, nowMs, random);
-    const backOff = this.shard.machine.settingsOf(this.queue);
+    const backOff = this.shard.machine.queues.settingsOf(this.queue);
     const decision = decideRetry(trouble, { ...facts, taken, tookMs, freeMisses, backOff }, random);
     if (isRetry(decision.type === "miss" ? decision : begun))
       this.yielding = { message: taken.message, untilMs: nowMs + tookMs };

@@ -13,7 +13,7 @@ export class Pushers {
     private readonly shards: readonly PushedShard[],
     private readonly deps: PusherDependencies,
   ) {
-    for (const shard of shards) shard.machine.onPushReady = (queue) => this.wake(shard, queue);
+    for (const shard of shards) shard.machine.onChanged("queues", (queue) => this.wake(shard, queue));
   }
 
   /** The time until the next pusher must be woken. */
@@ -40,7 +40,7 @@ export class Pushers {
       if (this.byQueue.get(pusher.queue) === pusher) this.byQueue.delete(pusher.queue);
     }
     for (const shard of this.shards) {
-      if (shard.leads()) for (const queue of shard.machine.readyPushes()) this.wakeIfStuck(shard, queue);
+      if (shard.leads()) for (const queue of shard.machine.queues.readyPushes()) this.wakeIfStuck(shard, queue);
     }
   }
 
@@ -71,7 +71,7 @@ export class Pushers {
   }
 
   private wake(shard: PushedShard, queue: string): void {
-    const view = this.deps.isStopping || !shard.leads() ? undefined : shard.machine.pushView(queue);
+    const view = this.deps.isStopping || !shard.leads() ? undefined : shard.machine.queues.pushView(queue);
     if (view === undefined || view.available <= 0) return;
     let pusher = this.byQueue.get(queue);
     if (pusher?.version !== view.version) {

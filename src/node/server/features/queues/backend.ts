@@ -2,12 +2,11 @@ import type { Refusal } from "../../../admission.ts";
 import type { RedisDurability } from "../../../io/redis/server-checks.ts";
 import type { CancelSignal, Sender } from "../../../../core/kernel/interrupt.ts";
 import type { QueueSettings } from "../../../../core/queue/queue-settings.ts";
-import type { ShardAnswer } from "../../../../core/queue/answers.ts";
+import type { ShardAnswer, ShardQuery } from "../../../../core/shard/queries.ts";
 import type { QueueBounds } from "../../../../core/queue/bounds.ts";
-import type { Declared } from "../../../../core/queue/command.ts";
-import type { BasicCommand } from "../../../../core/shard/commands.ts";
+import type { Declared } from "../../../../core/shard/commands.ts";
+import type { BasicCommand } from "../../../../core/queue/commands.ts";
 import type { MoveTask, MoveTerms } from "../../../../core/queue/move-fields.ts";
-import type { ShardQuery } from "../../../../core/shard/queries.ts";
 import type { SearchRequest } from "../../../../core/queue/search/fields.ts";
 import type { SearchCursor } from "../../../../core/search/message-cursor.ts";
 import type {

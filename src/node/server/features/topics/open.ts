@@ -24,10 +24,10 @@ export function openTopics(context: QueueContext, { shards: hosted, checkingName
     hasRoom: () => group.refusalOfNewData() === undefined,
   });
   for (const shard of hosted) {
-    shard.machine.onTopicChanged = (topic) => {
+    shard.machine.onChanged("topics", (topic) => {
       reader.changed(topic);
       forwarder.wake(shard, topic);
-    };
+    });
   }
   const embeddedShards = (): TopicShards => {
     if (redis === undefined) return shards;

@@ -1,7 +1,7 @@
 import { ApiError } from "../../../../api/errors.ts";
 import { capability } from "../../../../core/kernel/feature-level.ts";
 import type { CancelSignal } from "../../../../core/kernel/interrupt.ts";
-import { setClock } from "../../../../core/queue/wall-clock.ts";
+import { setClock } from "../../../../core/shard/commands.ts";
 import type { EventPage } from "../../../../core/topics/fields.ts";
 import { readEvents, type ReadRequest } from "../../../../core/topics/read.ts";
 import type { NodeClock } from "../../../io/clocks.ts";

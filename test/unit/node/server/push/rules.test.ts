@@ -239,7 +239,7 @@ test("a stall stays visible while its only message waits alone", async () => {
   await world.run(MINUTE_MS);
   for (let second = 0; second < 60; second++) {
     await world.run(1_000);
-    const { hasMessages } = world.shard.machine.pushes()[0]!;
+    const { hasMessages } = world.shard.machine.queues.pushes()[0]!;
     expect([world.health.state, hasMessages || world.pushers.isDelaying("q")]).toEqual(["down", true]);
   }
 });
@@ -278,7 +278,7 @@ test("below the level of 0.5.0, a push works and reports only what 0.4.0 can rea
   world.shard.raise(LEVEL_0_5);
   world.publish(...named("refused", 3));
   await world.run(MINUTE_MS);
-  expect([world.stats.push, world.shard.restored().view("q").push]).toEqual(["failing", "failing"]);
+  expect([world.stats.push, world.shard.restored().queues.view("q").push]).toEqual(["failing", "failing"]);
 });
 
 test("messages that crash the endpoint take no slow message with them into the dead letters", async () => {

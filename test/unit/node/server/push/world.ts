@@ -5,7 +5,7 @@ import { limits } from "../../../../../src/core/kernel/limits.ts";
 import { Prng } from "../../../../../src/core/kernel/prng.ts";
 import type { ShardCommand } from "../../../../../src/core/shard/commands.ts";
 import type { PushHealth } from "../../../../../src/core/queue/push-fields.ts";
-import type { ShardResult } from "../../../../../src/core/queue/results.ts";
+import type { ShardResult } from "../../../../../src/core/shard/results.ts";
 import type { QueueView } from "../../../../../src/core/queue/views.ts";
 import type { PushReply, PushRequest } from "../../../../../src/node/server/features/push/endpoints.ts";
 import type { PushedShard, PusherDependencies } from "../../../../../src/node/server/features/push/pusher.ts";
@@ -113,11 +113,11 @@ export class World {
   }
 
   get stats(): QueueView {
-    return this.shard.machine.view("q");
+    return this.shard.machine.queues.view("q");
   }
 
   get health(): PushHealth {
-    return this.shard.machine.describePush("q")!.health;
+    return this.shard.machine.queues.describePush("q")!.health;
   }
 
   get dead(): string[] {

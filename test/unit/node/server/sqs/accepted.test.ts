@@ -158,8 +158,8 @@ describe("messages", () => {
 test("a shard at the level of 0.3.0 stores only what that release would", async () => {
   await start(NEAR_CACHE_LEVEL);
   await set({ RedrivePolicy: JSON.stringify({ deadLetterTargetArn: `${ARN}dead`, maxReceiveCount: 5 }) });
-  expect(shard.machine.describe("q").record?.content).not.toContain(ARN);
+  expect(shard.machine.queues.describe("q").record?.content).not.toContain(ARN);
   await sqs("SendMessage", { MessageBody: "1" }, TRACED);
   expect((await sqs("SendMessage", { MessageBody: '"'.repeat(600_000) })).error).toBe("InvalidParameterValueException");
-  expect(shard.machine.counts).toMatchObject({ messages: 1, bytes: 1 });
+  expect(shard.machine.queues.counts).toMatchObject({ messages: 1, bytes: 1 });
 });

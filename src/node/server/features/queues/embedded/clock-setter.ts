@@ -1,4 +1,4 @@
-import { setClock } from "../../../../../core/queue/wall-clock.ts";
+import { setClock } from "../../../../../core/shard/commands.ts";
 import type { ReportedShard } from "../metrics/queue-sources.ts";
 import { submit } from "./shard-client.ts";
 import type { HostedShard } from "./shard-machines.ts";
@@ -22,7 +22,7 @@ export class ClockSetter {
     for (const shard of this.shards) {
       if (!shard.leads()) continue;
       const nowMs = shard.leaseTimeMs();
-      const driftMs = Math.abs(wallMs - (shard.machine.wallTimeAt(nowMs) ?? wallMs));
+      const driftMs = Math.abs(wallMs - (shard.machine.queues.wallTimeAt(nowMs) ?? wallMs));
       if (driftMs <= MAX_DRIFT_MS || nowMs < (this.lastSetMs.get(shard.group) ?? -Infinity) + PAUSE_MS) continue;
       this.lastSetMs.set(shard.group, nowMs);
       // Ignore a failure: the drift then remains, so a later tick tries again.

@@ -1,5 +1,5 @@
 import type { Logger } from "../../../../../core/kernel/logger.ts";
-import type { DueMove } from "../../../../../core/shard/shard-machine.ts";
+import type { DueMove } from "../../../../../core/queue/reader.ts";
 import { type MovedShard, type MoveDependencies, MoveSteps } from "./move-steps.ts";
 
 /** How many queues may move messages at the same time. Each holds a few MiB of messages at most. */
@@ -47,7 +47,7 @@ export class DeadLetterMover {
 
   private *dueMoves(): Generator<{ shard: MovedShard; due: DueMove }> {
     for (const shard of this.shards)
-      if (shard.leads()) for (const due of shard.machine.dueMoves()) yield { shard, due };
+      if (shard.leads()) for (const due of shard.machine.queues.dueMoves()) yield { shard, due };
   }
 
   private startSteps(): void {

@@ -7,7 +7,8 @@ import { withAttributes } from "../../../../../core/queue/message-attributes.ts"
 import type { MoveTask, OpenMove, TaskEnd } from "../../../../../core/queue/move-fields.ts";
 import { endMoveTask } from "../../../../../core/queue/move-tasks.ts";
 import { beginMove, finishMove, offerMove } from "../../../../../core/queue/moves.ts";
-import type { DueMove, ShardMachine } from "../../../../../core/shard/shard-machine.ts";
+import type { DueMove } from "../../../../../core/queue/reader.ts";
+import type { ShardMachine } from "../../../../../core/shard/shard-machine.ts";
 import { dropMoved } from "../../../../../core/queue/single.ts";
 import type { NewMessage } from "../../../../../core/queue/types.ts";
 import type { StoredMessageView } from "../../../../../core/queue/views.ts";
@@ -18,7 +19,7 @@ import { encodeTraced, nativeData } from "../traced-message.ts";
 import { idOf, type QueueShard, submit } from "./shard-client.ts";
 
 export interface MovedShard extends QueueShard {
-  readonly machine: Pick<ShardMachine, "dueMoves" | "messages" | "message" | "featureLevel">;
+  readonly machine: Pick<ShardMachine, "queues" | "featureLevel">;
   /** Whether this node leads the shard and has applied all earlier entries. */
   leads(): boolean;
 }
@@ -89,7 +90,7 @@ export class MoveSteps {
     if (!supports(shard.machine.featureLevel, capability.messageMoves))
       return this.publishAndDrop(shard, due.queue, due.target);
     if (this.full.has(due.target)) return false;
-    const letters = shard.machine.messages(due.queue, "dead", 0, limits.maxMoveMessages);
+    const letters = shard.machine.queues.messages(due.queue, "dead", 0, limits.maxMoveMessages);
     return this.begin(shard, due.queue, due.target, 0, letters);
   }
 
@@ -170,7 +171,7 @@ export class MoveSteps {
   ): Promise<boolean> {
     const offered = withdrawnBy === undefined ? messages : [];
     const arrivals = offered.map((number) => {
-      const letter = shard.machine.message(queue, number);
+      const letter = shard.machine.queues.message(queue, number);
       assert(letter !== undefined, "a queue holds the messages of its open move");
       return arrivalOf(shard, queue, task, letter);
     });
@@ -191,7 +192,7 @@ export class MoveSteps {
     // loop between the pages of a long scan.
     await this.records.describe(queue);
     const passed = this.passed.get(queue);
-    const page = shard.machine
+    const page = shard.machine.queues
       .messages(queue, "ready", passed?.last ?? 0, limits.maxMoveMessages)
       .filter(({ message }) => message <= task.lastMessage);
     if (page.length === 0) {
@@ -222,7 +223,7 @@ export class MoveSteps {
    */
   private async publishAndDrop(shard: MovedShard, queue: string, target: string): Promise<boolean> {
     if ((await this.records.describe(target)).record === undefined) return false;
-    const letters = shard.machine.messages(queue, "dead", 0, limits.maxMoveMessages);
+    const letters = shard.machine.queues.messages(queue, "dead", 0, limits.maxMoveMessages);
     const all = letters.map((letter) => asDeadLetter(queue, idOf(shard, letter.message), letter, false));
     const moved = fitting(all, limits.maxBodyBytes);
     if (moved.length === 0) return false;

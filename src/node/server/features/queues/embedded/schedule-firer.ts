@@ -1,7 +1,7 @@
 import { capability, supports } from "../../../../../core/kernel/feature-level.ts";
 import type { Logger } from "../../../../../core/kernel/logger.ts";
 import type { ShardCommand } from "../../../../../core/shard/commands.ts";
-import type { ShardMachine } from "../../../../../core/shard/shard-machine.ts";
+import type { QueueReader } from "../../../../../core/queue/reader.ts";
 import type { ScheduleState } from "../../../../../core/queue/views.ts";
 import type { QueueShard } from "./shard-client.ts";
 import { dueInstant } from "../schedules/due-instant.ts";
@@ -9,7 +9,7 @@ import { type NextInstant, nextInstantOf } from "../schedules/next-instant.ts";
 
 export interface FiredShard {
   readonly client: Pick<QueueShard["client"], "submit">;
-  readonly machine: Pick<ShardMachine, "allSchedules" | "featureLevel">;
+  readonly machine: { readonly queues: Pick<QueueReader, "allSchedules">; readonly featureLevel: number };
   /** Whether this node leads the shard and has applied all earlier entries. */
   leads(): boolean;
 }
@@ -64,7 +64,7 @@ export class ScheduleFirer {
     this.ticks += 1;
     for (const shard of this.shards) {
       if (!shard.leads()) continue;
-      for (const { queue, schedules } of shard.machine.allSchedules()) {
+      for (const { queue, schedules } of shard.machine.queues.allSchedules()) {
         for (const state of schedules) {
           const known = this.knownOf(queue, state);
           known.seenIn = this.ticks;

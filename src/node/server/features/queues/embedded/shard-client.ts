@@ -3,18 +3,16 @@ import { shownName } from "../../../../../api/names.ts";
 import { type QueueFailure, QueueError } from "../backend.ts";
 import { assert } from "../../../../../core/kernel/assert.ts";
 import { capability, supports } from "../../../../../core/kernel/feature-level.ts";
-import type { Declared } from "../../../../../core/queue/command.ts";
-import type { BasicCommand, ShardCommand } from "../../../../../core/shard/commands.ts";
-import type { ShardRefusal, ShardResult } from "../../../../../core/queue/results.ts";
-import type { ShardAnswer } from "../../../../../core/queue/answers.ts";
-import type { ShardQuery } from "../../../../../core/shard/queries.ts";
-import type { Subscribe } from "../../../../../core/queue/subscribe.ts";
+import type { Declared, PlainCommand, ShardCommand } from "../../../../../core/shard/commands.ts";
+import type { ShardRefusal } from "../../../../../core/tenant/results.ts";
+import type { ShardResult } from "../../../../../core/shard/results.ts";
+import type { ShardAnswer, ShardQuery } from "../../../../../core/shard/queries.ts";
 import type { StoredMessageView } from "../../../../../core/queue/views.ts";
 import type { MessageView, Receipt, RequestId, SettlementResult } from "../../../../../core/queue/types.ts";
+import type { NumberedCommand } from "../../../../../core/shard/request-ids.ts";
 import type { GroupId } from "../../../../../core/raft/types.ts";
 import { GroupError, type SubmitOptions } from "../../../plumbing/groups/control-group.ts";
 import type { GroupClient } from "../../../plumbing/groups/group-client.ts";
-import type { JobBatch } from "../../../../../core/jobs/log-commands.ts";
 
 /** A queue shard, which this node may or may not replicate. */
 export interface QueueShard {
@@ -48,7 +46,7 @@ export interface QueueShard {
  * Submits a command once the shard has reached the command's feature level. @returns the command's declared result
  * @throws {QueueError}
  */
-export async function submit<Command extends BasicCommand | Subscribe | JobBatch, Result>(
+export async function submit<Command extends PlainCommand, Result>(
   shard: QueueShard,
   declared: Declared<Command, Result>,
   fields: NoInfer<Omit<Command, "type">>,
@@ -61,7 +59,7 @@ export async function submit<Command extends BasicCommand | Subscribe | JobBatch
   try {
     const waiting = passLevel(shard, level);
     if (waiting !== undefined) await waiting;
-    const sent: ShardCommand = id === undefined ? command : { type: "numbered", id, command: command as BasicCommand };
+    const sent: ShardCommand = id === undefined ? command : { type: "numbered", id, command: command as NumberedCommand["command"] };
     result = await shard.client.submit(sent, options);
   } catch (error) {
     rethrow(error);

@@ -5,9 +5,8 @@ import { queueOperationOptions, queueProtocol } from "../../../../engine/shards/
 import { unreachable } from "../../../../../core/kernel/assert.ts";
 import { capability } from "../../../../../core/kernel/feature-level.ts";
 import type { ShardCommand } from "../../../../../core/shard/commands.ts";
-import type { ShardResult } from "../../../../../core/queue/results.ts";
-import { decodeAnswer, type ShardAnswer } from "../../../../../core/queue/answers.ts";
-import { answerTo, encodeQuery, levelOfQuery, type ShardQuery } from "../../../../../core/shard/queries.ts";
+import type { ShardResult } from "../../../../../core/shard/results.ts";
+import { decodeAnswer, type ShardAnswer, encodeQuery, levelOfQuery, type ShardQuery } from "../../../../../core/shard/queries.ts";
 import { ShardMachine } from "../../../../../core/shard/shard-machine.ts";
 import { CONTROL_GROUP, type Configuration, type GroupId } from "../../../../../core/raft/types.ts";
 import { shardOf } from "../../../../../core/ring/shard-of.ts";
@@ -103,7 +102,7 @@ export class QueueShards {
     const sum = { queues: 0, messages: 0, bytes: 0, inFlight: 0, receivers: 0 };
     for (const shard of this.shards) {
       if (shard.isOutside()) continue;
-      const { counts } = shard.machine;
+      const { counts } = shard.machine.queues;
       sum.queues += counts.queues;
       sum.messages += counts.messages;
       sum.bytes += counts.bytes;
@@ -143,7 +142,7 @@ function shardFrom(engine: Engine, groups: HostedGroups, group: GroupId, machine
     machine,
     read: (query) => reader.read(query),
     readLocally: (query) =>
-      client.host.isRelayed ? undefined : answerTo(machine, query, client.host.raft.leaseTime.nowMs),
+      client.host.isRelayed ? undefined : machine.query(query, client.host.raft.leaseTime.nowMs),
     hasLevel: (level) => reader.hasLevel(level),
     awaitLevel: (level) => (gates.get(level) ?? addGate(level)).pass(),
     isOutside: () => client.host.isOutside,
@@ -168,7 +167,7 @@ class ShardReader {
     if (client.host.isRelayed) return this.query(query);
     try {
       await client.readBarrier();
-      return answerTo(machine, query, client.host.raft.leaseTime.nowMs);
+      return machine.query(query, client.host.raft.leaseTime.nowMs);
     } catch (error) {
       // Read remotely if this node left the shard, or was suspended, during the read barrier.
       if (!client.host.isRelayed) throw error;

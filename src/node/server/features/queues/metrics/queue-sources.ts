@@ -18,12 +18,12 @@ export function embeddedSource(shards: readonly ReportedShard[], wallMs: () => n
   return {
     *pages() {
       const startMs = wallMs();
-      for (const shard of shards) if (shard.leads()) yield* shard.machine.loads(EMBEDDED_PAGE, startMs);
+      for (const shard of shards) if (shard.leads()) yield* shard.machine.queues.loads(EMBEDDED_PAGE, startMs);
     },
     statistics({ queue }) {
       const shard = shards[shardOf(queue, shards.length)];
       if (shard?.leads() !== true) return undefined;
-      const view = shard.machine.view(queue);
+      const view = shard.machine.queues.view(queue);
       return Object.assign(view, { oldestReadyMs: ageMs(view.oldestReadyAtMs, wallMs()) });
     },
   };

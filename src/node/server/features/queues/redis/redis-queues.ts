@@ -16,7 +16,7 @@ import type { RedisArgument } from "../../../../io/redis/connection.ts";
 import type { RedisRouter } from "../../../../io/redis/router.ts";
 import { encodeRecord } from "./records.ts";
 import type { QueueBounds } from "../../../../../core/queue/bounds.ts";
-import type { BasicCommand } from "../../../../../core/shard/commands.ts";
+import type { BasicCommand } from "../../../../../core/queue/commands.ts";
 import { COUNTERS, type QueueCounters } from "../../../../../core/queue/queue.ts";
 import { DEFAULT_SETTINGS } from "../../../../../core/queue/settings.ts";
 import type { QueueSettings } from "../../../../../core/queue/queue-settings.ts";

@@ -1,7 +1,7 @@
 import { capability } from "../../../../../core/kernel/feature-level.ts";
 import { decodeRecord, encodeRecord } from "./records.ts";
 import type { ShardCommand } from "../../../../../core/shard/commands.ts";
-import type { ShardResult } from "../../../../../core/queue/results.ts";
+import type { ShardResult } from "../../../../../core/shard/results.ts";
 import type { Schedule } from "../../../../../core/queue/types.ts";
 import type { ScheduleState } from "../../../../../core/queue/views.ts";
 import type { FiredShard } from "../embedded/schedule-firer.ts";
@@ -62,7 +62,7 @@ export class RedisSchedules implements FiredShard {
     private readonly wallMs: () => number,
   ) {}
 
-  readonly machine = { allSchedules: () => this.all(), featureLevel: capability.queueCorrections };
+  readonly machine = { queues: { allSchedules: () => this.all() }, featureLevel: capability.queueCorrections };
   readonly client = { submit: (command: ShardCommand) => this.fire(command) };
 
   leads(): boolean {

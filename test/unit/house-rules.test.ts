@@ -57,9 +57,10 @@ const allowed: Readonly<Record<string, readonly string[]>> = {
     "io",
     "client",
   ],
+  offline: ["kernel", "text", "raft", "wal", "machine", "control", "shard", "pbft", "ledger", "engine", "api", "io", "server"],
   sim: ["kernel", "raft", "wal", "locks", "control", "jobs", "queue", "shard", "cache", "ring", "pbft", "ledger", "engine"],
   settings: ["kernel", "text", "server", "sim"],
-  cli: ["kernel", "text", "ring", "api", "client", "settings", "server", "sim"],
+  cli: ["kernel", "text", "ring", "api", "client", "settings", "server", "offline", "sim"],
   routes: ["kernel", "text", "api", "server"],
   testing: [
     "kernel",
@@ -106,7 +107,7 @@ const shared: Record<string, readonly string[]> = {
   "src/node/admission.ts": ["engine", "server", "routes"],
   "src/node/io/job-object.ts": ["cli"],
   "src/node/io/platform.ts": ["cli"],
-  "src/node/limits.ts": ["engine", "io", "server", "settings", "routes", "cli", "sim", "testing"],
+  "src/node/limits.ts": ["engine", "io", "server", "offline", "settings", "routes", "cli", "sim", "testing"],
 };
 
 /** The folders of the server's plumbing, the lowest first. Each may import those before it. */

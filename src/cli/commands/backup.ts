@@ -3,9 +3,9 @@ import { dirname } from "node:path";
 import type { ErrorBody } from "../../api/errors.ts";
 import { BackupError, EncryptedBackupError } from "../../core/wal/backup-error.ts";
 import type { NodeTarget } from "../../node/server/plumbing/outgoing/node-client.ts";
-import { clearBackupWarnings } from "../../node/server/features/backup/describe-backup.ts";
-import type { Progress } from "../../node/server/features/backup/bootstrap-cluster.ts";
-import { deleteOlderBackups, nameBackup, takeFromOutbox } from "../../node/server/features/backup/retention.ts";
+import { clearBackupWarnings } from "../../node/offline/describe-backup.ts";
+import type { Progress } from "../../node/offline/bootstrap-cluster.ts";
+import { deleteOlderBackups, nameBackup, takeFromOutbox } from "../../node/offline/retention.ts";
 import {
   type Encoder,
   NoBackupError,
@@ -14,7 +14,7 @@ import {
   type SavedBackup,
   streamBackup,
   verifyStored,
-} from "../../node/server/features/backup/save-backup.ts";
+} from "../../node/offline/save-backup.ts";
 import { STANDARD_STREAM } from "../../api/text/read-file.ts";
 import { truthOfWord } from "../../api/text/truth.ts";
 import { WITHOUT_REDIS_REMEDY, WITHOUT_REDIS_VARIABLE } from "../../node/server/features/backup/backup-caveats.ts";

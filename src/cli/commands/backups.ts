@@ -5,9 +5,9 @@
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { buildRouteMap } from "@stricli/core";
-import { describeBackup, type ListedBackup } from "../../node/server/features/backup/describe-backup.ts";
-import { clearOutbox, nameBackup, openOutbox, OUTBOX } from "../../node/server/features/backup/retention.ts";
-import { copyBackup } from "../../node/server/features/backup/save-backup.ts";
+import { describeBackup, type ListedBackup } from "../../node/offline/describe-backup.ts";
+import { clearOutbox, nameBackup, openOutbox, OUTBOX } from "../../node/offline/retention.ts";
+import { copyBackup } from "../../node/offline/save-backup.ts";
 import { encryptWith } from "../support/age/encrypt.ts";
 import { readRecipients } from "../support/age/key-files.ts";
 import { readFault } from "../../api/text/read-file.ts";

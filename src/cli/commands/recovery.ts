@@ -3,15 +3,15 @@ import { resolve } from "node:path";
 import { formatHostPort, type HostPort, isWildcard } from "../../api/text/addresses.ts";
 import { BackupError, EncryptedBackupError } from "../../core/wal/backup-error.ts";
 import { StartError } from "../../core/kernel/start-error.ts";
-import { type Bootstrapped, MAX_EARLIER_TOKEN } from "../../node/server/features/backup/bootstrap-cluster.ts";
-import type { LedgerExtent } from "../../node/server/features/backup/kept-ledger.ts";
-import { recoverSurvivor, type Survey, surveySurvivor } from "../../node/server/features/backup/recover-survivor.ts";
+import { type Bootstrapped, MAX_EARLIER_TOKEN } from "../../node/offline/bootstrap-cluster.ts";
+import type { LedgerExtent } from "../../node/offline/kept-ledger.ts";
+import { recoverSurvivor, type Survey, surveySurvivor } from "../../node/offline/recover-survivor.ts";
 import {
   type BackupInput,
   checkBackup,
   type ReadBackup,
   restoreBackup,
-} from "../../node/server/features/backup/restore-backup.ts";
+} from "../../node/offline/restore-backup.ts";
 import { readGenesis } from "../../node/server/features/ledger/genesis.ts";
 import { NotProvenError } from "../../node/server/features/ledger/verify-text.ts";
 import { readFault, STANDARD_STREAM } from "../../api/text/read-file.ts";

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { connect } from "../../../src/library/client/index.ts";
 import { LEVEL_0_4 } from "../../support/levels.ts";
 import { shardOf } from "../../../src/core/ring/shard-of.ts";
-import { checkBackup } from "../../../src/node/server/features/backup/restore-backup.ts";
+import { checkBackup } from "../../../src/node/offline/restore-backup.ts";
 import { cli } from "../../support/cli/cli-context.ts";
 import { success } from "../../support/cluster/node-client.ts";
 import { ProcessCluster } from "../../support/cluster/process-cluster.ts";

@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { checkBackup } from "../../../src/node/server/features/backup/restore-backup.ts";
+import { checkBackup } from "../../../src/node/offline/restore-backup.ts";
 import { writeCertificates } from "../../../src/node/server/plumbing/tls/key-directory.ts";
 import { cli } from "../../support/cli/cli-context.ts";
 import { eventually } from "../../support/eventually.ts";

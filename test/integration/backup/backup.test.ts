@@ -3,7 +3,7 @@ import { describe, expect, test } from "bun:test";
 import { existsSync, readFileSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { connect } from "node:net";
 import { join } from "node:path";
-import { checkBackup } from "../../../src/node/server/features/backup/restore-backup.ts";
+import { checkBackup } from "../../../src/node/offline/restore-backup.ts";
 import { eventually } from "../../support/eventually.ts";
 import { LockLoad } from "../../support/locks/lock-load.ts";
 import { success } from "../../support/cluster/node-client.ts";

@@ -3,7 +3,7 @@ import { join } from "node:path";
 import type { clusterStatus } from "../../../src/api/cluster.ts";
 import type { OperationOutput } from "../../../src/api/operation.ts";
 import type { ShardMachine } from "../../../src/core/shard/shard-machine.ts";
-import { checkBackup } from "../../../src/node/server/features/backup/restore-backup.ts";
+import { checkBackup } from "../../../src/node/offline/restore-backup.ts";
 import { eventually } from "../../support/eventually.ts";
 import { success } from "../../support/cluster/node-client.ts";
 import { runCommand } from "../../support/cli/run-command.ts";

@@ -3,7 +3,7 @@ import { readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { connect } from "../../../src/library/client/index.ts";
 import { bearerHeaders, generateToken } from "../../../src/node/server/plumbing/access/secret.ts";
-import { readSurvivor } from "../../../src/node/server/features/backup/survivor.ts";
+import { readSurvivor } from "../../../src/node/offline/survivor.ts";
 import { cli } from "../../support/cli/cli-context.ts";
 import { eventually } from "../../support/eventually.ts";
 import { idOf } from "../../support/http/guarded-app.ts";

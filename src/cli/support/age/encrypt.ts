@@ -1,5 +1,5 @@
 import type { Encrypter } from "age-encryption";
-import type { Encoder } from "../../../node/server/features/backup/save-backup.ts";
+import type { Encoder } from "../../../node/offline/save-backup.ts";
 
 /**
  * Encrypts to the recipients, with backpressure from the output. After an error, the output lacks its last chunk, so

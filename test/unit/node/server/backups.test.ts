@@ -11,7 +11,7 @@ import { nodeLimits } from "../../../../src/node/limits.ts";
 import { type BackupRequest, Backups, type OpenBackup } from "../../../../src/node/server/features/backup/backups.ts";
 import type { HeldLedger, Holdings } from "../../../../src/node/server/features/backup/holdings.ts";
 import type { PartSources } from "../../../../src/node/server/features/backup/part-sources.ts";
-import { verifyStored } from "../../../../src/node/server/features/backup/save-backup.ts";
+import { verifyStored } from "../../../../src/node/offline/save-backup.ts";
 import { GroupError } from "../../../../src/node/server/plumbing/groups/control-group.ts";
 import { BackupReader } from "../../../../src/core/wal/backup-reader.ts";
 import { appOver } from "../../../support/http/app.ts";

@@ -3,7 +3,7 @@ import { afterAll, describe, expect, test } from "bun:test";
 import { join } from "node:path";
 import { ControlMachine } from "../../../../src/core/control/control-machine.ts";
 import { NewDataDirectory } from "../../../../src/node/io/disk/new-data-directory.ts";
-import { bootstrapCluster } from "../../../../src/node/server/features/backup/bootstrap-cluster.ts";
+import { bootstrapCluster } from "../../../../src/node/offline/bootstrap-cluster.ts";
 import { nodeConfiguration, type NodeFlags } from "../../../../src/node/settings/node-configuration.ts";
 import { StartError } from "../../../../src/core/kernel/start-error.ts";
 import type { Configuration } from "../../../../src/core/raft/types.ts";

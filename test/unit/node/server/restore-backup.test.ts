@@ -9,14 +9,14 @@ import { encodeFeatureLevel, FEATURE_LEVEL } from "../../../../src/core/kernel/f
 import { snapshotBytes } from "../../../../src/core/kernel/snapshot-pages.ts";
 import { ControlMachine } from "../../../../src/core/control/control-machine.ts";
 import type { ShardMachine } from "../../../../src/core/shard/shard-machine.ts";
-import { restoreBackup, type Restored } from "../../../../src/node/server/features/backup/restore-backup.ts";
-import { readSurvivor } from "../../../../src/node/server/features/backup/survivor.ts";
+import { restoreBackup, type Restored } from "../../../../src/node/offline/restore-backup.ts";
+import { readSurvivor } from "../../../../src/node/offline/survivor.ts";
 import { backupFile, backupHead } from "../../../support/cluster/backup-file.ts";
 import { folderDigest } from "../../../support/storage/folder-digest.ts";
 import { commandEntries, exclusive, registration, threeNodes } from "../../../support/cluster/node-data.ts";
 import { contentOf, restoreInto } from "../../core/locks/snapshots.ts";
 import { message, Harness } from "../../core/queue/harness.ts";
-import { readMembership } from "../../../../src/node/server/features/backup/survivor.ts";
+import { readMembership } from "../../../../src/node/io/disk/unchanged-log.ts";
 
 const GENERATION_STEP = 2 ** 40;
 const LAST_INDEX = 6;

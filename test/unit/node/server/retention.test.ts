@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { deleteOlderBackups, nameBackup } from "../../../../src/node/server/features/backup/retention.ts";
+import { deleteOlderBackups, nameBackup } from "../../../../src/node/offline/retention.ts";
 import { temporaryDirectory } from "../../../support/temporary-directory.ts";
 
 test("rotation keeps the new backup even if its clock was behind, and those of other clusters", () => {

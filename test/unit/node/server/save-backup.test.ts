@@ -3,8 +3,8 @@ import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, wr
 import { createServer, type Server } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { PartialFile } from "../../../../src/node/server/features/backup/partial-file.ts";
-import { saveBackup } from "../../../../src/node/server/features/backup/save-backup.ts";
+import { PartialFile } from "../../../../src/node/offline/partial-file.ts";
+import { saveBackup } from "../../../../src/node/offline/save-backup.ts";
 import { backupFile } from "../../../support/cluster/backup-file.ts";
 import { freePorts } from "../../../support/free-ports.ts";
 import { PRIVATE_MODE } from "../../../support/storage/file-modes.ts";

@@ -27,7 +27,7 @@ import { type ClusterStatus, ExistingCluster } from "../../plumbing/groups/join-
 import { missingKeys } from "../../features/ledger/open-validator.ts";
 import { checkLedger } from "../../features/ledger/succession.ts";
 import { clusterId, firstConfiguration } from "../../plumbing/groups/membership.ts";
-import { readMembership } from "../../features/backup/survivor.ts";
+import { readMembership } from "../../../io/disk/unchanged-log.ts";
 import { hasNodeData } from "./data-survey.ts";
 
 /** The configuration of a node that has not joined yet. */

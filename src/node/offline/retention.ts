@@ -5,9 +5,9 @@
  */
 import { existsSync, mkdirSync, readdirSync, renameSync, rmSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
-import { replaceableFile, syncDirectory } from "../../../io/disk/durable-file.ts";
-import { StartError } from "../../../../core/kernel/start-error.ts";
-import type { BackupHead } from "../../../../core/wal/backup-format.ts";
+import { replaceableFile, syncDirectory } from "../io/disk/durable-file.ts";
+import { StartError } from "../../core/kernel/start-error.ts";
+import type { BackupHead } from "../../core/wal/backup-format.ts";
 
 const TIME_AND_END = /(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)(\d{3})Z\.backup(?:\.age)?$/;
 export const OUTBOX = "outbox";

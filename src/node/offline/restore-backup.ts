@@ -1,23 +1,23 @@
 import { statSync } from "node:fs";
 import { join } from "node:path";
-import { errorCode } from "../../../../core/kernel/thrown.ts";
-import type { StateMachine, StateRestoration } from "../../../engine/consensus/state-machine.ts";
-import { systemClock } from "../../../io/clocks.ts";
-import { refuseDirectory, RESTORED_AUDIT } from "../../../io/disk/data-directory.ts";
-import { NewDataDirectory, requireFree } from "../../../io/disk/new-data-directory.ts";
-import { assert } from "../../../../core/kernel/assert.ts";
-import { BackupError } from "../../../../core/wal/backup-error.ts";
-import { DecodeError } from "../../../../core/kernel/bytes.ts";
-import { capability, supports } from "../../../../core/kernel/feature-level.ts";
-import { ShardMachine } from "../../../../core/shard/shard-machine.ts";
-import { ControlMachine } from "../../../../core/control/control-machine.ts";
-import { CONTROL_GROUP, type GroupId, type Snapshot } from "../../../../core/raft/types.ts";
-import { isStoredFile } from "../../../../api/text/read-file.ts";
-import type { BackupHead, BackupPart } from "../../../../core/wal/backup-format.ts";
-import { BackupReader } from "../../../../core/wal/backup-reader.ts";
-import { checkingMachine, kindOf, type MachineFor, machineOf } from "../../plumbing/groups/group-kinds.ts";
-import type { LedgerGenesis } from "../ledger/genesis.ts";
-import { NO_MOMENT, requireWhole, whyPartial } from "./backup-caveats.ts";
+import { errorCode } from "../../core/kernel/thrown.ts";
+import type { StateMachine, StateRestoration } from "../engine/consensus/state-machine.ts";
+import { systemClock } from "../io/clocks.ts";
+import { refuseDirectory, RESTORED_AUDIT } from "../io/disk/data-directory.ts";
+import { NewDataDirectory, requireFree } from "../io/disk/new-data-directory.ts";
+import { assert } from "../../core/kernel/assert.ts";
+import { BackupError } from "../../core/wal/backup-error.ts";
+import { DecodeError } from "../../core/kernel/bytes.ts";
+import { capability, supports } from "../../core/kernel/feature-level.ts";
+import { ShardMachine } from "../../core/shard/shard-machine.ts";
+import { ControlMachine } from "../../core/control/control-machine.ts";
+import { CONTROL_GROUP, type GroupId, type Snapshot } from "../../core/raft/types.ts";
+import { isStoredFile } from "../../api/text/read-file.ts";
+import type { BackupHead, BackupPart } from "../../core/wal/backup-format.ts";
+import { BackupReader } from "../../core/wal/backup-reader.ts";
+import { checkingMachine, kindOf, type MachineFor, machineOf } from "../server/plumbing/groups/group-kinds.ts";
+import type { LedgerGenesis } from "../server/features/ledger/genesis.ts";
+import { NO_MOMENT, requireWhole, whyPartial } from "../server/features/backup/backup-caveats.ts";
 import { forEachPiece } from "./file-pieces.ts";
 import {
   bootstrapCluster,
@@ -35,7 +35,7 @@ import {
 } from "./bootstrap-cluster.ts";
 import { whyLedgerHasGaps } from "./ledger-gaps.ts";
 import { type RestoredLedger, RestoredParts } from "./restored-parts.ts";
-import type { ReplicaCount } from "../../../../core/kernel/replica-count.ts";
+import type { ReplicaCount } from "../../core/kernel/replica-count.ts";
 
 export interface BackupInput {
   readonly file: string;

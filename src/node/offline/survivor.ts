@@ -1,19 +1,19 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
-import type { StateMachine } from "../../../engine/consensus/state-machine.ts";
-import { firstShardConfiguration } from "../../../engine/shards/desired-placement.ts";
-import { LOG, SNAPSHOTS, VOTES } from "../../../io/disk/data-directory.ts";
-import { decodeIdentity, type DirectoryIdentity, IDENTITY_FILE } from "../../../io/disk/directory-identity.ts";
-import { DirectoryReads } from "../../../io/disk/directory-reads.ts";
-import { readFileIfThere } from "../../../io/disk/durable-file.ts";
-import { SqliteCheckpointReads } from "../../../io/sqlite/checkpoints.ts";
-import { assert } from "../../../../core/kernel/assert.ts";
-import { DecodeError } from "../../../../core/kernel/bytes.ts";
-import { limits } from "../../../../core/kernel/limits.ts";
-import { StartError } from "../../../../core/kernel/start-error.ts";
-import { runAtOnce } from "../../../../core/kernel/steps.ts";
-import { ControlMachine } from "../../../../core/control/control-machine.ts";
-import { RaftLog } from "../../../../core/raft/log.ts";
+import type { StateMachine } from "../engine/consensus/state-machine.ts";
+import { firstShardConfiguration } from "../engine/shards/desired-placement.ts";
+import { LOG, SNAPSHOTS, VOTES } from "../io/disk/data-directory.ts";
+import { decodeIdentity, type DirectoryIdentity, IDENTITY_FILE } from "../io/disk/directory-identity.ts";
+import { DirectoryReads } from "../io/disk/directory-reads.ts";
+import { readFileIfThere } from "../io/disk/durable-file.ts";
+import { openUnchanged } from "../io/disk/unchanged-log.ts";
+import { SqliteCheckpointReads } from "../io/sqlite/checkpoints.ts";
+import { DecodeError } from "../../core/kernel/bytes.ts";
+import { limits } from "../../core/kernel/limits.ts";
+import { StartError } from "../../core/kernel/start-error.ts";
+import { runAtOnce } from "../../core/kernel/steps.ts";
+import { ControlMachine } from "../../core/control/control-machine.ts";
+import { RaftLog } from "../../core/raft/log.ts";
 import {
   CONTROL_GROUP,
   type Configuration,
@@ -21,17 +21,13 @@ import {
   type GroupId,
   type LogPoint,
   type Snapshot,
-} from "../../../../core/raft/types.ts";
-import type { Checkpoints } from "../../../../core/wal/checkpoints.ts";
-import { LogDamageError, LogFormatError, SnapshotFormatError, SnapshotLostError } from "../../../../core/wal/errors.ts";
-import { HardStateCopy } from "../../../../core/wal/hard-state-copy.ts";
-import type { SegmentedLog } from "../../../../core/wal/log.ts";
-import { openLog } from "../../../../core/wal/open-log.ts";
-import { ScratchVolume } from "../../../../core/wal/scratch-volume.ts";
-import { readKept } from "../../../../core/wal/snapshot-content.ts";
-import { scanSnapshots } from "../../../../core/wal/snapshot-scan.ts";
-import { type FoundStore, scanStore } from "../../../../core/wal/snapshot-store.ts";
-import { groupsOf, kindOf, type MachineFor, machineOf, openCheckpoints } from "../../plumbing/groups/group-kinds.ts";
+} from "../../core/raft/types.ts";
+import type { Checkpoints } from "../../core/wal/checkpoints.ts";
+import { LogDamageError, LogFormatError, SnapshotFormatError, SnapshotLostError } from "../../core/wal/errors.ts";
+import type { SegmentedLog } from "../../core/wal/log.ts";
+import { readKept } from "../../core/wal/snapshot-content.ts";
+import { type FoundStore, scanStore } from "../../core/wal/snapshot-store.ts";
+import { groupsOf, kindOf, type MachineFor, machineOf, openCheckpoints } from "../server/plumbing/groups/group-kinds.ts";
 import type { Progress } from "./bootstrap-cluster.ts";
 import { type SurvivingLedger, readKeptLedger } from "./kept-ledger.ts";
 
@@ -114,31 +110,6 @@ export function readSurvivor(
   }
 }
 
-/**
- * Reads the membership from the data directory of a node, which may be running.
- *
- * @returns undefined if the log and snapshots have no configuration or cannot be read
- */
-export function readMembership(path: string): Configuration | undefined {
-  const directory = join(path, SNAPSHOTS);
-  const snapshots = new DirectoryReads(directory);
-  const segments = new DirectoryReads(join(path, LOG));
-  const votes = new DirectoryReads(join(path, VOTES));
-  try {
-    const found = runAtOnce(scanSnapshots(snapshots, (name) => join(directory, name)));
-    const log = openUnchanged(segments, votes, path);
-    const inLog = log.recovered.get(CONTROL_GROUP)?.configurations?.at(-1);
-    const inSnapshot = found.get(CONTROL_GROUP)?.whole.at(-1);
-    const isInLog = inLog !== undefined && inLog.index > (inSnapshot?.index ?? 0);
-    return isInLog ? inLog.configuration : inSnapshot?.configuration;
-  } catch {
-    // When the node starts, it reports the damage and repairs what it can.
-    return undefined;
-  } finally {
-    for (const reads of [snapshots, segments, votes]) reads.close();
-  }
-}
-
 const NONE = { whole: [], damaged: [] };
 
 function readGroup(
@@ -191,23 +162,6 @@ function identityOf(path: string): DirectoryIdentity {
   const identity = decodeIdentity(text);
   if (identity !== undefined) return identity;
   throw new StartError(`The file ${file} is damaged: recover from another node that survived, or restore a backup.`);
-}
-
-/**
- * Opens the log synchronously, keeping writes in memory. The terms and votes are also stored outside the log, and that
- * copy reveals if the log has lost its tail.
- */
-function openUnchanged(segments: DirectoryReads, votes: DirectoryReads, path: string): SegmentedLog {
-  let opened: SegmentedLog | Error | undefined;
-  const copy = HardStateCopy.open(new ScratchVolume(votes), (name) => join(path, VOTES, name));
-  // A fixed salt is safe because nothing is written to disk.
-  const options = { identity: () => 1, directory: join(path, LOG), copy };
-  openLog(new ScratchVolume(segments), options, (error, log) => {
-    opened = log ?? error;
-  });
-  assert(opened !== undefined, "a log on a scratch volume opens synchronously");
-  if (opened instanceof Error) throw opened;
-  return opened;
 }
 
 /** Loads a snapshot that has already been verified. */

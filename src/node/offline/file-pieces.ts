@@ -1,6 +1,6 @@
 import { closeSync, fstatSync, openSync, readSync } from "node:fs";
-import { StartError } from "../../../../core/kernel/start-error.ts";
-import { errorCode } from "../../../../core/kernel/thrown.ts";
+import { StartError } from "../../core/kernel/start-error.ts";
+import { errorCode } from "../../core/kernel/thrown.ts";
 
 const PIECE_BYTES = 256 * 1024;
 

@@ -1,15 +1,15 @@
 /** Carries a ledger into a restored or recovered directory, where it is readable and closed (rule P5). */
 import { closeSync, constants, copyFileSync, fsyncSync, openSync, statSync } from "node:fs";
 import { join } from "node:path";
-import type { ControlMachine } from "../../../../core/control/control-machine.ts";
-import { LEDGER_GROUP } from "../../../engine/ledger/ledger-host.ts";
-import { RecordLog } from "../../../engine/ledger/record-log.ts";
-import { capability, supports } from "../../../../core/kernel/feature-level.ts";
-import type { LedgerRecord } from "../../../../core/pbft/records.ts";
-import type { SegmentedLog } from "../../../../core/wal/log.ts";
-import type { LogRecord } from "../../../../core/wal/records.ts";
-import { databaseFiles, ledgerPath, presentLedger } from "../ledger/ledger-files.ts";
-import { sha256 } from "../ledger/sha256.ts";
+import type { ControlMachine } from "../../core/control/control-machine.ts";
+import { LEDGER_GROUP } from "../engine/ledger/ledger-host.ts";
+import { RecordLog } from "../engine/ledger/record-log.ts";
+import { capability, supports } from "../../core/kernel/feature-level.ts";
+import type { LedgerRecord } from "../../core/pbft/records.ts";
+import type { SegmentedLog } from "../../core/wal/log.ts";
+import type { LogRecord } from "../../core/wal/records.ts";
+import { databaseFiles, ledgerPath, presentLedger } from "../server/features/ledger/ledger-files.ts";
+import { sha256 } from "../server/features/ledger/sha256.ts";
 
 export interface LedgerExtent {
   /** The last batch that the node executed. */

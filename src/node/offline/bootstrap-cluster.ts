@@ -1,21 +1,21 @@
 import { randomBytes } from "node:crypto";
-import { errorCode } from "../../../../core/kernel/thrown.ts";
-import type { StateMachine } from "../../../engine/consensus/state-machine.ts";
-import { refuseDirectory } from "../../../io/disk/data-directory.ts";
-import { type DirectoryIdentity, SHARD_REPLICAS } from "../../../io/disk/directory-identity.ts";
-import { readFileIfThere, writeFileDurably } from "../../../io/disk/durable-file.ts";
-import { FileVolume } from "../../../io/disk/file-volume.ts";
-import type { NewDataDirectory } from "../../../io/disk/new-data-directory.ts";
-import { systemRandom } from "../../../io/crypto/random.ts";
-import { SnapshotDirectory } from "../../../io/disk/snapshot-directory.ts";
-import { GENERATION_STEP } from "../../../../core/machine/clock-numbers.ts";
-import { capability, FEATURE_LEVEL, supports } from "../../../../core/kernel/feature-level.ts";
-import { limits } from "../../../../core/kernel/limits.ts";
-import { snapshotBytes } from "../../../../core/kernel/snapshot-pages.ts";
-import { StartError } from "../../../../core/kernel/start-error.ts";
-import type { EarlierTokens } from "../../../../core/control/generation.ts";
-import type { ControlMachine } from "../../../../core/control/control-machine.ts";
-import { ShardMachine } from "../../../../core/shard/shard-machine.ts";
+import { errorCode } from "../../core/kernel/thrown.ts";
+import type { StateMachine } from "../engine/consensus/state-machine.ts";
+import { refuseDirectory } from "../io/disk/data-directory.ts";
+import { type DirectoryIdentity, SHARD_REPLICAS } from "../io/disk/directory-identity.ts";
+import { readFileIfThere, writeFileDurably } from "../io/disk/durable-file.ts";
+import { FileVolume } from "../io/disk/file-volume.ts";
+import type { NewDataDirectory } from "../io/disk/new-data-directory.ts";
+import { systemRandom } from "../io/crypto/random.ts";
+import { SnapshotDirectory } from "../io/disk/snapshot-directory.ts";
+import { GENERATION_STEP } from "../../core/machine/clock-numbers.ts";
+import { capability, FEATURE_LEVEL, supports } from "../../core/kernel/feature-level.ts";
+import { limits } from "../../core/kernel/limits.ts";
+import { snapshotBytes } from "../../core/kernel/snapshot-pages.ts";
+import { StartError } from "../../core/kernel/start-error.ts";
+import type { EarlierTokens } from "../../core/control/generation.ts";
+import type { ControlMachine } from "../../core/control/control-machine.ts";
+import { ShardMachine } from "../../core/shard/shard-machine.ts";
 import {
   CONTROL_GROUP,
   type Configuration,
@@ -24,15 +24,15 @@ import {
   type NodeAddress,
   type ReplicaId,
   type Snapshot,
-} from "../../../../core/raft/types.ts";
-import type { SegmentedLog } from "../../../../core/wal/log.ts";
-import { openLog } from "../../../../core/wal/open-log.ts";
-import type { LogRecord } from "../../../../core/wal/records.ts";
-import { SnapshotWriter } from "../../../../core/wal/snapshot-writer.ts";
-import { adminToken, generateToken } from "../../plumbing/access/secret.ts";
-import { notePresentLedger } from "../ledger/ledger-files.ts";
+} from "../../core/raft/types.ts";
+import type { SegmentedLog } from "../../core/wal/log.ts";
+import { openLog } from "../../core/wal/open-log.ts";
+import type { LogRecord } from "../../core/wal/records.ts";
+import { SnapshotWriter } from "../../core/wal/snapshot-writer.ts";
+import { adminToken, generateToken } from "../server/plumbing/access/secret.ts";
+import { notePresentLedger } from "../server/features/ledger/ledger-files.ts";
 import { closedRecords, type KeptLedger, type LedgerExtent, mayHaveHadLedger } from "./kept-ledger.ts";
-import type { ReplicaCount } from "../../../../core/kernel/replica-count.ts";
+import type { ReplicaCount } from "../../core/kernel/replica-count.ts";
 
 /** Reports the progress of a step. `total` may be an estimate. */
 export type Progress = (

@@ -1,23 +1,23 @@
 import { existsSync, readdirSync, renameSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { DesiredPlacement } from "../../../engine/shards/desired-placement.ts";
-import { systemClock } from "../../../io/clocks.ts";
-import { cutShort, RECOVERING, refuseDirectory, UNFINISHED_MARK } from "../../../io/disk/data-directory.ts";
-import { checkVersion, SHARD_REPLICAS } from "../../../io/disk/directory-identity.ts";
-import { lockDirectory } from "../../../io/disk/directory-lock.ts";
-import { settleSwap, stagingOf, swapIn } from "../../../io/disk/directory-swap.ts";
-import { syncDirectory } from "../../../io/disk/durable-file.ts";
-import { finishDirectory, isSealed, NewDataDirectory } from "../../../io/disk/new-data-directory.ts";
-import { diskSpaceOf } from "../../../io/disk/disk-space.ts";
-import { snapshotBytes } from "../../../../core/kernel/snapshot-pages.ts";
-import { StartError } from "../../../../core/kernel/start-error.ts";
-import { runAtOnce } from "../../../../core/kernel/steps.ts";
-import type { ControlMachine } from "../../../../core/control/control-machine.ts";
-import { roleIn } from "../../../../core/raft/configuration.ts";
-import { CONTROL_GROUP, type Floor, type GroupId, type LogPoint, type ReplicaId } from "../../../../core/raft/types.ts";
-import { nodeLimits } from "../../../limits.ts";
-import { type MachineFor } from "../../plumbing/groups/group-kinds.ts";
-import { databaseFiles } from "../ledger/ledger-files.ts";
+import { DesiredPlacement } from "../engine/shards/desired-placement.ts";
+import { systemClock } from "../io/clocks.ts";
+import { cutShort, RECOVERING, refuseDirectory, UNFINISHED_MARK } from "../io/disk/data-directory.ts";
+import { checkVersion, SHARD_REPLICAS } from "../io/disk/directory-identity.ts";
+import { lockDirectory } from "../io/disk/directory-lock.ts";
+import { settleSwap, stagingOf, swapIn } from "../io/disk/directory-swap.ts";
+import { syncDirectory } from "../io/disk/durable-file.ts";
+import { finishDirectory, isSealed, NewDataDirectory } from "../io/disk/new-data-directory.ts";
+import { diskSpaceOf } from "../io/disk/disk-space.ts";
+import { snapshotBytes } from "../../core/kernel/snapshot-pages.ts";
+import { StartError } from "../../core/kernel/start-error.ts";
+import { runAtOnce } from "../../core/kernel/steps.ts";
+import type { ControlMachine } from "../../core/control/control-machine.ts";
+import { roleIn } from "../../core/raft/configuration.ts";
+import { CONTROL_GROUP, type Floor, type GroupId, type LogPoint, type ReplicaId } from "../../core/raft/types.ts";
+import { nodeLimits } from "../limits.ts";
+import { type MachineFor } from "../server/plumbing/groups/group-kinds.ts";
+import { databaseFiles } from "../server/features/ledger/ledger-files.ts";
 import {
   bootstrapCluster,
   type Bootstrapped,

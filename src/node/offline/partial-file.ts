@@ -9,8 +9,8 @@ import {
   rmSync,
   writeFileSync,
 } from "node:fs";
-import { unfinishedFile } from "../../../io/disk/durable-file.ts";
-import { StartError } from "../../../../core/kernel/start-error.ts";
+import { unfinishedFile } from "../io/disk/durable-file.ts";
+import { StartError } from "../../core/kernel/start-error.ts";
 
 /**
  * `FILE.partial`, to which a backup is downloaded. An existing file of that name may be a leftover, or belong to

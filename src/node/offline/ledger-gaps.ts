@@ -1,7 +1,7 @@
 // This is separate from `backup-caveats.ts`, which the in-memory cluster imports. That bundle must not include
 // `genesis.ts`, which uses the disk.
-import { entriesOf, hasEntries, rangesText } from "../ledger/entry-range.ts";
-import { type LedgerGenesis, predecessorsOf } from "../ledger/genesis.ts";
+import { entriesOf, hasEntries, rangesText } from "../server/features/ledger/entry-range.ts";
+import { type LedgerGenesis, predecessorsOf } from "../server/features/ledger/genesis.ts";
 
 /**
  * Says which entries of earlier ledgers a backup lacks.

@@ -5,9 +5,9 @@ import {
   BACKUP_PREFIX_BYTES,
   decodeBackupHead,
   MAX_BACKUP_HEAD_BYTES,
-} from "../../../../core/wal/backup-format.ts";
+} from "../../core/wal/backup-format.ts";
 import { timeInName } from "./retention.ts";
-import { ageFormOf } from "../../../../core/wal/age-form.ts";
+import { ageFormOf } from "../../core/wal/age-form.ts";
 
 export interface ListedBackup {
   readonly name: string;

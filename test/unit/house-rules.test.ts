@@ -113,7 +113,7 @@ const shared: Record<string, readonly string[]> = {
 /** The folders of the server's plumbing, the lowest first. Each may import those before it. */
 const PLUMBING = [
   ...["base", "tls", "telemetry", "outgoing", "http", "groups", "handlers", "access", "subsystem"],
-  ...["memory", "disk", "redis", "search", "snapshots", "dispatch"],
+  ...["memory", "disk", "redis", "search", "shards", "snapshots", "dispatch"],
 ];
 /** A feature of the server may import all plumbing, and only these other features. The assembly may import everything. */
 const FEATURES: Readonly<Record<string, readonly string[]>> = {

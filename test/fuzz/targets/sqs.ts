@@ -1,11 +1,8 @@
 /* The requests and signatures of SQS clients. */
 import { createApp } from "../../../routes/app.ts";
 import { createRun } from "../../../src/node/server/plumbing/dispatch/run.ts";
-import {
-  queueApiError,
-  type QueueStore,
-  queueStore,
-} from "../../../src/node/server/features/queues/operations/store.ts";
+import { queueApiError } from "../../../src/node/server/plumbing/shards/errors.ts";
+import { type QueueStore, queueStore } from "../../../src/node/server/features/queues/operations/store.ts";
 import { SqsCredentials } from "../../../src/node/server/features/sqs/credentials.ts";
 import { SqsKey } from "../../../src/node/server/features/sqs/key.ts";
 import { openSqs } from "../../../src/node/server/features/sqs/open.ts";

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { rmSync } from "node:fs";
 import { join } from "node:path";
-import { QueueError } from "../../../src/node/server/features/queues/backend.ts";
+import { QueueError } from "../../../src/node/server/plumbing/shards/errors.ts";
 import { message, receiptsOf, textsOf } from "../../conformance/queue-backend/messages.ts";
 import { TestQueue } from "../../conformance/queue-backend/test-queue.ts";
 import { HttpQueues } from "../../support/queues/http-queues.ts";

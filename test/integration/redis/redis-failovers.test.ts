@@ -1,7 +1,8 @@
 /** Failovers and resharding under load. Each test prints its figures, because it sets no bound on elapsed time. */
 import { describe, expect, test } from "bun:test";
 import { connect } from "../../../src/library/client/connect.ts";
-import { type QueueBackend, QueueError } from "../../../src/node/server/features/queues/backend.ts";
+import type { QueueBackend } from "../../../src/node/server/features/queues/backend.ts";
+import { QueueError } from "../../../src/node/server/plumbing/shards/errors.ts";
 import { cleanEnvironment, ProcessCluster, sourceProgram } from "../../support/cluster/process-cluster.ts";
 import { eventually } from "../../support/eventually.ts";
 import { has } from "../../support/needs.ts";

@@ -52,7 +52,7 @@ test.if(has("redis-server"))(
     expect((await queues.receive("orders", NOW)).map(bodyOf)).toEqual(["second"]);
     expect(await queues.settings("mail")).toMatchObject({ maxDeliveries: 9 });
     await moved.parts.schedules.load();
-    expect([...moved.parts.schedules.machine.allSchedules()]).toHaveLength(3);
+    expect([...moved.parts.schedules.machine.queues.allSchedules()]).toHaveLength(3);
     const dedupe = "test:{orders}:dedupe:first";
     expect(await (await cluster.placeOf(dedupe)).primary.ask("PTTL", dedupe)).toBePositive();
   },

@@ -13,7 +13,8 @@ import { lockOperations } from "../../../src/node/server/features/locks/operatio
 import type { QueueBackend } from "../../../src/node/server/features/queues/backend.ts";
 import { queueOperations } from "../../../src/node/server/features/queues/open.ts";
 import { messageSearchOperations } from "../../../src/node/server/features/queues/operations/search.ts";
-import { queueApiError, queueStore } from "../../../src/node/server/features/queues/operations/store.ts";
+import { queueApiError } from "../../../src/node/server/plumbing/shards/errors.ts";
+import { queueStore } from "../../../src/node/server/features/queues/operations/store.ts";
 import { monitorOperations } from "../../../src/node/server/features/monitor/operations.ts";
 import { openTimeSeries } from "../../../src/node/server/features/monitor/time-series/open.ts";
 import { lockMetrics } from "../../../src/node/server/features/locks/open.ts";

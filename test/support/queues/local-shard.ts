@@ -4,7 +4,7 @@ import type { ShardResult } from "../../../src/core/shard/results.ts";
 import { type ShardAnswer, type ShardQuery } from "../../../src/core/shard/queries.ts";
 import { ShardMachine } from "../../../src/core/shard/shard-machine.ts";
 import { GroupError, type SubmitOptions } from "../../../src/node/server/plumbing/groups/control-group.ts";
-import type { QueueShard } from "../../../src/node/server/features/queues/embedded/shard-client.ts";
+import type { QueueShard } from "../../../src/node/server/plumbing/shards/shard-client.ts";
 
 const INGRESS = 1;
 

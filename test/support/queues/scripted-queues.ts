@@ -1,6 +1,6 @@
-import type { QueueError } from "../../../src/node/server/features/queues/backend.ts";
+import type { QueueError } from "../../../src/node/server/plumbing/shards/errors.ts";
 import { EmbeddedQueues } from "../../../src/node/server/features/queues/embedded/embedded-queues.ts";
-import type { QueueShard } from "../../../src/node/server/features/queues/embedded/shard-client.ts";
+import type { QueueShard } from "../../../src/node/server/plumbing/shards/shard-client.ts";
 import { localNonce } from "./local-queues.ts";
 import { type LeaseClock, LocalShard } from "./local-shard.ts";
 

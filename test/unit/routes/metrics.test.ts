@@ -5,7 +5,7 @@ import { Metrics } from "../../../src/node/server/features/metrics/metrics.ts";
 import { appOver } from "../../support/http/app.ts";
 import { CacheSurface } from "../../support/cache/cache-surface.ts";
 import { emptyStatistics, groupStatus, ScriptedControlGroup } from "../../support/engine/scripted-control-group.ts";
-import { QueueShards } from "../../../src/node/server/features/queues/embedded/shard-machines.ts";
+import { countQueues } from "../../../src/node/server/features/queues/metrics/queue-sources.ts";
 import { queueMetrics } from "../../../src/node/server/features/queues/metrics/queue-metrics.ts";
 
 /** Parses the text format into samples by name and labels. Throws on a malformed line. */
@@ -75,7 +75,7 @@ test("queue metrics sum over all shards, and are zero without shards", async () 
   ];
   expect(names.map((name) => shown.get(name))).toEqual([3, 40, 500, 6, 7]);
   const none = parse(
-    await new Metrics(sources, [queueMetrics(() => new QueueShards("node1", undefined).count(), undefined)]).text(),
+    await new Metrics(sources, [queueMetrics(() => countQueues([]), undefined)]).text(),
   );
   expect(names.map((name) => none.get(name))).toEqual([0, 0, 0, 0, 0]);
 });

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { type ErrorCode, errorCodes } from "../../../src/api/errors.ts";
-import { QueueError, type QueueFailure } from "../../../src/node/server/features/queues/backend.ts";
+import { QueueError, type QueueFailure } from "../../../src/node/server/plumbing/shards/errors.ts";
 import { limits } from "../../../src/core/kernel/limits.ts";
 import { QueueSurface } from "../../support/queues/queue-surface.ts";
 

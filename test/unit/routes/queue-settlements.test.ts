@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { decodeAckToken, encodeAckToken } from "../../../src/api/ack-token.ts";
 import { ackMessages, extendMessages, nackMessages } from "../../../src/api/queues/settlements.ts";
-import { QueueError } from "../../../src/node/server/features/queues/backend.ts";
+import { QueueError } from "../../../src/node/server/plumbing/shards/errors.ts";
 import { QueueSurface } from "../../support/queues/queue-surface.ts";
 
 async function delivered(queue = "x", data: unknown = 1) {

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import type { ShardCommand } from "../../../src/core/shard/commands.ts";
-import { ClockSetter } from "../../../src/node/server/features/queues/embedded/clock-setter.ts";
+import { ClockSetter } from "../../../src/node/server/plumbing/shards/clock-setter.ts";
 import { Harness } from "../core/queue/harness.ts";
 
 const WALL_MS = 1_800_000_000_000;

@@ -9,6 +9,7 @@ import { openJobs } from "../features/jobs/open.ts";
 import { type LedgerContext, type LedgerSubsystem, openLedger } from "../features/ledger/open.ts";
 import { openLocks } from "../features/locks/open.ts";
 import { openPush, type PushContext } from "../features/push/open.ts";
+import { openShards } from "../plumbing/shards/open.ts";
 import { openQueues, type QueueContext } from "../features/queues/open.ts";
 import type { QueueStore } from "../features/queues/operations/store.ts";
 import { openRateLimits } from "../features/rate-limits/open.ts";
@@ -37,7 +38,7 @@ export class Subsystems {
   /** The subsystems in the order of opening. After a failed start, the list holds those that need closing. */
   readonly all: Subsystem[] = [];
 
-  /** Opens all subsystems. It is a generator, so that loading the queue shards can yield to the event loop. */
+  /** Opens all subsystems. It is a generator, so that loading the shards can yield to the event loop. */
   *open(context: AssemblyContext): Steps<OpenSubsystems> {
     this.add(openCluster(context, (nodeId) => this.beforeRemoval(nodeId)));
     this.add(openReplicaCount(context, context.queueStore !== undefined));
@@ -45,10 +46,11 @@ export class Subsystems {
     this.add(openLocks(context));
     // These subsystems tell the time of day. The cache keeps the node's own clock, whose steps reveal a suspended machine.
     const onMajorityTime = { ...context, clock: context.majorityClock };
-    const queues = this.add(yield* openQueues(onMajorityTime));
-    this.add(openJobs(onMajorityTime, queues));
-    this.add(openTopics(onMajorityTime, queues));
-    this.add(openPush(context, queues));
+    const shards = this.add(yield* openShards(onMajorityTime, context.queueStore === undefined));
+    const queues = this.add(openQueues(onMajorityTime, shards));
+    this.add(openJobs(onMajorityTime, shards));
+    this.add(openTopics(onMajorityTime, shards, queues));
+    this.add(openPush(context, shards, queues));
     const cache = this.add(openCache(context));
     this.add(openRateLimits(context, cache.host));
     this.add(openRedisHealth(context));

@@ -1,6 +1,6 @@
 import type { QueueBackend } from "../../../../src/node/server/features/queues/backend.ts";
 import type { Delivery, Receipt } from "../../../../src/core/queue/types.ts";
-import { QueueError } from "../../../../src/node/server/features/queues/backend.ts";
+import { QueueError } from "../../../../src/node/server/plumbing/shards/errors.ts";
 import { concurrency } from "../topics/concurrency.ts";
 import { deadLetters, failures } from "../topics/failures.ts";
 import { order } from "../topics/order.ts";

@@ -1,5 +1,5 @@
 import { expect } from "bun:test";
-import { QueueError } from "../../../../src/node/server/features/queues/backend.ts";
+import { QueueError } from "../../../../src/node/server/plumbing/shards/errors.ts";
 import { CLOCK_SLACK_MS, HOUR_MS, message, SOON_MS, textsOf } from "../messages.ts";
 import { inBackground, type TestQueue } from "../test-queue.ts";
 import type { Topic } from "../topic.ts";

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import type { NodeClock } from "../../../../src/node/io/clocks.ts";
 import { JobShards } from "../../../../src/node/server/features/jobs/job-shards.ts";
-import type { HostedShard } from "../../../../src/node/server/features/queues/embedded/shard-machines.ts";
+import type { HostedShard } from "../../../../src/node/server/plumbing/shards/hosted-shard.ts";
 
 test("a wait notices work that came without an entry, in a snapshot or after the replica has left", async () => {
   let nowMs = 0;

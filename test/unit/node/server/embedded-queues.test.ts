@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { ApiError } from "../../../../src/api/errors.ts";
-import { QueueError } from "../../../../src/node/server/features/queues/backend.ts";
+import { QueueError } from "../../../../src/node/server/plumbing/shards/errors.ts";
 import type { ShardResult } from "../../../../src/core/shard/results.ts";
 import { GroupError } from "../../../../src/node/server/plumbing/groups/control-group.ts";
 import { EmbeddedQueues } from "../../../../src/node/server/features/queues/embedded/embedded-queues.ts";

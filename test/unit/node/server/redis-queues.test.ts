@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { markKey } from "../../../../src/node/io/redis/mark.ts";
-import type { QueueError } from "../../../../src/node/server/features/queues/backend.ts";
+import type { QueueError } from "../../../../src/node/server/plumbing/shards/errors.ts";
 import { limits } from "../../../../src/core/kernel/limits.ts";
 import type { Delivery } from "../../../../src/core/queue/types.ts";
 import { eventually } from "../../../support/eventually.ts";

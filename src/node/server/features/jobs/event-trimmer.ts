@@ -4,10 +4,9 @@ import { limits } from "../../../../core/kernel/limits.ts";
 import { messageOf } from "../../../../core/kernel/thrown.ts";
 import { runJobs } from "../../../../core/jobs/log-commands.ts";
 import { nodeLimits } from "../../../limits.ts";
-import { submit } from "../queues/embedded/shard-client.ts";
-import type { QueueSubsystem } from "../queues/open.ts";
+import { submit } from "../../plumbing/shards/shard-client.ts";
+import type { HostedShard } from "../../plumbing/shards/hosted-shard.ts";
 
-type Shard = QueueSubsystem["shards"][number];
 
 /** The interval between trims. An event survives at least one interval, so that a running listener can read it. */
 export const TRIM_EVERY_MS = 1_000;
@@ -24,7 +23,7 @@ export class EventTrimmer {
   private readonly warnedAtMs = new Map<string, number>();
 
   constructor(
-    private readonly shards: readonly Shard[],
+    private readonly shards: readonly HostedShard[],
     private readonly log: Logger,
   ) {}
 
@@ -46,7 +45,7 @@ export class EventTrimmer {
     }
   }
 
-  private async trim(shard: Shard, key: string, keep: number, surplus: number): Promise<void> {
+  private async trim(shard: HostedShard, key: string, keep: number, surplus: number): Promise<void> {
     const { prefix, queue } = splitQueueKey(key);
     this.busy.add(key);
     try {

@@ -8,8 +8,8 @@ import { type JobBatch, type JobReceipt, jobReceipt, runJobRequest, runJobs } fr
 import { shardOf } from "../../../../core/ring/shard-of.ts";
 import { Observers } from "../../plumbing/groups/observers.ts";
 import type { ChangeOptions } from "../queues/backend.ts";
-import { hasLevel, queryShard, reachLevel, submit } from "../queues/embedded/shard-client.ts";
-import type { HostedShard } from "../queues/embedded/shard-machines.ts";
+import { hasLevel, queryShard, reachLevel, submit } from "../../plumbing/shards/shard-client.ts";
+import type { HostedShard } from "../../plumbing/shards/hosted-shard.ts";
 import { IdleWorkers, type WorkSource } from "./idle-workers.ts";
 
 /**

@@ -1,13 +1,12 @@
 import { splitQueueKey } from "../../../../core/jobs/fields.ts";
 import type { QueueLoad } from "../../../../core/queue/views.ts";
 import { shardOf } from "../../../../core/ring/shard-of.ts";
-import type { HostedShard } from "../queues/embedded/shard-machines.ts";
-import type { ReportedShard } from "../queues/metrics/queue-sources.ts";
+import type { HostedShard } from "../../plumbing/shards/hosted-shard.ts";
 import { type QueueSource, QueueSurvey } from "../queues/metrics/queue-survey.ts";
 import { labels, seriesBy, type SubsystemMetrics } from "../../plumbing/telemetry/exposition.ts";
 import { figuresOf, hasWorker, type JobQueueFigures, needsWorker } from "./figures.ts";
 
-type TimedShard = ReportedShard & Pick<HostedShard, "leaseTimeMs">;
+type TimedShard = Pick<HostedShard, "machine" | "leads" | "leaseTimeMs">;
 
 const PAGE = 250;
 const STATES = ["waiting", "delayed", "waiting_children", "active", "completed", "failed"] as const;

@@ -1,8 +1,9 @@
 import { ApiError } from "../../../../api/errors.ts";
 import { DEFAULT_METRICS_QUEUES } from "../../plumbing/base/configuration.ts";
-import { toQueueError } from "../queues/embedded/shard-client.ts";
-import type { QueueContext, QueueSubsystem } from "../queues/open.ts";
-import { queueApiError } from "../queues/operations/store.ts";
+import { toQueueError } from "../../plumbing/shards/shard-client.ts";
+import type { ShardSubsystem } from "../../plumbing/shards/open.ts";
+import type { QueueContext } from "../queues/open.ts";
+import { queueApiError } from "../../plumbing/shards/errors.ts";
 import type { Subsystem } from "../../plumbing/subsystem/subsystem.ts";
 import { EventTrimmer, TRIM_EVERY_MS } from "./event-trimmer.ts";
 import { JobShards } from "./job-shards.ts";
@@ -11,8 +12,8 @@ import { jobMetrics } from "./metrics.ts";
 import { jobOperations } from "./operations.ts";
 import { spaceOperations } from "./space-operations.ts";
 
-/** BullMQ's job queues, which live in the shards of the queues. */
-export function openJobs(context: QueueContext, { shards: hosted, pacer }: QueueSubsystem): Subsystem {
+/** BullMQ's job queues, which live in the shards. */
+export function openJobs(context: QueueContext, { shards: hosted, pacer }: ShardSubsystem): Subsystem {
   const { clock, group, queueStore: redis } = context;
   const jobs = new JobShards(hosted, clock);
   const wallMs = (): number => clock.wallMs();

@@ -6,8 +6,8 @@ import { capability } from "../../../../core/kernel/feature-level.ts";
 import { largestOf } from "../../../../core/shard/space.ts";
 import { setJobBound } from "../../../../core/jobs/log-commands.ts";
 import type { Register } from "../../plumbing/handlers/handler.ts";
-import { QueueError } from "../queues/backend.ts";
-import { hasLevel, queryShard, type QueueShard, reachLevel, submit } from "../queues/embedded/shard-client.ts";
+import { QueueError } from "../../plumbing/shards/errors.ts";
+import { hasLevel, queryShard, type QueueShard, reachLevel, submit } from "../../plumbing/shards/shard-client.ts";
 
 /**
  * Registers the handlers that read and change the size bound of job queues, of which every shard has a copy, and that

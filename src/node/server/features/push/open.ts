@@ -1,6 +1,7 @@
 import { isStalled } from "../../../../core/queue/push-fields.ts";
 import type { Clock } from "../../../../library/client/clock.ts";
 import { DEFAULT_METRICS_QUEUES } from "../../plumbing/base/configuration.ts";
+import type { ShardSubsystem } from "../../plumbing/shards/open.ts";
 import type { QueueSubsystem } from "../queues/open.ts";
 import type { NodeContext, Subsystem } from "../../plumbing/subsystem/subsystem.ts";
 import { seriesBy, type SubsystemMetrics } from "../../plumbing/telemetry/exposition.ts";
@@ -17,7 +18,7 @@ export interface PushContext extends NodeContext {
 }
 
 /** Starts push delivery: the messages of each queue that has a push target are sent to its HTTP endpoint. */
-export function openPush(context: PushContext, { store, shards, checkingNames }: QueueSubsystem): Subsystem {
+export function openPush(context: PushContext, { shards }: ShardSubsystem, { store, checkingNames }: QueueSubsystem): Subsystem {
   const { clock, endpoints, tracer } = context.push;
   const deps: PusherDependencies = {
     clock,

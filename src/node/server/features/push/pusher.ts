@@ -8,8 +8,9 @@ import { deferPush, missPush, type PushView, reportPush, takePush } from "../../
 import type { TakenMessage } from "../../../../core/queue/results.ts";
 import { isRetry, slotsForRetries } from "../../../../core/queue/retries.ts";
 import { giveBack, settle } from "../../../../core/queue/settle.ts";
-import { idOf, submit } from "../queues/embedded/shard-client.ts";
-import type { HostedShard } from "../queues/embedded/shard-machines.ts";
+import { idOf } from "../queues/embedded/shard-messages.ts";
+import { submit } from "../../plumbing/shards/shard-client.ts";
+import type { HostedShard } from "../../plumbing/shards/hosted-shard.ts";
 import { randomNonce } from "../../plumbing/base/random-id.ts";
 import type { Tracer } from "../../plumbing/telemetry/tracing/trace.ts";
 import type { Endpoints } from "./endpoints.ts";

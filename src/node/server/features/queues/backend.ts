@@ -1,4 +1,3 @@
-import type { Refusal } from "../../../admission.ts";
 import type { RedisDurability } from "../../../io/redis/server-checks.ts";
 import type { CancelSignal, Sender } from "../../../../core/kernel/interrupt.ts";
 import type { QueueSettings } from "../../../../core/queue/queue-settings.ts";
@@ -35,33 +34,6 @@ import type {
  * Redis's persistence setting; a Redis failover may lose confirmed writes.
  */
 export type Durability = "majority_disk" | RedisDurability;
-
-/**
- * Why an operation failed. `outcome_unknown`: the operation may have taken effect or may still do so; a publish with a
- * dedupe id is safe to retry. `aborted`: the client disconnected. The other codes are definite: the operation has not
- * taken effect and never will.
- */
-export type QueueFailure =
-  | "no_leader"
-  | "store_unavailable"
-  | "store_full"
-  | "disk_full"
-  | "limit"
-  | "outcome_unknown"
-  | "aborted";
-
-export class QueueError extends Error {
-  override name = "QueueError";
-
-  /** @param refusal names the limit, if the code is `limit` */
-  constructor(
-    readonly code: QueueFailure,
-    message: string = code,
-    readonly refusal?: Refusal,
-  ) {
-    super(message);
-  }
-}
 
 export interface QueryOptions {
   /** Aborts when the client disconnects. */

@@ -4,7 +4,8 @@ import { limits } from "../../../../core/kernel/limits.ts";
 import type { MoveTerms } from "../../../../core/queue/move-fields.ts";
 import { nodeLimits } from "../../../limits.ts";
 import { sleep } from "../../plumbing/base/promises.ts";
-import { type ChangeOptions, QueueError, type QueueRecords } from "./backend.ts";
+import type { ChangeOptions, QueueRecords } from "./backend.ts";
+import { QueueError } from "../../plumbing/shards/errors.ts";
 
 const POLL_MS = 50;
 

@@ -1,16 +1,17 @@
 import { capability, supports } from "../../../../core/kernel/feature-level.ts";
-import type { Steps } from "../../../../core/kernel/steps.ts";
-import { shardDefinitions } from "../../plumbing/groups/hosted-groups.ts";
+import { shardOf } from "../../../../core/ring/shard-of.ts";
+import { randomNonce } from "../../plumbing/base/random-id.ts";
 import { clusterLevel } from "../../plumbing/groups/level-gate.ts";
 import { DEFAULT_METRICS_QUEUES } from "../../plumbing/base/configuration.ts";
 import type { Register } from "../../plumbing/handlers/handler.ts";
-import { SearchPacer } from "../../plumbing/search/pacer.ts";
+import type { ShardSubsystem } from "../../plumbing/shards/open.ts";
 import type { NodeContext, Subsystem } from "../../plumbing/subsystem/subsystem.ts";
 import type { QueueBackend } from "./backend.ts";
-import { ClockSetter } from "./embedded/clock-setter.ts";
-import { type HostedShard, QueueShards } from "./embedded/shard-machines.ts";
+import { DeadLetterMover } from "./embedded/dead-letter-mover.ts";
+import { EmbeddedQueues } from "./embedded/embedded-queues.ts";
+import { ScheduleFirer } from "./embedded/schedule-firer.ts";
 import { queueMetrics } from "./metrics/queue-metrics.ts";
-import { redisSource, type ReportedShard } from "./metrics/queue-sources.ts";
+import { countQueues, embeddedSource, redisSource } from "./metrics/queue-sources.ts";
 import { QueueSurvey } from "./metrics/queue-survey.ts";
 import { queueControlOperations } from "./operations/control.ts";
 import { refusingJobQueues } from "./operations/job-queue-names.ts";
@@ -22,7 +23,8 @@ import { settlementOperations } from "./operations/settlements.ts";
 import { singleMessageOperations } from "./operations/single-messages.ts";
 import { subscribeOperation } from "./operations/subscribe.ts";
 import { queueViewOperations } from "./operations/views.ts";
-import { queueApiError, type QueueStore, queueStore } from "./operations/store.ts";
+import { queueApiError } from "../../plumbing/shards/errors.ts";
+import { type QueueStore, queueStore } from "./operations/store.ts";
 
 /** What the queues need beyond the common context. */
 export interface QueueContext extends NodeContext {
@@ -34,31 +36,22 @@ export interface QueueContext extends NodeContext {
 
 export interface QueueSubsystem extends Subsystem {
   readonly store: QueueStore;
-  /** The shards store job queues as well as message queues. */
-  readonly shards: readonly (HostedShard & ReportedShard)[];
-  /** Paces the searches of both jobs and messages. */
-  readonly pacer: SearchPacer;
   /** Wraps `register`, so that the operations on a message queue refuse the name of a job queue. */
   readonly checkingNames: (register: Register) => Register;
 }
 
-/**
- * Queues and schedules. A node hosts its shards even if its queues are in Redis.
- *
- * @throws {SnapshotFormatError} if this version cannot read a shard's snapshot
- */
-export function* openQueues(context: QueueContext): Steps<QueueSubsystem> {
-  const { engine, groups, queueStore: redis } = context;
+/** Queues and schedules. */
+export function openQueues(context: QueueContext, { shards, pacer }: ShardSubsystem): QueueSubsystem {
+  const { groups, log, queueStore: redis } = context;
   const { nodeId, metricsQueues = DEFAULT_METRICS_QUEUES } = context.configuration;
-  const shards = yield* loadShards(context);
   const wallMs = (): number => context.clock.wallMs();
   const admit = (): void => context.group.admit();
-  const queues = redis ?? shards.queues(engine, groups, wallMs, admit);
-  const firer = shards.firer(engine, context.log);
+  const embedded = { shards, shardOf: (queue: string) => shardOf(queue, shards.length), nonce: randomNonce, wallMs, admit };
+  const queues = shards.length === 0 ? redis : new EmbeddedQueues(embedded);
+  const firer = new ScheduleFirer(shards, log);
   const hasRoom = (): boolean => context.group.refusalOfNewData() === undefined;
-  const mover = queues && shards.mover(engine, { backend: queues, wallMs, hasRoom }, context.log);
-  const clockSetter = new ClockSetter(shards.withLeadership(engine));
-  const source = redis === undefined ? shards.metricsSource(engine, wallMs) : redisSource(redis);
+  const mover = queues && new DeadLetterMover(shards, { backend: queues, wallMs, hasRoom }, log);
+  const source = redis === undefined ? embeddedSource(shards, wallMs) : redisSource(redis);
   const workerLevel = redis && clusterLevel(context, capability.namedWorkers);
   const boundsLevel = redis && clusterLevel(context, capability.queueBounds);
   const store = queueStore({
@@ -71,31 +64,25 @@ export function* openQueues(context: QueueContext): Steps<QueueSubsystem> {
     wallMs,
     gate: context.gate,
   });
-  const pacer = new SearchPacer(context.clock, () => engine.statistics.appliedEntries);
-  const hosted = shards.withLeadership(engine);
-  const checkingNames = (register: Register): Register => refusingJobQueues(register, redis ? [] : hosted);
+  const checkingNames = (register: Register): Register => refusingJobQueues(register, shards);
   return {
     store,
-    pacer,
     checkingNames,
     handlers(register) {
       queueOperations(checkingNames(register), store);
       messageSearchOperations(register, store, pacer);
     },
-    shards: hosted,
     apiError: queueApiError,
     metrics: queueMetrics(
-      () => shards.count(),
+      () => countQueues(shards),
       metricsQueues === 0 ? undefined : new QueueSurvey(source, metricsQueues),
     ),
     tick() {
       firer.tick(wallMs());
       mover?.tick();
-      clockSetter.tick(wallMs());
     },
     dueAtMs: () => firer.dueAtMs,
     refuse: () => queues?.close(),
-    close: () => shards.close(),
   };
 }
 
@@ -109,20 +96,4 @@ export function queueOperations(register: Register, store: QueueStore): void {
   queueControlOperations(register, store);
   redriveOperation(register, store);
   scheduleOperations(register, store);
-}
-
-/** Loads each shard's newest state, one shard per step of the generator. */
-function* loadShards({ configuration, directory, identity, initialMembers, groups }: NodeContext): Steps<QueueShards> {
-  const shards = new QueueShards(configuration.nodeId, directory);
-  let isLoaded = false;
-  try {
-    for (const shard of shardDefinitions(identity.shards, initialMembers, shards.define)) {
-      yield;
-      groups.add(shard);
-    }
-    isLoaded = true;
-    return shards;
-  } finally {
-    if (!isLoaded) shards.close();
-  }
 }

@@ -12,8 +12,9 @@ import {
   subscriptionsOf,
 } from "../../../../core/topics/subscriptions.ts";
 import type { NodeClock } from "../../../io/clocks.ts";
-import { queryShard, submit } from "../queues/embedded/shard-client.ts";
-import type { TopicShard, TopicShards } from "./topic-shards.ts";
+import { queryShard, submit } from "../../plumbing/shards/shard-client.ts";
+import type { HostedShard } from "../../plumbing/shards/hosted-shard.ts";
+import type { TopicShards } from "./topic-shards.ts";
 
 /**
  * The most concurrent deliveries to one shard. The limit is per shard, so that a shard that is down does not hold up
@@ -35,7 +36,7 @@ export interface ForwarderDependencies {
   readonly shards: TopicShards;
   readonly clock: NodeClock;
   readonly log: Logger;
-  readonly termOf: (shard: TopicShard) => number;
+  readonly termOf: (shard: HostedShard) => number;
   /** Whether the nodes have memory and disk space for further messages. */
   readonly hasRoom: () => boolean;
 }
@@ -74,18 +75,18 @@ interface Lane {
 /** Copies events into the subscribed queues, for the topics whose shards this node leads (rule E4). */
 export class Forwarder {
   private readonly topics = new Map<string, TopicFeeds>();
-  private readonly lanes = new Map<TopicShard, Lane>();
+  private readonly lanes = new Map<HostedShard, Lane>();
   private readonly woken = new Set<string>();
   /** The Raft term in which this node last scanned all subscriptions of each shard. */
-  private readonly scannedTerms = new Map<TopicShard, number>();
-  private readonly ending = new Set<TopicShard>();
+  private readonly scannedTerms = new Map<HostedShard, number>();
+  private readonly ending = new Set<HostedShard>();
   private warnedAtMs = -Infinity;
   private isClosed = false;
 
   constructor(private readonly deps: ForwarderDependencies) {}
 
   /** Call this after a log entry has changed the topic. Forwarding starts after the current event loop turn. */
-  wake(shard: TopicShard, topic: string): void {
+  wake(shard: HostedShard, topic: string): void {
     if (shard.machine.topics.tables.subscriptions.size === 0 || !shard.leads()) return;
     if (this.woken.size === 0) this.deps.clock.defer(this.startWoken);
     this.woken.add(topic);
@@ -261,7 +262,7 @@ export class Forwarder {
    * Ends the subscriptions of this shard's deleted queues. Otherwise a topic without new events would never learn of
    * the deletion.
    */
-  private async endClosed(shard: TopicShard): Promise<void> {
+  private async endClosed(shard: HostedShard): Promise<void> {
     const closed = this.ending.has(shard) ? [] : closedInboxes(shard.machine.topics, MAX_ENDINGS);
     if (closed.length === 0) return;
     this.ending.add(shard);

@@ -3,7 +3,7 @@ import type { TopicView } from "../../../../core/topics/fields.ts";
 import type { TopicTable } from "../../../../core/topics/table.ts";
 import { listTopics } from "../../../../core/topics/views.ts";
 import { labels, type SubsystemMetrics } from "../../plumbing/telemetry/exposition.ts";
-import type { TopicShard } from "./topic-shards.ts";
+import type { HostedShard } from "../../plumbing/shards/hosted-shard.ts";
 
 /** What this node has served since it started. */
 export interface TopicCounters {
@@ -13,7 +13,7 @@ export interface TopicCounters {
 }
 
 interface MetricSources {
-  readonly shards: readonly TopicShard[];
+  readonly shards: readonly HostedShard[];
   readonly counters: TopicCounters;
   readonly waitingReads: () => number;
   readonly wallMs: () => number;

@@ -1,8 +1,9 @@
 import { ApiError } from "../../../../api/errors.ts";
 import { DEFAULT_METRICS_QUEUES } from "../../plumbing/base/configuration.ts";
-import { toQueueError } from "../queues/embedded/shard-client.ts";
+import { toQueueError } from "../../plumbing/shards/shard-client.ts";
+import type { ShardSubsystem } from "../../plumbing/shards/open.ts";
 import type { QueueContext, QueueSubsystem } from "../queues/open.ts";
-import { queueApiError } from "../queues/operations/store.ts";
+import { queueApiError } from "../../plumbing/shards/errors.ts";
 import type { Subsystem } from "../../plumbing/subsystem/subsystem.ts";
 import { Forwarder } from "./forwarder.ts";
 import { topicMetrics } from "./metrics.ts";
@@ -10,8 +11,8 @@ import { eventOperations, topicOperations } from "./operations.ts";
 import { TopicReader } from "./reader.ts";
 import { TopicShards } from "./topic-shards.ts";
 
-/** Topics, which live in the shards of the queues. */
-export function openTopics(context: QueueContext, { shards: hosted, checkingNames }: QueueSubsystem): Subsystem {
+/** Topics, which live in the shards. */
+export function openTopics(context: QueueContext, { shards: hosted }: ShardSubsystem, { checkingNames }: QueueSubsystem): Subsystem {
   const { clock, engine, group, log, queueStore: redis } = context;
   const wallMs = (): number => clock.wallMs();
   const shards = new TopicShards(hosted, wallMs);

@@ -9,7 +9,7 @@ import type { RequestId } from "../../../../core/queue/types.ts";
 import { ageMs } from "../../../../core/queue/views.ts";
 import type { Backlog, TopicView } from "../../../../core/topics/fields.ts";
 import type { Register, RunContext } from "../../plumbing/handlers/handler.ts";
-import { queryShard, reachLevel, submit } from "../queues/embedded/shard-client.ts";
+import { queryShard, reachLevel, submit } from "../../plumbing/shards/shard-client.ts";
 import { changeOptions } from "../queues/operations/store.ts";
 import type { TopicCounters } from "./metrics.ts";
 import type { TopicReader } from "./reader.ts";

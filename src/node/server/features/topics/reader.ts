@@ -6,8 +6,9 @@ import type { EventPage } from "../../../../core/topics/fields.ts";
 import { readEvents, type ReadRequest } from "../../../../core/topics/read.ts";
 import type { NodeClock } from "../../../io/clocks.ts";
 import { Observers } from "../../plumbing/groups/observers.ts";
-import { queryShard, reachLevel, submit } from "../queues/embedded/shard-client.ts";
-import type { TopicShard, TopicShards } from "./topic-shards.ts";
+import { queryShard, reachLevel, submit } from "../../plumbing/shards/shard-client.ts";
+import type { HostedShard } from "../../plumbing/shards/hosted-shard.ts";
+import type { TopicShards } from "./topic-shards.ts";
 
 /**
  * A node without a replica of the shard applies no entries that could wake a read, so it polls the leader this often.
@@ -89,7 +90,7 @@ export class TopicReader {
   }
 
   /** A linearizable read: the page reflects every event that was confirmed before the call (rule R4). */
-  private async readCurrent(shard: TopicShard, request: ReadRequest): Promise<EventPage> {
+  private async readCurrent(shard: HostedShard, request: ReadRequest): Promise<EventPage> {
     await reachLevel(shard, capability.topics);
     for (;;) {
       const { page } = await queryShard(shard, { type: "events", ...request }, "events");
@@ -109,7 +110,7 @@ export class TopicReader {
  *
  * @returns undefined if this node has no such replica
  */
-function readLocally(shard: TopicShard, request: ReadRequest): EventPage | undefined {
+function readLocally(shard: HostedShard, request: ReadRequest): EventPage | undefined {
   const { topics } = shard.machine;
   const isBehind = topics.isInterrupted || topics.lastPosition < request.after;
   return shard.isElsewhere() || isBehind ? undefined : readEvents(topics, request);

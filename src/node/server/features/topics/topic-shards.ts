@@ -7,20 +7,19 @@ import type { Inbox } from "../../../../core/topics/inboxes.ts";
 import type { SubscriptionKey } from "../../../../core/topics/subscriptions.ts";
 import { firstListed, type TopicListing } from "../../../../core/topics/views.ts";
 import type { ChangeOptions } from "../queues/backend.ts";
-import { queryShard, reachLevel, submit } from "../queues/embedded/shard-client.ts";
-import type { QueueSubsystem } from "../queues/open.ts";
+import { queryShard, reachLevel, submit } from "../../plumbing/shards/shard-client.ts";
+import type { HostedShard } from "../../plumbing/shards/hosted-shard.ts";
 
-export type TopicShard = QueueSubsystem["shards"][number];
 
 /** The topic operations that span several shards. `src/core/topics/subscriptions.ts` explains the protocol. */
 export class TopicShards {
   constructor(
-    readonly all: readonly TopicShard[],
+    readonly all: readonly HostedShard[],
     private readonly wallMs: () => number,
   ) {}
 
   /** The shard of a topic or of a queue. */
-  of(name: string): TopicShard {
+  of(name: string): HostedShard {
     const shard = this.all[shardOf(name, this.all.length)];
     if (shard !== undefined) return shard;
     throw new ApiError("store_unavailable", { message: "This cluster has no shards: create a new one to use topics." });

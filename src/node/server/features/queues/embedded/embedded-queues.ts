@@ -1,17 +1,5 @@
-import {
-  type BrowseRequest,
-  type ChangeOptions,
-  type QueryOptions,
-  type QueueBackend,
-  type QueueCapabilities,
-  type QueueCommands,
-  QueueError,
-  type QueueRecords,
-  type ReceiveRequest,
-  type Subscribed,
-  type SubscribeOptions,
-  type SubscribeRequest,
-} from "../backend.ts";
+import type { BrowseRequest, ChangeOptions, QueryOptions, QueueBackend, QueueCapabilities, QueueCommands, QueueRecords, ReceiveRequest, Subscribed, SubscribeOptions, SubscribeRequest } from "../backend.ts";
+import { QueueError } from "../../../plumbing/shards/errors.ts";
 import { type Batch, readPage } from "../paging.ts";
 import { ApiError } from "../../../../../api/errors.ts";
 import { assert } from "../../../../../core/kernel/assert.ts";
@@ -48,19 +36,8 @@ import type {
   SettlementResult,
   WorkerView,
 } from "../../../../../core/queue/types.ts";
-import {
-  endsOf,
-  hasLevel,
-  idOf,
-  numberOf,
-  queryShard,
-  type QueueShard,
-  reachLevel,
-  storesReasons,
-  storesReports,
-  submit,
-  viewOf,
-} from "./shard-client.ts";
+import { endsOf, idOf, numberOf, storesReasons, storesReports, viewOf } from "./shard-messages.ts";
+import { hasLevel, queryShard, type QueueShard, reachLevel, submit } from "../../../plumbing/shards/shard-client.ts";
 import { searchShard } from "./shard-search.ts";
 
 export interface EmbeddedQueuesDependencies {

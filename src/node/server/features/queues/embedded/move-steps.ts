@@ -16,7 +16,8 @@ import type { QueueBackend, QueueRecords } from "../backend.ts";
 import { commandsFor, recordsFor } from "../capabilities.ts";
 import { decodeEnvelope, encodeEnvelope } from "../envelope.ts";
 import { encodeTraced, nativeData } from "../traced-message.ts";
-import { idOf, type QueueShard, submit } from "./shard-client.ts";
+import { idOf } from "./shard-messages.ts";
+import { type QueueShard, submit } from "../../../plumbing/shards/shard-client.ts";
 
 export interface MovedShard extends QueueShard {
   readonly machine: Pick<ShardMachine, "queues" | "featureLevel">;

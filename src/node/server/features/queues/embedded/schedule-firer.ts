@@ -3,7 +3,7 @@ import type { Logger } from "../../../../../core/kernel/logger.ts";
 import type { ShardCommand } from "../../../../../core/shard/commands.ts";
 import type { QueueReader } from "../../../../../core/queue/reader.ts";
 import type { ScheduleState } from "../../../../../core/queue/views.ts";
-import type { QueueShard } from "./shard-client.ts";
+import type { QueueShard } from "../../../plumbing/shards/shard-client.ts";
 import { dueInstant } from "../schedules/due-instant.ts";
 import { type NextInstant, nextInstantOf } from "../schedules/next-instant.ts";
 

@@ -1,7 +1,8 @@
 import { capability } from "../../../../../core/kernel/feature-level.ts";
 import { changeFound } from "../../../../../core/queue/search/change-found.ts";
 import type { FoundMessages, QueueSearch } from "../backend.ts";
-import { numberOf, queryShard, type QueueShard, reachLevel, submit, viewOf } from "./shard-client.ts";
+import { numberOf, viewOf } from "./shard-messages.ts";
+import { queryShard, type QueueShard, reachLevel, submit } from "../../../plumbing/shards/shard-client.ts";
 
 interface Dependencies {
   readonly nonce: () => number;

@@ -1,20 +1,16 @@
 import type { QueueBackend } from "../backend.ts";
-import type { ShardMachine } from "../../../../../core/shard/shard-machine.ts";
+import type { HostedShard } from "../../../plumbing/shards/hosted-shard.ts";
+import type { QueueCounts } from "./queue-metrics.ts";
 import type { QueueStatistics } from "../../../../../core/queue/types.ts";
 import { ageMs } from "../../../../../core/queue/views.ts";
 import { shardOf } from "../../../../../core/ring/shard-of.ts";
 import type { QueueSource } from "./queue-survey.ts";
 
-export interface ReportedShard {
-  readonly machine: ShardMachine;
-  leads(): boolean;
-}
-
 const EMBEDDED_PAGE = 250;
 const REDIS_PAGE = 100;
 
 /** Only a shard's leader reports its queues. A follower that is cut off would show a backlog that is long gone. */
-export function embeddedSource(shards: readonly ReportedShard[], wallMs: () => number): QueueSource {
+export function embeddedSource(shards: readonly Pick<HostedShard, "machine" | "leads">[], wallMs: () => number): QueueSource {
   return {
     *pages() {
       const startMs = wallMs();
@@ -41,4 +37,19 @@ export function redisSource(store: Pick<QueueBackend, "list">): QueueSource<Queu
     },
     statistics: (surveyed) => surveyed,
   };
+}
+
+/** Sums the counts of the shards that this node replicates. A suspended replica is included, although it may be stale. */
+export function countQueues(shards: readonly HostedShard[]): QueueCounts {
+  const sum = { queues: 0, messages: 0, bytes: 0, inFlight: 0, receivers: 0 };
+  for (const shard of shards) {
+    if (shard.isOutside()) continue;
+    const { counts } = shard.machine.queues;
+    sum.queues += counts.queues;
+    sum.messages += counts.messages;
+    sum.bytes += counts.bytes;
+    sum.inFlight += counts.inFlight;
+    sum.receivers += counts.receivers;
+  }
+  return sum;
 }

@@ -11,7 +11,7 @@ import {
 import type { OperationOutput } from "../../../../../api/operation.ts";
 import { NO_BOUNDS } from "../../../../../core/queue/bounds.ts";
 import type { Register } from "../../../plumbing/handlers/handler.ts";
-import { QueueError } from "../backend.ts";
+import { QueueError } from "../../../plumbing/shards/errors.ts";
 import { recordsFor } from "../capabilities.ts";
 import { sourcesOf } from "../move-back.ts";
 import { sqsFields } from "./sqs-fields.ts";

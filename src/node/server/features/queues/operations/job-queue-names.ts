@@ -8,7 +8,7 @@ import { splitQueueKey } from "../../../../../core/jobs/fields.ts";
 import { capability } from "../../../../../core/kernel/feature-level.ts";
 import { shardOf } from "../../../../../core/ring/shard-of.ts";
 import type { Register, RunContext } from "../../../plumbing/handlers/handler.ts";
-import { hasLevel, queryShard, type QueueShard } from "../embedded/shard-client.ts";
+import { hasLevel, queryShard, type QueueShard } from "../../../plumbing/shards/shard-client.ts";
 
 const BULL = "bull:";
 

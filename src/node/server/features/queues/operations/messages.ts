@@ -1,7 +1,8 @@
 import { encodeAckToken } from "../../../../../api/ack-token.ts";
 import type { JsonBytes, JsonText } from "../../../../../api/json-text.ts";
 import { publishBatch, publishMessage, receiveBatch, receiveMessage } from "../../../../../api/queues/messages.ts";
-import { type ChangeOptions, QueueError, type ReceiveRequest } from "../backend.ts";
+import type { ChangeOptions, ReceiveRequest } from "../backend.ts";
+import { QueueError } from "../../../plumbing/shards/errors.ts";
 import { nativeData } from "../traced-message.ts";
 import { assert } from "../../../../../core/kernel/assert.ts";
 import type { Delivery, NewMessage } from "../../../../../core/queue/types.ts";

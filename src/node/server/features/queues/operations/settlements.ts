@@ -1,7 +1,8 @@
 import type { ReceiptFields } from "../../../../../api/ack-token.ts";
 import { ApiError } from "../../../../../api/errors.ts";
 import { ackMessages, extendMessages, nackMessages } from "../../../../../api/queues/settlements.ts";
-import { type ChangeOptions, QueueError, type QueueFailure } from "../backend.ts";
+import type { ChangeOptions } from "../backend.ts";
+import { QueueError, type QueueFailure } from "../../../plumbing/shards/errors.ts";
 import { assert } from "../../../../../core/kernel/assert.ts";
 import type { RequestId, Settlement, SettlementResult } from "../../../../../core/queue/types.ts";
 import type { Register, RunContext } from "../../../plumbing/handlers/handler.ts";

@@ -1,6 +1,7 @@
+import { QueueError } from "../../../plumbing/shards/errors.ts";
 import { ApiError, badField } from "../../../../../api/errors.ts";
 import type { JsonBytes } from "../../../../../api/json-text.ts";
-import { type ChangeOptions, type Durability, type QueueBackend, QueueError } from "../backend.ts";
+import type { ChangeOptions, Durability, QueueBackend } from "../backend.ts";
 import { limits } from "../../../../../core/kernel/limits.ts";
 import type { NewMessage, RequestId } from "../../../../../core/queue/types.ts";
 import type { AccessGate } from "../../../plumbing/access/gate.ts";
@@ -104,17 +105,6 @@ export function changeOptions(
     throw new ApiError("limit", { details: { limit: "maxRequestWindow" } });
   }
   return { requestId, sender };
-}
-
-/** Converts a {@link QueueError} to an `ApiError`. Other errors pass through. */
-export function queueApiError(error: unknown): unknown {
-  if (!(error instanceof QueueError)) return error;
-  const { code, message, refusal } = error;
-  // The client of an aborted request has disconnected and reads no reply.
-  if (code === "aborted") return new ApiError("outcome_unknown");
-  if (refusal !== undefined) return new ApiError("limit", refusal);
-  // Keep the backend's message if it has one.
-  return new ApiError(code, message === code ? {} : { message });
 }
 
 /** Retrying a publish can duplicate the message, so its `outcome_unknown` error explains how to retry safely. */

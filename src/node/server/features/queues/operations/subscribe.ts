@@ -1,7 +1,8 @@
 import { ApiError } from "../../../../../api/errors.ts";
 import type { JsonBytes } from "../../../../../api/json-text.ts";
 import { subscribe } from "../../../../../api/queues/messages.ts";
-import { QueueError, type Subscribed, type SubscribeRequest } from "../backend.ts";
+import { QueueError } from "../../../plumbing/shards/errors.ts";
+import type { Subscribed, SubscribeRequest } from "../backend.ts";
 import { endsDeliveries } from "../../../../../core/queue/subscribe.ts";
 import type { Register } from "../../../plumbing/handlers/handler.ts";
 import { abandon, deliveryOutput } from "./messages.ts";

@@ -1,5 +1,6 @@
 import { NO_BOUNDS, type QueueBounds } from "../../../../../core/queue/bounds.ts";
-import { type ChangeOptions, QueueError } from "../backend.ts";
+import type { ChangeOptions } from "../backend.ts";
+import { QueueError } from "../../../plumbing/shards/errors.ts";
 import type { Effect, RedisArgument } from "../../../../io/redis/connection.ts";
 import type { RedisRouter } from "../../../../io/redis/router.ts";
 import { type QueueFunction, queueFunctions } from "./functions.ts";
@@ -7,7 +8,7 @@ import type { RedisKeys } from "./keys.ts";
 import type { BasicCommand } from "../../../../../core/queue/commands.ts";
 import { fingerprint } from "../../../../../core/shard/commands.ts";
 import { shapeOf } from "../../../../../core/shard/request-ids.ts";
-import { refusal } from "../embedded/shard-client.ts";
+import { refusal } from "../../../plumbing/shards/shard-client.ts";
 import { asStep } from "../../../plumbing/telemetry/tracing/trace.ts";
 import type { QueueIndex } from "./queue-index.ts";
 import { type Answer, left, Upkeep } from "./upkeep.ts";

@@ -1,4 +1,5 @@
-import { QueueError, type SubscribeRequest } from "../backend.ts";
+import { QueueError } from "../../../plumbing/shards/errors.ts";
+import type { SubscribeRequest } from "../backend.ts";
 import { decodeRecord } from "./records.ts";
 import { EPOCH_SECONDS } from "./functions.ts";
 import { isLastAttempt } from "../../../../../core/queue/settings.ts";

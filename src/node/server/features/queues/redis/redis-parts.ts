@@ -6,7 +6,7 @@ import { RedisRouter } from "../../../../io/redis/router.ts";
 import { RedisKeys } from "./keys.ts";
 import { RedisNotifications } from "./notifications.ts";
 import type { Receipt } from "../../../../../core/queue/types.ts";
-import { QueueError } from "../backend.ts";
+import { QueueError } from "../../../plumbing/shards/errors.ts";
 import { ScheduleFirer } from "../embedded/schedule-firer.ts";
 import { AllReceivers } from "./all-receivers.ts";
 import { QueueCalls } from "./queue-calls.ts";

@@ -1,17 +1,6 @@
 import type { CancelSignal } from "../../../../../core/kernel/interrupt.ts";
-import {
-  type QueryOptions,
-  type BrowseRequest,
-  type ChangeOptions,
-  type Durability,
-  type QueueBackend,
-  type QueueCapabilities,
-  QueueError,
-  type ReceiveRequest,
-  type Subscribed,
-  type SubscribeOptions,
-  type SubscribeRequest,
-} from "../backend.ts";
+import type { QueryOptions, BrowseRequest, ChangeOptions, Durability, QueueBackend, QueueCapabilities, ReceiveRequest, Subscribed, SubscribeOptions, SubscribeRequest } from "../backend.ts";
+import { QueueError } from "../../../plumbing/shards/errors.ts";
 import type { RedisArgument } from "../../../../io/redis/connection.ts";
 import type { RedisRouter } from "../../../../io/redis/router.ts";
 import { encodeRecord } from "./records.ts";
@@ -38,7 +27,7 @@ import type {
 } from "../../../../../core/queue/types.ts";
 import { viewSchedule } from "../../../../../core/queue/views.ts";
 import { checkAttributes, checkSettings } from "../capabilities.ts";
-import { endsOf } from "../embedded/shard-client.ts";
+import { endsOf } from "../embedded/shard-messages.ts";
 import { browse, lookAt } from "./browse.ts";
 import { dropOne } from "./drop.ts";
 import { searchRedis } from "./search.ts";

@@ -6,7 +6,7 @@ import type { Schedule } from "../../../../../core/queue/types.ts";
 import type { ScheduleState } from "../../../../../core/queue/views.ts";
 import type { FiredShard } from "../embedded/schedule-firer.ts";
 import { limitReached } from "../../../../../core/machine/types.ts";
-import { isQueueFull } from "../embedded/shard-client.ts";
+import { isQueueFull } from "../embedded/shard-messages.ts";
 import type { QueueCalls } from "./queue-calls.ts";
 import type { QueueIndex } from "./queue-index.ts";
 

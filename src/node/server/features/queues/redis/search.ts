@@ -10,7 +10,8 @@ import type { SearchCursor } from "../../../../../core/search/message-cursor.ts"
 import { isMatch } from "../../../../../core/queue/search/matching.ts";
 import type { MessageState, MessageView } from "../../../../../core/queue/types.ts";
 import { Matcher } from "../../../../../core/search/matcher.ts";
-import { type ChangeOptions, type FoundMessages, QueueError, type QueueSearch } from "../backend.ts";
+import type { ChangeOptions, FoundMessages, QueueSearch } from "../backend.ts";
+import { QueueError } from "../../../plumbing/shards/errors.ts";
 import { lookAtAll, numbersOut, readBatch } from "./browse.ts";
 import { dropOne } from "./drop.ts";
 import { messageNumber } from "./message-ids.ts";

@@ -1,7 +1,8 @@
-import { QueueError, type Subscribed, type SubscribeOptions, type SubscribeRequest } from "../backend.ts";
+import { QueueError } from "../../../plumbing/shards/errors.ts";
+import type { Subscribed, SubscribeOptions, SubscribeRequest } from "../backend.ts";
 import { endsDeliveries } from "../../../../../core/queue/subscribe.ts";
 import type { Receipt, SettlementResult } from "../../../../../core/queue/types.ts";
-import { endsOf } from "../embedded/shard-client.ts";
+import { endsOf } from "../embedded/shard-messages.ts";
 import { isReceiptOf } from "./receipts.ts";
 import { NO_WAITERS, type WorkerRequest } from "./reception.ts";
 import type { RedisParts } from "./redis-parts.ts";

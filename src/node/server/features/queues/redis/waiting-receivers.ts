@@ -1,5 +1,5 @@
 import { sleep } from "../../../plumbing/base/promises.ts";
-import { QueueError } from "../backend.ts";
+import { QueueError } from "../../../plumbing/shards/errors.ts";
 import type { CancelSignal } from "../../../../../core/kernel/interrupt.ts";
 import { limits } from "../../../../../core/kernel/limits.ts";
 import type { Delivery, SettlementResult } from "../../../../../core/queue/types.ts";

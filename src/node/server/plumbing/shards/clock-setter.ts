@@ -1,7 +1,6 @@
-import { setClock } from "../../../../../core/shard/commands.ts";
-import type { ReportedShard } from "../metrics/queue-sources.ts";
+import { setClock } from "../../../../core/shard/commands.ts";
 import { submit } from "./shard-client.ts";
-import type { HostedShard } from "./shard-machines.ts";
+import type { HostedShard } from "./hosted-shard.ts";
 
 /** How far a shard's wall time may drift before it is corrected. A dead letter's timestamp may be off by this much. */
 const MAX_DRIFT_MS = 2_000;
@@ -16,7 +15,7 @@ export class ClockSetter {
   /** When each shard's clock was last corrected, in lease time. */
   private readonly lastSetMs = new Map<number, number>();
 
-  constructor(private readonly shards: readonly (HostedShard & ReportedShard)[]) {}
+  constructor(private readonly shards: readonly HostedShard[]) {}
 
   tick(wallMs: number): void {
     for (const shard of this.shards) {

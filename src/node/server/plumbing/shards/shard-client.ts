@@ -1,18 +1,17 @@
-import { ApiError, badField } from "../../../../../api/errors.ts";
-import { shownName } from "../../../../../api/names.ts";
-import { type QueueFailure, QueueError } from "../backend.ts";
-import { assert } from "../../../../../core/kernel/assert.ts";
-import { capability, supports } from "../../../../../core/kernel/feature-level.ts";
-import type { Declared, PlainCommand, ShardCommand } from "../../../../../core/shard/commands.ts";
-import type { ShardRefusal } from "../../../../../core/tenant/results.ts";
-import type { ShardResult } from "../../../../../core/shard/results.ts";
-import type { ShardAnswer, ShardQuery } from "../../../../../core/shard/queries.ts";
-import type { StoredMessageView } from "../../../../../core/queue/views.ts";
-import type { MessageView, Receipt, RequestId, SettlementResult } from "../../../../../core/queue/types.ts";
-import type { NumberedCommand } from "../../../../../core/shard/request-ids.ts";
-import type { GroupId } from "../../../../../core/raft/types.ts";
-import { GroupError, type SubmitOptions } from "../../../plumbing/groups/control-group.ts";
-import type { GroupClient } from "../../../plumbing/groups/group-client.ts";
+import { ApiError, badField } from "../../../../api/errors.ts";
+import { shownName } from "../../../../api/names.ts";
+import { type QueueFailure, QueueError } from "./errors.ts";
+import { assert } from "../../../../core/kernel/assert.ts";
+import { capability, supports } from "../../../../core/kernel/feature-level.ts";
+import type { Declared, PlainCommand, ShardCommand } from "../../../../core/shard/commands.ts";
+import type { ShardRefusal } from "../../../../core/tenant/results.ts";
+import type { ShardResult } from "../../../../core/shard/results.ts";
+import type { ShardAnswer, ShardQuery } from "../../../../core/shard/queries.ts";
+import type { RequestId } from "../../../../core/queue/types.ts";
+import type { NumberedCommand } from "../../../../core/shard/request-ids.ts";
+import type { GroupId } from "../../../../core/raft/types.ts";
+import { GroupError, type SubmitOptions } from "../groups/control-group.ts";
+import type { GroupClient } from "../groups/group-client.ts";
 
 /** A queue shard, which this node may or may not replicate. */
 export interface QueueShard {
@@ -98,57 +97,9 @@ export function hasLevel(shard: QueueShard, level: number): Promise<boolean> {
   return shard.hasLevel(level).catch(rethrow);
 }
 
-/** Whether the shard can store the reason of a nack. @throws {QueueError} */
-export function storesReasons(shard: QueueShard): Promise<boolean> {
-  return shard.hasLevel(capability.queueCorrections).catch(rethrow);
-}
-
-/** Whether the shard can store the name and capacity that a worker reports. @throws {QueueError} */
-export async function storesReports(shard: QueueShard): Promise<boolean> {
-  // A new shard starts at a low feature level and soon jumps to the highest that the nodes support. Wait for that jump,
-  // or a worker's first report would be dropped.
-  await reachLevel(shard, capability.requestIds);
-  return shard.hasLevel(capability.namedWorkers).catch(rethrow);
-}
-
 /** @throws {QueueError} @throws {ApiError} `feature_level` */
 export async function reachLevel(shard: QueueShard, level: number): Promise<void> {
   await passLevel(shard, level)?.catch(rethrow);
-}
-
-/**
- * Returns one result per receipt. A receipt that fails `isOwn` gets `unknown_receipt`.
- *
- * @param ends the results of the receipts that pass `isOwn`, in order
- */
-export function endsOf(
-  receipts: readonly Receipt[],
-  isOwn: (receipt: Receipt) => boolean,
-  ends: readonly SettlementResult[],
-): readonly SettlementResult[] {
-  if (ends.length === receipts.length) return ends;
-  let next = 0;
-  return receipts.map((receipt) => (isOwn(receipt) ? ends[next++] : undefined) ?? "unknown_receipt");
-}
-
-/** Builds a message id. It includes the shard, because message numbers are unique only within a shard. */
-export function idOf({ group }: QueueShard, message: number): string {
-  return `${group}-${message}`;
-}
-
-/** @returns undefined if the id is malformed or belongs to another shard */
-export function numberOf({ group }: QueueShard, id: string): number | undefined {
-  const match = /^(\d{1,4})-(\d{1,16})$/.exec(id);
-  const number = match !== null && Number(match[1]) === group ? Number(match[2]) : 0;
-  return Number.isSafeInteger(number) && number > 0 ? number : undefined;
-}
-
-export function viewOf(
-  shard: QueueShard,
-  { message, dueAtMs, ...view }: StoredMessageView,
-  nowMs: number,
-): MessageView {
-  return { ...view, id: idOf(shard, message), dueInMs: Math.max(0, dueAtMs - nowMs) };
 }
 
 /** Converts a {@link GroupError} to a {@link QueueError}. Other errors pass through. */
@@ -160,12 +111,6 @@ export function toQueueError(error: unknown): unknown {
 
 function rethrow(error: unknown): never {
   throw toQueueError(error);
-}
-
-/** Whether the error says that the queue's own size bound has refused the messages (rule U9). */
-export function isQueueFull(error: unknown): boolean {
-  const limit = error instanceof ApiError ? error.details?.["limit"] : undefined;
-  return limit === "queueMaxMessages" || limit === "queueMaxBytes";
 }
 
 export function refusal(error: ShardRefusal): QueueError | ApiError {

@@ -1,0 +1,60 @@
+/** What the handlers of messages need beyond a shard's client. */
+import { ApiError } from "../../../../../api/errors.ts";
+import { capability } from "../../../../../core/kernel/feature-level.ts";
+import type { MessageView, Receipt, SettlementResult } from "../../../../../core/queue/types.ts";
+import type { StoredMessageView } from "../../../../../core/queue/views.ts";
+import { hasLevel, type QueueShard, reachLevel } from "../../../plumbing/shards/shard-client.ts";
+
+/** Whether the shard can store the reason of a nack. @throws {QueueError} */
+export function storesReasons(shard: QueueShard): Promise<boolean> {
+  return hasLevel(shard, capability.queueCorrections);
+}
+
+/** Whether the shard can store the name and capacity that a worker reports. @throws {QueueError} */
+export async function storesReports(shard: QueueShard): Promise<boolean> {
+  // A new shard starts at a low feature level and soon jumps to the highest that the nodes support. Wait for that jump,
+  // or a worker's first report would be dropped.
+  await reachLevel(shard, capability.requestIds);
+  return hasLevel(shard, capability.namedWorkers);
+}
+
+/**
+ * Returns one result per receipt. A receipt that fails `isOwn` gets `unknown_receipt`.
+ *
+ * @param ends the results of the receipts that pass `isOwn`, in order
+ */
+export function endsOf(
+  receipts: readonly Receipt[],
+  isOwn: (receipt: Receipt) => boolean,
+  ends: readonly SettlementResult[],
+): readonly SettlementResult[] {
+  if (ends.length === receipts.length) return ends;
+  let next = 0;
+  return receipts.map((receipt) => (isOwn(receipt) ? ends[next++] : undefined) ?? "unknown_receipt");
+}
+
+/** Builds a message id. It includes the shard, because message numbers are unique only within a shard. */
+export function idOf({ group }: QueueShard, message: number): string {
+  return `${group}-${message}`;
+}
+
+/** @returns undefined if the id is malformed or belongs to another shard */
+export function numberOf({ group }: QueueShard, id: string): number | undefined {
+  const match = /^(\d{1,4})-(\d{1,16})$/.exec(id);
+  const number = match !== null && Number(match[1]) === group ? Number(match[2]) : 0;
+  return Number.isSafeInteger(number) && number > 0 ? number : undefined;
+}
+
+export function viewOf(
+  shard: QueueShard,
+  { message, dueAtMs, ...view }: StoredMessageView,
+  nowMs: number,
+): MessageView {
+  return { ...view, id: idOf(shard, message), dueInMs: Math.max(0, dueAtMs - nowMs) };
+}
+
+/** Whether the error says that the queue's own size bound has refused the messages (rule U9). */
+export function isQueueFull(error: unknown): boolean {
+  const limit = error instanceof ApiError ? error.details?.["limit"] : undefined;
+  return limit === "queueMaxMessages" || limit === "queueMaxBytes";
+}

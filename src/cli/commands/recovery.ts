@@ -6,12 +6,7 @@ import { StartError } from "../../core/kernel/start-error.ts";
 import { type Bootstrapped, MAX_EARLIER_TOKEN } from "../../node/offline/bootstrap-cluster.ts";
 import type { LedgerExtent } from "../../node/offline/kept-ledger.ts";
 import { recoverSurvivor, type Survey, surveySurvivor } from "../../node/offline/recover-survivor.ts";
-import {
-  type BackupInput,
-  checkBackup,
-  type ReadBackup,
-  restoreBackup,
-} from "../../node/offline/restore-backup.ts";
+import { type BackupInput, checkBackup, type ReadBackup, restoreBackup } from "../../node/offline/restore-backup.ts";
 import { readGenesis } from "../../node/server/features/ledger/genesis.ts";
 import { NotProvenError } from "../../node/server/features/ledger/verify-text.ts";
 import { readFault, STANDARD_STREAM } from "../../api/text/read-file.ts";

@@ -15,7 +15,11 @@ export class JobReader {
   constructor(private readonly table: JobTable) {}
 
   /** @param nowMs lease time. A node must pass the current time, because the last log entry's time may be old. */
-  query<Query extends JobQuery>(prefix: string, query: Query, nowMs: number = this.table.deps.nowMs): AnswerOf<Query["type"]> {
+  query<Query extends JobQuery>(
+    prefix: string,
+    query: Query,
+    nowMs: number = this.table.deps.nowMs,
+  ): AnswerOf<Query["type"]> {
     return answer(this.table, prefix, query, nowMs) as AnswerOf<Query["type"]>;
   }
 

@@ -8,7 +8,18 @@ import type { Tenant, TenantContext } from "../tenant/tenant.ts";
 import { changes, type Transitions } from "../tenant/transitions.ts";
 import { answer } from "./answer.ts";
 import { rebuild, shorten } from "./kept-replies.ts";
-import { isReservedBatch, type JobBatch, jobBound, type JobHost, jobResults, type JobsResult, jobsUnchanged, runJobRequest, runJobs, setJobBound } from "./log-commands.ts";
+import {
+  isReservedBatch,
+  type JobBatch,
+  jobBound,
+  type JobHost,
+  jobResults,
+  type JobsResult,
+  jobsUnchanged,
+  runJobRequest,
+  runJobs,
+  setJobBound,
+} from "./log-commands.ts";
 import { runMaintenance } from "./maintenance.ts";
 import { jobAnswer, jobQuery } from "./queries.ts";
 import { JobTable, type JobTableDependencies } from "./table.ts";

@@ -11,7 +11,18 @@ import { DEFAULT_SETTINGS } from "./settings.ts";
 import { findMessage } from "./single.ts";
 import type { QueueState } from "./state.ts";
 import type { MessageState, StoredRecord, WorkerView } from "./types.ts";
-import { loadOf, type QueueLoad, type QueueView, schedulesOf, type ScheduleState, type StoredMessageView, viewFound, viewMessages, viewOf, workersOf } from "./views.ts";
+import {
+  loadOf,
+  type QueueLoad,
+  type QueueView,
+  schedulesOf,
+  type ScheduleState,
+  type StoredMessageView,
+  viewFound,
+  viewMessages,
+  viewOf,
+  workersOf,
+} from "./views.ts";
 import { wallTimeAt } from "./wall-clock.ts";
 
 /**

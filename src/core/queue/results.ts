@@ -1,7 +1,20 @@
 import { unreachable } from "../kernel/assert.ts";
 import { capability } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
-import { byte, type Field, flag, joined, list, oneOf, storedAs, struct, upTo, type ValueOf, type Values, varint } from "../machine/fields.ts";
+import {
+  byte,
+  type Field,
+  flag,
+  joined,
+  list,
+  oneOf,
+  storedAs,
+  struct,
+  upTo,
+  type ValueOf,
+  type Values,
+  varint,
+} from "../machine/fields.ts";
 import { variant, type VariantValue } from "../machine/variants.ts";
 import { bytesUpTo } from "../tenant/results.ts";
 import { changes, type Transitions } from "../tenant/transitions.ts";

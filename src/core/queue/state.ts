@@ -16,24 +16,24 @@ import type { QueueResult } from "./results.ts";
 import { NumberWindows } from "./search/windows.ts";
 
 export type QueueLimits = MachineLimits<
-    | "maxQueues"
-    | "maxMessages"
-    | "maxQueuedBytes"
-    | "maxReceivers"
-    | "maxReceiveBytes"
-    | "maxDedupeIds"
-    | "maxInFlight"
-    | "maxRequestClients"
-    | "requestClientKeepMs"
-    | "maxSchedulesPerQueue"
-    | "maxPushes"
-    | "maxHotMessages"
-    | "maxHotBytes"
-    | "headMessages"
-    | "pageMessages"
-    | "pageBytes"
-    | "minPagedBodyBytes"
-  >;
+  | "maxQueues"
+  | "maxMessages"
+  | "maxQueuedBytes"
+  | "maxReceivers"
+  | "maxReceiveBytes"
+  | "maxDedupeIds"
+  | "maxInFlight"
+  | "maxRequestClients"
+  | "requestClientKeepMs"
+  | "maxSchedulesPerQueue"
+  | "maxPushes"
+  | "maxHotMessages"
+  | "maxHotBytes"
+  | "headMessages"
+  | "pageMessages"
+  | "pageBytes"
+  | "minPagedBodyBytes"
+>;
 
 /** What has a deadline. A message has its own only while it is in flight. Otherwise its queue's deadline covers it. */
 export type QueueDue = Message | Receiver | Queue | DedupeRecord | Subscription;

@@ -2,13 +2,7 @@ import { assert } from "../kernel/assert.ts";
 import { ByteReader, type ByteWriter, demand } from "../kernel/bytes.ts";
 import { Heap, type HeapElement } from "../kernel/heap.ts";
 import { limits } from "../kernel/limits.ts";
-import {
-  type BlockReader,
-  type BlockWriter,
-  type Pieces,
-  readBytes,
-  writeBytes,
-} from "../kernel/snapshot-blocks.ts";
+import { type BlockReader, type BlockWriter, type Pieces, readBytes, writeBytes } from "../kernel/snapshot-blocks.ts";
 import { readPageContent, type SnapshotPiece } from "../kernel/snapshot-pages.ts";
 import type { Steps } from "../kernel/steps.ts";
 import { FloatColumn, IntColumn } from "./columns.ts";

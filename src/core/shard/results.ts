@@ -65,7 +65,12 @@ export function weightOf(kept: KeptReply): number {
 }
 
 /** Adds an outcome to the state hash, because replicas must also agree on their replies (rule R8). */
-export function noteResult(notes: Transitions, ingress: number, sequence: number, result: ShardResult | undefined): void {
+export function noteResult(
+  notes: Transitions,
+  ingress: number,
+  sequence: number,
+  result: ShardResult | undefined,
+): void {
   if (result === undefined) return notes.note(changes.result, ingress, sequence);
   const code = result.type === "error" ? 32 + ERROR_CODES.indexOf(result.code) : variantOf(result).code;
   notes.note(changes.result, ingress, sequence, code);

@@ -35,12 +35,19 @@ const answers = [
   variant({ type: "topics", code: 48, fields: { topics: list(topicView) } }),
 ] as const;
 
-function answer({ tables: { topics } }: TopicHost, query: VariantValue<(typeof queries)[number]>): VariantValue<(typeof answers)[number]> {
+function answer(
+  { tables: { topics } }: TopicHost,
+  query: VariantValue<(typeof queries)[number]>,
+): VariantValue<(typeof answers)[number]> {
   switch (query.type) {
     case "events":
       return { type: "events", page: topics.isInterrupted ? undefined : readEvents(topics, query) };
     case "topic":
-      return { type: "topic", view: viewTopic(topics, query.topic), subscriptions: viewSubscriptions(topics, query.topic) };
+      return {
+        type: "topic",
+        view: viewTopic(topics, query.topic),
+        subscriptions: viewSubscriptions(topics, query.topic),
+      };
     case "topics":
       return { type: "topics", topics: listTopics(topics, query) };
   }

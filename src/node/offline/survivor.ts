@@ -27,7 +27,13 @@ import { LogDamageError, LogFormatError, SnapshotFormatError, SnapshotLostError 
 import type { SegmentedLog } from "../../core/wal/log.ts";
 import { readKept } from "../../core/wal/snapshot-content.ts";
 import { type FoundStore, scanStore } from "../../core/wal/snapshot-store.ts";
-import { groupsOf, kindOf, type MachineFor, machineOf, openCheckpoints } from "../server/plumbing/groups/group-kinds.ts";
+import {
+  groupsOf,
+  kindOf,
+  type MachineFor,
+  machineOf,
+  openCheckpoints,
+} from "../server/plumbing/groups/group-kinds.ts";
 import type { Progress } from "./bootstrap-cluster.ts";
 import { type SurvivingLedger, readKeptLedger } from "./kept-ledger.ts";
 

@@ -237,7 +237,9 @@ export class ShardJudge {
       const named = command.messages.flatMap(({ message: number, attempt }) => {
         const message = this.live.get(number);
         const isEnded = message?.attempt === attempt && message.inFlight === undefined;
-        return isEnded && !this.isOverdue(message, machine) && !machine.queues.message(message.queue, number) ? [message] : [];
+        return isEnded && !this.isOverdue(message, machine) && !machine.queues.message(message.queue, number)
+          ? [message]
+          : [];
       });
       check(new Set(named).size <= count, "U6 only moved dead letters are dropped", () => `${count} were reported`);
       this.dropped(named);

@@ -10,7 +10,13 @@ import type { ControlResult } from "../../../src/core/control/types.ts";
 import type { MachineEntry } from "../../../src/core/machine/types.ts";
 import * as queueCodec from "../../../src/core/shard/commands.ts";
 import { decodePage, encodePage, type PagedMessage } from "../../../src/core/queue/pages.ts";
-import { decodeAnswer, encodeAnswer, decodeQuery, encodeQuery, type ShardQuery } from "../../../src/core/shard/queries.ts";
+import {
+  decodeAnswer,
+  encodeAnswer,
+  decodeQuery,
+  encodeQuery,
+  type ShardQuery,
+} from "../../../src/core/shard/queries.ts";
 import { ShardMachine } from "../../../src/core/shard/shard-machine.ts";
 import { decodeResult, encodeResult } from "../../../src/core/shard/results.ts";
 import { joined } from "../../support/cluster/backup-file.ts";

@@ -29,7 +29,16 @@ import {
   listWorkers,
   queueStatistics,
 } from "../../../src/api/queues/views.ts";
-import type { QueryOptions, BrowseRequest, ChangeOptions, Durability, QueueBackend, ReceiveRequest, Subscribed, SubscribeRequest } from "../../../src/node/server/features/queues/backend.ts";
+import type {
+  QueryOptions,
+  BrowseRequest,
+  ChangeOptions,
+  Durability,
+  QueueBackend,
+  ReceiveRequest,
+  Subscribed,
+  SubscribeRequest,
+} from "../../../src/node/server/features/queues/backend.ts";
 import { QueueError, type QueueFailure } from "../../../src/node/server/plumbing/shards/errors.ts";
 import { JsonSplit } from "../../../src/api/text/json-split.ts";
 import type { QueueSettings } from "../../../src/core/queue/queue-settings.ts";

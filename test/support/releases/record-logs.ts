@@ -23,7 +23,7 @@ const { lockLog, queueRun, topicRun, QUEUE_LIMITS, SMALL_QUEUES } = await import
 const { Harness } = await importFrom<typeof QueueHarness>(release, "test/unit/core/queue/harness.ts");
 
 async function machineCode(): Promise<MachineCode> {
-  const paths = ["kernel/limits", "kernel/snapshot-pages", "control/control-machine", "queue/queue-machine"];
+  const paths = ["kernel/limits", "kernel/snapshot-pages", "control/control-machine", "shard/shard-machine"];
   const modules = await Promise.all(paths.map((path) => importFrom<object>(release, `src/core/${path}.ts`)));
   return Object.assign({}, ...modules) as MachineCode;
 }

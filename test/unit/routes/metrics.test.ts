@@ -74,9 +74,7 @@ test("queue metrics sum over all shards, and are zero without shards", async () 
     "mufakat_queue_receivers",
   ];
   expect(names.map((name) => shown.get(name))).toEqual([3, 40, 500, 6, 7]);
-  const none = parse(
-    await new Metrics(sources, [queueMetrics(() => countQueues([]), undefined)]).text(),
-  );
+  const none = parse(await new Metrics(sources, [queueMetrics(() => countQueues([]), undefined)]).text());
   expect(names.map((name) => none.get(name))).toEqual([0, 0, 0, 0, 0]);
 });
 

@@ -18,7 +18,7 @@ test("a wait notices work that came without an entry, in a snapshot or after the
   });
   const read = async () => ({ type: "jobs", answer: work() });
   const shard = {
-    machine: { queryJobs: work },
+    machine: { jobs: { query: work }, onChanged() {} },
     isElsewhere: () => false,
     leaseTimeMs: () => nowMs,
     read,

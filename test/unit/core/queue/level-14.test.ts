@@ -85,7 +85,10 @@ describe("a shard that has risen from level 14 to 15", () => {
     expect(shard.machine.jobs.boundBytes).toBe(0);
     shard.ask(SET_JOB_BOUND);
     expect(formatOf(shard)).toBe(11);
-    expect(shard.restored()).toMatchObject({ jobs: { boundBytes: 300 }, queues: { defaultBounds: { maxMessages: 30 } } });
+    expect(shard.restored()).toMatchObject({
+      jobs: { boundBytes: 300 },
+      queues: { defaultBounds: { maxMessages: 30 } },
+    });
   });
 
   test("reports them in answers with new codes", () => {

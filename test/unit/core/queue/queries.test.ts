@@ -1,7 +1,13 @@
 import { describe, expect, test } from "bun:test";
 import { encodeCommand, type ShardCommand } from "../../../../src/core/shard/commands.ts";
 import { decodeResult, encodeResult, type ShardResult } from "../../../../src/core/shard/results.ts";
-import { decodeAnswer, encodeAnswer, decodeQuery, encodeQuery, type ShardQuery } from "../../../../src/core/shard/queries.ts";
+import {
+  decodeAnswer,
+  encodeAnswer,
+  decodeQuery,
+  encodeQuery,
+  type ShardQuery,
+} from "../../../../src/core/shard/queries.ts";
 import { ShardMachine } from "../../../../src/core/shard/shard-machine.ts";
 import { DEFAULT_SETTINGS } from "../../../../src/core/queue/settings.ts";
 

@@ -138,7 +138,10 @@ describe("a limit", () => {
     }
     harness.publish("b", "stays");
     harness.publish("c", "x");
-    expect(harness.machine.queues.page({ prefix: "", after: "", limit: 9 }).map(({ queue }) => queue)).toEqual(["b", "c"]);
+    expect(harness.machine.queues.page({ prefix: "", after: "", limit: 9 }).map(({ queue }) => queue)).toEqual([
+      "b",
+      "c",
+    ]);
     const refused = harness.ask(publishOf("x"));
     expect(refused).toEqual({ type: "error", code: "limit", limit: "maxQueues" });
   });

@@ -64,7 +64,13 @@ describe("one message of a long backlog", () => {
     expect(harness.bodies("q", "dead")).toEqual(dead.map(String));
     expect(harness.bodies("q", "ready")).toEqual(revived.toSorted((a, b) => a - b).map(String));
     const bytes = [...dead, ...revived].reduce((sum, number) => sum + `${number}`.length, 0);
-    expect(harness.machine.queues.view("q")).toMatchObject({ bytes, dead: 200, ready: 100, purged: 100, redriven: 100 });
+    expect(harness.machine.queues.view("q")).toMatchObject({
+      bytes,
+      dead: 200,
+      ready: 100,
+      purged: 100,
+      redriven: 100,
+    });
     expect(harness.machine.queues.counts).toMatchObject({ messages: 300, bytes });
   });
 

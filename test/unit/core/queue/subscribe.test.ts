@@ -86,8 +86,8 @@ class Workers {
   }
 
   get inFlight(): string[] {
-    return this.steady.machine
-      .queues.messages("q", "in_flight", 0, 1_000)
+    return this.steady.machine.queues
+      .messages("q", "in_flight", 0, 1_000)
       .map((each) => `${each.message}/${each.attempt}`)
       .sort();
   }

@@ -168,7 +168,7 @@ describe("the sender reaches the place where the change may wait", () => {
   test("for job commands", async () => {
     const seen: unknown[] = [];
     const submit = async (_: unknown, options: unknown) => (seen.push(options), { type: "jobs", bytes: [] });
-    const shard = { machine: {}, featureLevel: () => Infinity, client: { submit } };
+    const shard = { machine: { onChanged() {} }, featureLevel: () => Infinity, client: { submit } };
     await new JobShards([shard as never], systemClock)
       .execute({ prefix: "bull", commands: [] }, { sender })
       .catch(() => {});

@@ -108,7 +108,9 @@ describe.if(has("redis-server"))("a Redis Cluster", () => {
     await using node = await openRedisQueues(cluster.url, { clusterName: "index", timings });
     await node.queues.statistics("yearly");
     await eventually(async () => (await node.queues.list(ALL)).length === 1, { what: "it is listed" });
-    await eventually(() => [...node.parts.schedules.machine.queues.allSchedules()].length === 1, { what: "it is loaded" });
+    await eventually(() => [...node.parts.schedules.machine.queues.allSchedules()].length === 1, {
+      what: "it is loaded",
+    });
   }, 60_000);
 
   test("names a missing permission, uncovered slots, and a server that is not one of a Cluster", async () => {

@@ -7,7 +7,6 @@ import { nodeLimits } from "../../../limits.ts";
 import { submit } from "../../plumbing/shards/shard-client.ts";
 import type { HostedShard } from "../../plumbing/shards/hosted-shard.ts";
 
-
 /** The interval between trims. An event survives at least one interval, so that a running listener can read it. */
 export const TRIM_EVERY_MS = 1_000;
 const WARN_EVERY_MS = 60_000;

@@ -4,7 +4,13 @@ import { type AnswerOf, isEmpty, type JobQuery } from "../../../../core/jobs/que
 import { capability } from "../../../../core/kernel/feature-level.ts";
 import type { CancelSignal } from "../../../../core/kernel/interrupt.ts";
 import { decode } from "../../../../core/machine/variants.ts";
-import { type JobBatch, type JobReceipt, jobReceipt, runJobRequest, runJobs } from "../../../../core/jobs/log-commands.ts";
+import {
+  type JobBatch,
+  type JobReceipt,
+  jobReceipt,
+  runJobRequest,
+  runJobs,
+} from "../../../../core/jobs/log-commands.ts";
 import { shardOf } from "../../../../core/ring/shard-of.ts";
 import { Observers } from "../../plumbing/groups/observers.ts";
 import type { ChangeOptions } from "../queues/backend.ts";

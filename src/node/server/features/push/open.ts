@@ -18,7 +18,11 @@ export interface PushContext extends NodeContext {
 }
 
 /** Starts push delivery: the messages of each queue that has a push target are sent to its HTTP endpoint. */
-export function openPush(context: PushContext, { shards }: ShardSubsystem, { store, checkingNames }: QueueSubsystem): Subsystem {
+export function openPush(
+  context: PushContext,
+  { shards }: ShardSubsystem,
+  { store, checkingNames }: QueueSubsystem,
+): Subsystem {
   const { clock, endpoints, tracer } = context.push;
   const deps: PusherDependencies = {
     clock,

@@ -46,7 +46,13 @@ export function openQueues(context: QueueContext, { shards, pacer }: ShardSubsys
   const { nodeId, metricsQueues = DEFAULT_METRICS_QUEUES } = context.configuration;
   const wallMs = (): number => context.clock.wallMs();
   const admit = (): void => context.group.admit();
-  const embedded = { shards, shardOf: (queue: string) => shardOf(queue, shards.length), nonce: randomNonce, wallMs, admit };
+  const embedded = {
+    shards,
+    shardOf: (queue: string) => shardOf(queue, shards.length),
+    nonce: randomNonce,
+    wallMs,
+    admit,
+  };
   const queues = shards.length === 0 ? redis : new EmbeddedQueues(embedded);
   const firer = new ScheduleFirer(shards, log);
   const hasRoom = (): boolean => context.group.refusalOfNewData() === undefined;

@@ -12,7 +12,11 @@ import { TopicReader } from "./reader.ts";
 import { TopicShards } from "./topic-shards.ts";
 
 /** Topics, which live in the shards. */
-export function openTopics(context: QueueContext, { shards: hosted }: ShardSubsystem, { checkingNames }: QueueSubsystem): Subsystem {
+export function openTopics(
+  context: QueueContext,
+  { shards: hosted }: ShardSubsystem,
+  { checkingNames }: QueueSubsystem,
+): Subsystem {
   const { clock, engine, group, log, queueStore: redis } = context;
   const wallMs = (): number => clock.wallMs();
   const shards = new TopicShards(hosted, wallMs);

@@ -10,7 +10,6 @@ import type { ChangeOptions } from "../queues/backend.ts";
 import { queryShard, reachLevel, submit } from "../../plumbing/shards/shard-client.ts";
 import type { HostedShard } from "../../plumbing/shards/hosted-shard.ts";
 
-
 /** The topic operations that span several shards. `src/core/topics/subscriptions.ts` explains the protocol. */
 export class TopicShards {
   constructor(

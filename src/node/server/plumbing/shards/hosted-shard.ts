@@ -3,7 +3,13 @@ import { unreachable } from "../../../../core/kernel/assert.ts";
 import { capability } from "../../../../core/kernel/feature-level.ts";
 import { CONTROL_GROUP, type GroupId } from "../../../../core/raft/types.ts";
 import type { ShardCommand } from "../../../../core/shard/commands.ts";
-import { decodeAnswer, encodeQuery, levelOfQuery, type ShardAnswer, type ShardQuery } from "../../../../core/shard/queries.ts";
+import {
+  decodeAnswer,
+  encodeQuery,
+  levelOfQuery,
+  type ShardAnswer,
+  type ShardQuery,
+} from "../../../../core/shard/queries.ts";
 import type { ShardResult } from "../../../../core/shard/results.ts";
 import type { ShardMachine } from "../../../../core/shard/shard-machine.ts";
 import type { Engine } from "../../../engine/engine.ts";

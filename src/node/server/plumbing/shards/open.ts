@@ -26,7 +26,15 @@ export interface ShardSubsystem extends Subsystem {
  * @throws {SnapshotFormatError} if this version cannot read a shard's snapshot
  */
 export function* openShards(context: NodeContext, isUsed: boolean): Steps<ShardSubsystem> {
-  const { clock, configuration: { nodeId }, directory, engine, groups, identity, initialMembers } = context;
+  const {
+    clock,
+    configuration: { nodeId },
+    directory,
+    engine,
+    groups,
+    identity,
+    initialMembers,
+  } = context;
   const machines = new Map<GroupId, ShardMachine>();
   const define = (group: GroupId, configuration: Configuration) => {
     const machine = directory === undefined ? new ShardMachine() : newShardMachine(directory);

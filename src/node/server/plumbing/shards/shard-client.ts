@@ -58,7 +58,8 @@ export async function submit<Command extends PlainCommand, Result>(
   try {
     const waiting = passLevel(shard, level);
     if (waiting !== undefined) await waiting;
-    const sent: ShardCommand = id === undefined ? command : { type: "numbered", id, command: command as NumberedCommand["command"] };
+    const sent: ShardCommand =
+      id === undefined ? command : { type: "numbered", id, command: command as NumberedCommand["command"] };
     result = await shard.client.submit(sent, options);
   } catch (error) {
     rethrow(error);

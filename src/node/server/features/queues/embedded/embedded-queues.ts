@@ -1,4 +1,16 @@
-import type { BrowseRequest, ChangeOptions, QueryOptions, QueueBackend, QueueCapabilities, QueueCommands, QueueRecords, ReceiveRequest, Subscribed, SubscribeOptions, SubscribeRequest } from "../backend.ts";
+import type {
+  BrowseRequest,
+  ChangeOptions,
+  QueryOptions,
+  QueueBackend,
+  QueueCapabilities,
+  QueueCommands,
+  QueueRecords,
+  ReceiveRequest,
+  Subscribed,
+  SubscribeOptions,
+  SubscribeRequest,
+} from "../backend.ts";
 import { QueueError } from "../../../plumbing/shards/errors.ts";
 import { type Batch, readPage } from "../paging.ts";
 import { ApiError } from "../../../../../api/errors.ts";

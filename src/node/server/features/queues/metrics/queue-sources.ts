@@ -10,7 +10,10 @@ const EMBEDDED_PAGE = 250;
 const REDIS_PAGE = 100;
 
 /** Only a shard's leader reports its queues. A follower that is cut off would show a backlog that is long gone. */
-export function embeddedSource(shards: readonly Pick<HostedShard, "machine" | "leads">[], wallMs: () => number): QueueSource {
+export function embeddedSource(
+  shards: readonly Pick<HostedShard, "machine" | "leads">[],
+  wallMs: () => number,
+): QueueSource {
   return {
     *pages() {
       const startMs = wallMs();

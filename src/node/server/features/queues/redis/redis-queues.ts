@@ -1,5 +1,16 @@
 import type { CancelSignal } from "../../../../../core/kernel/interrupt.ts";
-import type { QueryOptions, BrowseRequest, ChangeOptions, Durability, QueueBackend, QueueCapabilities, ReceiveRequest, Subscribed, SubscribeOptions, SubscribeRequest } from "../backend.ts";
+import type {
+  QueryOptions,
+  BrowseRequest,
+  ChangeOptions,
+  Durability,
+  QueueBackend,
+  QueueCapabilities,
+  ReceiveRequest,
+  Subscribed,
+  SubscribeOptions,
+  SubscribeRequest,
+} from "../backend.ts";
 import { QueueError } from "../../../plumbing/shards/errors.ts";
 import type { RedisArgument } from "../../../../io/redis/connection.ts";
 import type { RedisRouter } from "../../../../io/redis/router.ts";

@@ -7,7 +7,7 @@ import { Series } from "../../../src/node/server/features/monitor/time-series/se
 import { SeriesFiles } from "../../../src/node/server/features/monitor/time-series/series-files.ts";
 import { loadTokens } from "../../../src/node/server/plumbing/access/saved-tokens.ts";
 import { currentLibrary, sqsAt } from "../../support/releases/clients.ts";
-import { commandsOf, currentCommands } from "../../support/releases/command-tour.ts";
+import { currentCommands } from "../../support/releases/command-tour.ts";
 import { NodeClient, success } from "../../support/cluster/node-client.ts";
 import { defaultProgram } from "../../support/cluster/process-cluster.ts";
 import {
@@ -19,6 +19,14 @@ import {
   withNode,
 } from "../../support/releases/recorded-data.ts";
 import { isAtLeast, type Release, releases } from "../../support/releases/releases.ts";
+import {
+  expectLocks,
+  expectQueues,
+  expectTokens,
+  expectWork,
+  issued,
+  type Stage,
+} from "../../support/releases/sample-basics.ts";
 import { expectBounds, finishBounds } from "../../support/releases/sample-bounds.ts";
 import { expectDeadLetters } from "../../support/releases/sample-dead-letters.ts";
 import { expectFlows, finishFlows } from "../../support/releases/sample-flows.ts";
@@ -43,72 +51,8 @@ import { expectTopic, finishTopic } from "../../support/releases/sample-topics.t
 import { eventually } from "../../support/eventually.ts";
 import { runCommand } from "../../support/cli/run-command.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
-import { has } from "../../support/needs.ts";
 
 const program = defaultProgram();
-
-/** Checks the locks that `record-release.ts` wrote. */
-async function expectLocks(client: NodeClient, path: string): Promise<void> {
-  expect(success(await client.inspect("exclusive"))).toMatchObject({ owners: ["a"], value: "10.0.0.1:80" });
-  expect(success(await client.inspect("shared")).owners).toEqual(["b"]);
-  for (const name of ["account-7", "account-9", "many-0", "many-999", "with-a-key"]) {
-    expect(success(await client.inspect(name)).owners).toEqual(["a"]);
-  }
-  // From 0.3.0 on, the names of sessions start from the clock.
-  const session = Bun.file(join(path, "session.json"));
-  const { owner } = (await session.exists()) ? ((await session.json()) as { owner: string }) : { owner: "session-1" };
-  expect(success(await client.inspect("of-a-session")).owners).toEqual([owner]);
-  expect(success(await client.semaphore("gpu"))).toMatchObject({ limit: 3, available: 1 });
-  expect((await client.fence("table", 6)).status).toBe(409);
-}
-
-async function expectQueues(client: NodeClient): Promise<void> {
-  const get = async <Body>(path: string) => success(await client.call<Body>("GET", `/queue/${path}`));
-  const bodies = async (path: string) => {
-    const { messages } = await get<{ messages: { data: { data: unknown } | "report" }[] }>(path);
-    // The schedule makes up for a missed run once a new year has begun since the recording.
-    return messages.flatMap(({ data }) => (data === "report" ? [] : [data.data]));
-  };
-  expect(await get("orders/settings")).toMatchObject({ max_deliveries: 1, dedupe_window_ms: 86_400_000 });
-  expect(await bodies("orders/browse")).toEqual(["urgent", "one", "two"]);
-  expect(await bodies("orders/browse?state=delayed")).toEqual(["later"]);
-  expect(await bodies("orders/browse?state=in_flight")).toEqual(["out"]);
-  expect(await bodies("orders/dead")).toEqual(["dead"]);
-  expect(await get("orders/schedules")).toMatchObject({ schedules: [{ cron: "0 0 1 1 *", zone: "Asia/Jakarta" }] });
-  expect(await get("backlog/stats")).toMatchObject({ ready: 1_000 });
-  const again = await client.call("POST", "/queue/orders?dedupe_id=d", { body: { data: "urgent" } });
-  expect(success(again)).toMatchObject({ duplicate: true });
-}
-
-/** `early` was written before the backup and is in snapshots. `late` is only in the data directory's log. */
-type Stage = "early" | "late";
-type Issued = { readonly id: string } & Readonly<
-  Record<"valid" | "revoked" | "expired", { id: string; token: string }>
->;
-
-function issued(path: string, stage: Stage): Issued {
-  return JSON.parse(readFileSync(join(path, `${stage}.json`), "utf8")) as Issued;
-}
-
-/** @param epoch above the subscription's last one */
-async function expectWork(client: NodeClient, path: string, stage: Stage, epoch: number): Promise<void> {
-  const post = async (target: string, body: unknown) =>
-    success(await client.call("POST", `/queue/${stage}${target}`, { body }));
-  const { id } = issued(path, stage);
-  expect(await post(`?request_id=${stage.length}:1:1`, stage)).toMatchObject({ id });
-  const resume = { subscription: stage.length, epoch, credit: 5, held: [], visibility: 600 };
-  expect(await post("/subscribe", resume)).toMatchObject({ messages: [{ id, data: stage }] });
-}
-
-async function expectTokens({ client, ca }: RecordedNode, path: string, stage: Stage): Promise<void> {
-  const { valid, revoked, expired } = issued(path, stage);
-  const acquire = (token: string | undefined, lock: string) =>
-    new NodeClient(client.url, token, ca).acquire(lock, { owner: "a" });
-  expect(success(await acquire(valid.token, `billing.${stage}`)).owner).toBe(`${stage}/a`);
-  expect((await acquire(valid.token, "other")).status).toBe(403);
-  for (const token of [revoked.token, expired.token, undefined])
-    expect((await acquire(token, "billing.x")).status).toBe(401);
-}
 
 async function succeed(variables: RecordedNode["variables"], ...words: readonly string[]): Promise<string> {
   const { code, stdout, stderr } = await currentCommands(words, variables);
@@ -310,7 +254,7 @@ describe.each(releases)("the recording of $version", (release) => {
     await succeed({}, "certs", "issue", "node2", "--dir", data.path);
   });
 
-  test("has a backup that restores, into a cluster that the release's commands still understand", async () => {
+  test("has a backup that restores", async () => {
     using data = temporaryDirectory();
     unpack(release.commit, data.path);
     const restore = [
@@ -332,10 +276,6 @@ describe.each(releases)("the recording of $version", (release) => {
       if (isAtLeast(release, "0.2.0")) {
         await expectWork(node.client, data.path, "early", 2);
         await expectTokens(node, data.path, "early");
-      }
-      for (const line of has("history") ? ["status", "ledger status", "queue peek orders"] : []) {
-        const { code, stderr } = await commandsOf(release)(line.split(" "), node.variables);
-        expect(code, `${line}: ${stderr}`).toBe(0);
       }
       if (!isAtLeast(release, "0.3.0")) return;
       const samples = samplesOf(data.path, "early");

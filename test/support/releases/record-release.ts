@@ -4,7 +4,7 @@
  *
  * The release's own code, from the git history, writes all of it. So the script also runs in a later checkout.
  */
-import { mkdirSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { DirectoryIdentity } from "../../../src/node/io/disk/directory-identity.ts";
 import type * as RevertedMark from "../../../src/node/io/disk/reverted-mark.ts";
@@ -12,13 +12,13 @@ import type * as PemFile from "../../../src/node/server/plumbing/tls/pem-file.ts
 import type * as Signing from "../../../src/node/server/plumbing/tls/signing.ts";
 import { eventually } from "../eventually.ts";
 import { LEVEL_0_7 } from "../levels.ts";
-import { type NodeClient, success } from "../cluster/node-client.ts";
 import { writeAgeKeys } from "./age-keys.ts";
 import { keyPairOf, libraryOf, sqsAt } from "./clients.ts";
 import { recordLogs } from "./record-logs.ts";
-import { adoptKeys, dataArchive, type RecordedNode, type Samples, type Settings, withNode } from "./recorded-data.ts";
+import { adoptKeys, pack, type RecordedNode, type Samples, type Settings, withNode } from "./recorded-data.ts";
 import { logsArchive } from "./recorded-logs.ts";
 import { importFrom, releases, sourceOf } from "./releases.ts";
+import { storeBasics, storeWorkAndTokens } from "./sample-basics.ts";
 import { DEFAULT_BOUNDS, storeBounds } from "./sample-bounds.ts";
 import { storeDeadLetters } from "./sample-dead-letters.ts";
 import { storeFlows } from "./sample-flows.ts";
@@ -40,10 +40,6 @@ const preload = join(sourceOf(release), "test/support/preloads/small-snapshots.t
 const main = join(sourceOf(release), "src/main.ts");
 const program = [process.execPath, "--preload", preload, main];
 
-/** One day in seconds. */
-const DAY = 86_400;
-/** This many locks and messages trigger snapshots under the limits of `small-snapshots.ts`. */
-const MANY = 1_000;
 /** The stages differ in each value, so that neither a snapshot nor the log can hide what the other has lost. */
 const SETTINGS = {
   early: { replicas: "all", jobBound: { name: "full-early", maxBytes: 1_000_000 } },
@@ -106,27 +102,8 @@ async function continueLedger(path: string): Promise<void> {
 /** Creates every kind of state, so that the recording covers them all. */
 async function fillEarly(node: RecordedNode, path: string, endpoint: Endpoint): Promise<void> {
   const { client } = node;
-  for (let i = 0; i < MANY; i += 100) {
-    const names = Array.from({ length: 100 }, (_, j) => `many-${i + j}`);
-    await Promise.all(names.map(async (name) => success(await client.acquire(name, { owner: "a", ttl: DAY }))));
-    const publish = (data: string) => client.call("POST", "/queue/backlog", { body: { data } });
-    await Promise.all(names.map(async (name) => success(await publish(name))));
-  }
-  success(await client.acquire("exclusive", { owner: "a", ttl: DAY, value: "10.0.0.1:80" }));
-  success(await client.acquire("shared", { owner: "b", lock_type: "shared", ttl: DAY }));
-  success(await client.acquireAll(["account-7", "account-9"], { owner: "a", ttl: DAY }));
-  success(await client.acquirePermits("gpu", { owner: "a", limit: 3, permits: 2, ttl: DAY }));
-  const { session } = success(await client.openSession(DAY));
-  const { owner } = success(await client.acquire("of-a-session", { session }));
-  writeFileSync(join(path, "session.json"), JSON.stringify({ owner }));
-  success(await client.fence("table", 7));
-  const keyed = { headers: { "Idempotency-Key": "once" } };
-  success(await client.acquire("with-a-key", { owner: "a", ttl: DAY }, keyed));
-  await fillQueue(client);
-  const body = { operation: "transfer", amount: 100 };
-  const receipt = success(await client.call("POST", "/pbft/request", { body }));
-  writeFileSync(join(path, "receipt.json"), JSON.stringify(receipt));
-  await fillWorkAndTokens(client, path, "early");
+  await storeBasics(client, path);
+  await storeWorkAndTokens(client, path, "early");
   await mufakat(node, "cluster", "replicas", SETTINGS.early.replicas);
   // Encrypted data does not compress, so this backup comes before the large samples.
   const { recipients } = await writeAgeKeys(path);
@@ -141,7 +118,7 @@ async function fillLate(node: RecordedNode, path: string, endpoint: Endpoint): P
   const { client } = node;
   await mufakat(node, "cluster", "replicas", String(SETTINGS.late.replicas));
   await fillSamples(node, path, endpoint, "late");
-  await fillWorkAndTokens(client, path, "late");
+  await storeWorkAndTokens(client, path, "late");
   const { sequence } = (await Bun.file(join(path, "late-receipt.json")).json()) as { sequence: number };
   const isAnchored = async () => (await client.call("GET", `/pbft/log/${sequence + 1}`)).status === 200;
   await eventually(isAnchored, { what: "an anchor of the audit log" });
@@ -238,38 +215,6 @@ async function fillSamples(
   writeFileSync(join(path, `${name}-samples.json`), JSON.stringify(samples));
 }
 
-async function fillQueue(client: NodeClient): Promise<void> {
-  const call = async <Body>(method: string, target: string, body?: unknown): Promise<Body> =>
-    success(await client.call<Body>(method, `/queue/orders${target}`, body === undefined ? {} : { body }));
-  const take = async () => (await call<{ ack_token: string }>("GET", "?wait=5&visibility=43200")).ack_token;
-  await call("PUT", "/settings", { max_deliveries: 1, dedupe_window: DAY });
-  for (const data of ["acked", "dead", "out"]) await call("POST", "", { data });
-  success(await client.call("POST", `/queue/ack/${await take()}`));
-  success(await client.call("POST", `/queue/nack/${await take()}`));
-  await take();
-  await call("POST", `?delay=${30 * DAY}`, { data: "later" });
-  await call("POST", "?priority=9&dedupe_id=d", { data: "urgent" });
-  for (const data of ["one", "two"]) await call("POST", "?group=g", { data });
-  await call("PUT", "/schedules/yearly", { cron: "0 0 1 1 *", zone: "Asia/Jakarta", data: "report" });
-}
-
-/**
- * Stores a request id and a subscription in the queue `name`, and writes three tokens to `name`.json. The valid token
- * never expires.
- */
-async function fillWorkAndTokens(client: NodeClient, path: string, name: "early" | "late"): Promise<void> {
-  const post = async <Body>(target: string, body: unknown) =>
-    success(await client.call<Body>("POST", target, { body }));
-  const { id } = await post<{ id: string }>(`/queue/${name}?request_id=${name.length}:1:1`, name);
-  await post(`/queue/${name}/subscribe`, { subscription: name.length, epoch: 1, credit: 1, visibility: 43_200 });
-  const create = (fields: object) => post<{ id: string; token: string }>("/tokens", { role: "writer", ...fields });
-  const valid = await create({ label: name, allow: ["locks:billing.*"], rate: 1_000 });
-  const revoked = await create({});
-  const expired = await create({ expires: 1 });
-  success(await client.call("DELETE", `/tokens/${revoked.id}`));
-  writeFileSync(join(path, `${name}.json`), JSON.stringify({ id, valid, revoked, expired }));
-}
-
 /** Writes the mark of a reverted disk to `marks/`. In the data directory, it would keep the node from starting. */
 async function markReverted(path: string): Promise<void> {
   const marks = await importFrom<typeof RevertedMark>(release, "src/node/io/disk/reverted-mark.ts");
@@ -287,8 +232,7 @@ async function recordData(): Promise<void> {
   await withNode(program, data.path, "node1", (node) => fillEarly(node, data.path, endpoint));
   await withNode([process.execPath, main], data.path, "node1", (node) => fillLate(node, data.path, endpoint));
   await markReverted(data.path);
-  const flags = ["--owner=0", "--group=0", "--use-compress-program=gzip -9"];
-  await run("tar", ...flags, "-cf", dataArchive(release.commit), "-C", data.path, ...readdirSync(data.path));
+  pack(release.commit, "data", data.path);
 }
 
 await recordData();

@@ -8,6 +8,7 @@ import { NodeClient } from "../cluster/node-client.ts";
 import { cleanEnvironment, type Program } from "../cluster/process-cluster.ts";
 import { projectRoot } from "../source-files.ts";
 import type { KeyPair } from "../sqs/signer.ts";
+import type { QueueStore } from "./recorded-cluster.ts";
 import type { SampleBounds } from "./sample-bounds.ts";
 import type { SampleDeadLetters } from "./sample-dead-letters.ts";
 import type { SampleFlows } from "./sample-flows.ts";
@@ -21,14 +22,28 @@ import type { SampleReplies } from "./sample-replies.ts";
 import type { SampleSqs } from "./sample-sqs.ts";
 import type { SampleTopic } from "./sample-topics.ts";
 
-export function dataArchive(commit: string): string {
-  return join(projectRoot, "test/recorded", `${commit}-data.tar.gz`);
+/**
+ * `data` has the directory `node1` of a single node with its keys, `receipt.json` and `backup`. The others have the
+ * three nodes of a cluster with that store of queues.
+ */
+type Recording = "data" | QueueStore;
+
+function archiveOf(commit: string, recording: Recording): string {
+  return join(projectRoot, "test/recorded", `${commit}-${recording}.tar.gz`);
 }
 
-/** Extracts the data directory `node1`, its keys, `receipt.json` and `backup` into `path`. */
-export function unpack(commit: string, path: string): void {
-  const { exitCode, stderr } = Bun.spawnSync(["tar", "--no-same-owner", "-xzf", dataArchive(commit), "-C", path]);
+function tar(...inputs: readonly string[]): void {
+  const { exitCode, stderr } = Bun.spawnSync(["tar", ...inputs]);
   if (exitCode !== 0) throw new Error(stderr.toString());
+}
+
+export function pack(commit: string, recording: Recording, path: string): void {
+  const flags = ["--owner=0", "--group=0", "--use-compress-program=gzip -9"];
+  tar(...flags, "-cf", archiveOf(commit, recording), "-C", path, ...readdirSync(path));
+}
+
+export function unpack(commit: string, path: string, recording: Recording = "data"): void {
+  tar("--no-same-owner", "-xzf", archiveOf(commit, recording), "-C", path);
 }
 
 /** The content of `early-samples.json` and `late-samples.json`, which recordings have from 0.3.0 on. */

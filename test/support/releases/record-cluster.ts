@@ -1,5 +1,5 @@
 /**
- * `bun test/support/releases/record-cluster.ts [VERSION]` records three nodes of a release in test/recorded, once with
+ * `bun test/support/releases/record-cluster.ts` records three nodes of the last release in test/recorded, once with
  * embedded queues and once with queues in Redis. The nodes are killed one by one, in the states that `RecordedCluster`
  * describes.
  *
@@ -26,13 +26,12 @@ import {
   variablesOf,
 } from "./recorded-cluster.ts";
 import { pack } from "./recorded-data.ts";
-import { isAtLeast, lastRelease, releases, sourceOf } from "./releases.ts";
+import { lastRelease as release, sourceOf } from "./releases.ts";
 import { DAY, type Stage, storeBasics, storeWorkAndTokens } from "./sample-basics.ts";
 import { type SampleJobs, storeJobs } from "./sample-jobs.ts";
 
-const release = releases.find(({ version }) => version === process.argv[2]) ?? lastRelease;
 const source = sourceOf(release);
-const preload = join(source, "test/support", isAtLeast(release, "0.3.0") ? "preloads" : "", "small-snapshots.ts");
+const preload = join(source, "test/support/preloads/small-snapshots.ts");
 const program = [join(source, "node_modules/bun/bin/bun.exe"), "--preload", preload, join(source, "src/main.ts")];
 
 /** Nodes also dial the addresses in their data. So no test may listen on these ports, as it would on free ones. */
@@ -51,8 +50,8 @@ async function metric(client: NodeClient, name: string, labels = {}): Promise<nu
 
 async function storeStage(cluster: ProcessCluster, stage: Stage, store: QueueStore): Promise<SampleJobs[]> {
   const client = cluster.client(cluster.runningIds[0]!);
-  if (isAtLeast(release, "0.2.0")) await storeWorkAndTokens(client, cluster.directory, stage);
-  if (store === "redis" || !isAtLeast(release, "0.3.0")) return [];
+  await storeWorkAndTokens(client, cluster.directory, stage);
+  if (store === "redis") return [];
   const library = await libraryOf(release);
   await using admin = library.connect(client.url, { token: cluster.adminToken });
   return [await storeJobs(library.bullmq(admin), stage)];

@@ -83,7 +83,7 @@ describe.if(has("mount namespaces"))("with only the data directory writable", ()
     {
       await using _running = await node.start(url, ...serveFlags(office.data, node.data));
       await node.run("queue", "publish", "orders", '"kept"', "--url", url);
-      await node.run("queue", "pause", "other", "--url", url);
+      await node.run("queue", "pause", "other", "--create", "--url", url);
       const submitted = await node.run("ledger", "submit", '{"order":"first"}', "--json", "--url", url);
       sequence = String((JSON.parse(submitted) as { sequence: number }).sequence);
       await office.run("backup", backup, "--unconfirmed", "--url", url);

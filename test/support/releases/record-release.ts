@@ -2,7 +2,7 @@
  * `bun test/support/releases/record-release.ts` records the last release of `releases.ts` in test/recorded: a data directory
  * with its keys, receipts and backups, and logs of both state machines with their state hashes.
  *
- * The release's own code, from the git history, writes all of it. So the script also runs in a later checkout.
+ * The release's own code, from the git history, writes all of it.
  */
 import { mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

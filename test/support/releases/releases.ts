@@ -1,6 +1,6 @@
-/** The releases that this version stays compatible with, and their programs, built from the git history. */
-import { existsSync, mkdirSync, symlinkSync } from "node:fs";
-import { basename, join } from "node:path";
+/** The releases whose data this version opens, and the programs of the last one, built from the git history. */
+import { existsSync, mkdirSync } from "node:fs";
+import { join } from "node:path";
 import { npmCommand } from "../../../deploy/build/npm/tools.ts";
 import { projectRoot } from "../source-files.ts";
 
@@ -47,52 +47,30 @@ function git(...inputs: readonly string[]): Bun.SyncSubprocess<"pipe", "ignore">
 /** False outside a git checkout, and in a shallow one. */
 export function hasHistory(): boolean {
   if (Bun.which("git") === null) return false;
-  return releases.every(({ commit }) => git("cat-file", "-e", `${commit}^{commit}`).exitCode === 0);
+  return git("cat-file", "-e", `${lastRelease.commit}^{commit}`).exitCode === 0;
 }
 
-/** Unpacks a release into dist/, once, and installs its packages. Those before 0.6.0 work with the packages of 0.6.0. */
+/** Unpacks a release into dist/, once, and installs its packages. */
 export function sourceOf(release: Release): string {
   const { commit } = release;
   const folder = join(projectRoot, "dist/earlier", `release-${commit}`);
   // npm writes this file last.
   if (existsSync(join(folder, "node_modules/.package-lock.json"))) return folder;
   mkdirSync(folder, { recursive: true });
-  // This is a symbolic link in 0.4.0, which Windows creates only with a privilege.
-  const links = process.platform === "win32" ? ["--exclude=src/python/LICENSE"] : [];
   // The tar of Git for Windows misreads a path with backslashes.
-  const unpacked = Bun.spawnSync(["tar", "-xf", "-", ...links], {
+  const unpacked = Bun.spawnSync(["tar", "-xf", "-"], {
     cwd: folder,
     stdin: git("archive", "--format=tar", commit).stdout,
   });
   if (!unpacked.success) throw new Error(`cannot unpack ${commit}: ${unpacked.stderr.toString()}`);
-  if (isAtLeast(release, "0.6.0")) {
-    const installed = Bun.spawnSync([...npmCommand(), "ci", "--prefer-offline"], { cwd: folder });
-    if (!installed.success) throw new Error(`cannot install the packages of ${commit}: ${installed.stderr.toString()}`);
-  } else {
-    const lender = sourceOf(releases.find(({ version }) => version === "0.6.0")!);
-    // On Windows, only a junction needs no privilege.
-    symlinkSync(join(lender, "node_modules"), join(folder, "node_modules"), "junction");
-  }
+  const installed = Bun.spawnSync([...npmCommand(), "ci", "--prefer-offline"], { cwd: folder });
+  if (!installed.success) throw new Error(`cannot install the packages of ${commit}: ${installed.stderr.toString()}`);
   return folder;
 }
 
-/** Loads a module of a release, by the path that it has today. */
+/** Loads a module of a release, by its path in that release. */
 export function importFrom<Module>(release: Release, path: string): Promise<Module> {
-  return import(join(sourceOf(release), pathIn(release, path))) as Promise<Module>;
-}
-
-/**
- * Turns a path of today into that of the release. Before 0.7.0, the server had no features/ and plumbing/. Before 0.5.0,
- * src and test/unit had no wings, and test/integration had no folders. Before 0.3.0, test/support had none either.
- */
-export function pathIn(release: Release, today: string): string {
-  const path = isAtLeast(release, "0.7.0")
-    ? today
-    : today.replace(/(?<=^src\/node\/server\/)(features|plumbing)\//, "");
-  if (isAtLeast(release, "0.5.0")) return path;
-  if (path.startsWith("test/integration/")) return `test/integration/${basename(path)}`;
-  if (path.startsWith("test/support/") && !isAtLeast(release, "0.3.0")) return `test/support/${basename(path)}`;
-  return path.replace(/^(src|test\/unit)\/(?:core|node|library)\//, "$1/");
+  return import(join(sourceOf(release), path)) as Promise<Module>;
 }
 
 /** Builds a release's executable, once. */
@@ -100,7 +78,7 @@ export function executableOf(release: Release): string {
   return buildOnce(release, "build", "dist/mufakat");
 }
 
-/** Builds the client library of a release since 0.2.0, once. */
+/** Builds the client library of a release, once. */
 export function libraryOf(release: Release): string {
   return buildOnce(release, "prepare", "dist/npm/library/client");
 }

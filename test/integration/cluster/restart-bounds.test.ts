@@ -167,7 +167,8 @@ test("a restarted node is not ready until it has replayed its shards, and logs i
   expect(await metric(cluster, "node3", "raft_applied_index")).toBeGreaterThanOrEqual(lastIndex);
   expect([...reasons].join()).toContain(`shard ${SHARD} is catching up after the restart, at entry`);
   await eventually(() => cluster.node("node3").output.includes("caught up"), { what: "the last line of the progress" });
-  expect(cluster.node("node3").output).toMatch(new RegExp(`not ready yet: .*shard ${SHARD} is catching up`));
+  // The log samples the reason between two turns, and one turn may replay the whole shard.
+  expect(cluster.node("node3").output).toMatch(/not ready yet: .* catching up/);
 }, 240_000);
 
 test("a shard without a majority does not keep a restarted node from being ready", async () => {

@@ -194,7 +194,7 @@ test(
     await site.until("node1 has the entry", async () =>
       success(await site.client("node1").call("GET", `/pbft/log/${first}`)),
     );
-    for (const id of ["node3", "node2"]) await change(site, "remove", id);
+    for (const id of ["node3", "node2"]) await change(site, "remove", id, "--accept-loss");
     await site.destroy("node2", "node3");
 
     const { flags, stderr } = await continueLedger(site, "keys", "keys2");

@@ -15,7 +15,6 @@ import { fixedSeeds, variedSeed, variedSeeds } from "../../support/seed.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
 import { expectWithin, packageOf, source, startNode } from "./subject.ts";
 
-/** The last release whose servers list no paths in the buckets. */
 const MINUTES_20 = 1_200_000;
 
 /** @param name the prefix of the shop's ids, which no other workload has */

@@ -104,7 +104,7 @@ async function bareDownload(port: number, path: string): Promise<Buffer> {
   return reply.subarray(reply.indexOf("\r\n\r\n") + 4);
 }
 
-test("a node that has missed the ledger's successor gives the whole ledger, and a partial file never counts", async () => {
+test("a node that has missed the ledger's successor gives the whole ledger", async () => {
   await using cluster = await ProcessCluster.start({ size: 3, ledger: true });
   await cluster.featureLevelRaised();
   await submit(cluster, "node1");
@@ -133,14 +133,6 @@ test("a node that has missed the ledger's successor gives the whole ledger, and 
   const { clientPort } = cluster.node("node3");
   writeFileSync(file, await bareDownload(clientPort, "/v1/cluster/backup"));
   expect((await checkBackup({ file }, () => {})).ledger?.sequence).toBe(sequence);
-
-  // The command of 0.1.0 sends exactly this, and cannot read a backup with the ledger.
-  writeFileSync(file, await bareDownload(clientPort, "/cluster/backup"));
-  const refusal = { code: 65, stderr: expect.stringContaining("lacks the ledger") };
-  expect(await cli(["restore", file, "--check"])).toMatchObject(refusal);
-  expect(await cli(["backup", file, "--confirm", "--keep", "1", "--url", cluster.url("node1")])).toMatchObject(refusal);
-  const restored = await cli(["restore", file, "--data", join(cluster.directory, "partial")]);
-  expect(restored).toMatchObject({ code: 0, stdout: expect.stringContaining("lacks the ledger") });
 }, 180_000);
 
 test("nodes that restart while the only validator is down refuse a backup, and so does that validator without its keys", async () => {

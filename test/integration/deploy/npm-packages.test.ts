@@ -310,9 +310,8 @@ describe.if(ownTarget() !== undefined && has("registry"))("installed from a git 
     await runIn(projects.jest, "tar", "-czf", full, "-C", "node_modules", "mufakat");
     for (const tarball of [full, client]) {
       expect(await runIn(projects.jest, "publint", "--strict", tarball)).toContain("All good!");
-      expect(await runIn(projects.jest, "attw", "--no-definitely-typed", "--profile=node16", tarball)).toContain(
-        "No problems found",
-      );
+      // It fails the test by its exit code. Its summary also lists the problems of the resolver that the profile ignores.
+      await runIn(projects.jest, "attw", "--no-definitely-typed", "--profile=node16", tarball);
     }
   });
 });

@@ -158,7 +158,7 @@ describe.if(canBuild && has("compose 2", "buildx"))("with Compose 2 and BuildKit
     expect(await call(1, "POST", "/queue/moved", {})).toMatchObject({ durability: "majority_disk" });
     project.variables["QUEUE_STORE"] = "redis";
     await project.up();
-    expect(await call(1, "POST", "/queue/moved", { id: 2 })).toMatchObject({ durability: "redis_everysec" });
+    expect(await call(1, "POST", "/queue/moved", { id: 2 })).toMatchObject({ durability: "redis_always" });
     expect(await call(2, "GET", "/queue/moved")).toMatchObject({ message: { id: 2 } });
   });
 

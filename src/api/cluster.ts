@@ -284,7 +284,7 @@ export const clusterStatus = operation({
            */
           stopped: z
             .strictObject({
-              reason: z.enum(["poisoned", "diverged", "split", "outdated"]),
+              reason: z.enum(["poisoned", "unreadable", "diverged", "split", "outdated"]),
               index: z.int(),
               message: z.string(),
             })

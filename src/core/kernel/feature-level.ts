@@ -3,11 +3,22 @@ import { ByteReader, ByteWriter, DecodeError } from "./bytes.ts";
 /**
  * The highest feature level that this release supports (rule R7). Any change in what an entry does needs a new level,
  * and lower levels keep the old behaviour. A group's level is raised by an entry in its own log.
- *
- * The control group begins at level 1 and shards at level 2. Every release supports at least level 5, so groups rise
- * straight to 5 or higher, and the control group never runs at levels 2–4.
  */
 export const FEATURE_LEVEL = 18;
+
+/**
+ * The level of the last release, and the lowest at which a node serves. A group below it is new, or is replaying the
+ * log of an earlier release. It takes no command and writes no snapshot until its leader has raised it.
+ */
+export const BASE_LEVEL = 17;
+
+export function isServed(level: number): boolean {
+  return level >= BASE_LEVEL;
+}
+
+/** What the operator of a cluster below {@link BASE_LEVEL} can do. */
+export const WAYS_FORWARD =
+  "Stop all nodes and start them all on 0.8.0 or later, or first roll to 0.7.0 and release the hold, or restore a backup";
 
 /**
  * The feature level from which each capability exists. Level 1 has locks, semaphores, sessions and fences. Other code
@@ -212,9 +223,6 @@ export const capability = {
 export function supports(level: number, needed: (typeof capability)[keyof typeof capability]): boolean {
   return level >= needed;
 }
-
-/** The level of release 0.1.0, which every node supports. */
-export const OLDEST_RELEASE_LEVEL = 5;
 
 /** The control group's level until an entry raises it. */
 export const FIRST_FEATURE_LEVEL = 1;

@@ -1,7 +1,14 @@
 import { assert } from "../kernel/assert.ts";
 import { BlockRestoration } from "../kernel/block-restoration.ts";
-import { DecodeError } from "../kernel/bytes.ts";
-import { capability, decodeFeatureLevel, supports } from "../kernel/feature-level.ts";
+import { DecodeError, unlessMalformed } from "../kernel/bytes.ts";
+import {
+  capability,
+  decodeFeatureLevel,
+  supports,
+  FEATURE_LEVEL,
+  isServed,
+  BASE_LEVEL,
+} from "../kernel/feature-level.ts";
 import { hashText } from "../kernel/hash-table.ts";
 import { unreserved } from "../kernel/limits.ts";
 import type { BlockReader } from "../kernel/snapshot-blocks.ts";
@@ -103,6 +110,9 @@ const KIND_CODES: Readonly<Record<MachineEntry["kind"], number>> = {
  * satisfies or cancels it, a time entry, or the retirement of its ingress (rule L7).
  */
 export abstract class ReplicatedMachine<T extends MachineTypes, State extends MachineState<T>> {
+  /** Whether an entry of an earlier release could not be decoded. The state may then lack confirmed data. */
+  hasUnreadableEntry = false;
+
   protected constructor(
     private readonly rules: MachineRules<T, State>,
     protected state: State,
@@ -119,10 +129,18 @@ export abstract class ReplicatedMachine<T extends MachineTypes, State extends Ma
     if (entry.kind === "time" && entry.payload.length > 0) this.applyWallTime?.(entry.payload);
     if (entry.kind === "command") this.applyCommand(entry.payload);
     else if (entry.kind === "time") this.expireDue();
-    else if (entry.kind === "feature") this.raiseFeatureLevel(entry.payload);
+    else if (entry.kind === "feature") this.raiseFeatureLevel(this.tryDecode(entry.payload, decodeFeatureLevel));
     else if (entry.kind === "roster") this.applyRoster?.(entry.payload);
     rules.afterEntry(state);
     state.emit = discard;
+  }
+
+  /**
+   * Converts the state of an earlier release, when a new cluster takes it over. The change is not logged, so every
+   * replica must start from the next snapshot.
+   */
+  raiseToBaseLevel(): void {
+    this.raiseFeatureLevel(BASE_LEVEL);
   }
 
   get appliedIndex(): number {
@@ -168,7 +186,8 @@ export abstract class ReplicatedMachine<T extends MachineTypes, State extends Ma
   /** A digest for comparing replicas at the same index. It reads the whole state. */
   abstract digest(): string;
 
-  /** The whole state, as pages and pieces of at most `maxSnapshotChunkBytes`. Do not apply entries while iterating. */
+  /** The whole state, as pages and pieces of at most `maxSnapshotChunkBytes`. Do not apply entries while iterating.
+   * The state must have reached the base level. */
   snapshot(): Iterable<Uint8Array | T["page"]> {
     return writeSnapshot(this.rules.snapshot, this.state);
   }
@@ -191,7 +210,10 @@ export abstract class ReplicatedMachine<T extends MachineTypes, State extends Ma
   protected applyRoster?(payload: Uint8Array): void;
   protected applyWallTime?(payload: Uint8Array): void;
 
-  /** Counts and skips an undecodable payload. Throwing would stop every replica at the same entry (rule R7). */
+  /**
+   * Counts and skips an undecodable payload. Throwing would stop every replica at the same entry (rule R7). Below the
+   * base level, it may instead be a format that this release has lost: see {@link hasUnreadableEntry}.
+   */
   protected tryDecode<Value>(
     payload: Uint8Array,
     decode: (payload: Uint8Array, featureLevel: number) => Value,
@@ -201,6 +223,9 @@ export abstract class ReplicatedMachine<T extends MachineTypes, State extends Ma
       return decode(payload, state.featureLevel);
     } catch (error) {
       if (!(error instanceof DecodeError)) throw error;
+      // The release that wrote the log skipped a command of a later level too.
+      if (!isServed(state.featureLevel))
+        this.hasUnreadableEntry ||= unlessMalformed(() => decode(payload, FEATURE_LEVEL)) === undefined;
       state.undecodable += 1;
       state.transitions.note(this.rules.changes.undecodable, payload.length);
       return undefined;
@@ -344,9 +369,8 @@ export abstract class ReplicatedMachine<T extends MachineTypes, State extends Ma
     rules.afterExpiry?.(state);
   }
 
-  private raiseFeatureLevel(payload: Uint8Array): void {
+  private raiseFeatureLevel(level: number | undefined): void {
     const { state, rules } = this;
-    const level = this.tryDecode(payload, decodeFeatureLevel);
     const previousLevel = state.featureLevel;
     if (level === undefined || level <= previousLevel) return;
     state.featureLevel = level;

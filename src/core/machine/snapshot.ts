@@ -4,6 +4,8 @@ import { type BlockReader, BlockWriter, type Frozen, type Pieces } from "../kern
 import type { Steps } from "../kernel/steps.ts";
 import { IngressRecord } from "./deduplication.ts";
 import type { IngressOf, MachineState, MachineTypes, ResultOf } from "./state.ts";
+import { isServed } from "../kernel/feature-level.ts";
+import { assert } from "../kernel/assert.ts";
 
 /**
  * A subsystem's part of the snapshot format. The sections are, in order:
@@ -48,6 +50,7 @@ export function snapshotParts<T extends MachineTypes, State extends MachineState
   codec: SnapshotCodec<T, State>,
   state: State,
 ): Record<"live" | "frozen", Pieces<Uint8Array | T["page"]>> {
+  assert(isServed(state.featureLevel), "a state below the base level is never written");
   const out = new BlockWriter();
   const writeFrozen = codec.freezeTables?.(state);
   function* frozen(): Pieces<Uint8Array | T["page"]> {

@@ -13,7 +13,7 @@
 import { JobReader } from "../jobs/reader.ts";
 import type { BlockRestoration } from "../kernel/block-restoration.ts";
 import { crc32c } from "../kernel/crc32c.ts";
-import { capability, supports } from "../kernel/feature-level.ts";
+import { capability, supports, isServed } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
 import { type FrozenState, type KeptPages, type PageFile, snapshotBytes } from "../kernel/snapshot-pages.ts";
 import { type MachineRules, ReplicatedMachine } from "../machine/replicated-machine.ts";
@@ -193,8 +193,9 @@ export class ShardMachine extends ReplicatedMachine<ShardTypes, ShardState> {
     return { ...parts, placeOf: (page) => pages.placeOf(page), release: pages.pin(state.pageCounter) };
   }
 
-  /** Checksums the snapshot, which holds exactly what later entries can depend on. */
+  /** Checksums the snapshot, which holds exactly what later entries can depend on. Below the base level there is none. */
   digest(): string {
+    if (!isServed(this.featureLevel)) return this.stateHash().toString(16);
     let crc = 0;
     let bytes = 0;
     for (const piece of snapshotBytes(this.snapshot())) {

@@ -1,4 +1,3 @@
-import { capability } from "../../core/kernel/feature-level.ts";
 import type { NodeFacts, ReplicaId } from "../../core/raft/types.ts";
 import type { GroupDependencies } from "./consensus/group-dependencies.ts";
 import type { ReplicaAddress } from "./peer-messages.ts";
@@ -27,7 +26,7 @@ export class AddressGossip {
     const places = [...this.announcements].map(([replica, { peerAddress: address }]) => ({ replica, address }));
     for (const peer of this.announcements.keys()) {
       const others = places.filter(({ replica }) => replica !== peer);
-      if (others.length === 0 || !this.deps.features.knows(peer, capability.addressGossip)) continue;
+      if (others.length === 0) continue;
       this.deps.send(peer, { type: "places", places: others });
     }
   }

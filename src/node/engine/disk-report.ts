@@ -26,6 +26,6 @@ export interface DiskReport {
   readonly state: DiskState;
   /** The median duration of recent fdatasyncs in µs, or 0 if there are too few samples. */
   readonly medianSyncUs: number;
-  /** Absent for `kept`. The other states need `capability.diskReserve`, and `spent` needs `capability.lockQuota`. */
+  /** Absent for `kept`. */
   readonly reserve?: ReserveState | undefined;
 }

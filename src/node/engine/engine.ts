@@ -75,6 +75,7 @@ import { EngineStatistics } from "./statistics.ts";
 import { TickSchedule } from "./tick-schedule.ts";
 import { type TurnKind, turnKinds } from "./turn-kind.ts";
 import { type TurnPhase, TurnWatch } from "./turn-watch.ts";
+import { HeldPeers } from "./held-peers.ts";
 
 const hasWork = (group: AnyGroup): boolean => group.hasWork;
 const isWaiting = (group: AnyGroup): boolean => group.isWaiting;
@@ -90,6 +91,7 @@ export class Engine implements PeerEvents, GroupDependencies {
   readonly progress: AppliedPositions;
   readonly memory: MemoryReports;
   readonly features: FeatureLevels;
+  private readonly heldPeers: HeldPeers;
   readonly turns: TurnWatch;
   readonly ticks: TickSchedule;
   readonly shards: Shards;
@@ -129,6 +131,7 @@ export class Engine implements PeerEvents, GroupDependencies {
     this.progress = new AppliedPositions(this.groups);
     this.memory = new MemoryReports(self);
     this.features = new FeatureLevels(deps.featureLevel ?? FEATURE_LEVEL);
+    this.heldPeers = new HeldPeers(deps.network, events);
     this.turns = new TurnWatch(() => this.nowMs());
     this.ticks = new TickSchedule(deps.heartbeatIntervalMs);
     this.frames = new PeerFrames(deps.network, this.notices);
@@ -527,6 +530,7 @@ export class Engine implements PeerEvents, GroupDependencies {
     // Copy the frame: entries keep views into it, and the network reuses its buffer after this call.
     const messages = readPeerMessages(frame.slice());
     if (messages === undefined) return false;
+    if (this.heldPeers.ignores(peer, messages)) return true;
     this.memory.received(frame.length);
     for (const message of messages) {
       if (message.type === "raft" && message.message.from !== peer) return false;

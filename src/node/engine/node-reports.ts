@@ -1,4 +1,3 @@
-import { capability } from "../../core/kernel/feature-level.ts";
 import type { ReplicaId } from "../../core/raft/types.ts";
 import type { GroupDependencies } from "./consensus/group-dependencies.ts";
 import type { DiskReport, DiskState } from "./disk-report.ts";
@@ -54,14 +53,10 @@ export class NodeReports {
   /** Expires the peers' old reports, and repeats this node's report while it is short of memory. */
   tick(nowMs: number): void {
     const { deps } = this;
-    const { disk, features, memory } = deps;
+    const { disk, memory } = deps;
     disk.tick(nowMs);
     if (!memory.tick(nowMs)) return;
-    for (const peer of deps.peers()) {
-      if (features.knows(peer, capability.memoryHolders))
-        deps.send(peer, { type: "memoryShort", holders: memory.holders });
-      else if (features.knows(peer, capability.memoryReports)) deps.send(peer, { type: "memoryShort" });
-    }
+    for (const peer of deps.peers()) deps.send(peer, { type: "memoryShort", holders: memory.holders });
   }
 
   /**
@@ -91,18 +86,13 @@ export class NodeReports {
     const { deps } = this;
     const { report } = deps.health;
     this.sentHealth = report;
-    for (const peer of deps.peers()) {
-      if (deps.features.knows(peer, capability.healthDetails)) deps.send(peer, report);
-      else if (deps.features.knows(peer, capability.healthReports)) deps.send(peer, { ...report, details: undefined });
-    }
+    for (const peer of deps.peers()) deps.send(peer, report);
   }
 
   private sendProgress(): void {
     const { deps } = this;
     const positions = deps.progress.applied();
-    for (const peer of deps.peers()) {
-      if (deps.features.knows(peer, capability.progressReports)) deps.send(peer, { type: "progress", positions });
-    }
+    for (const peer of deps.peers()) deps.send(peer, { type: "progress", positions });
   }
 
   private diskChanged(): void {

@@ -69,12 +69,12 @@ export type PeerMessage =
       readonly id: number;
       readonly reason: TransferRefusal;
     }
-  /** Asks the leader for a membership change. The receiver must support `capability.membership`. */
+  /** Asks the leader for a membership change. */
   | ({ readonly type: "membershipRequest"; readonly group: GroupId } & MembershipQuery)
   | ({ readonly type: "membershipReply"; readonly group: GroupId } & MembershipAnswer)
   /** The highest feature level that the sender supports (rule R7). */
   | { readonly type: "features"; readonly level: number }
-  /** The announced addresses of the sender's connected peers. The receiver must support `capability.addressGossip`. */
+  /** The announced addresses of the sender's connected peers. */
   | { readonly type: "places"; readonly places: readonly ReplicaAddress[] }
   /** Coherence traffic between cache members. */
   | { readonly type: "cache"; readonly parcel: Parcel }
@@ -86,37 +86,28 @@ export type PeerMessage =
   | ConsistentSnapshotMessage
   | StopMessage
   /**
-   * The sender understands `stop` messages, although `--hold-level` makes it announce a lower feature level. This
-   * message is safe to send to any release: see `KNOWS_STOP`.
-   */
-  | { readonly type: "knowsStop" }
-  /**
-   * A request or a reply about what a node could add to a backup besides the Raft groups, such as the ledger. The
-   * receiver must support `capability.consistentBackups`.
+   * A request or a reply about what a node could add to a backup besides the Raft groups, such as the ledger.
    */
   | { readonly type: "holdings"; readonly payload: Uint8Array }
-  /** PBFT traffic (`src/core/pbft/frames.ts`). The receiver must support `capability.ledger`. */
+  /** PBFT traffic (`src/core/pbft/frames.ts`). */
   | { readonly type: "ledger"; readonly payload: Uint8Array }
   /**
-   * Requests or carries batches of a closed ledger that the present ledger continues under a new genesis. The receiver
-   * must support `capability.ledgerSuccession`.
+   * Requests or carries batches of a closed ledger that the present ledger continues under a new genesis.
    */
   | { readonly type: "pastLedger"; readonly payload: Uint8Array }
-  /** The sender is a ledger validator. The receiver must support `capability.signingReports`. */
+  /** The sender is a ledger validator. */
   | { readonly type: "validator"; readonly signs: boolean }
   /** The state of the sender's disk, which all its groups share. */
   | ({ readonly type: "disk" } & DiskReport)
   | HealthReport
   /**
-   * The last entry that the sender has applied in each group (rule M5). The receiver must support
-   * `capability.progressReports`.
+   * The last entry that the sender has applied in each group (rule M5).
    */
   | { readonly type: "progress"; readonly positions: readonly LogPosition[] }
-  /** Asks for the receiver's wall time, or answers with it. The receiver must support `capability.clockProbes`. */
+  /** Asks for the receiver's wall time, or answers with it. */
   | { readonly type: "clock"; readonly id: number; readonly wallMs?: number | undefined }
   /**
-   * The sender is short of memory. The receiver must support `capability.memoryReports`, and `capability.memoryHolders`
-   * for `holders`.
+   * The sender is short of memory.
    */
   | { readonly type: "memoryShort"; readonly holders?: string }
   | ReplayMessage
@@ -130,8 +121,7 @@ export type PeerMessage =
     };
 
 /**
- * The messages that limit how much log a restart must replay (rule D11). The receiver must support
- * `capability.boundedRestarts`.
+ * The messages that limit how much log a restart must replay (rule D11).
  */
 type ReplayMessage =
   /**
@@ -141,7 +131,7 @@ type ReplayMessage =
   | { readonly type: "pointRequest"; readonly group: GroupId; readonly after: number }
   /** Asks a node to delay its clients' writes to the group, so that a lagging snapshot can catch up. */
   | { readonly type: "writePause"; readonly group: GroupId; readonly pauseMs: number }
-  /** With `capability.laggingSnapshots`: tells the leader that the sender's snapshots lag. */
+  /** Tells the leader that the sender's snapshots lag. */
   | {
       readonly type: "snapshotLag";
       readonly group: GroupId;
@@ -149,7 +139,7 @@ type ReplayMessage =
       readonly wantsSuspension: boolean;
     }
   /**
-   * With `capability.laggingSnapshots`: says that a follower is suspended, or is still catching up after a suspension.
+   * Says that a follower is suspended, or is still catching up after a suspension.
    * A suspended follower gets no entries until its snapshot is built. The leader and that follower both send this
    * repeatedly.
    */
@@ -171,7 +161,6 @@ const componentTypes = [
   "validator",
   "holdings",
   "stop",
-  "knowsStop",
   "clock",
 ] as const;
 const componentTypeSet: ReadonlySet<PeerMessage["type"]> = new Set(componentTypes);
@@ -213,7 +202,6 @@ const routineTypes: ReadonlySet<PeerMessage["type"]> = new Set([
   "shardReport",
   "inSync",
   "stop",
-  "knowsStop",
 ]);
 
 /** The group that a message concerns, or undefined for a node-level message. */
@@ -261,12 +249,6 @@ const REMOVE_REPLICA = 1;
 const REMOVE_LOST = 2;
 const ACCEPT_LOSS = 3;
 const SET_REPLICAS = 4;
-/**
- * A `knowsStop` is encoded as a refused transfer in a group that cannot exist, which earlier releases parse and ignore.
- * The sender cannot choose its receivers by feature level, because a peer with `--hold-level` looks like an earlier
- * release.
- */
-const KNOWS_STOP = { type: "transferRefused", group: 0x53544f50, id: 0, reason: transferRefusals[0] } as const;
 
 export function writePeerMessage(writer: ByteWriter, message: PeerMessage): void {
   switch (message.type) {
@@ -324,8 +306,6 @@ export function writePeerMessage(writer: ByteWriter, message: PeerMessage): void
     case "stop":
       writer.u8(STOP);
       return writeStopMessage(writer, message);
-    case "knowsStop":
-      return writePeerMessage(writer, KNOWS_STOP);
     case "pointRequest":
     case "writePause":
     case "snapshotLag":
@@ -601,7 +581,7 @@ function readMembershipReply(reader: ByteReader): PeerMessage {
 
 function readTransferRefused(reader: ByteReader): PeerMessage {
   const fields = { group: reader.varint(), id: reader.varint(), reason: readOneOf(reader, transferRefusals) };
-  return fields.group === KNOWS_STOP.group ? { type: "knowsStop" } : { type: "transferRefused", ...fields };
+  return { type: "transferRefused", ...fields };
 }
 
 function readStateHash(reader: ByteReader): PeerMessage {

@@ -197,6 +197,10 @@ function replay(machine: StateMachine<unknown>, log: RaftLog, progress: Progress
   for (let next = first; next <= log.lastIndex;) {
     for (const entry of log.slice(next, log.lastIndex, READ_BYTES)) {
       machine.apply(entry, () => {});
+      if (machine.hasUnreadableEntry === true)
+        throw new StartError(
+          `This version cannot decode entry ${entry.index}: recover with the release that wrote it.`,
+        );
       next = entry.index + 1;
     }
     progress("reading", next - first, total);

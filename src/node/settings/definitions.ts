@@ -1,5 +1,5 @@
 /** Every setting of `serve` and `up`. After a change, run `npm run docs` for the reference and the example files. */
-import { FEATURE_LEVEL, OLDEST_RELEASE_LEVEL } from "../../core/kernel/feature-level.ts";
+import { FEATURE_LEVEL, BASE_LEVEL, WAYS_FORWARD } from "../../core/kernel/feature-level.ts";
 import { limits } from "../../core/kernel/limits.ts";
 import { nodeLimits } from "../limits.ts";
 import {
@@ -332,12 +332,12 @@ export const nodeSettings = {
   holdLevel: {
     type: "integer",
     placeholder: "N",
-    range: [OLDEST_RELEASE_LEVEL, FEATURE_LEVEL],
+    range: [BASE_LEVEL, FEATURE_LEVEL],
+    tooLow: `A cluster below level ${BASE_LEVEL} cannot be upgraded one node at a time. ${WAYS_FORWARD}.`,
     default: FEATURE_LEVEL,
     unset: "no hold",
-    example: 7,
-    brief:
-      "Hold the feature level, to allow rolling back an upgrade (5 for 0.1.0, 7 for 0.2.0, 13 for 0.3.0, 14 for 0.4.0, 15 for 0.5.0, 16 for 0.6.0, 17 for 0.7.0)",
+    example: BASE_LEVEL,
+    brief: "Hold the feature level, to allow rolling back an upgrade (17 for 0.7.0)",
   },
   chaos: {
     type: "switch",

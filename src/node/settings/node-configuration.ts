@@ -27,7 +27,6 @@ import { type Environment, findVariable, type NodeSettings, type SettingFlags } 
 import { readCache, readQueueRedis } from "./stores.ts";
 import { readTraceExport } from "./trace-export.ts";
 import { checkWorkingDirectory } from "./working-directory.ts";
-import { capability, supports } from "../../core/kernel/feature-level.ts";
 import { isPresent } from "../../api/text/read-file.ts";
 import { unusedNodeSettings } from "./unused-settings.ts";
 import {
@@ -110,7 +109,7 @@ export function nodeConfiguration(flags: NodeFlags, environment: Environment): C
     pushTo: readPushTo(settings, opened === undefined && security.tokens === "off"),
     ...ledger,
     security,
-    ...readHoldLevel(settings, security),
+    ...(settings.find("holdLevel") !== undefined && { holdLevel: settings.value("holdLevel") }),
     ...(traces.url !== undefined && { tracesUrl: traces.url }),
   };
   checkTimes(configuration, settings);
@@ -256,16 +255,6 @@ function beyondLoopback(
     return `${settings.source("peers")} has ${id} on another machine, ${formatHostPort(address)}`;
   }
   return undefined;
-}
-
-function readHoldLevel(settings: NodeSettings, { tokens }: SecurityConfiguration): { readonly holdLevel?: number } {
-  if (settings.find("holdLevel") === undefined) return {};
-  const holdLevel = settings.value("holdLevel");
-  if (supports(holdLevel, capability.accessTokens) || tokens !== "require") return { holdLevel };
-  throw new StartError(
-    `${settings.source("holdLevel")} is ${holdLevel}, but this node requires tokens, which need feature level ${capability.accessTokens}: ` +
-      "remove the hold, or keep the former version's settings while it holds.",
-  );
 }
 
 function checkTimes({ heartbeatIntervalMs, electionTimeoutMs }: NodeConfiguration, settings: NodeSettings): void {

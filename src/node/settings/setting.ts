@@ -15,6 +15,8 @@ export type SettingDefinition = Common &
     | (Valued<number> & {
         readonly type: "integer";
         readonly range: readonly [minimum: number, maximum: number];
+        /** Follows the refusal of a value below the range. */
+        readonly tooLow?: string;
         readonly default: number;
       })
     | { readonly type: "switch" }

@@ -105,7 +105,10 @@ const UNIT_MS: Readonly<Record<string, number>> = { SECONDS: 1_000, MS: 1 };
 function parse(definition: SettingDefinition, setting: Setting | undefined): string | number | boolean | undefined {
   if (setting === undefined) return definition.type === "switch" ? false : definition.default;
   const text = setting.text.toLowerCase();
-  const invalid = (wanted: string) => new StartError(`${setting.source} must be ${wanted}, not "${setting.text}".`);
+  const invalid = (wanted: string, advice?: string) =>
+    new StartError(
+      `${setting.source} must be ${wanted}, not "${setting.text}".${advice === undefined ? "" : ` ${advice}`}`,
+    );
   switch (definition.type) {
     case "text":
     case "members":
@@ -115,7 +118,7 @@ function parse(definition: SettingDefinition, setting: Setting | undefined): str
       const unitMs = UNIT_MS[definition.placeholder];
       const value = unitMs === undefined ? Number(/^\d+$/.exec(text)?.[0]) : wholeUnitsOf(setting.text, unitMs);
       if (value >= minimum && value <= maximum) return value;
-      throw invalid(`a whole number from ${minimum} to ${maximum}`);
+      throw invalid(`a whole number from ${minimum} to ${maximum}`, value < minimum ? definition.tooLow : undefined);
     }
     case "choice":
       if (definition.choices.includes(text)) return text;

@@ -9,7 +9,7 @@ import { queueProtocol } from "../../node/engine/shards/queue-protocol.ts";
 import { firstShardConfiguration } from "../../node/engine/shards/desired-placement.ts";
 import type { SnapshotEvent } from "../../node/engine/snapshots/group-snapshots.ts";
 import { SyncTimes } from "../../node/engine/sync-times.ts";
-import { capability, FEATURE_LEVEL, FIRST_FEATURE_LEVEL, supports } from "../../core/kernel/feature-level.ts";
+import { capability, FEATURE_LEVEL, supports } from "../../core/kernel/feature-level.ts";
 import type { Prng } from "../../core/kernel/prng.ts";
 import type { GroupId, ReplicaId } from "../../core/raft/types.ts";
 import { AmnesiaError, LogCorruptError, UnwrittenError } from "../../core/wal/errors.ts";
@@ -394,9 +394,6 @@ export class SimNode {
       engine.features.policy = {
         hold: undefined,
         controlLevel: () => locks.featureLevel,
-        isFirstLevelDue: () =>
-          locks.featureLevel === FIRST_FEATURE_LEVEL &&
-          engine.features.lagging(host.raft.configuration, id, FIRST_FEATURE_LEVEL + 1) === 0,
         wallMs: () => CREATED_AT_MS + Math.floor(world.scheduler.nowMs),
       };
     }

@@ -96,7 +96,6 @@ export class TestNode {
         onRefused: (nodeId, code, sentence) => this.refusals.push({ nodeId, code, sentence }),
         checkProgress: (positions) => this.checked.push(positions),
         knownAddress: (peer) => options.places?.get(peer),
-        remembersGuesses: () => true,
         rememberAddress: (peer, address) => {
           if (address === undefined) options.places?.delete(peer);
           else options.places?.set(peer, address);

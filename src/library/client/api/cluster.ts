@@ -79,7 +79,7 @@ type ClusterStatus = {
     damaged_snapshots?: number;
     transferring_to?: string;
     repair?: { until_index: number | null; until_term: number };
-    stopped?: { reason: "poisoned" | "diverged" | "split" | "outdated"; index: number; message: string };
+    stopped?: { reason: "poisoned" | "unreadable" | "diverged" | "split" | "outdated"; index: number; message: string };
   }[];
   lease_time_ms: number;
   as_of_index: number;

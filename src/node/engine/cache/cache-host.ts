@@ -19,7 +19,6 @@ import type { SaveResult } from "../../../core/cache/line-controller.ts";
 import type { Change, Outcome, SeenLine } from "../../../core/cache/line.ts";
 import type { Poll, PollReply } from "../../../core/cache/tracking-messages.ts";
 import { unreachable } from "../../../core/kernel/assert.ts";
-import { capability, supports } from "../../../core/kernel/feature-level.ts";
 import type { Sender } from "../../../core/kernel/interrupt.ts";
 import { emptyRoster, type Member, type Roster } from "../../../core/control/roster.ts";
 import { firstEpochAt } from "../../../core/control/generation.ts";
@@ -347,10 +346,9 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
   poll(poll: Poll, done: (reply: PollReply) => void): void {
     const id = ++this.lastId;
     this.polls.set(id, done);
-    const mayTrack = this.isTracking && supports(this.deps.group.machine.featureLevel, capability.nearCache);
-    if (mayTrack && !this.hasTracked) this.deps.trackingMark?.set();
+    if (this.isTracking && !this.hasTracked) this.deps.trackingMark?.set();
     this.begin();
-    this.node.tracking.setOpen(mayTrack && this.hasTracked);
+    this.node.tracking.setOpen(this.isTracking && this.hasTracked);
     this.node.poll(id, poll, () => this.deps.random.identity());
     this.proceed();
   }

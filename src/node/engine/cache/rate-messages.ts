@@ -6,7 +6,6 @@ export interface RateRequest extends RateKey {
   readonly cost: number | undefined;
 }
 
-/** The receiver must support `capability.rateLimits`. */
 export type RateMessage =
   | { readonly type: "rateRequest"; readonly id: number; readonly request: RateRequest }
   /** Without a decision, the sender is not the key's home and has counted nothing. */

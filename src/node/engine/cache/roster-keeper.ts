@@ -1,6 +1,6 @@
 import { overAfterMs } from "../../../core/cache/lease.ts";
 import { ByteWriter } from "../../../core/kernel/bytes.ts";
-import { capability, supports } from "../../../core/kernel/feature-level.ts";
+import { isServed } from "../../../core/kernel/feature-level.ts";
 import { type Member, type Roster, type RosterChange, writeRosterEntry } from "../../../core/control/roster.ts";
 import { roleIn } from "../../../core/raft/configuration.ts";
 import type { Raft } from "../../../core/raft/raft.ts";
@@ -81,7 +81,7 @@ export class RosterKeeper {
     this.checkAtMs = this.runningMs + CHECK_EVERY * this.leaseMs;
     const { raft, machine } = this.group;
     const state = this.leaderState();
-    if (state === undefined || !raft.established || !supports(machine.featureLevel, capability.cacheRoster)) return;
+    if (state === undefined || !raft.established || !isServed(machine.featureLevel)) return;
     // Propose one roster entry at a time, so that each is derived from the result of the previous one.
     if (raft.log.appliedIndex < state.proposedIndex) return;
     this.excludeBlockers(state);

@@ -25,8 +25,8 @@ export interface ApplierDependencies<Result> {
   readonly supportedLevel: number;
   /** Called after the entry at `index` is applied. May call {@link Applier.stop}. */
   onHashDue(index: number): void;
-  /** Called after each entry, with {@link Applier.appliedBytes}. */
-  onApplied?(entry: Entry, appliedBytes: number): void;
+  /** Called after each entry. */
+  onApplied?(entry: Entry): void;
   onStopped(stop: GroupStop): void;
   onOutcome(outcome: Outcome<Result>): void;
   readonly nowMs: () => number;
@@ -34,7 +34,7 @@ export interface ApplierDependencies<Result> {
 
 /**
  * Feeds committed entries to the state machine, each once and in order (rule D3). Stops at an entry that keeps crashing
- * the process, or at an unsupported feature level (rule R7).
+ * the process, at an earlier release's entry that cannot be decoded, or at an unsupported feature level (rule R7).
  */
 export class Applier<Result> {
   stopped: GroupStop | undefined;
@@ -124,8 +124,9 @@ export class Applier<Result> {
         machine.apply(entry, this.emit);
         log.appliedIndex = entry.index;
         this.appliedBytes += ENTRY_BYTES + entry.payload.length;
+        if (machine.hasUnreadableEntry === true) return this.stop({ reason: "unreadable", index: entry.index });
         if (entry.kind === "feature" && this.isOutdated(entry.index)) return;
-        this.deps.onApplied?.(entry, this.appliedBytes);
+        this.deps.onApplied?.(entry);
         if (entry.index % stateHashEvery !== 0) continue;
         this.deps.onHashDue(entry.index);
         if (this.stopped !== undefined) return;

@@ -8,11 +8,6 @@ export interface LevelPolicy {
   readonly hold: number | undefined;
   /** The level that this node's replica of the control group has applied. */
   controlLevel(): number;
-  /**
-   * Whether the control group is new and about to raise its level, because all its replicas have announced a higher
-   * one.
-   */
-  isFirstLevelDue(): boolean;
   /** The wall time from which a new cluster's fencing tokens and message numbers start. If it is 0, they start at 1. */
   wallMs(): number;
 }
@@ -26,7 +21,7 @@ export interface LevelPolicy {
  */
 export class FeatureLevels {
   private readonly peers = new Map<ReplicaId, number>();
-  /** Without a policy each group rises separately, as in releases before level 7. */
+  /** The host sets it once it has the control group. Without one, each group rises separately. */
   policy: LevelPolicy | undefined;
 
   /** @param own the highest level that this release supports */
@@ -63,12 +58,6 @@ export class FeatureLevels {
   /** Whether this node or a connected peer announces less than `level`, because of its release or of `--hold-level`. */
   hasNodeBelow(level: number): boolean {
     return [this.announced, ...this.peers.values()].some((known) => known < level);
-  }
-
-  /** A replica that has not announced support for `level`, or 0 if all have. */
-  lagging({ voters, learners }: Configuration, self: ReplicaId, level: number): ReplicaId {
-    if (this.announced < level) return self;
-    return [...voters, ...learners].find((replica) => replica !== self && !this.knows(replica, level)) ?? 0;
   }
 
   /**

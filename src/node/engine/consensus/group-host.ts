@@ -46,6 +46,7 @@ import { Router } from "./router.ts";
 import { type ExchangeDependencies, StateExchange } from "./state-agreement.ts";
 import type { StateMachine } from "./state-machine.ts";
 import type { TransferResult, Transfers } from "./transfers.ts";
+import { isServed } from "../../../core/kernel/feature-level.ts";
 
 export interface ApplyOptions<Command, Result> {
   /** Creates an empty host for the same group; see {@link GroupHost.renewed}. */
@@ -136,7 +137,7 @@ export class GroupHost<Command, Result> {
       supportedLevel: deps.features.own,
       onOutcome: this.router.deliverOutcome,
       onHashDue: (index) => this.exchange.announce(index, machine.stateHash(), raft.log.commitIndex),
-      onApplied: (entry, appliedBytes) => this.snapshots.applied(entry, appliedBytes),
+      onApplied: (entry) => this.snapshots.applied(entry),
       onStopped: (stop) => this.stop(stop),
       nowMs: () => deps.nowMs(),
     });
@@ -398,7 +399,7 @@ export class GroupHost<Command, Result> {
 
   /** Holds all requests back for a backup (rule M3). @returns false unless this replica leads and is not paused yet */
   pauseWrites(): boolean {
-    return this.stopped === undefined && this.raft.pause();
+    return this.stopped === undefined && isServed(this.machine.featureLevel) && this.raft.pause();
   }
 
   resumeWrites(): void {

@@ -9,6 +9,8 @@ import { messageOf } from "../../../core/kernel/thrown.ts";
 export type GroupStop =
   /** The entry crashed this release `deaths` times. */
   | { readonly reason: "poisoned"; readonly index: number; readonly deaths: number; readonly error: string | undefined }
+  /** An earlier release wrote the entry, and this one cannot decode it. Skipping it could lose confirmed data. */
+  | { readonly reason: "unreadable"; readonly index: number }
   /** At `index`, this replica's state differs from a majority's. Hashes are in 0…2⁵³−1. */
   | { readonly reason: "diverged"; readonly index: number; readonly own: number; readonly majority: number }
   /** No state can have a majority, even counting the voters that have not reported. */

@@ -1,10 +1,9 @@
 import {
-  capability,
   encodeFeatureLevel,
   encodeWallTime,
   FIRST_FEATURE_LEVEL,
-  OLDEST_RELEASE_LEVEL,
-  supports,
+  BASE_LEVEL,
+  isServed,
 } from "../../../core/kernel/feature-level.ts";
 import type { Raft } from "../../../core/raft/raft.ts";
 import type { GroupId } from "../../../core/raft/types.ts";
@@ -17,7 +16,7 @@ import type { StateMachine } from "./state-machine.ts";
  * time, in ms. Lease time resumes from the log after a restart, so it can fall back by this much (rule T1).
  */
 const TIME_ENTRY_MS = 5_000;
-/** How long a new group delays its first commands while a replica has not announced its feature level. */
+/** How long a group below the base level waits for a replica that has not announced its own level. */
 const FIRST_LEVEL_MS = 2_000;
 const EMPTY = new Uint8Array(0);
 
@@ -35,11 +34,6 @@ export class LeaderEntries {
   private levelIndex = 0;
   /** When this replica first knew a leader. */
   private ledSinceMs = Number.POSITIVE_INFINITY;
-  /**
-   * Whether this leader cannot propose the first feature entry yet, because it is still applying its log or the control
-   * group has not raised its own level.
-   */
-  private isLevelPostponed = false;
 
   constructor(
     private readonly raft: Raft,
@@ -52,19 +46,15 @@ export class LeaderEntries {
     this.timeIndex = 0;
     this.levelIndex = 0;
     this.pointIndex = 0;
-    this.isLevelPostponed = this.raft.role === "leader";
     if (this.raft.leader !== 0) this.ledSinceMs = Math.min(this.ledSinceMs, nowMs);
   }
 
   /**
-   * Whether commands should wait for a new group's first feature entry. Otherwise its first fencing tokens and message
-   * numbers would count from 1, like those of an earlier cluster (rule M2).
+   * Whether commands must wait for the entry that raises the group to the base level. Otherwise they would follow the
+   * rules of an earlier release, and a new group's fencing tokens and message numbers would count from 1 (rule M2).
    */
-  awaitsFirstLevel(): boolean {
-    const { machine, node } = this;
-    if (machine.featureLevel >= OLDEST_RELEASE_LEVEL || this.levelIndex !== 0 || node.features.policy === undefined)
-      return false;
-    return this.isLevelPostponed || node.nowMs() < this.ledSinceMs + FIRST_LEVEL_MS;
+  awaitsBaseLevel(): boolean {
+    return !isServed(this.machine.featureLevel) && this.levelIndex === 0;
   }
 
   /**
@@ -95,8 +85,7 @@ export class LeaderEntries {
    */
   proposePoint(after: number): void {
     const { raft, machine } = this;
-    if (!raft.established || this.pointIndex > after || !supports(machine.featureLevel, capability.boundedRestarts))
-      return;
+    if (!raft.established || this.pointIndex > after || !isServed(machine.featureLevel)) return;
     if (raft.propose("point", EMPTY, true) === "accepted") this.pointIndex = raft.log.lastIndex;
   }
 
@@ -109,28 +98,19 @@ export class LeaderEntries {
     const { features, self } = this.node;
     const ceiling = features.ceiling(group);
     // A shard cannot raise its feature level before the control group has.
-    this.isLevelPostponed = ceiling === FIRST_FEATURE_LEVEL && features.policy?.isFirstLevelDue() === true;
-    if (machine.featureLevel >= ceiling) return;
-    if (raft.log.appliedIndex < this.levelIndex) return;
-    // A state machine that is still replaying its log also shows the first level, so it would be mistaken for a new
-    // one. Logging the wall time again would then shift its fencing tokens and message numbers, which start from that
-    // time.
-    if (machine.featureLevel === FIRST_FEATURE_LEVEL && raft.log.term(raft.log.appliedIndex) !== raft.term) {
-      this.isLevelPostponed = true;
+    if (!isServed(ceiling) || machine.featureLevel >= ceiling || raft.log.appliedIndex < this.levelIndex) return;
+    const isBelowBase = !isServed(machine.featureLevel);
+    // Replay the log first. A group that is still replaying could be mistaken for a new one, and logging the wall time
+    // again would shift its fencing tokens and message numbers. An old log may also have an entry that stops the group.
+    if (isBelowBase && raft.log.term(raft.log.appliedIndex) !== raft.term) return;
+    // A missing replica cannot keep the group below the base level, because it is refused if it returns with less.
+    const isOverdue = isBelowBase && this.node.nowMs() >= this.ledSinceMs + FIRST_LEVEL_MS;
+    const level = Math.min(ceiling, features.common(raft.configuration, self) ?? (isOverdue ? BASE_LEVEL : 0));
+    if (level <= machine.featureLevel || raft.propose("feature", encodeFeatureLevel(level), true) !== "accepted")
       return;
-    }
-    const level = Math.min(ceiling, features.common(raft.configuration, self) ?? 0);
-    if (level <= machine.featureLevel) return;
-    if (raft.propose("feature", encodeFeatureLevel(level), true) !== "accepted") return;
     this.levelIndex = raft.log.lastIndex;
-    // A new control group also logs the wall time, from which its fencing tokens and message numbers start. The time
-    // goes into a separate entry, because earlier releases must be able to decode the feature entry.
-    if (
-      machine.featureLevel !== FIRST_FEATURE_LEVEL ||
-      !supports(level, capability.clockIds) ||
-      features.policy === undefined
-    )
-      return;
-    raft.propose("time", encodeWallTime(features.policy.wallMs()), true);
+    // A new control group also logs the wall time, from which its fencing tokens and message numbers start.
+    if (machine.featureLevel === FIRST_FEATURE_LEVEL && features.policy !== undefined)
+      raft.propose("time", encodeWallTime(features.policy.wallMs()), true);
   }
 }

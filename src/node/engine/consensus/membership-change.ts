@@ -9,18 +9,14 @@ import type { ReplicaCount } from "../../../core/kernel/replica-count.ts";
 export type MembershipChange =
   /** Adds a learner. With incarnation 0, the place is reserved for the first node that connects with that id. */
   | { readonly type: "add"; readonly node: NodeFacts }
-  /**
-   * `isLost`: an operator has declared the replica's data lost. The flag requires a leader with
-   * `capability.shardRecovery`.
-   */
+  /** `isLost`: an operator has declared the replica's data lost. */
   | { readonly type: "remove"; readonly replica: ReplicaId; readonly isLost?: boolean }
   /**
-   * Revives a shard that permanently lost its majority, as the given `generation`. Requires `capability.shardRecovery`.
+   * Revives a shard that permanently lost its majority, as the given `generation`.
    */
   | { readonly type: "acceptLoss"; readonly group: GroupId; readonly generation: number }
   /**
-   * Sets the shards' replica count. With `isDefault`, it does so only if no count was ever set. Requires
-   * `capability.replicaCount`.
+   * Sets the shards' replica count. With `isDefault`, it does so only if no count was ever set.
    */
   | { readonly type: "replicas"; readonly count: ReplicaCount; readonly isDefault: boolean };
 

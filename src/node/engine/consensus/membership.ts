@@ -1,4 +1,4 @@
-import { capability, supports } from "../../../core/kernel/feature-level.ts";
+import { isServed } from "../../../core/kernel/feature-level.ts";
 import { revivalOf, withLeaving, withRevival } from "../../../core/raft/configuration.ts";
 import type { Raft } from "../../../core/raft/raft.ts";
 import type { Configuration, GroupId, NodeFacts, ReplicaId } from "../../../core/raft/types.ts";
@@ -182,35 +182,19 @@ export class Membership {
     const { leader, term } = raft;
     for (const request of this.requests.filter(({ sendAtMs }) => sendAtMs <= nowMs)) {
       request.sendAtMs = nowMs + RETRY_MS;
-      if (leader === 0 || !this.understands(leader, levelOf(request.change))) continue;
+      if (leader === 0 || (leader !== deps.self && !deps.isConnected(leader))) continue;
       if (request.requestTerm !== 0 && request.requestTerm !== term) request.triedFrom = request.nextReplica;
       request.requestTerm = term;
-      const { id, triedFrom } = request;
-      const change = this.understands(leader, capability.shardRecovery)
-        ? request.change
-        : withoutLostFlag(request.change);
+      const { id, triedFrom, change } = request;
       const query = { id, term, triedFrom, change };
       if (leader === deps.self) this.handleQuery(leader, query, nowMs);
       else deps.send(leader, { type: "membershipRequest", group: deps.group, ...query });
     }
   }
 
-  private understands(leader: ReplicaId, level: number): boolean {
-    const { self, features } = this.deps;
-    if (leader === self) return true;
-    return this.deps.isConnected(leader) && features.knows(leader, level);
-  }
-
   private expire(nowMs: number): void {
-    for (const request of this.requests.filter(({ createdAtMs }) => nowMs - createdAtMs >= MEMBERSHIP_WAIT_MS)) {
-      const type = request.requestTerm === 0 ? this.unsentEnd : "timedOut";
-      this.finish(request, { type, replica: this.raft.leader });
-    }
-  }
-
-  private get unsentEnd(): MembershipResult["type"] {
-    const { leader } = this.raft;
-    return leader !== 0 && this.deps.isConnected(leader) ? "outdated" : "timedOut";
+    for (const request of this.requests.filter(({ createdAtMs }) => nowMs - createdAtMs >= MEMBERSHIP_WAIT_MS))
+      this.finish(request, { type: "timedOut", replica: this.raft.leader });
   }
 
   /** Advances each change that this leader is carrying out. */
@@ -240,10 +224,6 @@ export class Membership {
     const isLate = nowMs - work.createdAtMs >= WORK_MS;
     // The pending entry may be this change's own and still commit, so a definite refusal would be wrong (rule Q2).
     if (!this.isIdle) return isLate ? unfinished(work.query, work.proposed) : undefined;
-    if (!supports(deps.featureLevel(), capability.membership)) {
-      if (nowMs - work.createdAtMs < WORK_MS / 2) return undefined;
-      return { type: "outdated", replica: deps.features.lagging(raft.configuration, self, capability.membership) };
-    }
     if (change.type === "acceptLoss") return this.acceptLoss(work, change, isLate);
     if (change.type === "replicas") return this.setReplicas(work, change, isLate);
     // A voter under repair does not count. If one of two remaining voters were under repair and the other restarted, no
@@ -320,7 +300,7 @@ export class Membership {
     { count, isDefault }: Extract<MembershipChange, { readonly type: "replicas" }>,
     isLate: boolean,
   ): MembershipResult | undefined {
-    const { raft, deps } = this;
+    const { raft } = this;
     const { configuration } = raft;
     const { facts } = configuration;
     const before = facts?.replicaCount;
@@ -328,10 +308,7 @@ export class Membership {
     // could undo the change of a concurrent request.
     if (work.proposed || before === count || (isDefault && before !== undefined)) return { type: "done", replica: 0 };
     if (isLate) return unfinished(work.query, false);
-    if (facts === undefined || !supports(deps.featureLevel(), capability.replicaCount)) {
-      return { type: "outdated", replica: deps.features.lagging(configuration, deps.self, capability.replicaCount) };
-    }
-    if (facts.leaving !== undefined) return undefined;
+    if (facts === undefined || facts.leaving !== undefined) return undefined;
     work.proposed =
       raft.proposeConfiguration({ ...configuration, facts: { ...facts, replicaCount: count } }) === "accepted";
     return undefined;
@@ -347,9 +324,6 @@ export class Membership {
     const before = revivalOf(configuration, group);
     if (before !== undefined && before.generation >= generation) return { type: "done", replica: before.replica };
     if (isLate && work.proposed) return unfinished(work.query, true);
-    if (!supports(deps.featureLevel(), capability.shardRecovery)) {
-      return { type: "outdated", replica: deps.features.lagging(configuration, deps.self, capability.shardRecovery) };
-    }
     const acceptance = deps.acceptLoss(group);
     if (acceptance === undefined || configuration.facts === undefined) return { type: "notLost", replica: 0 };
     // Wait for the missing reports: each node reports its copy of the shard once it notices that the shard has no
@@ -405,7 +379,7 @@ export class Membership {
    */
   private proceed(nowMs: number): void {
     const { raft, deps } = this;
-    if (raft.role !== "leader" || !this.isIdle || !supports(deps.featureLevel(), capability.membership)) return;
+    if (raft.role !== "leader" || !this.isIdle) return;
     const { configuration } = raft;
     if (this.clearAbandonedRemoval(nowMs)) return;
     const told = withAnnounced(configuration, (replica) => deps.announced(replica));
@@ -423,10 +397,11 @@ export class Membership {
     }
   }
 
-  /** Whether this leader is established, with no transfer or configuration change in progress. */
+  /** Whether this leader is established and serves, with no transfer or configuration change in progress. */
   private get isIdle(): boolean {
     const { raft } = this;
     const { configurations, commitIndex } = raft.log;
+    if (!isServed(this.deps.featureLevel())) return false;
     return raft.established && raft.transferee === 0 && configurations.current.index <= commitIndex;
   }
 
@@ -461,16 +436,6 @@ export class Membership {
  */
 function unfinished({ triedFrom }: MembershipQuery, proposed: boolean): MembershipResult {
   return { type: proposed || triedFrom !== 0 ? "timedOut" : "busy", replica: 0 };
-}
-
-/** The feature level that the leader must support to understand the change. */
-function levelOf({ type }: MembershipChange): number {
-  if (type === "replicas") return capability.replicaCount;
-  return type === "acceptLoss" ? capability.shardRecovery : capability.membership;
-}
-
-function withoutLostFlag(change: MembershipChange): MembershipChange {
-  return change.type === "remove" ? { type: "remove", replica: change.replica } : change;
 }
 
 /**

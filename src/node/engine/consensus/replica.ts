@@ -26,14 +26,14 @@ export class GroupReplica {
     readonly raft: Raft,
     private readonly machine: StateMachine<unknown>,
     private readonly disks: GroupDisks,
-    private readonly entries: Pick<LeaderEntries, "awaitsFirstLevel">,
+    private readonly entries: Pick<LeaderEntries, "awaitsBaseLevel">,
     private readonly deps: Pick<GroupDependencies, "disk" | "statistics">,
   ) {}
 
   /** Appends the proposal if this replica leads and the disks have room (rule D9). A refusal is definite. */
   propose({ payload, reserved }: Proposal): "accepted" | ProposalRefusal {
     const { disk, statistics } = this.deps;
-    if (this.entries.awaitsFirstLevel()) return "notLeader";
+    if (this.entries.awaitsBaseLevel()) return "notLeader";
     statistics.proposals++;
     const admission = this.raft.role === "leader" ? this.disks.admission(reserved) : "elsewhere";
     if (admission !== "yes") return admission === "elsewhere" ? "notLeader" : admission;

@@ -36,6 +36,8 @@ export interface StateMachine<Result> {
   readonly stateHashFormula: number;
   /** The feature level in force, which is part of the replicated state. `feature` entries raise it (rule R7). */
   readonly featureLevel: number;
+  /** Whether an entry of an earlier release could not be decoded. The group then stops (rule R7). */
+  readonly hasUnreadableEntry?: boolean;
   /**
    * A cheap estimate of the records that {@link snapshot} encodes. It is equal on replicas at the same entry. If it is
    * absent, the snapshots are always built on the worker thread, and never encoded on the event loop.

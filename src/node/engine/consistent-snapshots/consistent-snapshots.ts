@@ -1,5 +1,4 @@
 import { assert, unreachable } from "../../../core/kernel/assert.ts";
-import { capability } from "../../../core/kernel/feature-level.ts";
 import type { GroupId, ReplicaId } from "../../../core/raft/types.ts";
 import type { SnapshotStore } from "../../../core/wal/snapshot-store.ts";
 import type { GroupDependencies } from "../consensus/group-dependencies.ts";
@@ -39,8 +38,7 @@ export class ConsistentSnapshots {
     store: Pick<SnapshotStore, "pin">,
   ) {
     const { self } = engine;
-    const reaches = (node: ReplicaId): boolean =>
-      node === self || (engine.isConnected(node) && engine.features.knows(node, capability.consistentBackups));
+    const reaches = (node: ReplicaId): boolean => node === self || engine.isConnected(node);
     this.deps = {
       self,
       group: (group) => engine.group(group),

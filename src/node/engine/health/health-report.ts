@@ -3,10 +3,7 @@ import { readList } from "../../../core/pbft/batch-codec.ts";
 import type { ReplicaId } from "../../../core/raft/types.ts";
 import { type Standing, standings } from "./health-rule.ts";
 
-/**
- * A node's report on its own health. The receiver must support `capability.healthReports`, and
- * `capability.healthDetails` for the details.
- */
+/** A node's report on its own health. */
 export interface HealthReport {
   readonly type: "health";
   readonly standing: Standing;

@@ -10,7 +10,7 @@
 import type { DiskReport } from "../disk-report.ts";
 import type { LinkFaults } from "./link-faults.ts";
 
-/** From the best to the worst. The positions are also the codes on the wire, with `capability.healthDetails`. */
+/** From the best to the worst. The positions are also the codes on the wire. */
 export const standings = [
   "healthy",
   "recovering",

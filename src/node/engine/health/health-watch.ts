@@ -16,7 +16,6 @@
  * Both ends see a bad link, so `link-faults.ts` decides which of them has the problem.
  */
 import { Connectivity } from "../../../core/kernel/connectivity.ts";
-import { capability } from "../../../core/kernel/feature-level.ts";
 import type { ReplicaId } from "../../../core/raft/types.ts";
 import type { FeatureLevels } from "../consensus/feature-levels.ts";
 import type { DiskWatch } from "../disk-watch.ts";
@@ -121,14 +120,11 @@ export class HealthWatch {
     });
     this.connectivity = new Connectivity(new Map([[self, hears], ...reports]));
     if (this.hasBeenHealthy) this.lapses.update(disk.peerIds, (peer) => nowMs - deps.heardAtMs(peer), nowMs);
-    // A node without `capability.healthReports` judges its peers by their disks only. If this node handed over
-    // leadership for any other problem, that node would hand it straight back.
-    const judgesOnlyDisks = deps.features.hasNodeBelow(capability.healthReports);
     this.facts = {
       disk: disk.syncs.isWindowFull ? disk.report : { ...disk.report, medianSyncUs: 0 },
       othersSyncUs: typicalSyncUs(disk.peerIds.flatMap((peer) => disk.peerReport(peer) ?? [])),
-      ...(judgesOnlyDisks ? NO_LINK_FAULTS : this.linkFaults()),
-      isReady: judgesOnlyDisks || this.isReady(),
+      ...this.linkFaults(),
+      isReady: this.isReady(),
     };
     const standing = this.judge(problemsOf(this.facts), nowMs);
     const details = { startedAtMs: this.startedAtMs, lapses: this.lapses.recent, unserved: this.unserved };
@@ -153,13 +149,9 @@ export class HealthWatch {
   }
 
   private linkFaults(): LinkFaults {
-    const { self, disk, features } = this.deps;
-    // A node without `capability.healthDetails` does not report which peers fell silent, so the wrong end of a link
-    // could be blamed. Ignore all such silences while there is such a node.
-    const lapsesAt = (node: ReplicaId): readonly ReplicaId[] => {
-      if (features.hasNodeBelow(capability.healthDetails)) return [];
-      return node === self ? this.lapses.recent : (this.peers.get(node)?.details?.lapses ?? []);
-    };
+    const { self, disk } = this.deps;
+    const lapsesAt = (node: ReplicaId): readonly ReplicaId[] =>
+      node === self ? this.lapses.recent : (this.peers.get(node)?.details?.lapses ?? []);
     return linkFaultsOf(self, [self, ...disk.peerIds], this.connectivity, lapsesAt);
   }
 

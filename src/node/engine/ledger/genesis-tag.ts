@@ -18,10 +18,9 @@ export class GenesisTag {
     this.tag = sequenceBefore === undefined ? undefined : Uint8Array.fromHex(hex);
   }
 
-  /** @param usesTags whether the releases of both this node and the peer support genesis tags */
-  add(frame: Uint8Array, usesTags: boolean): Uint8Array {
+  add(frame: Uint8Array): Uint8Array {
     const { tag } = this;
-    if (tag === undefined || !usesTags) return frame;
+    if (tag === undefined) return frame;
     const tagged = new Uint8Array(tag.length + frame.length);
     tagged.set(tag);
     tagged.set(frame, tag.length);
@@ -29,10 +28,10 @@ export class GenesisTag {
   }
 
   /** @returns the frame, or undefined if its sender runs under another genesis */
-  remove(bytes: Uint8Array, usesTags: boolean): Uint8Array | undefined {
+  remove(bytes: Uint8Array): Uint8Array | undefined {
     const { tag } = this;
     const isTagged = bytes[0] === 0 && bytes[1] === 0;
-    if (!isTagged) return tag === undefined || !usesTags ? bytes : undefined;
+    if (!isTagged) return tag === undefined ? bytes : undefined;
     return tag?.every((byte, at) => byte === bytes[at]) === true ? bytes.subarray(tag.length) : undefined;
   }
 }

@@ -1,4 +1,4 @@
-import { capability, supports } from "../../../core/kernel/feature-level.ts";
+import { isServed } from "../../../core/kernel/feature-level.ts";
 import { limits } from "../../../core/kernel/limits.ts";
 import { Prng } from "../../../core/kernel/prng.ts";
 import type { Answer } from "../../../core/ledger/pending-requests.ts";
@@ -226,7 +226,7 @@ export class LedgerHost implements LoopComponent<"ledger"> {
    * entry, and continue with the old set.
    */
   get mayChange(): boolean {
-    return supports(this.deps.engine.features.policy?.controlLevel() ?? 0, capability.validatorChanges);
+    return isServed(this.deps.engine.features.policy?.controlLevel() ?? 0);
   }
 
   /** The sequence number of the last entry executed here. */
@@ -282,7 +282,7 @@ export class LedgerHost implements LoopComponent<"ledger"> {
 
   receive(peer: ReplicaId, { payload }: { readonly payload: Uint8Array }): void {
     const node = this.deps.nodes().get(peer)?.nodeId;
-    const frame = this.peers.frameFrom(peer, payload);
+    const frame = this.peers.frameFrom(payload);
     if (node !== undefined && frame !== undefined && this.isAdmitted) this.succession.receive(node, frame);
   }
 
@@ -404,8 +404,7 @@ export class LedgerHost implements LoopComponent<"ledger"> {
     if (unrecorded === undefined) return undefined;
     const mayWrite = effects === NO_EFFECTS || effects.records.length > 0;
     const isDue = isRenewal || (mayWrite && nowMs - unrecorded.sinceMs >= TICK_MS);
-    if (!isDue || !supports(this.deps.engine.features.policy?.controlLevel() ?? 0, capability.signingReports))
-      return undefined;
+    if (!isDue || !isServed(this.deps.engine.features.policy?.controlLevel() ?? 0)) return undefined;
     this.unrecorded = undefined;
     return { type: "certified", certificate: unrecorded.certificate };
   }

@@ -1,4 +1,3 @@
-import { capability, supports } from "../../../core/kernel/feature-level.ts";
 import type { Term } from "../../../core/ledger/term.ts";
 import { keepsKey, type Members } from "../../../core/ledger/validator-sets.ts";
 import type { ReplicaId as Validator } from "../../../core/pbft/types.ts";
@@ -40,17 +39,12 @@ export class ValidatorPeers {
   send(node: string, frame: Uint8Array): void {
     const peer = this.connected(node);
     if (peer === undefined) return;
-    this.deps.engine.send(peer, { type: "ledger", payload: this.tag.add(frame, this.usesTags(peer)) });
+    this.deps.engine.send(peer, { type: "ledger", payload: this.tag.add(frame) });
   }
 
   /** @returns undefined if the peer runs under another genesis, whose valid signatures would look forged here */
-  frameFrom(peer: ReplicaId, payload: Uint8Array): Uint8Array | undefined {
-    return this.tag.remove(payload, this.usesTags(peer));
-  }
-
-  private usesTags(peer: ReplicaId): boolean {
-    const { features } = this.deps.engine;
-    return supports(features.announced, capability.genesisTags) && features.knows(peer, capability.genesisTags);
+  frameFrom(payload: Uint8Array): Uint8Array | undefined {
+    return this.tag.remove(payload);
   }
 
   private get others(): Validator[] {
@@ -65,14 +59,9 @@ export class ValidatorPeers {
 
   private signs(validator: Validator): boolean {
     const { validators } = this.deps;
-    const { features } = this.deps.engine;
     const peer = this.connected(this.nameOf(validator));
     if (peer === undefined || this.host.term.replica.evidence.has(validator)) return false;
-    // Without `capability.signingReports` a validator cannot announce itself, so assume that it signs.
-    return (
-      validators.get(peer) ??
-      (!supports(features.announced, capability.signingReports) || !features.knows(peer, capability.signingReports))
-    );
+    return validators.get(peer) === true;
   }
 
   /**
@@ -141,7 +130,7 @@ export class ValidatorPeers {
     this.hasSeenQuorum ||= Number(signs) + this.signing >= validators.quorum;
     for (const peer of nodes().keys()) {
       const told = this.told.get(peer);
-      if (!engine.isConnected(peer) || !engine.features.knows(peer, capability.signingReports)) this.told.delete(peer);
+      if (!engine.isConnected(peer)) this.told.delete(peer);
       else if (told?.signs !== signs || nowMs - told.atMs >= ANNOUNCE_MS) {
         this.told.set(peer, { signs, atMs: nowMs });
         engine.send(peer, { type: "validator", signs });
@@ -149,13 +138,11 @@ export class ValidatorPeers {
     }
   }
 
-  /** Returns undefined if the node is disconnected or has not announced `capability.ledger`. */
+  /** Returns undefined if the node is disconnected. */
   connected(node: string): ReplicaId | undefined {
     const { engine } = this.deps;
     const peer = this.peerOf(node);
-    return peer !== undefined && engine.isConnected(peer) && engine.features.knows(peer, capability.ledger)
-      ? peer
-      : undefined;
+    return peer !== undefined && engine.isConnected(peer) ? peer : undefined;
   }
 
   validatorOf(peer: ReplicaId): Validator | undefined {

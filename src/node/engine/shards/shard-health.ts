@@ -1,4 +1,3 @@
-import { capability } from "../../../core/kernel/feature-level.ts";
 import type { Raft } from "../../../core/raft/raft.ts";
 import type { GroupId, ReplicaId } from "../../../core/raft/types.ts";
 import type { FeatureLevels } from "../consensus/feature-levels.ts";
@@ -109,14 +108,11 @@ export class ShardHealth {
     isNews: boolean,
     nowMs: number,
   ): void {
-    const { self, features } = this.deps;
+    const { self } = this.deps;
     const { group } = message;
     if (!isNews && nowMs - (this.toldAtMs.get(group) ?? Number.NEGATIVE_INFINITY) < REPORT_EVERY_MS) return;
     this.toldAtMs.set(group, nowMs);
-    for (const peer of peers) {
-      // A release that does not know this message would close the connection.
-      if (peer !== self && features.knows(peer, capability.shardRecovery)) this.deps.send(peer, message);
-    }
+    for (const peer of peers) if (peer !== self) this.deps.send(peer, message);
   }
 
   private inSync(raft: Raft): ReplicaId[] {

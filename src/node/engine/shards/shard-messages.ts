@@ -41,12 +41,9 @@ export interface RelayedOutcome {
   readonly result: Uint8Array | undefined;
 }
 
-/**
- * The messages needed because a shard lives on only some nodes. The receiver must support `capability.shardPlacement`.
- */
+/** The messages needed because a shard lives on only some nodes. */
 export type ShardMessage =
   | ({ readonly type: "shardReport" } & ShardReport)
-  /** For this message and the next, the receiver must support `capability.shardRecovery`. */
   | ({ readonly type: "inSync" } & SyncReport)
   | ({ readonly type: "remnant" } & Remnant)
   /** A node that is not a voter of the group asks the leader for the outcomes of the operations that it submits. */

@@ -17,7 +17,7 @@
  * A node leaves the cluster in three steps: the control group marks it as *leaving*, every shard commits a
  * configuration without it, and then the control group removes it.
  */
-import { capability, supports } from "../../../core/kernel/feature-level.ts";
+import { isServed } from "../../../core/kernel/feature-level.ts";
 import { generationOf } from "../../../core/raft/group-generation.ts";
 import { roleIn } from "../../../core/raft/configuration.ts";
 import type { RaftLog } from "../../../core/raft/log.ts";
@@ -87,8 +87,8 @@ export class Shards implements ShardPolicy {
     this.health.tick(this.groups.values(), [...control.followMembers().replicas.keys()], nowMs);
     if (this.groups.size === 1) return;
     const view = viewFrom(control);
-    // A new cluster begins at feature level 1. Its shards keep their initial replicas until the level has risen.
-    if (!supports(view.level, capability.shardPlacement)) return;
+    // The shards keep their replicas until the cluster serves.
+    if (!isServed(view.level)) return;
     this.placement.update(view.members.configuration, this.groups.size - 1);
     this.revive(view);
     this.moves.tick(view, this.all(), nowMs);
@@ -303,11 +303,7 @@ export class Shards implements ShardPolicy {
       // report.
       const { index, configuration } = members;
       const report = { type: "shardReport", group, term: raft.term, index, configuration } as const;
-      for (const peer of control.followMembers().replicas.keys()) {
-        // Wait for the peer to announce its level. A release that does not know this message would close the
-        // connection.
-        if (this.deps.features.knows(peer, capability.shardPlacement)) this.deps.send(peer, report);
-      }
+      for (const peer of control.followMembers().replicas.keys()) this.deps.send(peer, report);
     }
   }
 }

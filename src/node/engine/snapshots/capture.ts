@@ -1,4 +1,3 @@
-import { assert } from "../../../core/kernel/assert.ts";
 import { combineCrc32c, crc32c } from "../../../core/kernel/crc32c.ts";
 import { type FrozenState, type PagePlace, pageSum, type SnapshotPiece } from "../../../core/kernel/snapshot-pages.ts";
 import { nodeLimits } from "../../limits.ts";
@@ -31,18 +30,6 @@ export function freezeState(machine: StateMachine<unknown>): FrozenState {
     return { id, ...pageSum(source), source };
   };
   return { live: live(), frozen: [].values(), placeOf, release: () => {} };
-}
-
-/** Encodes a whole state at once. @returns undefined if it has a page or more than `maxBytes` */
-export function encodeSmallState(machine: StateMachine<unknown>, maxBytes: number): FrozenState | undefined {
-  const live: Uint8Array[] = [];
-  let bytes = 0;
-  for (const piece of machine.snapshot()) {
-    if (!(piece instanceof Uint8Array) || (bytes += piece.length) > maxBytes) return undefined;
-    live.push(piece);
-  }
-  const placeOf = (): never => assert(false, "a small state has no pages") as never;
-  return { live, frozen: [].values(), placeOf, release: () => {} };
 }
 
 /**

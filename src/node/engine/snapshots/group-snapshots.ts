@@ -29,7 +29,7 @@
  * majority lags. A single lagging follower is *suspended* instead: it gets no entries until its build is done
  * (`lagging-replicas.ts`).
  */
-import { capability, supports } from "../../../core/kernel/feature-level.ts";
+import { isServed } from "../../../core/kernel/feature-level.ts";
 import { limits } from "../../../core/kernel/limits.ts";
 import type { Effects } from "../../../core/raft/outbox.ts";
 import type { Raft } from "../../../core/raft/raft.ts";
@@ -180,8 +180,7 @@ export class GroupSnapshots implements BudgetedGroup {
     if (appliedIndex < this.startIndex) this.requestsFromMs = nowMs + AFTER_REPLAY_MS;
     this.growth.count(this.deps.machine.backlog, nowMs);
     if (this.reclaiming.maxLogBytes === Infinity) this.unlimitedBytes = this.deps.appliedBytes();
-    // Leave out the replay at startup, and work done before the group had `capability.boundedRestarts`. Otherwise that
-    // work would count as snapshot lag, and pause the writers, as soon as the feature level rises.
+    // Leave out the replay at startup. Otherwise that work would count as snapshot lag, and pause the writers.
     this.live.count(this.appliedSoFar.work, nowMs, appliedIndex > this.startIndex && this.isBudgeted);
     if (this.oversizedBytes !== undefined) this.replaceOversizedPoint(this.oversizedBytes, nowMs);
     if (serves) this.scheduler.tick(nowMs);
@@ -270,22 +269,21 @@ export class GroupSnapshots implements BudgetedGroup {
 
   boundLag(node: Lag, nowMs: number): void {
     const { pacer, budget } = this;
-    const { machine, raft, lagging, isOutside } = this.deps;
+    const { raft, lagging, isOutside } = this.deps;
     pacer.look(this.live.total, nowMs);
     const { outgrowsDisk } = this;
     this.scheduler.isUrgent = isLagging(node) || outgrowsDisk;
     if (!this.scheduler.isUrgent || !this.isBudgeted || isOutside()) return;
     if (outgrowsDisk) return lagging.demandPause(SPACE_PAUSE_MS);
-    const mayReport = supports(machine.featureLevel, capability.laggingSnapshots);
     const { demandedRate, reportedRate, wantsSuspension } = decideOnLag({
       node,
       group: { ofWriters: this.workSinceSnapshot / budget, toBuild: this.workToBuild / budget },
-      mayLagAlone: mayReport && this.hasRoom,
+      mayLagAlone: this.hasRoom,
       canBeSuspended: this.deps.group !== CONTROL_GROUP && raft.role !== "leader",
     });
     const demandedMs = pacer.pauseMs(demandedRate);
     if (demandedMs > 0) lagging.demandPause(demandedMs);
-    if (mayReport) lagging.report({ pauseMs: pacer.pauseMs(reportedRate), wantsSuspension });
+    lagging.report({ pauseMs: pacer.pauseMs(reportedRate), wantsSuspension });
   }
 
   /**
@@ -301,12 +299,9 @@ export class GroupSnapshots implements BudgetedGroup {
     return deps.group !== CONTROL_GROUP && this.canGetPoint && !scheduler.isStuck(deps.nowMs());
   }
 
-  /**
-   * Whether the limit on the log that a restart must replay applies. It needs `point` entries and write pauses, which
-   * earlier releases lack.
-   */
+  /** Whether the limit on the log that a restart must replay applies. It needs snapshots. */
   private get isBudgeted(): boolean {
-    return this.serves && supports(this.deps.machine.featureLevel, capability.boundedRestarts);
+    return this.serves && isServed(this.deps.machine.featureLevel);
   }
 
   /**
@@ -424,9 +419,9 @@ export class GroupSnapshots implements BudgetedGroup {
   }
 
   /** Called after each applied entry. */
-  applied(entry: Entry, appliedBytes: number): void {
+  applied(entry: Entry): void {
     this.live.applied(entry.leaseTimeMs);
-    if (this.points.isPoint(entry, appliedBytes)) this.reached(entry.index);
+    if (this.points.isPoint(entry)) this.reached(entry.index);
     if (this.scheduler.hasMarks) this.scheduler.noteMarks(entry.index);
   }
 

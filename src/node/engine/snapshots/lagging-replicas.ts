@@ -1,4 +1,3 @@
-import { capability } from "../../../core/kernel/feature-level.ts";
 import { majority } from "../../../core/raft/quorum.ts";
 import type { Raft } from "../../../core/raft/raft.ts";
 import type { GroupId, ReplicaId } from "../../../core/raft/types.ts";
@@ -92,10 +91,7 @@ export class LaggingReplicas {
   private pauseAll(pauseMs: number): void {
     const { deps, group } = this;
     if (!this.pause(pauseMs)) return;
-    for (const peer of deps.peers()) {
-      if (deps.features.knows(peer, capability.boundedRestarts))
-        deps.send(peer, { type: "writePause", group, pauseMs });
-    }
+    for (const peer of deps.peers()) deps.send(peer, { type: "writePause", group, pauseMs });
   }
 
   // On the leader.

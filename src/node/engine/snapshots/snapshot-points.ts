@@ -1,4 +1,4 @@
-import { capability, supports } from "../../../core/kernel/feature-level.ts";
+import { isServed } from "../../../core/kernel/feature-level.ts";
 import type { Entry } from "../../../core/raft/types.ts";
 import { nodeLimits } from "../../limits.ts";
 import type { StateMachine } from "../consensus/state-machine.ts";
@@ -41,9 +41,7 @@ export function workOf(changes: number, bytes: number): number {
  * a change of leader would make a follower discard the part of a snapshot that it has received.
  *
  * A point is an entry whose index is a multiple of `snapshotEveryEntries`, or a `point` entry, which a leader proposes
- * when a replica asks for it. Without `capability.boundedRestarts` there are no `point` entries, and the entry that
- * completes `snapshotEveryBytes` is a point instead. In that case, a replica that starts from a backup's snapshot
- * counts bytes differently from its peers until the next multiple.
+ * when a replica asks for it. A group below the base level has no points, because this release cannot write its state.
  */
 export class SnapshotPoints {
   /** The counters of applied bytes and work at the previous snapshot point. */
@@ -56,13 +54,13 @@ export class SnapshotPoints {
     public previousIndex: number,
   ) {}
 
-  /** Call after each entry. @param appliedBytes the size of the entries applied since the start */
-  isPoint({ index, kind }: Pick<Entry, "index" | "kind">, appliedBytes: number): boolean {
+  /** Call after each entry. */
+  isPoint({ index, kind }: Pick<Entry, "index" | "kind">): boolean {
+    if (!isServed(this.machine.featureLevel)) return false;
     if (kind === "point") return true;
     const { snapshotEveryEntries } = this.pace;
     // `stretch()` counts the records, which is slow, so the first test rules out most entries without it.
-    if (index % snapshotEveryEntries === 0 && index % (this.stretch() * snapshotEveryEntries) === 0) return true;
-    return !supports(this.machine.featureLevel, capability.boundedRestarts) && this.hasEnoughBytes(appliedBytes);
+    return index % snapshotEveryEntries === 0 && index % (this.stretch() * snapshotEveryEntries) === 0;
   }
 
   /** Restarts the count towards the next snapshot, at a snapshot point or at a snapshot that has replaced the state. */

@@ -1,21 +1,12 @@
-import { capability, supports } from "../../../core/kernel/feature-level.ts";
 import type { FrozenState } from "../../../core/kernel/snapshot-pages.ts";
 import { nodeLimits } from "../../limits.ts";
 import { type ExchangeDependencies, StateExchange } from "../consensus/state-agreement.ts";
 import type { StateMachine } from "../consensus/state-machine.ts";
-import { Capture, encodeSmallState, freezeState } from "./capture.ts";
+import { Capture, freezeState } from "./capture.ts";
 import type { SnapshotPace } from "./snapshot-points.ts";
 
-/**
- * The `formula` that marks a `stateHash` message as the checksum of a state captured for a snapshot. Releases that
- * capture no states ignore such a message.
- */
+/** The `formula` that marks a `stateHash` message as the checksum of a state captured for a snapshot. */
 const CAPTURE_FORMULA = 1_000;
-/**
- * The largest state that release 0.4.0 captures for a snapshot. Its nodes would never confirm a larger capture, or one
- * with pages.
- */
-const SMALL_STATE_BYTES = 1024 * 1024;
 /** A reference to a page counts as this fraction of a record, because it is quicker to encode. */
 const PAGE_FRACTION = 1 / 8;
 
@@ -80,9 +71,6 @@ export class StateCaptures {
     const { machine, pace } = this.deps;
     const { records = Infinity, frozenRecords = 0, pageRecords = 0, bodyBytes = 0 } = machine;
     const { maxCaptureRecords = nodeLimits.maxCaptureRecords } = pace;
-    if (!supports(machine.featureLevel, capability.boundedRestarts)) {
-      return records > maxCaptureRecords ? undefined : encodeSmallState(machine, SMALL_STATE_BYTES);
-    }
     const liveRecords = records - frozenRecords - (1 - PAGE_FRACTION) * pageRecords;
     if (liveRecords > maxCaptureRecords || bodyBytes > nodeLimits.maxCaptureBytes) return undefined;
     return freezeState(machine);

@@ -4,10 +4,7 @@ import { type ByteReader, type ByteWriter, DecodeError } from "../../../core/ker
 export const stopPhases = ["running", "waiting", "leaving"] as const;
 export type StopPhase = (typeof stopPhases)[number];
 
-/**
- * Tells a peer whether the sender is stopping. Only peers that support `capability.stopCoordination` or have sent
- * `knowsStop` get it.
- */
+/** Tells a peer whether the sender is stopping. */
 export interface StopMessage {
   readonly type: "stop";
   readonly phase: StopPhase;

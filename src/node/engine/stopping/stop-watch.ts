@@ -1,4 +1,3 @@
-import { capability, FIRST_FEATURE_LEVEL, supports } from "../../../core/kernel/feature-level.ts";
 import { majority } from "../../../core/raft/quorum.ts";
 import { CONTROL_GROUP, type GroupId, type ReplicaId } from "../../../core/raft/types.ts";
 import type { AnyGroup } from "../consensus/group-host.ts";
@@ -26,16 +25,14 @@ interface Progress {
  * A node that waits to stop relies only on peers that have answered its announcement. Such a peer knows of this stop,
  * and takes it into account if it is told to stop too.
  */
-export class StopWatch implements LoopComponent<"stop" | "knowsStop"> {
-  readonly messageTypes = ["stop", "knowsStop"] as const;
+export class StopWatch implements LoopComponent<"stop"> {
+  readonly messageTypes = ["stop"] as const;
   phase: StopPhase = "running";
   private readonly phases = new Map<ReplicaId, StopPhase>();
   private readonly answers = new Map<ReplicaId, Progress>();
   /** This node's commit indexes at each time that it announced its stop phase in the last `FRESH_MS`, oldest first. */
   private history: readonly Progress[] = [];
   private readonly workedAtMs = new Map<GroupId | "ledger", number>();
-  /** When each peer last showed that it can parse a {@link StopMessage}. */
-  private readonly introducedAtMs = new Map<ReplicaId, number>();
   private tolerantAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(
@@ -49,17 +46,10 @@ export class StopWatch implements LoopComponent<"stop" | "knowsStop"> {
   connected(peer: ReplicaId): void {
     this.phases.delete(peer);
     this.answers.delete(peer);
-    this.introduce(peer);
   }
 
-  disconnected(peer: ReplicaId): void {
-    this.introducedAtMs.delete(peer);
-  }
-
-  receive(peer: ReplicaId, message: StopMessage | { readonly type: "knowsStop" }): void {
+  receive(peer: ReplicaId, message: StopMessage): void {
     const atMs = this.engine.nowMs();
-    this.introducedAtMs.set(peer, atMs);
-    if (message.type === "knowsStop") return;
     this.phases.set(peer, message.phase);
     if (message.isAnswer) this.answers.set(peer, { atMs, commitIndexes: message.commitIndexes });
     else this.engine.send(peer, this.message(true));
@@ -72,7 +62,6 @@ export class StopWatch implements LoopComponent<"stop" | "knowsStop"> {
    */
   refresh(): void {
     this.noteClusterSize();
-    for (const peer of this.engine.peers()) if (this.engine.isConnected(peer)) this.introduce(peer);
   }
 
   /** Enters the stop phase, and asks the peers for their phases. A node that waits to stop calls this repeatedly. */
@@ -82,7 +71,7 @@ export class StopWatch implements LoopComponent<"stop" | "knowsStop"> {
     const message = this.message(false);
     const progress = { atMs: engine.nowMs(), commitIndexes: message.commitIndexes };
     this.history = [...this.history.filter(({ atMs }) => this.isFresh(atMs)), progress];
-    for (const peer of engine.peers()) if (this.understands(peer)) engine.send(peer, message);
+    for (const peer of engine.peers()) engine.send(peer, message);
     engine.wakeComponents();
   }
 
@@ -101,19 +90,6 @@ export class StopWatch implements LoopComponent<"stop" | "knowsStop"> {
   private noteClusterSize(): void {
     const { voters = [], learners = [] } = this.engine.group(CONTROL_GROUP)?.raft.configuration ?? {};
     if (voters.length + learners.length >= TOLERANT_SIZE) this.tolerantAtMs = this.engine.nowMs();
-  }
-
-  /**
-   * Tells the peer that this node understands `stop` messages, if its announced feature level does not show that.
-   * Otherwise the last two nodes of a cluster with `--hold-level` would not learn that both are stopping.
-   */
-  private introduce(peer: ReplicaId): void {
-    if (!supports(this.engine.features.announced, capability.stopCoordination))
-      this.engine.send(peer, { type: "knowsStop" });
-  }
-
-  private understands(peer: ReplicaId): boolean {
-    return this.engine.features.knows(peer, capability.stopCoordination) || this.isFresh(this.introducedAtMs.get(peer));
   }
 
   private message(isAnswer: boolean): StopMessage {
@@ -170,14 +146,9 @@ export class StopWatch implements LoopComponent<"stop" | "knowsStop"> {
     return nowMs - workedAtMs;
   }
 
-  /**
-   * Whether the peer has shown recently that it is alive. An earlier release does not answer `stop` messages, but it
-   * reports its disk and its feature level every second, so any message from it counts.
-   */
+  /** Whether the peer has shown recently that it is alive. */
   private responds(peer: ReplicaId): boolean {
-    const { engine } = this;
-    if (this.understands(peer)) return this.isFresh(this.answers.get(peer)?.atMs);
-    return engine.features.knows(peer, FIRST_FEATURE_LEVEL) && this.isFresh(engine.heardAtMs(peer));
+    return this.isFresh(this.answers.get(peer)?.atMs);
   }
 
   /**
@@ -185,16 +156,12 @@ export class StopWatch implements LoopComponent<"stop" | "knowsStop"> {
    * report can list a peer that still lacks most of the present term's entries.
    */
   private isCaughtUp(peer: ReplicaId, { group, raft }: AnyGroup): boolean {
-    const { self, shards, features } = this.engine;
+    const { self, shards } = this.engine;
     const answer = this.answers.get(peer);
     const recentIndex = this.history[0]?.commitIndexes[group] ?? 0;
     if (answer !== undefined && (answer.commitIndexes[group] ?? 0) < recentIndex) return false;
     if (raft.leader === self) return raft.isInSync(peer);
-    // Without `capability.shardRecovery`, a leader sends no in-sync reports and a node receives none. The peer then
-    // counts as caught up if the group has a leader.
-    const isReported =
-      supports(features.announced, capability.shardRecovery) && features.knows(raft.leader, capability.shardRecovery);
-    return shards.replicationOf(group).inSync?.includes(peer) ?? (raft.leader !== 0 && !isReported);
+    return shards.replicationOf(group).inSync?.includes(peer) ?? false;
   }
 
   private isFresh(atMs: number | undefined): boolean {

@@ -2,7 +2,7 @@
 import { join } from "node:path";
 import { assert } from "../../../core/kernel/assert.ts";
 import { runAtOnce } from "../../../core/kernel/steps.ts";
-import { CONTROL_GROUP, type Configuration } from "../../../core/raft/types.ts";
+import { CONTROL_GROUP, type Configuration, type Snapshot } from "../../../core/raft/types.ts";
 import { HardStateCopy } from "../../../core/wal/hard-state-copy.ts";
 import type { SegmentedLog } from "../../../core/wal/log.ts";
 import { openLog } from "../../../core/wal/open-log.ts";
@@ -29,26 +29,33 @@ export function openUnchanged(segments: DirectoryReads, votes: DirectoryReads, p
 }
 
 /**
- * Reads the membership from the data directory of a node, which may be running.
+ * Calls `read` with the log and the control group's newest snapshot in the data directory of a node, which may be running.
  *
- * @returns undefined if the log and snapshots have no configuration or cannot be read
+ * @returns undefined if they cannot be read. When the node starts, it reports the damage and repairs what it can
  */
-export function readMembership(path: string): Configuration | undefined {
+export function readUnchanged<Value>(
+  path: string,
+  read: (log: SegmentedLog, snapshot: Snapshot | undefined, snapshots: DirectoryReads) => Value,
+): Value | undefined {
   const directory = join(path, SNAPSHOTS);
   const snapshots = new DirectoryReads(directory);
   const segments = new DirectoryReads(join(path, LOG));
   const votes = new DirectoryReads(join(path, VOTES));
   try {
     const found = runAtOnce(scanSnapshots(snapshots, (name) => join(directory, name)));
-    const log = openUnchanged(segments, votes, path);
-    const inLog = log.recovered.get(CONTROL_GROUP)?.configurations?.at(-1);
-    const inSnapshot = found.get(CONTROL_GROUP)?.whole.at(-1);
-    const isInLog = inLog !== undefined && inLog.index > (inSnapshot?.index ?? 0);
-    return isInLog ? inLog.configuration : inSnapshot?.configuration;
+    return read(openUnchanged(segments, votes, path), found.get(CONTROL_GROUP)?.whole.at(-1), snapshots);
   } catch {
-    // When the node starts, it reports the damage and repairs what it can.
     return undefined;
   } finally {
     for (const reads of [snapshots, segments, votes]) reads.close();
   }
+}
+
+/** @returns undefined if the log and snapshots have no configuration or cannot be read */
+export function readMembership(path: string): Configuration | undefined {
+  return readUnchanged(path, (log, inSnapshot) => {
+    const inLog = log.recovered.get(CONTROL_GROUP)?.configurations?.at(-1);
+    const isInLog = inLog !== undefined && inLog.index > (inSnapshot?.index ?? 0);
+    return isInLog ? inLog.configuration : inSnapshot?.configuration;
+  });
 }

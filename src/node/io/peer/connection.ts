@@ -106,7 +106,7 @@ export class PeerConnection {
 
   /** @returns false when the frame was dropped */
   send(frame: Uint8Array): boolean {
-    const sent = this.link?.established === true && this.link.send(this.link.payloadType, frame);
+    const sent = this.link?.established === true && this.link.send(frameTypes.payload, frame);
     const { statistics } = this.context;
     if (sent) {
       statistics.framesSent++;

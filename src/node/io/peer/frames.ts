@@ -3,7 +3,7 @@ import { crc32c } from "../../../core/kernel/crc32c.ts";
 import { readU32, writeU32 } from "../../../core/kernel/integers.ts";
 
 /** The type of a frame, which is the first byte that the CRC covers. Append only, never renumber. */
-export const frameTypes = { hello: 1, welcome: 2, refusal: 3, payload: 4, ping: 5, pong: 6, crc32Payload: 7 } as const;
+export const frameTypes = { hello: 1, welcome: 2, refusal: 3, ping: 5, pong: 6, payload: 7 } as const;
 
 export type FrameType = (typeof frameTypes)[keyof typeof frameTypes];
 
@@ -27,13 +27,13 @@ export function writeFrame(target: Uint8Array, type: FrameType, body: Uint8Array
 }
 
 /**
- * The runtime computes CRC-32 about six times faster than JavaScript computes CRC-32C. Releases up to 0.6.0 know only
- * CRC-32C, so the type says which one a frame has.
+ * The runtime computes CRC-32 about six times faster than JavaScript computes CRC-32C. The other frames are small, and
+ * keep CRC-32C so that a node of any release can read why it is refused.
  *
  * @param start the offset of the type
  */
 export function checksum(bytes: Uint8Array, start: number, end: number): number {
-  if (bytes[start] === frameTypes.crc32Payload) return Bun.hash.crc32(bytes.subarray(start, end));
+  if (bytes[start] === frameTypes.payload) return Bun.hash.crc32(bytes.subarray(start, end));
   return crc32c(bytes, start, end);
 }
 

@@ -4,6 +4,7 @@ import { readAddress } from "../../../core/raft/configuration.ts";
 import type { ReplicaId } from "../../../core/raft/types.ts";
 import { readPositions, writePositions } from "../../engine/applied-positions.ts";
 import { type Greeting, type PeerIdentity, type PeerMember, REFUSAL_CODES, type RefusalCode } from "./options.ts";
+import { WAYS_FORWARD } from "../../../core/kernel/feature-level.ts";
 
 /**
  * Increment this for any change that another version would misread. Additions are gated by feature level and need no
@@ -40,17 +41,16 @@ export function encodeGreeting(greeting: Greeting): Uint8Array {
   writer.string(greeting.queueStore ?? EMBEDDED);
   writer.string(greeting.sqsKey ?? "");
   writer.string(greeting.settingDigests ?? "");
-  if (greeting.processId !== undefined) {
-    writer.varint(greeting.processId);
-    writer.string(greeting.targetRecord?.incarnation ?? "");
-    writePositions(writer, greeting.targetRecord?.positions ?? []);
-    writer.u8(Number(greeting.readsCrc32 === true));
-    writer.string(greeting.redisInstance ?? "");
-  }
+  writer.varint(greeting.processId);
+  writer.string(greeting.targetRecord.incarnation);
+  writePositions(writer, greeting.targetRecord.positions);
+  // Tells 0.7.0 that this node reads payload frames with a CRC-32.
+  writer.u8(1);
+  writer.string(greeting.redisInstance ?? "");
   return writer.copy();
 }
 
-/** @returns undefined for malformed bytes, or a refusal for another protocol version */
+/** @returns undefined for malformed bytes, or a refusal for another protocol version or too early a release */
 export function decodeGreeting(body: Uint8Array, self: PeerIdentity): Greeting | Refusal | undefined {
   return unlessMalformed(() => {
     const reader = new ByteReader(body);
@@ -65,12 +65,16 @@ export function decodeGreeting(body: Uint8Array, self: PeerIdentity): Greeting |
     const peerAddress = readOptionalAddress(reader);
     const clientAddress = readOptionalAddress(reader);
     if (peerAddress === undefined) return undefined;
-    // The field is optional and defaults to the embedded store.
-    const queueStore = reader.remaining > 0 ? printable(reader.string(), MAX_SENTENCE_CHARACTERS) : EMBEDDED;
-    const sqsKey = (reader.remaining > 0 && printable(reader.string(), MAX_NAME_CHARACTERS)) || undefined;
-    const settingDigests = (reader.remaining > 0 && reader.string()) || undefined;
-    const settings = { queueStore, sqsKey, settingDigests, ...(reader.remaining > 0 && readHistory(reader)) };
-    const abilities = reader.remaining > 0 && reader.u8() === 1 && { readsCrc32: true };
+    // Each release has appended fields, so an earlier one's greeting ends before the process id.
+    const [store, key, digests] = Array.from({ length: 3 }, () => (reader.remaining > 0 ? reader.string() : ""));
+    if (reader.remaining === 0) return refuseEarlierRelease(printable(nodeId, MAX_NAME_CHARACTERS));
+    const settings = {
+      queueStore: printable(store ?? "", MAX_SENTENCE_CHARACTERS),
+      sqsKey: printable(key ?? "", MAX_NAME_CHARACTERS) || undefined,
+      settingDigests: digests || undefined,
+      ...readHistory(reader),
+    };
+    reader.u8();
     const redisInstance = reader.remaining > 0 && printable(reader.string(), MAX_NAME_CHARACTERS);
     // Ignore trailing bytes, so later versions can add fields.
     return {
@@ -82,7 +86,6 @@ export function decodeGreeting(body: Uint8Array, self: PeerIdentity): Greeting |
       peerAddress,
       clientAddress,
       ...settings,
-      ...abilities,
       ...(redisInstance && { redisInstance }),
     };
   });
@@ -214,6 +217,10 @@ export function refuseClone(nodeId: string, runsAt: string): Refusal {
   const remedy =
     "keep the clone stopped, and start only the original. A new node needs its own --id and an empty --data";
   return refuse("cloned_node", `${nodeId} already runs at ${runsAt}, on a copy of the same data directory: ${remedy}`);
+}
+
+function refuseEarlierRelease(nodeId: string): Refusal {
+  return refuse("unknown_protocol", `${nodeId} runs too early a release for a rolling upgrade. ${WAYS_FORWARD}`);
 }
 
 function refuseVersion(version: number, self: PeerIdentity): Refusal {

@@ -112,7 +112,7 @@ export class IncomingConnection {
   private onFrame(type: number, body: Uint8Array): boolean {
     const { member } = this;
     if (member === undefined) return type === frameTypes.hello && this.onHello(body);
-    if (type === frameTypes.payload || type === frameTypes.crc32Payload) {
+    if (type === frameTypes.payload) {
       this.context.statistics.framesReceived++;
       return this.events.onFrame(member, body);
     }

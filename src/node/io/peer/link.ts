@@ -44,8 +44,6 @@ export class OutgoingLink {
   established = false;
   /** The peer's incarnation. Set when its `welcome` frame, the reply to this node's `hello`, arrives. */
   incarnation: string | undefined;
-  /** The type for payloads, with the fastest checksum that the peer knows. */
-  payloadType: FrameType = frameTypes.payload;
   private ended = false;
   private socket: PeerSocket | undefined;
   private peer: CertifiedPeer | undefined;
@@ -219,7 +217,6 @@ export class OutgoingLink {
     clearTimeout(this.timer);
     this.established = true;
     this.incarnation = greeting.incarnation;
-    if (greeting.readsCrc32 === true) this.payloadType = frameTypes.crc32Payload;
     this.events.onEstablished(this, greeting);
     return !this.ended;
   }

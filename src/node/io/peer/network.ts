@@ -99,7 +99,6 @@ export class TcpPeerNetwork implements PeerNetwork {
       ...self(),
       targetNodeId: nodeId,
       processId,
-      readsCrc32: true,
       targetRecord: { incarnation: admitted, positions: options.deps.progressOf?.(replica) ?? [] },
     });
     this.context = { self, greetingFor, random, resolve, logger, timings, bounds, statistics, tls, refusals, sources };
@@ -352,7 +351,7 @@ export class TcpPeerNetwork implements PeerNetwork {
       if (advertised === undefined) continue;
       const isKnown = isSameAddress(advertised, address) && isSameAddress(advertised, logged);
       let persisted = isKnown ? undefined : advertised;
-      if (isKnown && hasHostName(advertised) && deps.remembersGuesses?.() === true) {
+      if (isKnown && hasHostName(advertised)) {
         persisted = this.connections.get(replica)?.connectedAt;
         if (persisted === undefined) continue;
       }

@@ -101,12 +101,10 @@ export interface ProgressRecord {
 /** The body of a hello or welcome frame: the sender's identity and the node it expects to have reached. */
 export interface Greeting extends PeerIdentity {
   readonly targetNodeId: string;
-  /** Random for each start. Releases up to 0.6.0 neither send nor read it. */
-  readonly processId?: number | undefined;
-  /** The receiver's log positions as the sender last knew them (rule M5). It is sent only together with `processId`. */
-  readonly targetRecord?: ProgressRecord | undefined;
-  /** The sender reads frames of the type `crc32Payload`. It is sent only together with `processId`. */
-  readonly readsCrc32?: boolean | undefined;
+  /** Random for each start. */
+  readonly processId: number;
+  /** The receiver's log positions as the sender last knew them (rule M5). */
+  readonly targetRecord: ProgressRecord;
 }
 
 /** Another node of the cluster. Its addresses are read at every dial, and change when the node moves. */
@@ -149,11 +147,10 @@ export interface PeerNetworkDependencies {
   /** The address last passed to {@link rememberAddress}, if any. */
   knownAddress?(replica: ReplicaId): HostPort | undefined;
   /**
-   * Persists a peer's address for the next start, best effort. `address` is undefined if the log has it. Called often.
+   * Persists a peer's address for the next start, best effort. `address` is undefined if the log has it, and may be the
+   * IP address that the peer's host name resolved to. Called often.
    */
   rememberAddress?(replica: ReplicaId, address: HostPort | undefined): void;
-  /** Whether {@link rememberAddress} may also be given the IP address that a peer's host name resolved to. */
-  remembersGuesses?(): boolean;
   /** Records whether this node holds the only copy of new entries. Durable on return; throws on failure. */
   rememberAlone(alone: boolean): void;
   /**

@@ -6,7 +6,6 @@ import type { PeerStatistics } from "../../io/peer/options.ts";
 import { EventLoopTurns } from "../../io/turns.ts";
 import { assert } from "../../../core/kernel/assert.ts";
 import { ChurnSet } from "../../../core/kernel/churn.ts";
-import { FIRST_FEATURE_LEVEL } from "../../../core/kernel/feature-level.ts";
 import type { Interrupt } from "../../../core/kernel/interrupt.ts";
 import type { Steps } from "../../../core/kernel/steps.ts";
 import { CONTROL_GROUP, type ReplicaId } from "../../../core/raft/types.ts";
@@ -227,16 +226,12 @@ export class ServingNode {
   private *services(core: NodeCore): StartSteps<NodeServiceDependencies> {
     this.core = core;
     const { configuration, log, onClose } = this.deps;
-    const { engine, groups } = core;
+    const { engine } = core;
     const machine = core.group.state;
     const startsAtOne = configuration.numbersFrom === "1";
     engine.features.policy = {
       hold: configuration.holdLevel,
       controlLevel: () => machine.featureLevel,
-      isFirstLevelDue: () =>
-        machine.featureLevel === FIRST_FEATURE_LEVEL &&
-        groups.stopOf(CONTROL_GROUP) === undefined &&
-        engine.features.lagging(groups.control.raft.configuration, engine.self, FIRST_FEATURE_LEVEL + 1) === 0,
       wallMs: () => (startsAtOne ? 0 : systemClock.wallMs()),
     };
     onClose(logLevelHold(engine.features, log));

@@ -8,6 +8,8 @@ import { planStart, type StartPlan } from "./cluster-bootstrap.ts";
 import { memoryWarnings } from "../../plumbing/memory/open.ts";
 import { NodeFiles } from "./node-files.ts";
 import { probeStores, type RedisProbes } from "../../features/queues/redis/probe.ts";
+import { FIRST_FEATURE_LEVEL, isServed, WAYS_FORWARD } from "../../../../core/kernel/feature-level.ts";
+import { readFeatureLevel } from "./stored-level.ts";
 
 export interface StartCheck {
   readonly plan: StartPlan;
@@ -32,6 +34,13 @@ export async function checkStart(configuration: NodeConfiguration): Promise<Star
     const place = security.accessFile === undefined ? "" : ` at ${security.accessFile}`;
     warn(
       `There is no access file${place}. A new cluster becomes ready only if a node has one: give --access the access.json of "mufakat init".`,
+    );
+  }
+  const level = plan.state === "exists" ? readFeatureLevel(dataDirectory) : undefined;
+  // Only a warning, because all nodes may be started on this version at once.
+  if (level !== undefined && level > FIRST_FEATURE_LEVEL && !isServed(level)) {
+    warn(
+      `The cluster is at feature level ${level}, so it cannot be upgraded to this version one node at a time, or rolled back. ${WAYS_FORWARD}.`,
     );
   }
   // Only a warning, because the node may run as another user than the check.

@@ -8,7 +8,7 @@ import { EMBEDDED } from "../../../io/peer/handshake.ts";
 import { nodeFactsOf, TcpPeerNetwork } from "../../../io/peer/network.ts";
 import type { PeerIdentity } from "../../../io/peer/options.ts";
 import type { HostPort } from "../../../../api/text/addresses.ts";
-import { capability, supports } from "../../../../core/kernel/feature-level.ts";
+import { isServed } from "../../../../core/kernel/feature-level.ts";
 import { StartError } from "../../../../core/kernel/start-error.ts";
 import type { RevertedError } from "../../../../core/raft/reverted-error.ts";
 import type { NodeFacts, ReplicaId } from "../../../../core/raft/types.ts";
@@ -71,9 +71,6 @@ export class NodePeers implements RedisPeers {
         rememberAlone: (alone) => directory.rememberAlone(alone),
         knownAddress: (peer) => directory.knownAddress(peer),
         rememberAddress: (peer, address) => this.rememberAddress(peer, address),
-        // The IP address at which a peer was last seen is only a guess, and is stored only from this feature level on.
-        // After a rollback, release 0.3.0 would trust a stored guess as if the peer had advertised it.
-        remembersGuesses: () => supports(owner.control()?.machine.featureLevel ?? 0, capability.rememberedAddresses),
         onQueueStore: (peer, store) => this.stores.heard(peer, store),
         onSqsKey: (peer, fingerprint) => this.sqsKeys.heard(peer, fingerprint),
         onSettingDigests: (peer, digests) => this.settings.heard(peer, digests),
@@ -199,7 +196,8 @@ export class NodePeers implements RedisPeers {
   }
 
   private rememberAddress(peer: ReplicaId, address: HostPort | undefined): void {
-    if (!supports(this.owner.control()?.machine.featureLevel ?? 0, capability.addressGossip)) return;
+    // Leave an earlier release's directory as it is, so that this release can still give way to that one.
+    if (!isServed(this.owner.control()?.machine.featureLevel ?? 0)) return;
     try {
       this.directory.rememberAddress(peer, address);
     } catch (error) {

@@ -24,6 +24,7 @@ import type { ShardBehind } from "./catch-up.ts";
 import type { Member } from "./membership.ts";
 import type { StoppedGroup } from "./stopped-group.ts";
 import { version } from "../base/version.ts";
+import { isServed } from "../../../../core/kernel/feature-level.ts";
 
 /** The inputs of one group's status. */
 export interface GroupSources {
@@ -96,7 +97,9 @@ export function nodeStatus(sources: ReportSources): NodeStatus {
     disk: sources.disk.report,
     members: members.map((member) => memberStatus(sources, raft, member)),
     nextReplica: raft.configuration.facts?.nextReplica ?? 0,
-    ready: isReady({ raft, ingress, stopped: control.stopped }, behind) && sources.shortfall === undefined,
+    ready:
+      isReady({ raft, ingress, machine: control.host.machine, stopped: control.stopped }, behind) &&
+      sources.shortfall === undefined,
     behind,
     shortfall: sources.shortfall,
     initialWait: sources.initialWait,
@@ -127,10 +130,11 @@ function hearsOf({ reports }: Connectivity<ReplicaId>, members: readonly Member[
  * Whether the node is ready, judged by its own state. `GET /readyz` also compares the node with its peers (rule R11).
  */
 export function isReady(
-  control: Pick<GroupSources["host"], "raft" | "ingress"> & { readonly stopped: object | undefined },
+  control: Pick<GroupSources["host"], "raft" | "ingress" | "machine"> & { readonly stopped: object | undefined },
   behind: readonly ShardBehind[],
 ): boolean {
-  const { raft, ingress, stopped } = control;
+  const { raft, ingress, machine, stopped } = control;
+  if (!isServed(machine.featureLevel)) return false;
   return raft.leader !== 0 && ingress.isRegistered && stopped === undefined && !raft.repairing && behind.length === 0;
 }
 

@@ -38,6 +38,11 @@ function sentences(group: number, stop: GroupStop, suspectsFile: string): string
         `Start another version; to let this one try again, stop it and remove ${suspectsFile}.`
       );
     }
+    case "unreadable":
+      return (
+        `this version cannot decode ${at}, which an earlier release wrote: ${consequence}. ` +
+        "Restore a backup of that release, and report this as a bug."
+      );
     case "diverged":
       return (
         `at ${at} the state of this node (${hex(stop.own)}) differs from the majority's (${hex(stop.majority)}): ${consequence}. ` +

@@ -7,6 +7,7 @@ import { unreachable } from "../../../../core/kernel/assert.ts";
 import { CONTROL_GROUP, type ReplicaId } from "../../../../core/raft/types.ts";
 import type { BaseConfiguration } from "../base/configuration.ts";
 import { TurnWarnings } from "./logging.ts";
+import { BASE_LEVEL, WAYS_FORWARD } from "../../../../core/kernel/feature-level.ts";
 
 /**
  * Long engine turns are not logged for this long after the start, because they are normal while the JIT compiler warms
@@ -26,6 +27,11 @@ export function loggedEvents(
   return {
     repaired: (group, index) =>
       log.info({ group, index }, `group ${group} is repaired: its log has every entry that this node acknowledged`),
+    peerHeld(peer, level) {
+      const name = nodeIdOf(peer) ?? `replica ${peer}`;
+      const cause = `${name} holds the cluster at feature level ${level}, and this version needs level ${BASE_LEVEL}`;
+      log.error({ peer: name, level }, `${cause}, so this node takes no part. ${WAYS_FORWARD}.`);
+    },
     snapshotEvent: (group, event) => logSnapshotEvent(log, group, event),
     diskChanged: (state, refusal) => logDisk(log, directory, state, refusal),
     turnTooLong(turn) {

@@ -1,0 +1,36 @@
+import { ControlMachine } from "../../../../core/control/control-machine.ts";
+import { decodeFeatureLevel } from "../../../../core/kernel/feature-level.ts";
+import { limits } from "../../../../core/kernel/limits.ts";
+import { RaftLog } from "../../../../core/raft/log.ts";
+import { CONTROL_GROUP } from "../../../../core/raft/types.ts";
+import { readKept } from "../../../../core/wal/snapshot-content.ts";
+import { readUnchanged } from "../../../io/disk/unchanged-log.ts";
+
+/**
+ * Reads the cluster's feature level from the data directory of a node, which may be running.
+ *
+ * @returns undefined if the log and snapshots cannot be read
+ */
+export function readFeatureLevel(path: string): number | undefined {
+  return readUnchanged(path, (log, snapshot, files) => {
+    const machine = new ControlMachine();
+    const { maxSnapshotChunkBytes: chunkBytes } = limits;
+    if (snapshot !== undefined) {
+      const restoration = machine.restore();
+      for (let at = 0; at < snapshot.totalBytes; at += chunkBytes) {
+        const length = Math.min(chunkBytes, snapshot.totalBytes - at);
+        restoration.take(readKept({ files }, CONTROL_GROUP, snapshot, undefined, [at, length]));
+      }
+      restoration.finish();
+    }
+    let level = machine.featureLevel;
+    const entries = new RaftLog(CONTROL_GROUP, log, log.recovered.get(CONTROL_GROUP), 0, snapshot);
+    for (let next = (snapshot?.index ?? 0) + 1; next <= entries.lastIndex;) {
+      for (const { index, kind, payload } of entries.slice(next, entries.lastIndex, chunkBytes)) {
+        if (kind === "feature") level = Math.max(level, decodeFeatureLevel(payload));
+        next = index + 1;
+      }
+    }
+    return level;
+  });
+}

@@ -1,14 +1,28 @@
 import { beforeAll, describe, expect, test } from "bun:test";
-import { digestOf, HASH_EVERY, readLogs, replay, rewrite } from "../support/releases/recorded-logs.ts";
+import { isServed } from "../../src/core/kernel/feature-level.ts";
+import {
+  digestOf,
+  HASH_EVERY,
+  readLogs,
+  readSnapshots,
+  replay,
+  restore,
+  snapshotOf,
+} from "../support/releases/recorded-logs.ts";
 import { releases } from "../support/releases/releases.ts";
 
-describe.each(releases)("release $version", ({ commit }) => {
-  const logs = readLogs(commit).map((log, i) => [log.name ?? `${log.machine} (${i})`, log] as const);
+describe.each(releases)("release $version", ({ commit, level }) => {
+  const logs = readLogs(commit).map((log, i) => [log.name ?? `${log.machine} (${i})`, log, i] as const);
+  const oldSnapshots = isServed(level) ? undefined : readSnapshots(commit);
 
-  describe.each(logs)("has a log of %s, which", (_name, log) => {
+  describe.each(logs)("has a log of %s, which", (_name, log, at) => {
     let replayed: ReturnType<typeof replay>;
+    let isCurrent = false;
+    let snapshot: Buffer;
     beforeAll(() => {
       replayed = replay(log);
+      isCurrent = isServed(replayed.machine.featureLevel);
+      snapshot = snapshotOf(replayed.machine);
     });
 
     test("reproduces the recorded state hashes", () => {
@@ -17,16 +31,19 @@ describe.each(releases)("release $version", ({ commit }) => {
       expect(replayed.hashes).toHaveLength(log.hashes.length);
     });
 
-    const { snapshotDigest } = log;
-    if (snapshotDigest === undefined) return;
-
-    // A node of the release installs today's snapshots while the level is held, and opens them after a rollback (rule R7).
-    test("ends in the recorded snapshot", () => {
-      expect(digestOf(replayed.snapshot)).toBe(snapshotDigest);
-    });
-
     test("ends in a snapshot that restores without a loss", () => {
-      expect(digestOf(rewrite(log, replayed.snapshot))).toBe(snapshotDigest);
+      expect(digestOf(snapshotOf(restore(log, snapshot)))).toBe(digestOf(snapshot));
     });
+
+    if (oldSnapshots !== undefined) {
+      test("ends in the state that its old snapshot restores to", () => {
+        expect(digestOf(snapshotOf(restore(log, oldSnapshots[at]!)))).toBe(digestOf(snapshot));
+      });
+    } else {
+      // A node of the release installs today's snapshots while the level is held, and opens them after a rollback (rule R7).
+      test("ends in the recorded snapshot, unless it stays below the base level", () => {
+        expect(digestOf(snapshot) === log.snapshotDigest).toBe(isCurrent);
+      });
+    }
   });
 });

@@ -1,5 +1,5 @@
 import type { BlockRestoration } from "../kernel/block-restoration.ts";
-import { capability, decodeWallTime, supports } from "../kernel/feature-level.ts";
+import { decodeWallTime } from "../kernel/feature-level.ts";
 import { Hash } from "../kernel/hash.ts";
 import { limits } from "../kernel/limits.ts";
 import { decodeRosterEntry } from "./roster.ts";
@@ -26,7 +26,7 @@ const rules: MachineRules<ControlTypes, ControlState> = {
   hashFormula: TRANSITIONS_FORMULA,
   changes,
   snapshot: controlSnapshot,
-  isRenewal: (state, command) => state.renewsBeyondLimits && isRenewal(state, command),
+  isRenewal: (state, command) => state.rules.renewsBeyondLimits && isRenewal(state, command),
   claimKey,
   retry,
   cancelWait,
@@ -114,7 +114,7 @@ export class ControlMachine extends ReplicatedMachine<ControlTypes, ControlState
    * then take a new snapshot.
    */
   noteRestoredBackup(takenAtMs: number): void {
-    if (supports(this.featureLevel, capability.fullBackups)) this.state.lastBackupAtMs = Math.floor(takenAtMs);
+    this.state.lastBackupAtMs = Math.floor(takenAtMs);
   }
 
   /** The generation (high bits) of fencing tokens, which a restore or recovery raises. */
@@ -143,8 +143,7 @@ export class ControlMachine extends ReplicatedMachine<ControlTypes, ControlState
   }
 
   protected override applyWallTime(payload: Uint8Array): void {
-    if (supports(this.featureLevel, capability.clockIds))
-      startFromClock(this.state, this.tryDecode(payload, decodeWallTime) ?? 0);
+    if (this.state.rules.countsFromClock) startFromClock(this.state, this.tryDecode(payload, decodeWallTime) ?? 0);
   }
 
   protected override applyRoster(payload: Uint8Array): void {

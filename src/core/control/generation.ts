@@ -1,5 +1,4 @@
 import { DAY_MS, EPOCH_MS, GENERATION_STEP, LAST_CLOCK_GENERATION, numberAt } from "../machine/clock-numbers.ts";
-import { capability } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
 import { limitReached } from "../machine/types.ts";
 import { changes } from "../locks/transitions.ts";
@@ -55,9 +54,6 @@ export function raiseGeneration(
   );
   state.firstToken = state.lastToken;
   state.restoredAtMs = Math.max(1, state.restoredAtMs, Math.floor(wallMs), earlier.takenAtMs ?? 0);
-  // Raise the level so that earlier releases refuse this snapshot. They do not know about the restore, and would let
-  // the ledger's old keys sign again.
-  state.featureLevel = Math.max(state.featureLevel, capability.clockIds);
   // Raise the cache epoch too, so that no cache version is issued twice (rule C6).
   if (state.roster.epoch > 0) {
     const epoch = Math.max(state.generation * EPOCHS_OF_GENERATION, firstEpochAt(wallMs), state.roster.epoch) + 1;

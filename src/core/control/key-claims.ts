@@ -3,7 +3,6 @@
  * P5).
  */
 import { readDigest, writeDigest } from "../kernel/digest.ts";
-import { capability } from "../kernel/feature-level.ts";
 import { hashText } from "../kernel/hash-table.ts";
 import { limits } from "../kernel/limits.ts";
 import { changes } from "../locks/transitions.ts";
@@ -11,6 +10,7 @@ import { commandsOf } from "../machine/commands.ts";
 import { type Field, list, positive, struct, type Values } from "../machine/fields.ts";
 import { variant, type VariantValue } from "../machine/variants.ts";
 import type { ControlContext } from "./state.ts";
+import { introduced } from "../migrate/introduced.ts";
 
 /** `key` is a public key in hexadecimal, and `incarnation` identifies a data directory (rule M1). */
 const claim = { key: { write: writeDigest, read: readDigest }, incarnation: positive };
@@ -25,7 +25,7 @@ export type KeyClaimResult = VariantValue<typeof keyClaimed>;
 export const claimKeyCommand = commandsOf<ControlContext>()({
   type: "claimLedgerKey",
   code: 14,
-  since: capability.keyClaims,
+  since: introduced.keyClaims,
   keyed: false,
   reserved: true,
   fields: claim,

@@ -1,9 +1,9 @@
-import { capability } from "../kernel/feature-level.ts";
 import { changes } from "../locks/transitions.ts";
 import { commandsOf } from "../machine/commands.ts";
 import { variant, type VariantValue } from "../machine/variants.ts";
 import { wallMs } from "./access/codec.ts";
 import type { ControlContext } from "./state.ts";
+import { introduced } from "../migrate/introduced.ts";
 
 export const backupRecorded = variant({ type: "backupRecorded", code: 15, fields: { lastAtMs: wallMs } });
 export type BackupResult = VariantValue<typeof backupRecorded>;
@@ -12,7 +12,7 @@ export type BackupResult = VariantValue<typeof backupRecorded>;
 export const recordBackupCommand = commandsOf<ControlContext>()({
   type: "recordBackup",
   code: 13,
-  since: capability.fullBackups,
+  since: introduced.fullBackups,
   keyed: false,
   reserved: true,
   fields: { takenAtMs: wallMs, nowMs: wallMs },

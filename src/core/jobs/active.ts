@@ -138,7 +138,7 @@ export function unclaim(queue: Queue, { locks }: CommandOf<"unclaim">): JobResul
   const ids: string[] = [];
   for (const lock of locks.toReversed()) {
     // Accept the token even if its lock has expired: the job never ran, so it must not count as stalled.
-    const job = queue.table.claimsFairly ? queue.job(lock.id) : held(queue, lock);
+    const job = queue.table.rules.claimsFairly ? queue.job(lock.id) : held(queue, lock);
     if (job?.head.token !== lock.token) {
       ids.unshift(lock.id);
       continue;

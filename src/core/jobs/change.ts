@@ -45,7 +45,7 @@ function lacksRoomToGrow(queue: Queue, old: Uint8Array | undefined, value: Uint8
 export function logInSteps(queue: Queue, job: Job, command: CommandOf<"log">): JobResult | undefined {
   const { table, tables, limits } = queue;
   const own = { scope: job.head.serial };
-  const excess = command.keep === undefined || !table.runsMaintenance ? 0 : tables.logs.count(own) - command.keep;
+  const excess = command.keep === undefined || !table.rules.runsMaintenance ? 0 : tables.logs.count(own) - command.keep;
   if (excess <= limits.maxJobsPerStep) return log(queue, job, command);
   const refusal = command.row && checkLogRow(queue, command.row, command.keep ?? 0);
   if (refusal === undefined) table.work += tables.logs.deleteFirst(own, limits.maxJobsPerStep);

@@ -65,11 +65,13 @@ function mayFollow(job: Job, previous: JobView | undefined): boolean {
 }
 
 /**
- * The length of the rate limit's window. The queue's setting overrides the worker's, as in BullMQ 6.9. Without
- * `capability.jobMaintenance` the worker's setting wins, as in BullMQ 6.7.
+ * The length of the rate limit's window. The queue's setting overrides the worker's, as in BullMQ 6.9. Before the rule
+ * `runsMaintenance`, the worker's setting wins, as in BullMQ 6.7.
  */
 function windowMs({ head, table }: Queue, { limiter }: ClaimTerms): number {
-  return (table.runsMaintenance ? (head.rateMs ?? limiter?.durationMs) : (limiter?.durationMs ?? head.rateMs)) ?? 0;
+  return (
+    (table.rules.runsMaintenance ? (head.rateMs ?? limiter?.durationMs) : (limiter?.durationMs ?? head.rateMs)) ?? 0
+  );
 }
 
 function start(queue: Queue, job: Job, by: { claim: ClaimTerms; token: string; wallMs: number }): JobView {

@@ -35,6 +35,7 @@ import {
 } from "./fields.ts";
 import { jobPlace } from "./search-fields.ts";
 import { isDrop, relatedQueues, transferStep } from "./transfer-fields.ts";
+import { introduced } from "../migrate/introduced.ts";
 
 // The commands on job queues. Each applies to the queues of one BullMQ key prefix, which is sent alongside the command.
 // `wallMs` is the sender's time of day. In the comments below, "→" names the type of the command's result. Any command
@@ -43,9 +44,9 @@ import { isDrop, relatedQueues, transferStep } from "./transfer-fields.ts";
 /** A command or query needs the feature level of the first entry whose `firstCode` is at or below its own code. */
 const LEVELS = [
   { firstCode: 112, level: capability.guardedJobChanges },
-  { firstCode: 96, level: capability.jobApi },
-  { firstCode: 64, level: capability.fairClaims },
-  { firstCode: 32, level: capability.jobMaintenance },
+  { firstCode: 96, level: introduced.jobApi },
+  { firstCode: 64, level: introduced.fairClaims },
+  { firstCode: 32, level: introduced.jobMaintenance },
 ];
 
 /** A command or a query that concerns one queue. */

@@ -45,8 +45,8 @@ type Placed = Pick<Job, "id" | "list" | "head">;
 
 /**
  * A placeholder group that represents the jobs without a group. No real group has this id or this serial. With
- * `capability.fairClaims`, its row is in `idle`, and `active` holds the *streak*: how many ungrouped jobs have started
- * in a row. With only `capability.jobMaintenance`, it takes turns in `ready` like a real group.
+ * the rule `claimsFairly`, its row is in `idle`, and `active` holds the *streak*: how many ungrouped jobs have started
+ * in a row. In older logs, it takes turns in `ready` like a real group.
  */
 export const UNGROUPED = { id: "", head: { serial: 0, active: 0, window: NO_WINDOW } } as const;
 
@@ -63,8 +63,8 @@ export function nextInTurn(
   const { scope, nowMs, table } = queue;
   const { groups } = queue.tables;
   if (groups.size === 0) return ungrouped;
-  if (!table.runsMaintenance) return ungrouped ?? nextInGroups(queue, defaults, isSpent);
-  if (table.claimsFairly) {
+  if (!table.rules.runsMaintenance) return ungrouped ?? nextInGroups(queue, defaults, isSpent);
+  if (table.rules.claimsFairly) {
     if (groups.get(scope, UNGROUPED.id)?.list === "ready") groups.delete(scope, UNGROUPED.id);
     if (ungrouped !== undefined && streakOf(queue) < MAX_STREAK) return ungrouped;
     return nextInGroups(queue, defaults, isSpent) ?? ungrouped;
@@ -119,7 +119,7 @@ function nextInGroups(queue: Queue, defaults: GroupLimits | undefined, isSpent: 
 export function countStart(queue: Queue, job: Job, defaults: GroupLimits | undefined): void {
   const { scope, nowMs, tables } = queue;
   const group = job.head.group && tables.groups.get(scope, job.head.group.id);
-  if (tables.groups.size > 0 && queue.table.claimsFairly) {
+  if (tables.groups.size > 0 && queue.table.rules.claimsFairly) {
     setStreak(queue, group === undefined && firstTurnMs(queue) !== undefined ? streakOf(queue) + 1 : 0);
   }
   if (group === undefined) return;
@@ -141,7 +141,7 @@ export function uncountStart(queue: Queue, job: Job): void {
 /** Rewinds the round-robin for a claimed job that is returned without having run, so that it starts next. */
 export function returnTurn(queue: Queue, job: Job, hasUngrouped: boolean): void {
   const { scope, nowMs, table, tables } = queue;
-  if (!table.claimsFairly) return;
+  if (!table.rules.claimsFairly) return;
   const id = job.head.group?.id;
   if (id === undefined) return setStreak(queue, streakOf(queue) - 1);
   setStreak(queue, hasUngrouped ? MAX_STREAK : 0);

@@ -4,7 +4,6 @@ import { execute } from "./execute.ts";
 import { Queues } from "./queue.ts";
 import { type JobResult, jobResult } from "./results.ts";
 import { ByteWriter } from "../kernel/bytes.ts";
-import { capability } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
 import { blob, list, optional, string, struct, text, upTo, type ValueOf, varint } from "../machine/fields.ts";
 import { encode, variant, type VariantValue } from "../machine/variants.ts";
@@ -13,6 +12,7 @@ import { bytesUpTo, done } from "../tenant/results.ts";
 import type { Shard, TenantContext } from "../tenant/tenant.ts";
 import { changes } from "../tenant/transitions.ts";
 import type { JobTable } from "./table.ts";
+import { introduced } from "../migrate/introduced.ts";
 
 // The commands that carry the job table's own commands (`commands.ts`) in a shard's log, and their results.
 
@@ -26,7 +26,6 @@ const command = commandsOf<TenantContext<JobHost>>();
 export const jobResults = variant({
   type: "jobResults",
   code: 64,
-  since: capability.jobs,
   fields: { bytes: bytesUpTo(limits.maxFrameBytes) },
 });
 
@@ -34,7 +33,6 @@ export const jobResults = variant({
 export const jobsUnchanged = variant({
   type: "jobsUnchanged",
   code: 65,
-  since: capability.jobApi,
   fields: { bytes: blob },
 });
 
@@ -49,15 +47,15 @@ const jobRequest = struct({ fingerprint: varint, memo: text(0, 64 * limits.maxCl
 export const runJobs = command({
   type: "jobs",
   code: 64,
-  since: capability.jobs,
+  since: introduced.jobs,
   keyed: true,
   fields: { prefix: keyPrefix, commands: jobCommands },
   when: (batch: Omit<JobBatch, "type">) => batch.request === undefined,
-  // A node of 0.3.0 cannot decode an empty prefix.
+
   levelOf: ({ prefix, commands }) =>
     commands.reduce(
       (level, each) => Math.max(level, jobCommand.variantOf(each).since),
-      prefix === "" ? capability.jobMaintenance : 0,
+      prefix === "" ? introduced.jobMaintenance : 0,
     ),
   result: jobResults,
   execute({ tables: { jobs } }, { prefix, commands }) {
@@ -85,7 +83,7 @@ export type JobReceipt = ValueOf<typeof jobReceipt>;
 export const runJobRequest = command({
   type: "jobs",
   code: 65,
-  since: capability.jobApi,
+  since: introduced.jobApi,
   keyed: true,
   fields: { prefix: keyPrefix, commands: list(jobCommand, 1, 2), request: jobRequest },
   levelOf: ({ commands }) => Math.max(...commands.map((each) => jobCommand.variantOf(each).since)),
@@ -136,7 +134,7 @@ export const jobBound = upTo(limits.maxKeptJobBytes);
 export const setJobBound = command({
   type: "setJobBound",
   code: 38,
-  since: capability.jobBounds,
+  since: introduced.jobBounds,
   keyed: false,
   fields: { maxBytes: jobBound },
   result: done,

@@ -91,7 +91,7 @@ export function erase(queue: Queue, job: Job): void {
   leave(queue, job);
   tables.jobs.delete(job.scope, job.id);
   const own = { scope: job.head.serial };
-  const most = table.runsMaintenance ? queue.limits.maxJobsPerStep - siblings.erasedRows : Infinity;
+  const most = table.rules.runsMaintenance ? queue.limits.maxJobsPerStep - siblings.erasedRows : Infinity;
   assert(most >= 0, "a command must not delete more rows than one step allows");
   let erased = tables.logs.deleteFirst(own, most);
   erased += tables.children.deleteFirst(own, most - erased);

@@ -1,4 +1,3 @@
-import { capability } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
 import {
   between,
@@ -32,6 +31,7 @@ import {
 import { failureGroup, foundJob, jobFilter, jobPlace, searchCursor } from "./search-fields.ts";
 import { exportedJob } from "./transfer-fields.ts";
 import { listCursor, listItem, listSubject } from "./listing-fields.ts";
+import { introduced } from "../migrate/introduced.ts";
 
 // What a client can read of the job queues of one prefix. Each answer has its query's type. An unknown queue
 // appears empty. A list ends after `maxJobsPerStep` items, or with the item that reaches `maxAnswerBytes`.
@@ -50,7 +50,7 @@ export const jobQuery = union([
   // Lists the queues of all prefixes, by `PREFIX:QUEUE` in code-unit order.
   variant({ type: "queues", code: 0, fields: queuesFields }),
   // Like `queues`, with more statistics.
-  variant({ type: "overview", code: 100, since: capability.history, fields: queuesFields }),
+  variant({ type: "overview", code: 100, since: introduced.history, fields: queuesFields }),
   // One queue's statistics, limits and workers.
   onQueue(101, "stats", { wallMs: ms }),
   // Lists the failed jobs, the latest first.

@@ -1,5 +1,4 @@
 import { assert } from "../kernel/assert.ts";
-import { capability, supports } from "../kernel/feature-level.ts";
 import type { JobEvent } from "./events.ts";
 import type { JobState } from "./fields.ts";
 import type { Job, JobHead, QueueHead, Window } from "./records.ts";
@@ -143,7 +142,7 @@ export class Queue {
   }
 
   countTotal(total: "added" | "retried"): void {
-    if (supports(this.table.deps.featureLevel, capability.history)) this.change({ [total]: this.head[total] + 1 });
+    if (this.table.rules.countsTotals) this.change({ [total]: this.head[total] + 1 });
   }
 
   save(): void {

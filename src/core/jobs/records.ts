@@ -30,15 +30,15 @@ const firstQueueHead = struct({
   maxEvents: optional(varint),
 });
 /**
- * These totals are counted only with `capability.history`. `retried` counts the failed attempts that were not a job's
+ * `retried` counts the failed attempts that were not a job's
  * last.
  */
 const laterTotals = struct({ added: varint, retried: varint });
 export type QueueHead = ValueOf<typeof firstQueueHead> & ValueOf<typeof laterTotals>;
 
 /**
- * The head is the last part of a row's value, so trailing fields can be optional. Totals of 0 are omitted, which keeps
- * the format that older releases wrote as long as the shard lacks `capability.history`.
+ * The head is the last part of a row's value, so trailing fields can be optional. Totals of 0 are omitted, as in
+ * the rows from before the rule `countsTotals`.
  */
 export const queueHead: Field<QueueHead> = {
   write(writer, head) {
@@ -139,7 +139,7 @@ export const maintenanceTask = union([
   // committed at `committedMs`.
   variant({ type: "grace", code: 3, fields: { sinceMs: varint, committedMs: varint } }),
   // Removes a full queue's finished jobs once they are older than `keepMs` (`expiry.ts`). The wall time was `wallMs` at
-  // the lease time `atMs`. Needs `capability.jobBounds`.
+  // the lease time `atMs`.
   variant({
     type: "expiry",
     code: 4,

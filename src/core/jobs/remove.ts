@@ -82,7 +82,7 @@ export function removalFault(queue: Queue, job: Job): RefusalReason | undefined 
   return isLocked(queue, job) ? "locked" : undefined;
 }
 
-/** With `capability.jobMaintenance`, this handles only single jobs, and `tree-removal.ts` removes descendants. */
+/** Except in old logs, this handles only single jobs, and `tree-removal.ts` removes descendants. */
 export function remove(queue: Queue, { id, what }: CommandOf<"remove">): JobResult {
   const job = queue.job(id);
   if (job === undefined) return { type: "ids", ids: [], more: false };

@@ -108,7 +108,7 @@ function deleteSome(queue: Queue): boolean {
     successors,
     groups,
     metrics,
-    ...(table.runsMaintenance ? [] : [clients]),
+    ...(table.rules.runsMaintenance ? [] : [clients]),
   ]) {
     table.work += rows.deleteFirst({ scope }, limit);
     if (isSpent()) return false;

@@ -31,7 +31,6 @@
  */
 
 import { assert } from "../kernel/assert.ts";
-import { capability, supports } from "../kernel/feature-level.ts";
 import type { limits } from "../kernel/limits.ts";
 import { string, struct, varint } from "../machine/fields.ts";
 import { jobEvent } from "./events.ts";
@@ -48,6 +47,8 @@ import {
 } from "./records.ts";
 import { beyond, type JobLimit, type ResultOf } from "./results.ts";
 import { RowStore, type StoreDependencies } from "../rows/row-store.ts";
+import { type ReplayRules, rulesAt } from "../migrate/replay-rules.ts";
+import { introduced } from "../migrate/introduced.ts";
 
 export type JobLimits = Readonly<
   Record<
@@ -112,17 +113,17 @@ function declareTables(store: RowStore) {
      * The maintenance tasks, all in scope 0. An `urgent` maintenance task must finish before any command runs. The
      * score is the lease time at which the task is due.
      */
-    tasks: store.table(maintenanceTask, ["urgent", "timed"], capability.jobMaintenance),
+    tasks: store.table(maintenanceTask, ["urgent", "timed"], introduced.jobMaintenance),
     /**
      * The parts of each large flow, keyed by their index. A row's body holds the part's jobs until they are added, and
      * afterwards the result of adding them.
      */
-    flowParts: store.table(noHead, ["jobs", "result"], capability.jobMaintenance),
+    flowParts: store.table(noHead, ["jobs", "result"], introduced.jobMaintenance),
     /**
      * Bookkeeping for each large flow: the queues that it creates, and how many children it adds to each parent (keyed
      * by `QUEUE:ID`).
      */
-    flowNotes: store.table(varint, ["queue", "parent"], capability.jobMaintenance),
+    flowNotes: store.table(varint, ["queue", "parent"], introduced.jobMaintenance),
   };
 }
 
@@ -145,14 +146,9 @@ export class JobTable {
     this.tables = declareTables(this.store);
   }
 
-  /** While this is false, every command must do exactly what it did in release 0.3.0 (rule R7). */
-  get runsMaintenance(): boolean {
-    return supports(this.deps.featureLevel, capability.jobMaintenance);
-  }
-
-  /** While this is false, every command must do exactly what it did in release 0.4.0. */
-  get claimsFairly(): boolean {
-    return supports(this.deps.featureLevel, capability.fairClaims);
+  /** What entries do at the present feature level. */
+  get rules(): ReplayRules {
+    return rulesAt(this.deps.featureLevel);
   }
 
   /** The lease time at which `runMaintenance` has work. */
@@ -167,7 +163,7 @@ export class JobTable {
   }
 
   scheduleTask(id: string, head: MaintenanceTask, afterMs: number): void {
-    assert(this.runsMaintenance, "a snapshot of this level has no maintenance tasks");
+    assert(this.rules.runsMaintenance, "a snapshot of this level has no maintenance tasks");
     this.tables.tasks.put({ scope: 0, id, list: "timed", score: this.deps.nowMs + afterMs, head });
   }
 

@@ -1,4 +1,3 @@
-import { capability } from "../kernel/feature-level.ts";
 import { hashText } from "../kernel/hash-table.ts";
 import type { BlockReader } from "../kernel/snapshot-blocks.ts";
 import type { Command } from "../machine/commands.ts";
@@ -23,6 +22,7 @@ import {
 import { runMaintenance } from "./maintenance.ts";
 import { jobAnswer, jobQuery } from "./queries.ts";
 import { JobTable, type JobTableDependencies } from "./table.ts";
+import { introduced } from "../migrate/introduced.ts";
 
 /** This many bytes of job results count as one result towards `maxRequestResults`. */
 const BYTES_PER_RESULT = 256;
@@ -31,8 +31,8 @@ type OwnCommand = JobBatch | VariantValue<typeof setJobBound>;
 const commands: readonly Command<TenantContext<JobHost>, OwnCommand>[] = [setJobBound, runJobs, runJobRequest];
 
 const queries = [
-  variant({ type: "jobBound", code: 37, since: capability.jobBounds, fields: {} }),
-  variant({ type: "jobs", code: 64, since: capability.jobs, fields: { prefix: string, query: jobQuery } }),
+  variant({ type: "jobBound", code: 37, fields: {} }),
+  variant({ type: "jobs", code: 64, fields: { prefix: string, query: jobQuery } }),
 ] as const;
 type Query = VariantValue<(typeof queries)[number]>;
 
@@ -43,7 +43,7 @@ const answers = [
 
 /** The job table as a part of its shard. */
 export const jobTenant = {
-  since: capability.jobs,
+  since: introduced.jobs,
   commands,
   results: [jobResults, jobsUnchanged] as const,
   keptResults: [] as const,

@@ -37,7 +37,7 @@ export function removeTreeSafely(root: Located): JobResult {
 }
 
 export function removeTree(queue: Queue, command: CommandOf<"remove">): JobResult {
-  const job = queue.table.runsMaintenance && command.what !== "job" ? queue.job(command.id) : undefined;
+  const job = queue.table.rules.runsMaintenance && command.what !== "job" ? queue.job(command.id) : undefined;
   if (job === undefined) return remove(queue, command);
   return step({ queue, job }, command.what === "tree", queue.limits.maxJobStepGapMs);
 }

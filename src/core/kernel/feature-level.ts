@@ -220,7 +220,7 @@ export const capability = {
 } as const;
 
 /** Whether a group, a cluster or a peer at `level` has the capability. */
-export function supports(level: number, needed: (typeof capability)[keyof typeof capability]): boolean {
+export function supports(level: number, needed: number): boolean {
   return level >= needed;
 }
 
@@ -244,7 +244,7 @@ export function decodeFeatureLevel(payload: Uint8Array): number {
 }
 
 /**
- * Payload of the one `time` entry that tells a new cluster's control group the wall time. Needs `capability.clockIds`.
+ * Payload of the one `time` entry that tells a new cluster's control group the wall time.
  */
 export function encodeWallTime(wallMs: number): Uint8Array {
   const writer = new ByteWriter(8);

@@ -17,7 +17,7 @@ export const limits = {
   maxSqsRequestBytes: 4 * 1024 * 1024,
   maxSqsBatchEntries: 10,
   /**
-   * A stored message body with `capability.fullSqs`, in bytes. The JSON escapes of SQS's stored format can double a
+   * A stored message body, in bytes. The JSON escapes of SQS's stored format can double a
    * body.
    */
   maxStoredBodyBytes: 2112 * 1024,

@@ -25,7 +25,6 @@ export interface Counters {
   readonly fsync: Durations;
   readonly turns: Durations;
   readonly cache: { readonly hits: number; readonly misses: number; readonly invalidations: number };
-  /** Nodes of release 0.2.0 omit this field. */
   readonly near_cache?: { readonly hits: number; readonly invalidations: number } | undefined;
   readonly ledger: { readonly sequence: number } | null;
 }

@@ -118,7 +118,7 @@ function grantAtOnce(
   const wanted = locks.filter(({ lock }) => known?.hold(lock) === undefined).length;
   // A re-entry adds no hold, so it needs no capacity. `state.holds` can already exceed `maxHolds`, because that limit
   // does not apply to grants to waiters.
-  if ((wanted > 0 || !state.renewsBeyondLimits) && state.holds + wanted > state.limits.maxHolds)
+  if ((wanted > 0 || !state.rules.renewsBeyondLimits) && state.holds + wanted > state.limits.maxHolds)
     return limitReached("maxHolds");
   const unknown = locks.filter(({ lock }) => state.locks.find(lock) === undefined).length;
   if (state.names + unknown > state.limits.maxLocks) return limitReached("maxLocks");

@@ -31,7 +31,7 @@ export function revokeGrant(state: LockState, { id, granted }: LockIngress, sequ
   // retired, so it can list holds that have since ended or that a cancel may no longer release.
   const holds = (grant instanceof Set ? [...grant] : [grant]).filter((hold) => isLinkedTo(hold, id, sequence));
   const key = holds[0]?.soleOperation?.key;
-  if (state.tracksRetries && key !== undefined && state.keys.find(key.key) === key) cancelFirst(state, key);
+  if (state.rules.tracksRetries && key !== undefined && state.keys.find(key.key) === key) cancelFirst(state, key);
   else {
     for (const hold of holds) {
       if (key !== undefined) state.forgetKey(key);

@@ -71,7 +71,7 @@ export const lockCommands = [
     result: results.keptAlive,
     execute: (state, { sessions }) => keepalive(state, sessions),
   }),
-  // Takes the session's id or, with `capability.lockCorrections`, its public name.
+  // Takes the session's id or its public name.
   command({
     type: "closeSession",
     code: 3,

@@ -13,6 +13,7 @@ import type {
 import type { PermitHold, Semaphore } from "./semaphores.ts";
 import type { Session } from "./sessions.ts";
 import type { LockState } from "./state.ts";
+import { hasFirstToken } from "../migrate/snapshot-layouts.ts";
 
 /**
  * Hashes everything that later entries can depend on. Map entries are hashed separately and summed, so insertion order
@@ -28,7 +29,7 @@ export function hashLockState(total: Hash, state: LockState): Hash {
   total.integer(sum(state.fences.values(), (hash, { key, highest }) => hash.text(key).integer(highest)));
   total.integer(sum(state.ingresses.values(), hashNode));
   total.integer(sum(state.keys.values(), hashKey));
-  if (state.storesFirstToken) total.integer(state.firstToken);
+  if (hasFirstToken(state.featureLevel)) total.integer(state.firstToken);
   if (state.firstRevision > 0) total.integer(state.firstRevision).integer(state.restoredAtMs);
   return total;
 }

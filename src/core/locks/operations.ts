@@ -49,7 +49,7 @@ export function detachAll(state: LockState, wait: Wait, result: LockResult): Loc
   for (const operation of operations) finishDetached(state, operation, result);
   const [first, ...others] = operations;
   if (others.length === 0) return first;
-  const key = state.tracksRetries ? first?.key : undefined;
+  const key = state.rules.tracksRetries ? first?.key : undefined;
   const areRetries = key !== undefined && others.every((other) => other.key === key);
   if (!areRetries || result.type === "error" || others.length > state.limits.maxToldRetries) return undefined;
   for (const retry of others) state.keys.addRetry(key, retry);

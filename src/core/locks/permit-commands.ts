@@ -63,7 +63,7 @@ export function releasePermits(
   const semaphore = state.semaphores.find(name);
   if (semaphore === undefined || semaphore.holders.size === 0) return { type: "error", code: "not_held" };
   const known = findHold(state, semaphore, session === undefined ? holder : { kind: "session", id: session.id });
-  const isByToken = state.releasesByToken && holder.kind === "anonymous" && fencingToken !== undefined;
+  const isByToken = state.rules.releasesByToken && holder.kind === "anonymous" && fencingToken !== undefined;
   const hold = (isByToken ? holdWith(semaphore, fencingToken) : undefined) ?? known;
   if (hold === undefined) {
     return { type: "error", code: "not_owner", holders: refusingPermitHolders(state, semaphore) };
@@ -74,7 +74,7 @@ export function releasePermits(
   removePermitHold(state, hold);
   const names = grantPermits(state, semaphore);
   const grantedTo = names.length > 0 ? names : undefined;
-  const token = state.releasesByToken ? hold.token : undefined;
+  const token = state.rules.releasesByToken ? hold.token : undefined;
   return {
     type: "permitsReleased",
     fencingToken: token,

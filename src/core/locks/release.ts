@@ -14,14 +14,14 @@ export function release(state: LockState, { lock: name, holder, fencingToken }: 
   const lock = state.locks.find(name);
   if (lock === undefined || lock.mode === undefined) return { type: "error", code: "not_held" };
   const isStale = fencingToken !== undefined && fencingToken !== lock.token && !isSamePhase(state, lock, fencingToken);
-  const isByToken = state.releasesByToken && holder.kind === "anonymous" && fencingToken !== undefined;
+  const isByToken = state.rules.releasesByToken && holder.kind === "anonymous" && fencingToken !== undefined;
   const known = findHold(state, lock, session === undefined ? holder : { kind: "session", id: session.id });
   const hold = known ?? (isByToken ? onlyHold(lock) : undefined);
   if (hold === undefined && !(isByToken && isStale)) {
     return { type: "error", code: "not_owner", holders: refusingHolders(state, lock) };
   }
   if (hold === undefined || isStale) return { type: "error", code: "stale_token", highest: lock.token };
-  const token = state.releasesByToken ? lock.token : undefined;
+  const token = state.rules.releasesByToken ? lock.token : undefined;
   removeHold(state, hold);
   const grantedTo = grantTo(state, lock);
   return { type: "released", fencingToken: token, lock: name, releasedBy: hold.holder.publicName, grantedTo };

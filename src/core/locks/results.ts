@@ -87,8 +87,8 @@ export const permitsReleased = releaseVariants(
 );
 
 /**
- * The two encodings of a release's result. With `capability.lockCorrections` the result includes the token of the
- * released grant. Without that capability, the result has no token and uses `legacyCode`.
+ * The two encodings of a release's result. It includes the token of the released grant. A result from before the rule
+ * `releasesByToken` has no token, and uses `legacyCode`.
  */
 function releaseVariants<const Type extends string, Named extends Fields>(
   type: Type,

@@ -13,7 +13,7 @@ import type { LockMode, Principal } from "./types.ts";
 import { endOf, refusingHolders, refusingPermitHolders } from "./views.ts";
 
 /*
- * With `capability.lockCorrections`, a request with an idempotency key gets at most one grant (rules Q1, L7).
+ * A request with an idempotency key gets at most one grant (rules Q1, L7).
  *
  * The key tracks the attempts that were answered with the grant: the first operation and its retries. An attempt is
  * cancelled when its client disconnects. After the last one is cancelled, the grant is kept for `unheardGrantKeepMs`,
@@ -36,7 +36,7 @@ export function claimKey(state: LockState, key: string, fingerprint: number, com
 export function retry(state: LockState, keyless: LockOperation, known: LockKey, command: Submitted): void {
   const operation = { ...keyless, key: known };
   const { result, wait, principal } = known;
-  if (result !== undefined && state.tracksRetries) {
+  if (result !== undefined && state.rules.tracksRetries) {
     state.finish(operation, answerRetry(state, known, result, operation, command));
   } else if (result !== undefined) {
     // Either reply may have arrived, so a late cancel of the first attempt or of this retry must not release the lock.

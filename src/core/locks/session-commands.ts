@@ -44,7 +44,9 @@ export function closeSession(state: LockState, id: string): ResultOf<"sessionClo
  * can learn the name, so use this function only to release holds or close the session.
  */
 export function findSession(state: LockState, idOrName: string): Session | undefined {
-  return state.sessions.find(idOrName) ?? (state.acceptsSessionNames ? state.sessions.findNamed(idOrName) : undefined);
+  return (
+    state.sessions.find(idOrName) ?? (state.rules.acceptsSessionNames ? state.sessions.findNamed(idOrName) : undefined)
+  );
 }
 
 /**

@@ -8,8 +8,7 @@ export class Session implements Timed, Hashed<Session>, Linked<Session> {
   readonly kind = "session";
   readonly hash: number;
   /**
-   * The public name: `session-N`, followed by `@NAME` if the id has that suffix. Nodes create such ids with
-   * `capability.namedWorkers`.
+   * The public name: `session-N`, followed by `@NAME` if the id has that suffix.
    */
   readonly name: string;
   chained: Session | undefined = undefined;

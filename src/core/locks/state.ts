@@ -1,5 +1,5 @@
 import { GENERATION_STEP } from "../machine/clock-numbers.ts";
-import { capability, FIRST_FEATURE_LEVEL, supports } from "../kernel/feature-level.ts";
+import { FIRST_FEATURE_LEVEL } from "../kernel/feature-level.ts";
 import { hashText } from "../kernel/hash-table.ts";
 import { Deadlines } from "../machine/deadlines.ts";
 import { type MachineLimits, MachineState, type MachineTypes } from "../machine/state.ts";
@@ -12,6 +12,7 @@ import { type PermitHold, type Semaphore, Semaphores } from "./semaphores.ts";
 import { type Session, Sessions } from "./sessions.ts";
 import { type Change, changes, codeOfMode, type Transitions } from "./transitions.ts";
 import type { StoredResult } from "./results.ts";
+import { type ReplayRules, rulesAt } from "../migrate/replay-rules.ts";
 
 export type LockLimits = MachineLimits<
   | "maxLocks"
@@ -85,32 +86,9 @@ export abstract class LockState extends MachineState<LockTypes> {
     super();
   }
 
-  /**
-   * Whether an idempotency key tracks the attempts that were answered with its grant, and retries get up-to-date
-   * results. See retries.ts.
-   */
-  get tracksRetries(): boolean {
-    return supports(this.featureLevel, capability.lockCorrections);
-  }
-
-  /** Whether a fencing token alone can identify the hold to release, and a release reports the token. */
-  get releasesByToken(): boolean {
-    return supports(this.featureLevel, capability.lockCorrections);
-  }
-
-  /** Whether a release or a close may give a session's public name instead of its id. */
-  get acceptsSessionNames(): boolean {
-    return supports(this.featureLevel, capability.lockCorrections);
-  }
-
-  /** Whether a request for locks that are already held ignores `maxHolds` and may use reserved capacity (rule R9). */
-  get renewsBeyondLimits(): boolean {
-    return supports(this.featureLevel, capability.lockCorrections);
-  }
-
-  /** Whether {@link firstToken} is stored. If not, it is taken to be the first token of the generation. */
-  get storesFirstToken(): boolean {
-    return supports(this.featureLevel, capability.lockCorrections);
+  /** What entries do at the present feature level. */
+  get rules(): ReplayRules {
+    return rulesAt(this.featureLevel);
   }
 
   /** The number of locks and semaphores. */

@@ -17,8 +17,8 @@ export type Principal =
   | { readonly kind: "once"; readonly id: string; readonly node: string };
 
 /**
- * Selects the hold to release. `anonymous` selects the oldest `once` hold taken through that node. With
- * `capability.lockCorrections`, `anonymous` with a token selects any holder's hold with that token, and a session may
+ * Selects the hold to release. `anonymous` selects the oldest `once` hold taken through that node. With a
+ * token, it selects any holder's hold with that token, and a session may
  * be given by its public name.
  */
 export type Holder =

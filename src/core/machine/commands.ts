@@ -104,7 +104,7 @@ export interface CommandTable<Context extends CommandContext, Own extends { read
   /** @throws {InvariantError} if {@link decode} would reject the command, so that it never reaches the log */
   encode(this: void, envelope: Envelope<Own | CommonCommand>): Uint8Array;
   /**
-   * @param level the group's feature level. Newer commands are rejected, as an older release would do (rule R7)
+   * @param level the group's feature level. Newer commands are rejected, as the release of that level did (rule R7)
    * @throws {DecodeError} for anything that {@link encode} does not write
    */
   decode(this: void, bytes: Uint8Array, level?: number): Envelope<Own | CommonCommand>;

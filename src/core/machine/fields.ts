@@ -10,7 +10,7 @@ import { unrolled } from "./unrolled.ts";
 export interface Field<Value> {
   write(this: void, writer: ByteWriter, value: Value): void;
   /**
-   * @param level refuses what a later feature level introduces, as an older release would (rule R7)
+   * @param level refuses what a later feature level introduces, as the release of that level did (rule R7)
    * @throws {DecodeError}
    */
   read(this: void, reader: ByteReader, level?: number): Value;

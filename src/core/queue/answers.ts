@@ -25,7 +25,7 @@ import { allSettings } from "./settings.ts";
 import type { WorkerView } from "./types.ts";
 import type { QueueView, ScheduleState, StoredMessageView } from "./views.ts";
 
-// The answers to the queues' queries, and their wire format.
+// The answers to the queues' queries, and their wire format. An answer has the first variant that can hold its fields.
 
 const counters = Object.fromEntries(COUNTERS.map((name) => [name, varint]));
 
@@ -44,12 +44,7 @@ const viewFields = {
 };
 const queueView: Field<QueueView> = struct(viewFields);
 const sqsFigures = optional(struct({ retentionMs: varint, deadLetterQueue: optional(string), moved: varint }));
-/** Only a shard with `capability.fullSqs` sends the SQS statistics, so older releases never have to decode them. */
 const viewWithSqs: Field<QueueView> = struct({ ...viewFields, sqs: sqsFigures });
-/**
- * Only a shard with `capability.queueBounds` and `capability.pushHealth` sends a queue's size limits and the health of
- * its webhook.
- */
 const fullView: Field<QueueView> = struct({
   ...viewFields,
   sqs: sqsFigures,
@@ -61,7 +56,7 @@ const isPlain = (view: QueueView): boolean => view.sqs === undefined && lacksBou
 const described = { record: optional(storedRecord), isUsed: flag };
 
 const scheduleTimes = struct({ schedule, setAtMs: varint, firedAtMs: varint });
-/** `skipped` is written only for a schedule with `overlap`, so that earlier releases can read all other schedules. */
+/** `skipped` is written only for a schedule with `overlap`. */
 const scheduleState: Field<ScheduleState> = {
   write(writer, state) {
     scheduleTimes.write(writer, state);
@@ -84,7 +79,6 @@ const workerView: Field<WorkerView> = struct({
 
 const pushFields = { url: string, concurrency: varint, timeoutMs: varint, health: pushHealth, inFlight: varint };
 const foundPush = struct({ ...pushFields, freeMisses: constant<number | undefined>(undefined) });
-/** Only a shard with `capability.pushMisses` sends `freeMisses`, so older releases never have to decode it. */
 const pushWithFreeMisses = struct({ ...pushFields, freeMisses: optional(varint) });
 export type FoundPush = ValueOf<typeof foundPush>;
 
@@ -101,7 +95,6 @@ function messageView(withReasons: boolean): Field<StoredMessageView> {
   );
 }
 
-/** Only a shard with `capability.history` sends `deadAtMs`, so older releases never have to decode it. */
 const viewWithDeathTime: Field<StoredMessageView> = {
   write(writer, view) {
     viewWithReason.write(writer, view);

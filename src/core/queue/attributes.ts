@@ -1,10 +1,11 @@
 import { assert } from "../kernel/assert.ts";
 import { type ByteReader, type ByteWriter, demand } from "../kernel/bytes.ts";
-import { capability, FIRST_FEATURE_LEVEL } from "../kernel/feature-level.ts";
+import { FIRST_FEATURE_LEVEL } from "../kernel/feature-level.ts";
 import type { Hash } from "../kernel/hash.ts";
 import { limits } from "../kernel/limits.ts";
 import { MESSAGE_ATTRIBUTES, type MessageAttributes, withAttributes } from "./message-attributes.ts";
 import { type Field, storedAs, string, text } from "../machine/fields.ts";
+import { introduced } from "../migrate/introduced.ts";
 
 // The format of a message's attributes: a byte with one presence bit for each, then the values that are present.
 // Declaring a new attribute therefore does not change the encoding of messages that lack it.
@@ -87,7 +88,7 @@ export function attributesOf(message: MessageAttributes): MessageAttributes {
 
 /** The feature level that a shard needs to store these messages. */
 export function levelOfMessages(messages: readonly (MessageAttributes & { readonly body: Uint8Array })[]): number {
-  let level = messages.some(({ body }) => body.length > limits.maxBodyBytes) ? capability.fullSqs : FIRST_FEATURE_LEVEL;
+  let level = messages.some(({ body }) => body.length > limits.maxBodyBytes) ? introduced.fullSqs : FIRST_FEATURE_LEVEL;
   for (const { name, since } of LATER) {
     if (messages.some((message) => message[name] !== undefined)) level = Math.max(level, since);
   }

@@ -1,5 +1,4 @@
 import type { QueueSettings } from "./queue-settings.ts";
-import { capability } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
 import { flag, name, optional, upTo } from "../machine/fields.ts";
 import { changeQueue, command, isAbsent } from "./command.ts";
@@ -10,6 +9,7 @@ import { done } from "../tenant/results.ts";
 import { hashedSettings, levelOfChanges, someSettings } from "./settings.ts";
 import type { QueueState } from "./state.ts";
 import { changes } from "../tenant/transitions.ts";
+import { introduced } from "../migrate/introduced.ts";
 
 export const configure = command({
   type: "configure",
@@ -45,7 +45,7 @@ export const pause = command({
 export const setDefaultBounds = command({
   type: "setDefaultBounds",
   code: 36,
-  since: capability.queueBounds,
+  since: introduced.queueBounds,
   keyed: false,
   fields: { maxMessages: optional(upTo(limits.maxMessages)), maxBytes: optional(upTo(limits.maxQueuedBytes)) },
   result: done,

@@ -4,7 +4,7 @@ import type { DeadReason } from "./types.ts";
 
 export interface Death {
   readonly deadReason: DeadReason | undefined;
-  /** Wall time. It is 0 for a live message, and for one that died without `capability.history`. */
+  /** Wall time. It is 0 for a live message, and for one that died before the rule `keepsWallTime`. */
   readonly deadAtMs: number;
 }
 

@@ -1,4 +1,3 @@
-import { capability, supports } from "../kernel/feature-level.ts";
 import type { Queue } from "./queue.ts";
 import { DedupeRecord, type Message } from "./records.ts";
 import type { QueueState } from "./state.ts";
@@ -34,7 +33,7 @@ export function rememberId(state: QueueState, queue: Queue, id: string, message:
   queue.dedupe.set(id, record);
   state.dedupeIds += 1;
   state.deadlines.schedule(record, state.nowMs + queue.settings.dedupeWindowMs);
-  if (state.purgeForgetsDedupeIds) makePurgeable(state, record, "live");
+  if (state.rules.purgeForgetsDedupeIds) makePurgeable(state, record, "live");
 }
 
 /** Removes an id, so that the next message with it is not a duplicate. */
@@ -68,12 +67,12 @@ export function noteAck(state: QueueState, { number }: Message): void {
 
 /** Records the log index of a purge of the queue's live or dead messages, which invalidates their dedupe ids. */
 export function notePurge(
-  { shard: { featureLevel, appliedIndex } }: QueueState,
+  { rules, shard: { appliedIndex } }: QueueState,
   { purgedAt }: Queue,
   part: "live" | "dead",
 ): void {
   // Snapshots without this capability omit `purgedAt`, so setting it there would make restored replicas diverge.
-  if (supports(featureLevel, capability.queueCorrections)) purgedAt[part] = appliedIndex;
+  if (rules.purgeForgetsDedupeIds) purgedAt[part] = appliedIndex;
 }
 
 /** Removes the dedupe id of a message that was dropped individually. */

@@ -1,4 +1,3 @@
-import { capability } from "../kernel/feature-level.ts";
 import { name } from "../machine/fields.ts";
 import { command } from "./command.ts";
 import { changeSettings } from "./configure.ts";
@@ -14,16 +13,17 @@ import { DEFAULT_SETTINGS } from "./settings.ts";
 import type { QueueState } from "./state.ts";
 import { changes } from "../tenant/transitions.ts";
 import { inFlightOf } from "./views.ts";
+import { introduced } from "../migrate/introduced.ts";
 
-/** Drops the messages that are ready, delayed or in flight, and with `capability.fullSqs` the dead letters. */
+/** Drops all messages. Before the rule `movesMessages`, it kept the dead letters. */
 export const purgeAll = command({
   type: "purgeAll",
   code: 20,
-  since: capability.sqs,
+  since: introduced.sqs,
   keyed: false,
   fields: { queue: name },
   result: counted,
-  execute: (state, request) => dropFrom(state, request.queue, state.keepsMoves ? dropMessages : dropLive),
+  execute: (state, request) => dropFrom(state, request.queue, state.rules.movesMessages ? dropMessages : dropLive),
 });
 
 /**
@@ -32,7 +32,7 @@ export const purgeAll = command({
 export const deleteQueue = command({
   type: "deleteQueue",
   code: 21,
-  since: capability.sqs,
+  since: introduced.sqs,
   keyed: true,
   fields: { queue: name },
   result: counted,

@@ -1,7 +1,7 @@
 import { assert } from "../kernel/assert.ts";
 import { demand, readPositive } from "../kernel/bytes.ts";
 import { crc32c } from "../kernel/crc32c.ts";
-import { capability, supports } from "../kernel/feature-level.ts";
+import { supports } from "../kernel/feature-level.ts";
 import type { Hash } from "../kernel/hash.ts";
 import { limits } from "../kernel/limits.ts";
 import { withAttributes } from "./message-attributes.ts";
@@ -21,6 +21,7 @@ import {
 } from "../machine/fields.ts";
 import { attributes, hashAttributes } from "./attributes.ts";
 import type { MessageState, NewMessage, QueueRecord, Schedule, StoredRecord, WorkerReport } from "./types.ts";
+import { introduced } from "../migrate/introduced.ts";
 
 // Fields that several commands, results and snapshot sections share.
 
@@ -79,7 +80,7 @@ export const newMessage: Field<NewMessage> = {
   },
   read(reader, level) {
     const body = reader.blob();
-    const maxBytes = supports(level ?? capability.fullSqs, capability.fullSqs)
+    const maxBytes = supports(level ?? introduced.fullSqs, introduced.fullSqs)
       ? limits.maxStoredBodyBytes
       : limits.maxBodyBytes;
     demand(body.length <= maxBytes, "message body is too large");
@@ -111,14 +112,13 @@ const scheduledMessage: Field<Schedule["message"]> = {
 };
 
 /**
- * Encodes a schedule's `missed` and `overlap` policies in one byte. A schedule that allows overlaps has the same
- * encoding with and without `capability.intervalSchedules`, so older releases can read it.
+ * Encodes a schedule's `missed` and `overlap` policies in one byte.
  */
 const policies: Field<Pick<Schedule, "missed" | "overlap">> = {
   write: (writer, { missed, overlap }) => writer.u8((missed === "once" ? 1 : 0) + (overlap === "skip" ? 2 : 0)),
-  read(reader, level = capability.intervalSchedules) {
+  read(reader, level = introduced.intervalSchedules) {
     const code = reader.u8();
-    demand(code < (supports(level, capability.intervalSchedules) ? 4 : 2), "unknown code");
+    demand(code < (supports(level, introduced.intervalSchedules) ? 4 : 2), "unknown code");
     const missed = code % 2 === 1 ? "once" : "skip";
     return code < 2 ? { missed } : { missed, overlap: "skip" };
   },

@@ -1,4 +1,4 @@
-// An interval schedule stores its interval as text in the `cron` field, so older releases can still store and list it.
+// An interval schedule stores its interval as text in the `cron` field.
 
 /** 1,500 → `@every 1.5s`. */
 export function intervalText(intervalMs: number): string {

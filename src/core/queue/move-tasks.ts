@@ -1,4 +1,3 @@
-import { capability } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
 import { name, positive, struct, varint } from "../machine/fields.ts";
 import { limitReached } from "../machine/types.ts";
@@ -8,6 +7,7 @@ import type { Queue } from "./queue.ts";
 import { counted } from "../tenant/results.ts";
 import type { QueueState } from "./state.ts";
 import { changes } from "../tenant/transitions.ts";
+import { introduced } from "../migrate/introduced.ts";
 
 // The queue's state only records a task and its progress. The shard's leader moves the messages through `moves.ts`.
 
@@ -25,7 +25,7 @@ export const ONE_TASK = "runningMoveTasks";
 export const startMoveTask = command({
   type: "startMoveTask",
   code: 29,
-  since: capability.messageMoves,
+  since: introduced.messageMoves,
   keyed: true,
   fields: { queue: name, wallMs: varint, terms: struct(termFields) },
   result: counted,
@@ -59,7 +59,7 @@ export const startMoveTask = command({
 export const endMoveTask = command({
   type: "endMoveTask",
   code: 30,
-  since: capability.messageMoves,
+  since: introduced.messageMoves,
   keyed: false,
   fields: { queue: name, task: positive, end: taskEnd },
   result: counted,

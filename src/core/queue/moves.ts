@@ -1,5 +1,4 @@
 import { assert } from "../kernel/assert.ts";
-import { capability } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
 import { list, name, optional, positive, struct, text, upTo, varint } from "../machine/fields.ts";
 import { limitReached } from "../machine/types.ts";
@@ -18,6 +17,7 @@ import { counted } from "../tenant/results.ts";
 import { verdict } from "./results.ts";
 import type { QueueState } from "./state.ts";
 import { changes } from "../tenant/transitions.ts";
+import { introduced } from "../migrate/introduced.ts";
 
 /*
  * A *move* transfers messages to a queue that may be in another shard, exactly once (rule U6). It has three steps:
@@ -38,7 +38,7 @@ const MAX_ID = Number.MAX_SAFE_INTEGER - 2 ** 40;
 export const beginMove = command({
   type: "beginMove",
   code: 26,
-  since: capability.messageMoves,
+  since: introduced.messageMoves,
   keyed: false,
   fields: {
     queue: name,
@@ -79,7 +79,7 @@ const arrival = struct({ message: newMessage, reason: optional(text(0, limits.ma
 export const offerMove = command({
   type: "offerMove",
   code: 27,
-  since: capability.messageMoves,
+  since: introduced.messageMoves,
   keyed: false,
   fields: {
     queue: name,
@@ -117,7 +117,7 @@ export const offerMove = command({
 export const finishMove = command({
   type: "finishMove",
   code: 28,
-  since: capability.messageMoves,
+  since: introduced.messageMoves,
   keyed: false,
   fields: { queue: name, id: positive, verdict: struct(verdictFields) },
   result: counted,

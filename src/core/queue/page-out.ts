@@ -1,4 +1,3 @@
-import { capability, supports } from "../kernel/feature-level.ts";
 import type { PagedList } from "./paged-list.ts";
 import type { Queue } from "./queue.ts";
 import type { QueueState } from "./state.ts";
@@ -44,8 +43,8 @@ function isCrowded({ hotMessages, hotBytes, limits }: QueueState): boolean {
  * would be paged out before delivery anyway. With little in memory, a snapshot of the shard can be captured from the
  * live state, instead of being built by replaying every publish.
  */
-function isLong({ featureLevel, limits }: QueueState, list: PagedList): boolean {
-  return supports(featureLevel, capability.tailPaging) && list.pageCount * limits.pageMessages > limits.maxHotMessages;
+function isLong({ rules, limits }: QueueState, list: PagedList): boolean {
+  return rules.pagesTails && list.pageCount * limits.pageMessages > limits.maxHotMessages;
 }
 
 /**
@@ -54,7 +53,7 @@ function isLong({ featureLevel, limits }: QueueState, list: PagedList): boolean 
  */
 export function pageOutBodies(state: QueueState, { bodies }: Queue): void {
   const { maxHotBytes, pageMessages, pageBytes } = state.limits;
-  if (!state.pagesBodies || state.hotBytes <= BODY_SLACK * maxHotBytes) return;
+  if (!state.rules.pagesBodies || state.hotBytes <= BODY_SLACK * maxHotBytes) return;
   for (let pages = 0; pages < MAX_BODY_PAGES && state.hotBytes > maxHotBytes; pages++) {
     if (bodies.hotBytes < (state.hotBytes > 2 * maxHotBytes ? SMALL_PAGE_FRACTION : 1) * pageBytes) return;
     bodies.pageOut(pageMessages, pageBytes);

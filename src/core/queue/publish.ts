@@ -1,5 +1,4 @@
 import { numberAt } from "../machine/clock-numbers.ts";
-import { capability, supports } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
 import { list, name, varint } from "../machine/fields.ts";
 import { limitReached } from "../machine/types.ts";
@@ -19,6 +18,7 @@ import type { QueueState } from "./state.ts";
 import { changes } from "../tenant/transitions.ts";
 import type { NewMessage } from "./types.ts";
 import { noteWallTime } from "./wall-clock.ts";
+import { introduced } from "../migrate/introduced.ts";
 
 /** Bodies are copied if their network frame is larger than this multiple of their size, plus `MIN_FRAME_BYTES`. */
 const MAX_EXCESS_FACTOR = 2;
@@ -57,7 +57,7 @@ export const publish = command({
 export const send = command({
   type: "send",
   code: 25,
-  since: capability.fullSqs,
+  since: introduced.fullSqs,
   keyed: false,
   fields,
   result: published,
@@ -148,7 +148,7 @@ export function checkCapacity(
 ): ShardRefusal | undefined {
   // Do not count a dedupe id that the queue already stores. Otherwise a queue that is purged and refilled with the same
   // ids would be full at half the limit.
-  const known = state.purgeForgetsDedupeIds ? queue?.dedupe : undefined;
+  const known = state.rules.purgeForgetsDedupeIds ? queue?.dedupe : undefined;
   let bytes = 0;
   let ids = 0;
   for (const { body, dedupeId } of messages) {
@@ -203,7 +203,7 @@ export function publishNew(
   const expiresAtMs = expiryOf(state, queue, message);
   // Numbers follow the wall clock. Otherwise a shard that lost its newest messages, or a new cluster, would reuse their
   // numbers (rule M2).
-  const least = supports(state.featureLevel, capability.clockIds) ? numberAt(wallMs) : 0;
+  const least = state.rules.countsFromClock ? numberAt(wallMs) : 0;
   state.messageCounter = Math.max(state.messageCounter + 1, least);
   const number = state.messageCounter;
   const record = new Message(number, queue, body, priority, attributesOf(message), wallMs, expiresAtMs);
@@ -228,5 +228,5 @@ export function publishNew(
 function expiryOf(state: QueueState, { settings }: Queue, { expiresMs, delayMs }: NewMessage): number {
   if (expiresMs > 0) return state.nowMs + expiresMs;
   if (settings.expiresMs === 0) return 0;
-  return state.nowMs + settings.expiresMs + (state.expiryStartsWhenDue ? delayMs : 0);
+  return state.nowMs + settings.expiresMs + (state.rules.expiryStartsWhenDue ? delayMs : 0);
 }

@@ -1,7 +1,8 @@
 import { demand } from "../kernel/bytes.ts";
-import { capability, supports } from "../kernel/feature-level.ts";
+import { supports } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
 import { between, type Field, list, oneOf, optional, struct, text, type ValueOf, varint } from "../machine/fields.ts";
+import { introduced } from "../migrate/introduced.ts";
 
 const secret = text(1, limits.maxPushSecretBytes);
 
@@ -35,9 +36,9 @@ export type PushState = "working" | "throttled" | "down" | "failing";
 const anyState = oneOf<PushState>(["working", "throttled", "down", "failing"]);
 export const pushState: Field<PushState> = {
   write: anyState.write,
-  read(reader, level = capability.pushHealth) {
+  read(reader, level = introduced.pushHealth) {
     const state = anyState.read(reader);
-    demand(state !== "failing" || supports(level, capability.pushHealth), "unknown code");
+    demand(state !== "failing" || supports(level, introduced.pushHealth), "unknown code");
     return state;
   },
 };

@@ -1,4 +1,3 @@
-import { capability } from "../kernel/feature-level.ts";
 import { Hash } from "../kernel/hash.ts";
 import { limits } from "../kernel/limits.ts";
 import { between, list, name, optional, positive, text, upTo, varint } from "../machine/fields.ts";
@@ -17,6 +16,7 @@ import { DEFAULT_SETTINGS } from "./settings.ts";
 import { delivered, giveBackOne, settleOne } from "./settle.ts";
 import type { QueueState } from "./state.ts";
 import { changes } from "../tenant/transitions.ts";
+import { introduced } from "../migrate/introduced.ts";
 
 // Push delivery to a webhook. The queue's state stores the target and counts the deliveries in flight. The shard's
 // leader sends the requests (rule U8).
@@ -28,7 +28,7 @@ export type SetPush = Tagged<"setPush", typeof pushFields> & { readonly freeMiss
 export const setPush = command({
   type: "setPush",
   code: 31,
-  since: capability.push,
+  since: introduced.push,
   keyed: true,
   fields: pushFields,
   when: (request: Omit<SetPush, "type">) => request.freeMisses === undefined,
@@ -41,7 +41,7 @@ export const setPush = command({
 export const setPushWithFreeMisses = command({
   type: "setPush",
   code: 39,
-  since: capability.pushMisses,
+  since: introduced.pushMisses,
   keyed: true,
   fields: { ...pushFields, freeMisses },
   result: counted,
@@ -66,7 +66,7 @@ function executeSetPush(state: QueueState, request: SetPush): VariantValue<typeo
 export const stopPush = command({
   type: "stopPush",
   code: 32,
-  since: capability.push,
+  since: introduced.push,
   keyed: true,
   fields: { queue: name },
   result: counted,
@@ -86,7 +86,7 @@ export const stopPush = command({
 export const takePush = command({
   type: "takePush",
   code: 33,
-  since: capability.push,
+  since: introduced.push,
   keyed: false,
   fields: {
     queue: name,
@@ -129,10 +129,10 @@ export const takePush = command({
 export const reportPush = command({
   type: "reportPush",
   code: 34,
-  since: capability.push,
+  since: introduced.push,
   keyed: false,
   fields: { queue: name, version: positive, health: pushHealth },
-  levelOf: ({ health }) => (health.state === "failing" ? capability.pushHealth : 0),
+  levelOf: ({ health }) => (health.state === "failing" ? introduced.pushHealth : 0),
   result: done,
   execute(state, { queue: key, version, health }) {
     const queue = state.queues.find(key);
@@ -145,7 +145,7 @@ export const reportPush = command({
 export const deferPush = command({
   type: "deferPush",
   code: 35,
-  since: capability.push,
+  since: introduced.push,
   keyed: false,
   reserved: true,
   fields: { queue: name, receipt: deliveryId, delayMs: between(1, limits.maxPushPauseMs) },
@@ -164,7 +164,7 @@ export const deferPush = command({
 export const missPush = command({
   type: "missPush",
   code: 40,
-  since: capability.pushMisses,
+  since: introduced.pushMisses,
   keyed: false,
   reserved: true,
   fields: {

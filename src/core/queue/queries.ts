@@ -1,4 +1,3 @@
-import { capability } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
 import { constant, optional, string, varint } from "../machine/fields.ts";
 import { variant, type VariantValue } from "../machine/variants.ts";
@@ -8,11 +7,10 @@ import type { QueueReader } from "./reader.ts";
 import { searchRequest } from "./search/fields.ts";
 
 /** See `QueueReader.messages`. `withReasons` includes nack reasons. */
-function messagesQuery(code: number, since: number, withReasons: boolean) {
+function messagesQuery(code: number, withReasons: boolean) {
   return variant({
     type: "messages",
     code,
-    since,
     fields: { queue: string, state: messageState, after: varint, limit: varint, withReasons: constant(withReasons) },
     when: (query) => query.withReasons === withReasons,
   });
@@ -22,25 +20,24 @@ export const queueQueries = [
   variant({ type: "queue", code: 0, fields: { queue: string } }),
   // Lists up to `limit` queues whose names sort after `after`, in code-unit order.
   variant({ type: "queues", code: 1, fields: { prefix: string, after: string, limit: varint } }),
-  messagesQuery(2, 0, false),
+  messagesQuery(2, false),
   // Lists a queue's schedules whose ids sort after `after`.
   variant({ type: "schedules", code: 3, fields: { queue: string, after: string } }),
-  messagesQuery(4, capability.queueCorrections, true),
+  messagesQuery(4, true),
   // Finds one message by its number. The answer has the type `messages`.
-  variant({ type: "message", code: 5, since: capability.singleMessages, fields: { queue: string, message: varint } }),
-  variant({ type: "workers", code: 7, since: capability.namedWorkers, fields: { queue: string } }),
-  variant({ type: "record", code: 32, since: capability.sqs, fields: { queue: string } }),
+  variant({ type: "message", code: 5, fields: { queue: string, message: varint } }),
+  variant({ type: "workers", code: 7, fields: { queue: string } }),
+  variant({ type: "record", code: 32, fields: { queue: string } }),
   // Like `queues`, but lists only the queues that have an SQS record.
   variant({
     type: "recorded",
     code: 33,
-    since: capability.sqs,
     fields: { prefix: string, after: string, limit: varint, deadLetterQueue: optional(string) },
   }),
-  variant({ type: "moveTasks", code: 34, since: capability.messageMoves, fields: { queue: string } }),
-  variant({ type: "push", code: 35, since: capability.push, fields: { queue: string } }),
-  variant({ type: "defaultBounds", code: 36, since: capability.queueBounds, fields: {} }),
-  variant({ type: "search", code: 39, since: capability.search, fields: searchRequest }),
+  variant({ type: "moveTasks", code: 34, fields: { queue: string } }),
+  variant({ type: "push", code: 35, fields: { queue: string } }),
+  variant({ type: "defaultBounds", code: 36, fields: {} }),
+  variant({ type: "search", code: 39, fields: searchRequest }),
 ] as const;
 
 export type QueueQuery = VariantValue<(typeof queueQueries)[number]>;

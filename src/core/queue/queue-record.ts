@@ -1,4 +1,3 @@
-import { capability } from "../kernel/feature-level.ts";
 import { hashText } from "../kernel/hash-table.ts";
 import { name, varint } from "../machine/fields.ts";
 import { changeQueue, command } from "./command.ts";
@@ -8,6 +7,7 @@ import { counted } from "../tenant/results.ts";
 import { markPublished, Retention } from "./retention.ts";
 import { levelOfChanges, someSettings } from "./settings.ts";
 import { changes } from "../tenant/transitions.ts";
+import { introduced } from "../migrate/introduced.ts";
 
 /**
  * Sets a queue's SQS record and changes its settings, if the current record still has `version`. Version 0 means that
@@ -16,7 +16,7 @@ import { changes } from "../tenant/transitions.ts";
 export const setRecord = command({
   type: "setRecord",
   code: 19,
-  since: capability.sqs,
+  since: introduced.sqs,
   keyed: false,
   fields: { queue: name, version: varint, record: queueRecord, changes: someSettings },
   levelOf: (request) => levelOfChanges(request.changes),
@@ -28,7 +28,8 @@ export const setRecord = command({
     return changeQueue(state, request.queue, (queue) => {
       const { content, retentionMs, deadLetterQueue = "" } = request.record;
       if (deadLetterQueue !== "") queue.stranded = 0;
-      else if (state.keepsMoves && queue.record?.deadLetterQueue !== undefined) queue.stranded = queue.dead.size;
+      else if (state.rules.movesMessages && queue.record?.deadLetterQueue !== undefined)
+        queue.stranded = queue.dead.size;
       // Serials are never reused, so a version from before the queue was deleted cannot match a later record.
       queue.record = { ...request.record, version: state.shard.nextSerial() };
       state.transitions.note(changes.recorded, hashText(content), retentionMs, hashText(deadLetterQueue));

@@ -1,5 +1,5 @@
-import { capability } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
+import { introduced } from "../migrate/introduced.ts";
 
 /**
  * A queue's setting. Its state, formats, hash, API fields and CLI flag all derive from this declaration.
@@ -106,7 +106,7 @@ export const QUEUE_SETTINGS = [
     unit: "count",
     default: 0,
     range: [0, limits.maxMessages],
-    since: capability.queueBounds,
+    since: introduced.queueBounds,
     brief: "Maximum messages in the queue, in any state; 0: the cluster's default",
   }),
   setting({
@@ -114,7 +114,7 @@ export const QUEUE_SETTINGS = [
     unit: "count",
     default: 0,
     range: [0, limits.maxQueuedBytes],
-    since: capability.queueBounds,
+    since: introduced.queueBounds,
     brief: "Maximum bytes of messages in the queue; 0: the cluster's default",
   }),
 ] as const;

@@ -117,7 +117,7 @@ export class Queue implements Hashed<Queue>, Timed, Linked<Queue> {
   flightBytes = 0;
   deadBytes = 0;
   readonly rate = new RateLog();
-  /** The theoretical arrival time of the legacy rate limiter, in µs of lease time. */
+  /** Used only while an old log is replayed: see `migrate/cell-rate.ts`. */
   arrivalUs = 0;
   readonly counters: QueueCounters = {
     published: 0,

@@ -44,12 +44,11 @@ export class QueueReader {
   }
 
   /**
-   * The shard's estimate of the wall time, or 0 if it has none. Undefined while the shard has no messages, or does not
-   * track wall time.
+   * The shard's estimate of the wall time, or 0 if it has none. Undefined while the shard has no messages.
    */
   wallTimeAt(leaseTimeMs: number): number | undefined {
     const { state } = this;
-    return state.keepsWallTime && state.messages > 0 ? wallTimeAt(state, leaseTimeMs) : undefined;
+    return state.messages > 0 ? wallTimeAt(state, leaseTimeMs) : undefined;
   }
 
   /** An unknown queue appears empty. */
@@ -110,7 +109,7 @@ export class QueueReader {
     return this.state.queues.find(name)?.settings ?? DEFAULT_SETTINGS;
   }
 
-  /** How many webhook requests for this in-flight message got no answer. Always 0 without `capability.pushMisses`. */
+  /** How many webhook requests for this in-flight message got no answer. */
   missesOf(message: number): number {
     return this.state.inFlight.get(message)?.misses ?? 0;
   }

@@ -1,4 +1,3 @@
-import { capability } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
 import { withAttributes } from "./message-attributes.ts";
 import { between, flag, name, optional, upTo, type Values } from "../machine/fields.ts";
@@ -18,6 +17,7 @@ import type { QueueState } from "./state.ts";
 import { isHeldBack, needsNewRequest } from "./suspects.ts";
 import { changes } from "../tenant/transitions.ts";
 import type { QueueSettings } from "./queue-settings.ts";
+import { introduced } from "../migrate/introduced.ts";
 
 /** The fields that a receive and a subscribe share. */
 export const receiveFields = {
@@ -45,7 +45,7 @@ export const receive = command({
 export const receiveRuns = command({
   type: "receiveRuns",
   code: 22,
-  since: capability.sqs,
+  since: introduced.sqs,
   keyed: false,
   fields,
   result: received,
@@ -56,7 +56,7 @@ export const receiveRuns = command({
 export const receiveSqs = command({
   type: "receiveSqs",
   code: 37,
-  since: capability.sqsReleaseOrder,
+  since: introduced.sqsReleaseOrder,
   keyed: false,
   fields: { ...fields, takesRuns: flag },
   result: received,
@@ -190,7 +190,7 @@ function takeUpTo(state: QueueState, queue: Queue, parameters: ReceiveParameters
     bytes += message.body.length;
     const { number, attempt, failures, nonce, priority, attributes, publishedAtMs } = message;
     const body = bytesOf(message.body);
-    const history = state.knowsWorkers
+    const history = state.rules.reportsFailures
       ? { failures, isLastAttempt: isLastAttempt(queue.settings, failures) }
       : undefined;
     const taken = { message: number, attempt, nonce, body, priority, publishedAtMs, history };

@@ -306,7 +306,7 @@ export class DedupeRecord implements Timed, Hashed<DedupeRecord, number> {
   chained: DedupeRecord | undefined = undefined;
   /**
    * Whether a purge of the live messages or of the dead letters would drop the message. Undefined if the message was
-   * acked or predates `capability.queueCorrections`.
+   * acked or predates the rule `purgeForgetsDedupeIds`.
    */
   part: "live" | "dead" | undefined = undefined;
   /** The log index at which the message entered `part`. */

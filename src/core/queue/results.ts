@@ -1,5 +1,4 @@
 import { unreachable } from "../kernel/assert.ts";
-import { capability } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
 import {
   byte,
@@ -55,7 +54,7 @@ function batchOf<Item>(item: Field<Item>): Field<readonly Item[]> {
 
 const deliveries = { visibilityMs: varint, messages: list<TakenMessage>(plainMessage, 0, limits.maxReceiveMessages) };
 /**
- * With `capability.failureControl`, every delivered message carries its count of failures and whether this is its last
+ * Except in old logs, every delivered message carries its count of failures and whether this is its last
  * attempt.
  */
 const withHistory = { visibilityMs: varint, messages: list(messageWithHistory, 1, limits.maxReceiveMessages) };
@@ -76,7 +75,7 @@ export const partlyAcked = variant({
   when: lacksHistory,
 });
 
-export const verdict = variant({ type: "verdict", code: 13, since: capability.messageMoves, fields: verdictFields });
+export const verdict = variant({ type: "verdict", code: 13, fields: verdictFields });
 
 export const queueResults = [
   published,
@@ -86,8 +85,8 @@ export const queueResults = [
   single,
   partlyAcked,
   verdict,
-  variant({ type: "received", code: 11, since: capability.failureControl, fields: withHistory }),
-  variant({ type: "partlyAcked", code: 12, since: capability.failureControl, fields: { ...withHistory, ends } }),
+  variant({ type: "received", code: 11, fields: withHistory }),
+  variant({ type: "partlyAcked", code: 12, fields: { ...withHistory, ends } }),
 ] as const;
 
 export type QueueResult = VariantValue<(typeof queueResults)[number]>;

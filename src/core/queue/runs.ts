@@ -6,8 +6,8 @@ import type { QueueState } from "./state.ts";
  * SQS record has runs. Messages of a run that are requeued keep their order, and none is delivered while another
  * receive holds an older one.
  *
- * The run's oldest message is the group's *head*, and the others in flight are its *followers*. Without
- * `capability.countedTimeouts`, the head is the oldest message in flight, so the group delivers nothing until the whole
+ * The run's oldest message is the group's *head*, and the others in flight are its *followers*. Before the rule
+ * `redeliversWithinRuns`, the head is the oldest message in flight, so the group delivers nothing until the whole
  * run has ended.
  */
 
@@ -33,7 +33,7 @@ export function extendRun({ group, queue, number }: Message): Message | undefine
 export function leaveRun(state: QueueState, group: Group, message: Message): boolean {
   const { followers } = group;
   if (followers?.[0] === undefined) return false;
-  if (state.redeliversWithinRuns && group.head === message && firstBefore(group, followers[0]) !== undefined)
+  if (state.rules.redeliversWithinRuns && group.head === message && firstBefore(group, followers[0]) !== undefined)
     return false;
   if (group.head === message) group.head = followers.shift();
   else if (followers.includes(message)) followers.splice(followers.indexOf(message), 1);
@@ -45,7 +45,7 @@ export function leaveRun(state: QueueState, group: Group, message: Message): boo
 /** Whether a message whose delivery has ended must wait for other messages of its group that were received with it. */
 export function waitsForRun(state: QueueState, group: Group, message: Message): boolean {
   if (message.queue.record === undefined) return false;
-  const isBehind = state.redeliversWithinRuns ? group.head !== message : group.followers !== undefined;
+  const isBehind = state.rules.redeliversWithinRuns ? group.head !== message : group.followers !== undefined;
   return isBehind || firstBefore(group, message) !== undefined;
 }
 

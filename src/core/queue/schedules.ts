@@ -1,4 +1,3 @@
-import { capability } from "../kernel/feature-level.ts";
 import { hashText } from "../kernel/hash-table.ts";
 import { name, varint } from "../machine/fields.ts";
 import { limitReached } from "../machine/types.ts";
@@ -11,6 +10,7 @@ import { counted, done } from "../tenant/results.ts";
 import { findLive } from "./single.ts";
 import { changes } from "../tenant/transitions.ts";
 import type { Schedule } from "./types.ts";
+import { introduced } from "../migrate/introduced.ts";
 
 /**
  * Creates or replaces a schedule. Scheduled times (*instants*) before `wallMs`, the sender's wall time, do not fire.
@@ -40,7 +40,8 @@ export const setSchedule = command({
       }
       state.transitions.note(changes.scheduled, queue.serial, hashText(schedule.id), hashText(schedule.cron));
       state.scheduled.add(queue);
-      const keepsTime = state.scheduleKeepsStart && known !== undefined && hasSameInstants(known.schedule, schedule);
+      const keepsTime =
+        state.rules.scheduleKeepsStart && known !== undefined && hasSameInstants(known.schedule, schedule);
       const setAtMs = keepsTime ? Math.min(known.setAtMs, wallMs) : wallMs;
       const { lastMessage = 0, skipped = 0 } = (schedule.overlap && known) ?? {};
       queue.schedules.set(schedule.id, { schedule, setAtMs, firedAtMs: known?.firedAtMs ?? 0, lastMessage, skipped });
@@ -51,7 +52,7 @@ export const setSchedule = command({
 /** The feature level that every node needs before the schedule may be stored. */
 export function levelOfSchedule({ cron, overlap, message }: Schedule): number {
   const isPlain = overlap === undefined && intervalMsOf(cron) === undefined;
-  return Math.max(isPlain ? 0 : capability.intervalSchedules, levelOfMessages([message]));
+  return Math.max(isPlain ? 0 : introduced.intervalSchedules, levelOfMessages([message]));
 }
 
 function hasSameInstants(a: Schedule, b: Schedule): boolean {
@@ -115,7 +116,7 @@ const fireSchedule = command({
 const correctSchedule = command({
   type: "correctSchedule",
   code: 13,
-  since: capability.queueCorrections,
+  since: introduced.queueCorrections,
   keyed: false,
   fields: {
     queue: name,

@@ -1,4 +1,3 @@
-import { capability } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
 import { type Field, list, name, optional, text, upTo } from "../machine/fields.ts";
 import { union, variant } from "../machine/variants.ts";
@@ -14,6 +13,7 @@ import type { QueueState } from "./state.ts";
 import { becomesSuspect } from "./suspects.ts";
 import { changes } from "../tenant/transitions.ts";
 import type { Settlement, SettlementResult } from "./types.ts";
+import { introduced } from "../migrate/introduced.ts";
 
 export const someReceipts = list(deliveryId, 1, limits.maxReceiveMessages);
 const nackDelay = optional(upTo(limits.maxDelayMs));
@@ -26,10 +26,10 @@ const anySettlement: Field<Settlement> = union([
   variant({
     type: "nack",
     code: 3,
-    since: capability.queueCorrections,
+    since: introduced.queueCorrections,
     fields: { delayMs: nackDelay, reason: nackReason },
   }),
-  variant({ type: "deadLetter", code: 4, since: capability.failureControl, fields: { reason: nackReason } }),
+  variant({ type: "deadLetter", code: 4, since: introduced.failureControl, fields: { reason: nackReason } }),
 ]);
 
 /**
@@ -48,7 +48,7 @@ export const giveBack = command({
       const message = delivered(state, queue, receipt);
       return typeof message === "string" ? message : giveBackOne(state, message);
     });
-    return state.knowsWorkers && ends.includes("dead") ? { type: "settled", ends } : { type: "done" };
+    return state.rules.reportsFailures && ends.includes("dead") ? { type: "settled", ends } : { type: "done" };
   },
 });
 
@@ -61,10 +61,9 @@ export const settle = command({
   keyed: true,
   reserved: true,
   fields,
-  levelOf: ({ settlement }) => (settlement.type === "deadLetter" ? capability.failureControl : 0),
+  levelOf: ({ settlement }) => (settlement.type === "deadLetter" ? introduced.failureControl : 0),
   result: settled,
-  // The fingerprint ignores the reason. Without `capability.queueCorrections` a nack is sent without one, and a retry
-  // after the feature level has risen must still match.
+  // The fingerprint ignores the reason. Fingerprints are stored, so that cannot change.
   fingerprint: (hash, request) => hash.value({ ...request, settlement: { ...request.settlement, reason: undefined } }),
   execute: (state, { queue, receipts, settlement }) => ({
     type: "settled",
@@ -97,7 +96,7 @@ export function timeOut(state: QueueState, message: Message): void {
   if (becomesSuspect(state, message)) {
     state.transitions.note(changes.suspected, message.number);
     message.isSuspect = true;
-    // A message on its last attempt becomes a suspect only without `capability.countedTimeouts`. The timeout then does
+    // A message on its last attempt becomes a suspect only before the rule `countsEveryTimeout`. The timeout then does
     // not count as a failure, so that the message is delivered once more, alone.
     if (isLastAttempt(queue.settings, message.failures)) return requeue(state, message, 0);
   }

@@ -15,13 +15,14 @@ import { settleOne, someReceipts } from "./settle.ts";
 import type { QueueState } from "./state.ts";
 import { changes } from "../tenant/transitions.ts";
 import type { DropResult, MessageState, RedriveResult, SettlementResult } from "./types.ts";
+import { introduced } from "../migrate/introduced.ts";
 
 // Operations on a single message, addressed by number.
 
 export const dropMessage = command({
   type: "dropMessage",
   code: 14,
-  since: capability.singleMessages,
+  since: introduced.singleMessages,
   keyed: true,
   fields: { queue: name, message: positive },
   result: single,
@@ -46,7 +47,7 @@ export const dropMessageIn = command({
 export const redriveMessage = command({
   type: "redriveMessage",
   code: 15,
-  since: capability.singleMessages,
+  since: introduced.singleMessages,
   keyed: true,
   fields: { queue: name, message: positive },
   result: single,
@@ -57,7 +58,7 @@ export const redriveMessage = command({
 export const ackLate = command({
   type: "ackLate",
   code: 23,
-  since: capability.sqs,
+  since: introduced.sqs,
   keyed: false,
   reserved: true,
   fields: { queue: name, receipts: someReceipts },
@@ -70,12 +71,12 @@ export const ackLate = command({
 
 /**
  * Drops dead letters that the leader has copied to a dead-letter queue, oldest first, and stops at the first that is
- * not listed. Leaders use it only without `capability.messageMoves`.
+ * not listed. It occurs only in old logs.
  */
 export const dropMoved = command({
   type: "dropMoved",
   code: 24,
-  since: capability.sqs,
+  since: introduced.sqs,
   keyed: false,
   fields: { queue: name, messages: list(struct({ message: positive, attempt: varint }), 1, limits.maxPublishMessages) },
   result: counted,

@@ -1,5 +1,4 @@
 import { ChurnMap } from "../kernel/churn.ts";
-import { capability, supports } from "../kernel/feature-level.ts";
 import { HashTable } from "../kernel/hash-table.ts";
 import { LinkedList } from "../kernel/linked-list.ts";
 import type { Deadlines } from "../machine/deadlines.ts";
@@ -14,6 +13,7 @@ import { Queue } from "./queue.ts";
 import type { DedupeRecord, Message, QueueIngress, QueueOperation, Receiver, Subscription } from "./records.ts";
 import type { QueueResult } from "./results.ts";
 import { NumberWindows } from "./search/windows.ts";
+import { type ReplayRules, rulesAt } from "../migrate/replay-rules.ts";
 
 export type QueueLimits = MachineLimits<
   | "maxQueues"
@@ -120,92 +120,9 @@ export class QueueState implements PageDependencies {
     return this.shard.featureLevel;
   }
 
-  /** Whether the dedupe id of a purged or dropped message can be used again. */
-  get purgeForgetsDedupeIds(): boolean {
-    return supports(this.featureLevel, capability.queueCorrections);
-  }
-
-  /** Whether a queue's default expiry counts from the end of a message's delay, and not from its publish. */
-  get expiryStartsWhenDue(): boolean {
-    return supports(this.featureLevel, capability.queueCorrections);
-  }
-
-  /** Whether setting an unchanged schedule again keeps its start time. */
-  get scheduleKeepsStart(): boolean {
-    return supports(this.featureLevel, capability.queueCorrections);
-  }
-
-  /** Whether `RateLog` has replaced the legacy rate limiter. */
-  get usesRateLog(): boolean {
-    return supports(this.featureLevel, capability.queueCorrections);
-  }
-
-  /** Whether the shard tracks request ids and subscriptions. */
-  get tracksClients(): boolean {
-    return supports(this.featureLevel, capability.requestIds);
-  }
-
-  /** Whether the shard knows its workers by name, and keeps each message's history of failures. */
-  get knowsWorkers(): boolean {
-    return supports(this.featureLevel, capability.namedWorkers);
-  }
-
-  /** Whether the body of any message can be paged out. Paging then stays out of the state hash. */
-  get pagesBodies(): boolean {
-    return supports(this.featureLevel, capability.pagedBodies);
-  }
-
-  /** Whether the shard keeps the records of SQS queues. */
-  get keepsRecords(): boolean {
-    return supports(this.featureLevel, capability.sqs);
-  }
-
-  /** Whether a timeout on the last attempt makes a dead letter even if the worker held other messages (rule U5). */
-  get countsEveryTimeout(): boolean {
-    return supports(this.featureLevel, capability.countedTimeouts);
-  }
-
-  /** Whether the shard keeps track of moves between queues. */
-  get keepsMoves(): boolean {
-    return supports(this.featureLevel, capability.messageMoves);
-  }
-
-  /** Whether the shard's queues can push to webhooks. */
-  get keepsPushes(): boolean {
-    return supports(this.featureLevel, capability.push);
-  }
-
-  /**
-   * Whether the oldest message of those that one SQS receive took from a group can be delivered again while later ones
-   * are in flight.
-   */
-  get redeliversWithinRuns(): boolean {
-    return supports(this.featureLevel, capability.countedTimeouts);
-  }
-
-  /** Whether the shard's queues can have size limits. */
-  get keepsBounds(): boolean {
-    return supports(this.featureLevel, capability.queueBounds);
-  }
-
-  /** Whether a queue's view has the health of its webhook. */
-  get showsPushes(): boolean {
-    return supports(this.featureLevel, capability.pushHealth);
-  }
-
-  /** Whether the shard tells SQS receivers from native ones. */
-  get knowsSqsReceivers(): boolean {
-    return supports(this.featureLevel, capability.sqsReleaseOrder);
-  }
-
-  /** Whether the shard records when a message becomes a dead letter. */
-  get keepsWallTime(): boolean {
-    return supports(this.featureLevel, capability.history);
-  }
-
-  /** Whether the shard counts each message's unanswered webhook requests. */
-  get countsMisses(): boolean {
-    return supports(this.featureLevel, capability.pushMisses);
+  /** What entries do at the present feature level. */
+  get rules(): ReplayRules {
+    return rulesAt(this.featureLevel);
   }
 
   get minPagedBodyBytes(): number {

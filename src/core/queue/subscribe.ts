@@ -1,4 +1,3 @@
-import { capability } from "../kernel/feature-level.ts";
 import { hashText } from "../kernel/hash-table.ts";
 import { limits } from "../kernel/limits.ts";
 import { list, name, optional, positive, upTo } from "../machine/fields.ts";
@@ -15,6 +14,7 @@ import { delivered, giveBackOne, settleOne } from "./settle.ts";
 import type { QueueState } from "./state.ts";
 import { changes } from "../tenant/transitions.ts";
 import type { Settlement, WorkerReport } from "./types.ts";
+import { introduced } from "../migrate/introduced.ts";
 
 const ACK: Settlement = { type: "ack" };
 const receipts = list(deliveryId, 0, limits.maxReceiveMessages);
@@ -38,7 +38,7 @@ export type Subscribe = Tagged<"subscribe", typeof fields> & { readonly report?:
 export const subscribe = command({
   type: "subscribe",
   code: 16,
-  since: capability.subscriptions,
+  since: introduced.subscriptions,
   keyed: false,
   fields,
   when: (request: Omit<Subscribe, "type">) => request.report === undefined,
@@ -53,7 +53,7 @@ export const subscribe = command({
 export const subscribeWithReport = command({
   type: "subscribe",
   code: 18,
-  since: capability.namedWorkers,
+  since: introduced.namedWorkers,
   keyed: false,
   fields: { ...fields, report: workerReport },
   result: [received, partlyAcked],

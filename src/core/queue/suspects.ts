@@ -13,7 +13,7 @@ import type { QueueState } from "./state.ts";
 export function becomesSuspect(state: QueueState, { isSuspect, subscriber, failures, queue }: Message): boolean {
   if (isSuspect || !holdsSeveral(subscriber)) return false;
   const isLast = isLastAttempt(queue.settings, failures);
-  if (!state.countsEveryTimeout) return isLast || failures > 0;
+  if (!state.rules.countsEveryTimeout) return isLast || failures > 0;
   // A single timeout is usually an ordinary crash, which should not make a worker run its messages one by one. But if
   // only one delivery is left, that is the only chance to deliver the message alone.
   return !isLast && (failures > 0 || isLastAttempt(queue.settings, failures + 1));

@@ -35,7 +35,6 @@
  *   deadlines. *Wall time* (`wallMs`) is a time of day that a command carries.
  */
 
-import { capability, supports } from "../kernel/feature-level.ts";
 import type { Command } from "../machine/commands.ts";
 import type { Shard, Tenant, TenantContext } from "../tenant/tenant.ts";
 import { afterEntry } from "./after-entry.ts";
@@ -47,6 +46,7 @@ import { QueueReader } from "./reader.ts";
 import { noteResult, type QueueResult, queueResults, rebuild, shorten, shortResults, weightOf } from "./results.ts";
 import { type QueueDependencies, QueueState } from "./state.ts";
 import { noteWallTime } from "./wall-clock.ts";
+import { rulesAt } from "../migrate/replay-rules.ts";
 
 type Host = Shard<{ readonly queues: QueueState }>;
 
@@ -83,7 +83,7 @@ export const queueTenant = {
 
   afterEntry: ({ tables }: Host): void => afterEntry(tables.queues),
   afterUpgrade({ tables: { queues: state } }: Host, previousLevel: number): void {
-    if (supports(previousLevel, capability.queueCorrections) || !state.usesRateLog) return;
+    if (rulesAt(previousLevel).usesRateLog || !state.rules.usesRateLog) return;
     for (const queue of state.queues.ordered()) adoptRateLog(queue, state.nowMs);
   },
   /** Reports the changed queues that have a webhook and a ready message. */

@@ -52,7 +52,7 @@ export interface Delivery<Body extends Uint8Array = Uint8Array> extends MessageA
   readonly publishedAtMs: number;
   /** How long the receipt is valid, unless it is extended. */
   readonly visibilityMs: number;
-  /** Undefined without `capability.failureControl`. */
+  /** Undefined in a result from before the rule `reportsFailures`. */
   readonly history?: FailureHistory | undefined;
 }
 
@@ -96,7 +96,7 @@ export type Settlement =
    * keeps the latest `reason` (at most `maxReasonBytes`) until it is redriven.
    */
   | { readonly type: "nack"; readonly delayMs: number | undefined; readonly reason?: string | undefined }
-  /** A nack that dead-letters the message, whatever `maxDeliveries` allows. Needs `capability.failureControl`. */
+  /** A nack that dead-letters the message, whatever `maxDeliveries` allows. */
   | { readonly type: "deadLetter"; readonly reason: string }
   /** Makes the receipt valid for `visibilityMs` from now. */
   | { readonly type: "extend"; readonly visibilityMs: number };
@@ -166,11 +166,11 @@ export interface QueueStatistics {
   readonly deadLettered: number;
   readonly redriven: number;
   readonly purged: number;
-  /** Set if the queue has an SQS record and the shard has `capability.fullSqs`. */
+  /** Set if the queue has an SQS record. */
   readonly sqs?: SqsFigures | undefined;
-  /** The queue's effective size limits, if it has any. Needs `capability.queueBounds`. */
+  /** The queue's effective size limits, if it has any. */
   readonly bounds?: QueueBounds | undefined;
-  /** The health of the queue's webhook, if it has one. Needs `capability.pushHealth`. */
+  /** The health of the queue's webhook, if it has one. */
   readonly push?: PushState | undefined;
 }
 

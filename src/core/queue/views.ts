@@ -66,11 +66,7 @@ export interface ScheduleState {
 
 const NO_COUNTERS = Object.fromEntries(COUNTERS.map((name) => [name, 0])) as unknown as QueueCounters;
 
-export function viewOf(
-  state: Pick<QueueState, "keepsMoves" | "showsPushes" | "defaultBounds">,
-  name: string,
-  queue: Queue | undefined,
-): QueueView {
+export function viewOf(state: Pick<QueueState, "defaultBounds">, name: string, queue: Queue | undefined): QueueView {
   const { settings = DEFAULT_SETTINGS, paused = false, counters = NO_COUNTERS } = queue ?? {};
   const bounds = boundsInForce(settings, state.defaultBounds);
   return {
@@ -86,15 +82,14 @@ export function viewOf(
     receivers: queue?.receivers.size ?? 0,
     oldestReadyAtMs: queue === undefined ? undefined : oldestReady(queue),
     ...(bounds && { bounds }),
-    ...(state.showsPushes && queue?.push !== undefined && { push: queue.push.health.state }),
-    ...(state.keepsMoves &&
-      queue?.record !== undefined && {
-        sqs: {
-          retentionMs: queue.record.retentionMs,
-          deadLetterQueue: queue.record.deadLetterQueue,
-          moved: queue.moved,
-        },
-      }),
+    ...(queue?.push !== undefined && { push: queue.push.health.state }),
+    ...(queue?.record !== undefined && {
+      sqs: {
+        retentionMs: queue.record.retentionMs,
+        deadLetterQueue: queue.record.deadLetterQueue,
+        moved: queue.moved,
+      },
+    }),
   };
 }
 

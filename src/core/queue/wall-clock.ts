@@ -6,7 +6,7 @@
 import type { QueueState } from "./state.ts";
 
 export function noteWallTime(state: QueueState, wallMs: number): void {
-  if (state.keepsWallTime) state.clockOffsetMs = Math.max(0, wallMs - state.nowMs);
+  if (state.rules.keepsWallTime) state.clockOffsetMs = Math.max(0, wallMs - state.nowMs);
 }
 
 /** @returns 0 if the shard does not know the time */

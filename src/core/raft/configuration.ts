@@ -59,15 +59,14 @@ export function decodeConfiguration(payload: Uint8Array): Configuration {
 
 /**
  * Encodes a configuration. `facts.replicaCount` is stored in the field for `asOf`. The two never conflict, because only
- * a shard has `asOf` and only the control group has `facts`. The `backup` command of every release can read that field,
- * whereas a new field would make an older release report a damaged download.
+ * a shard has `asOf` and only the control group has `facts`.
  */
 export function writeConfiguration(writer: ByteWriter, { voters, learners, facts, asOf = 0 }: Configuration): void {
   const { leaving = [], revived = [], replicaCount } = facts ?? {};
   assert(facts === undefined || asOf === 0, "a configuration has both facts and asOf");
   const mark = replicaCount === undefined ? asOf : encodeReplicaCount(replicaCount);
   // An empty block for `asOf` and `leaving` signals that revivals (shards restarted after losing their majority)
-  // follow. Revivals need `capability.shardRecovery`, because older releases reject an empty block.
+  // follow.
   if (revived.length > 0) writeMarks(writer, 0, []);
   if (revived.length > 0 || mark > 0 || leaving.length > 0) writeMarks(writer, mark, leaving);
   if (revived.length > 0) writeRevived(writer, revived);

@@ -72,7 +72,7 @@ export interface ConfigurationFacts {
   readonly leaving?: readonly ReplicaId[];
   /** For each shard that has permanently lost its majority, the latest restart from a surviving replica. */
   readonly revived?: readonly Revival[];
-  /** Replaces the replica count that the cluster was created with. Needs `capability.replicaCount`. */
+  /** Replaces the replica count that the cluster was created with. */
   readonly replicaCount?: ReplicaCount;
 }
 

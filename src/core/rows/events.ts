@@ -1,5 +1,4 @@
 import { ByteWriter } from "../kernel/bytes.ts";
-import { capability, supports } from "../kernel/feature-level.ts";
 import type { BlockReader, Frozen } from "../kernel/snapshot-blocks.ts";
 import type { SnapshotPiece } from "../kernel/snapshot-pages.ts";
 import type { Steps } from "../kernel/steps.ts";
@@ -7,6 +6,7 @@ import type { Field } from "../machine/fields.ts";
 import { readCounter } from "../machine/snapshot.ts";
 import type { StoreDependencies } from "./dependencies.ts";
 import { type Range, Rows } from "./rows.ts";
+import { rulesAt } from "../migrate/replay-rules.ts";
 
 /** The most events that one append drops. An event log whose limit was lowered shrinks over several appends. */
 const MAX_DROPS = 128;
@@ -79,7 +79,7 @@ export class Events<Event> {
     const maxScore = number - limits.maxJobEventBytes;
     if (
       extent.first <= maxScore &&
-      (!supports(featureLevel, capability.jobMaintenance) || rows.bytes > limits.maxShardEventBytes)
+      (!rulesAt(featureLevel).runsMaintenance || rows.bytes > limits.maxShardEventBytes)
     ) {
       this.drop({ scope, list: "ring", maxScore }, MAX_DROPS);
     }

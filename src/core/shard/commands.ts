@@ -1,4 +1,3 @@
-import { capability } from "../kernel/feature-level.ts";
 import { type Command, commandsOf, commandTable } from "../machine/commands.ts";
 import { varint } from "../machine/fields.ts";
 import { type CommonCommand, type Envelope, isReserved } from "../machine/types.ts";
@@ -10,6 +9,7 @@ import { numbered, type NumberedCommand } from "./request-ids.ts";
 import type { ShardResult } from "./results.ts";
 import type { ShardState } from "./state.ts";
 import { ownersOf, tenants, type TenantValue } from "./tenants.ts";
+import { introduced } from "../migrate/introduced.ts";
 
 /** The declaration of a command of any tenant, for the code that submits it. */
 export interface Declared<Value extends object, Result> extends Omit<Executable<Value>, "execute"> {
@@ -20,7 +20,7 @@ export interface Declared<Value extends object, Result> extends Omit<Executable<
 export const setClock = commandsOf<TenantContext<ShardState>>()({
   type: "setClock",
   code: 42,
-  since: capability.history,
+  since: introduced.history,
   keyed: false,
   fields: { wallMs: varint },
   result: done,

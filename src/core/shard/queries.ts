@@ -1,4 +1,3 @@
-import { capability } from "../kernel/feature-level.ts";
 import { type Field, varint } from "../machine/fields.ts";
 import { decode, encode, union, variant, type VariantValue } from "../machine/variants.ts";
 import { largestQueues, spaceHolders } from "./space.ts";
@@ -9,8 +8,8 @@ import { ownersOf, tenants, type TenantValue } from "./tenants.ts";
 
 const ownQueries = [
   // The shard's feature level.
-  variant({ type: "level", code: 6, since: capability.queueCorrections, fields: {} }),
-  variant({ type: "largest", code: 38, since: capability.jobBounds, fields: {} }),
+  variant({ type: "level", code: 6, fields: {} }),
+  variant({ type: "largest", code: 38, fields: {} }),
 ] as const;
 const ownAnswers = [
   variant({ type: "level", code: 4, fields: { level: varint } }),

@@ -1,6 +1,5 @@
 import { assert } from "../kernel/assert.ts";
 import { readPositive } from "../kernel/bytes.ts";
-import { capability } from "../kernel/feature-level.ts";
 import { unreserved } from "../kernel/limits.ts";
 import { readUpTo, writePositive, writeUpTo } from "../machine/codec.ts";
 import type { Field } from "../machine/fields.ts";
@@ -17,6 +16,7 @@ import { type KeptResult, RequestClient } from "./records.ts";
 import { isKept, rebuild, type ShardResult, shorten, weightOf } from "./results.ts";
 import type { ShardState } from "./state.ts";
 import { ownersOf } from "./tenants.ts";
+import { introduced } from "../migrate/introduced.ts";
 
 const owners = ownersOf("commands");
 
@@ -50,7 +50,7 @@ export function numbered(commands: readonly Executable<PlainCommand>[]): Executa
   return commandsOf<TenantContext<ShardState>>()<"numbered", typeof fields, Variant<ShardResult>>({
     type: "numbered",
     code: 17,
-    since: capability.requestIds,
+    since: introduced.requestIds,
     keyed: false,
     fields,
     execute: (state, request, operation) => executeOnce(state, operation, request, keyed.variantOf(request.command)),

@@ -13,7 +13,7 @@
 import { JobReader } from "../jobs/reader.ts";
 import type { BlockRestoration } from "../kernel/block-restoration.ts";
 import { crc32c } from "../kernel/crc32c.ts";
-import { capability, supports, isServed } from "../kernel/feature-level.ts";
+import { isServed } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
 import { type FrozenState, type KeptPages, type PageFile, snapshotBytes } from "../kernel/snapshot-pages.ts";
 import { type MachineRules, ReplicatedMachine } from "../machine/replicated-machine.ts";
@@ -182,7 +182,7 @@ export class ShardMachine extends ReplicatedMachine<ShardTypes, ShardState> {
   /** See `StateMachine.countsTime`. */
   get countsTime(): boolean {
     const { state } = this;
-    return supports(state.featureLevel, capability.messageMoves) && tenants.some((each) => each.countsTime?.(state));
+    return tenants.some((each) => each.countsTime?.(state));
   }
 
   /** Captures the state for a snapshot (see `StateMachine.freeze`). Jobs and topics are captured copy-on-write. */
@@ -251,8 +251,7 @@ export class ShardMachine extends ReplicatedMachine<ShardTypes, ShardState> {
    * start from the next snapshot.
    */
   inheritFrom(clusterId: string): void {
-    const { queues } = this.state.tables;
-    if (queues.keepsMoves) queues.firstClusterId ??= clusterId;
+    this.state.tables.queues.firstClusterId ??= clusterId;
   }
 
   /**

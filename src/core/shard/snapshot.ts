@@ -1,5 +1,4 @@
 import { demand, readPositive } from "../kernel/bytes.ts";
-import { capability, supports } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
 import type { BlockReader, BlockWriter, Frozen, Pieces } from "../kernel/snapshot-blocks.ts";
 import type { SnapshotPiece } from "../kernel/snapshot-pages.ts";
@@ -16,23 +15,10 @@ import { keepResult } from "./request-ids.ts";
 import { readKeptReply, readResult, writeKeptReply, writeResult } from "./results.ts";
 import type { ShardState, ShardTypes } from "./state.ts";
 import { tenants } from "./tenants.ts";
+import { shardHas, isShardFormatOf } from "../migrate/snapshot-layouts.ts";
 
 const FORMAT = 13;
-/** The format of each feature level that changed it, newest first. */
-const FORMATS = [
-  [capability.shortKeptReplies, FORMAT],
-  [capability.pushMisses, 12],
-  [capability.jobBounds, 11],
-  [capability.queueBounds, 10],
-  [capability.messageMoves, 9],
-  [capability.sqs, 8],
-  [capability.jobs, 7],
-  [capability.pagedBodies, 6],
-  [capability.namedWorkers, 5],
-  [capability.requestIds, 4],
-  [capability.queueCorrections, 3],
-] as const;
-const OLDEST_WRITTEN_FORMAT = 2;
+const FORMAT_OF_BASE_LEVEL = 12;
 
 export const shardSnapshot: SnapshotCodec<ShardTypes, ShardState> = {
   format: { magic: "MUFQUEUE", format: FORMAT, oldest: 1, of: "the queue machine" },
@@ -48,19 +34,19 @@ export const shardSnapshot: SnapshotCodec<ShardTypes, ShardState> = {
 };
 
 /** A shard writes the format of its feature level, so that every replica's release can read it. */
-function formatOf({ featureLevel }: ShardState): number {
-  return FORMATS.find(([level]) => supports(featureLevel, level))?.[1] ?? OLDEST_WRITTEN_FORMAT;
+function formatOf({ shortensReplies }: ShardState): number {
+  return shortensReplies ? FORMAT : FORMAT_OF_BASE_LEVEL;
 }
 
 /** The shard's own tables and those of the queues. Jobs and topics follow in the frozen part. */
 function* writeTables(out: BlockWriter, state: ShardState): Pieces<SnapshotPiece> {
   const { queues } = state.tables;
   yield* writeKeys(out, state);
-  if (queues.tracksClients) yield* writeClients(out, state);
-  if (queues.keepsMoves) yield* writeShardMoves(out, queues);
-  if (queues.keepsBounds) queueBounds.write(out.bytes, queues.defaultBounds);
-  if (supports(state.featureLevel, capability.jobBounds)) jobBound.write(out.bytes, state.jobBoundBytes);
-  if (queues.keepsWallTime) out.bytes.varint(queues.clockOffsetMs);
+  yield* writeClients(out, state);
+  yield* writeShardMoves(out, queues);
+  queueBounds.write(out.bytes, queues.defaultBounds);
+  jobBound.write(out.bytes, state.jobBoundBytes);
+  out.bytes.varint(queues.clockOffsetMs);
   yield* writeQueues(out, queues);
 }
 
@@ -74,11 +60,11 @@ function freezeTables(state: ShardState): Frozen<SnapshotPiece> {
 function* readTables(input: BlockReader, state: ShardState): Steps {
   const { queues } = state.tables;
   yield* readKeys(input, state);
-  if (queues.tracksClients) yield* readClients(input, state);
-  if (queues.keepsMoves) yield* readShardMoves(input, queues);
-  if (queues.keepsBounds) queues.defaultBounds = queueBounds.read(input.bytes);
-  if (supports(state.featureLevel, capability.jobBounds)) state.jobBoundBytes = jobBound.read(input.bytes);
-  if (queues.keepsWallTime) queues.clockOffsetMs = input.bytes.varint();
+  if (shardHas(input, "clients")) yield* readClients(input, state);
+  if (shardHas(input, "moves")) yield* readShardMoves(input, queues);
+  if (shardHas(input, "defaultBounds")) queues.defaultBounds = queueBounds.read(input.bytes);
+  if (shardHas(input, "jobBound")) state.jobBoundBytes = jobBound.read(input.bytes);
+  if (shardHas(input, "wallTime")) queues.clockOffsetMs = input.bytes.varint();
   yield* readQueues(input, queues);
   for (const tenant of tenants) if (state.hosts(tenant) && tenant.read !== undefined) yield* tenant.read(state, input);
 }
@@ -90,7 +76,7 @@ function writeCounters({ bytes }: BlockWriter, state: ShardState): void {
 }
 
 function readCounters({ bytes, format }: BlockReader, state: ShardState): void {
-  demand(formatOf(state) === Math.max(format, OLDEST_WRITTEN_FORMAT), "the format does not match the feature level");
+  demand(isShardFormatOf(format, state.featureLevel), "the format does not match the feature level");
   state.tables.queues.messageCounter = bytes.varint();
   state.serialCounter = bytes.varint();
   state.pageCounter = bytes.varint();

@@ -36,12 +36,8 @@ export interface ShardTypes extends MachineTypes {
 
 /** The whole state of one shard: what its tenants share, and their own state in `tables`. */
 export class ShardState extends MachineState<ShardTypes> implements JobTableDependencies {
-  /**
-   * Shards start at this level, which every release that has shards supports (rule R7). If a shard started at level 1
-   * and lost a replica that had not yet reported its level, the shard's level could never rise, and so it could never
-   * remove that replica.
-   */
-  featureLevel: number = capability.membership;
+  /** Every release's shards start at this level, so an old log is replayed from it too. */
+  featureLevel = 2;
   pageCounter = 0;
   /** The number of results stored for request ids. A long result counts as several. */
   requestResults = 0;
@@ -94,7 +90,7 @@ export class ShardState extends MachineState<ShardTypes> implements JobTableDepe
 
   store(content: Uint8Array): number {
     this.pageCounter += 1;
-    if (!this.tables.queues.pagesBodies) this.transitions.note(changes.paged, this.pageCounter, content.length);
+    if (!this.tables.queues.rules.pagesBodies) this.transitions.note(changes.paged, this.pageCounter, content.length);
     this.pages.put(this.pageCounter, content);
     return this.pageCounter;
   }
@@ -132,7 +128,7 @@ export class ShardState extends MachineState<ShardTypes> implements JobTableDepe
   }
 
   drop(id: number): void {
-    if (!this.tables.queues.pagesBodies) this.transitions.note(changes.unpaged, id);
+    if (!this.tables.queues.rules.pagesBodies) this.transitions.note(changes.unpaged, id);
     this.forgetRecent(id);
     this.pages.delete(id);
   }

@@ -1,5 +1,4 @@
 import { crc32c } from "../kernel/crc32c.ts";
-import { capability } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
 import { flag, list, name, optional, positive, struct, varint } from "../machine/fields.ts";
 import { commandsOf } from "../machine/commands.ts";
@@ -18,6 +17,7 @@ import { counted, done } from "../tenant/results.ts";
 import type { Shard, TenantContext } from "../tenant/tenant.ts";
 import type { TopicTable } from "./table.ts";
 import { noteWallTime } from "../queue/wall-clock.ts";
+import { introduced } from "../migrate/introduced.ts";
 
 // The commands of topics, and their results. `subscriptions.ts` explains the protocol of subscriptions.
 
@@ -25,15 +25,14 @@ export type TopicHost = Shard<{ readonly topics: TopicTable; readonly queues: Qu
 
 const command = commandsOf<TenantContext<TopicHost>>();
 
-export const inbox = variant({ type: "inbox", code: 14, since: capability.topics, fields: inboxFields });
+export const inbox = variant({ type: "inbox", code: 14, fields: inboxFields });
 export const topicConfigured = variant({
   type: "topicConfigured",
   code: 15,
-  since: capability.topics,
   fields: { settings: topicSettings },
 });
 
-const since = capability.topics;
+const since = introduced.topics;
 const DONE = { type: "done" } as const;
 const subscriptionKey = { topic: name, queue: name };
 const PLAIN_MESSAGE = { delayMs: 0, priority: 0, expiresMs: 0, dedupeId: undefined, groupKey: undefined };

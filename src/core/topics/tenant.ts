@@ -1,4 +1,3 @@
-import { capability } from "../kernel/feature-level.ts";
 import { hashText } from "../kernel/hash-table.ts";
 import type { BlockReader } from "../kernel/snapshot-blocks.ts";
 import { flag, list, optional, string, varint } from "../machine/fields.ts";
@@ -13,16 +12,16 @@ import { readEvents } from "./read.ts";
 import { expireTopics } from "./retention.ts";
 import { TopicTable, type TopicTableDependencies } from "./table.ts";
 import { listTopics, viewSubscriptions, viewTopic } from "./views.ts";
+import { introduced } from "../migrate/introduced.ts";
 
-const since = capability.topics;
+const since = introduced.topics;
 
 const queries = [
-  variant({ type: "events", code: 40, since, fields: readRequest }),
-  variant({ type: "topic", code: 41, since, fields: { topic: string } }),
+  variant({ type: "events", code: 40, fields: readRequest }),
+  variant({ type: "topic", code: 41, fields: { topic: string } }),
   variant({
     type: "topics",
     code: 42,
-    since,
     fields: { prefix: string, after: string, limit: varint, isSubscribed: flag, isBySize: flag },
   }),
 ] as const;

@@ -13,7 +13,7 @@ import { encodeSnapshotHead } from "./snapshot-header.ts";
  * newer format from damage.
  */
 export const BACKUP_FORMAT = 2;
-/** The format without ledger or audit parts, which releases up to 0.2.0 read. */
+/** The format without ledger or audit parts. */
 export const FIRST_BACKUP_FORMAT = 1;
 const MAGIC = [0x616b756d, 0x6b636162] as const; // "muka", "back"
 const END_MAGIC = [0x616b756d, 0x2e646e65] as const; // "muka", "end."
@@ -37,8 +37,7 @@ export interface BackupPart {
 }
 
 /**
- * The suffix of the header's `version` in a backup that omits some of the cluster's data. The marker is not a separate
- * field, because earlier releases refuse a header with a new field, whereas they only print the version.
+ * The suffix of the header's `version` in a backup that omits some of the cluster's data.
  */
 export const PARTIAL = "+partial";
 

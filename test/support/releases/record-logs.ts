@@ -11,7 +11,7 @@ import type * as LockLogs from "../../unit/core/locks/random-log.ts";
 import type * as QueueHarness from "../../unit/core/queue/harness.ts";
 import type * as RandomJobs from "../jobs/random-jobs.ts";
 import type * as TestTable from "../jobs/test-table.ts";
-import { digestOf, HASH_EVERY, type MachineCode, type RecordedLog, replay } from "./recorded-logs.ts";
+import { digestOf, HASH_EVERY, type MachineCode, type RecordedLog, replay, snapshotOf } from "./recorded-logs.ts";
 import { importFrom, releases } from "./releases.ts";
 import { scriptedLogs } from "./scripted-logs.ts";
 
@@ -143,8 +143,8 @@ export async function recordLogs(): Promise<RecordedLog[]> {
   const code = await machineCode();
   const recorded = (name: string, machine: RecordedLog["machine"], limits: object, log: MachineEntry[]) => {
     const entries = log.map(({ kind, leaseTimeMs, payload }) => [kind, leaseTimeMs, payload.toBase64()] as const);
-    const { hashes, snapshot } = replay({ machine, limits, entries }, code);
-    return { name, machine, limits, entries, hashes, snapshotDigest: digestOf(snapshot) };
+    const { hashes, machine: replayed } = replay({ machine, limits, entries }, code);
+    return { name, machine, limits, entries, hashes, snapshotDigest: digestOf(snapshotOf(replayed, code)) };
   };
   const ofShard = (name: string, log: MachineEntry[]) => recorded(name, "queues", SMALL_QUEUES, log);
   const tight = { maxHolds: 9, maxWaiters: 12, maxIdempotencyKeys: 9, maxExpiriesPerEntry: 3 };

@@ -36,35 +36,49 @@ export function readLogs(commit: string): readonly RecordedLog[] {
   return JSON.parse(new TextDecoder().decode(Bun.gunzipSync(readFileSync(logsArchive(commit))))) as RecordedLog[];
 }
 
+/** For each log of a release below the base level, the snapshot after its last entry, in that release's format. */
+export function readSnapshots(commit: string): readonly Buffer[] {
+  const packed = readFileSync(join(projectRoot, "test/recorded", `${commit}-snapshots.json.gz`));
+  const texts = JSON.parse(new TextDecoder().decode(Bun.gunzipSync(packed))) as string[];
+  return texts.map((text) => Buffer.from(text, "base64"));
+}
+
 /** The code that applies a log: that of a release, or that of this version. */
 const currentCode = { limits, ControlMachine, ShardMachine, snapshotBytes };
 export type MachineCode = typeof currentCode;
 
+type Machine = ControlMachine | ShardMachine;
 type Log = Pick<RecordedLog, "machine" | "limits" | "entries">;
 
-function newMachine(log: Log, code: MachineCode): ControlMachine | ShardMachine {
+function newMachine(log: Log, code: MachineCode): Machine {
   const bounds = { ...code.limits, ...log.limits } as typeof limits;
   return log.machine === "locks" ? new code.ControlMachine(bounds) : new code.ShardMachine(bounds);
 }
 
-/** Applies the log to a new machine. @returns its state hashes, and its snapshot after the last entry */
-export function replay(log: Log, code: MachineCode = currentCode): { hashes: number[]; snapshot: Buffer } {
+/** Applies the log to a new machine. @returns the machine, and its state hashes */
+export function replay(log: Log, code: MachineCode = currentCode): { hashes: number[]; machine: Machine } {
   const machine = newMachine(log, code);
   const hashes: number[] = [];
   for (const [i, [kind, leaseTimeMs, payload]] of log.entries.entries()) {
     machine.apply({ index: i + 1, kind, leaseTimeMs, payload: Buffer.from(payload, "base64") }, () => {});
     if ((i + 1) % HASH_EVERY === 0) hashes.push(machine.stateHash());
   }
-  return { hashes, snapshot: Buffer.concat([...code.snapshotBytes(machine.snapshot())]) };
+  return { hashes, machine };
 }
 
-/** Restores a snapshot of the log's machine, and writes it again. */
-export function rewrite(log: Log, snapshot: Buffer): Buffer {
+/** Restores a snapshot of the log's machine. */
+export function restore(log: Log, snapshot: Buffer): Machine {
   const machine = newMachine(log, currentCode);
   const restoration = machine.restore();
   restoration.take(snapshot);
   restoration.finish();
-  return Buffer.concat([...snapshotBytes(machine.snapshot())]);
+  return machine;
+}
+
+/** A machine below the base level is raised to it first. */
+export function snapshotOf(machine: Machine, code: MachineCode = currentCode): Buffer {
+  machine.raiseToBaseLevel();
+  return Buffer.concat([...code.snapshotBytes(machine.snapshot())]);
 }
 
 export function digestOf(snapshot: Buffer): string {

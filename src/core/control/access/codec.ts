@@ -1,5 +1,4 @@
 import { demand } from "../../kernel/bytes.ts";
-import { capability } from "../../kernel/feature-level.ts";
 import { limits } from "../../kernel/limits.ts";
 import type { Steps } from "../../kernel/steps.ts";
 import { ROLES } from "../roles.ts";
@@ -7,6 +6,7 @@ import { type BlockReader, type BlockWriter, type Pieces, readList, writeList } 
 import { checked, type Field, list, oneOf, positive, struct, text, upTo, varint } from "../../machine/fields.ts";
 import { union, variant } from "../../machine/variants.ts";
 import type { AccessChange, AccessTable, AccessToken } from "./table.ts";
+import { introduced } from "../../migrate/introduced.ts";
 
 /** The last instant that a `Date` can show. */
 export const MAX_TIME_MS = 8.64e15;
@@ -41,7 +41,7 @@ export const accessChange: Field<AccessChange> = union(
       tag,
       type: "create",
       code: 4,
-      since: capability.fullBackups,
+      since: introduced.fullBackups,
       fields: { token },
       when: (change) => change.token.role === "backup",
     }),

@@ -1,5 +1,4 @@
 import { assert } from "../../kernel/assert.ts";
-import { capability } from "../../kernel/feature-level.ts";
 import { Hash } from "../../kernel/hash.ts";
 import { changes } from "../../locks/transitions.ts";
 import { commandsOf } from "../../machine/commands.ts";
@@ -9,6 +8,7 @@ import { variant, type VariantValue } from "../../machine/variants.ts";
 import type { ControlContext, ControlState } from "../state.ts";
 import { accessChange } from "./codec.ts";
 import { accessAfter, type AccessChange, type AccessTable } from "./table.ts";
+import { introduced } from "../../migrate/introduced.ts";
 
 /** `revision` is that of the access table, or 0 if the command changed nothing. */
 export const accessChanged = variant({ type: "accessChanged", code: 14, fields: { revision: varint } });
@@ -17,8 +17,8 @@ export type AccessResult = VariantValue<typeof accessChanged>;
 export const accessCommand = commandsOf<ControlContext>()({
   type: "access",
   code: 12,
-  since: capability.accessTokens,
-  levelOf: ({ change }) => (change.kind === "create" && change.token.role === "backup" ? capability.fullBackups : 0),
+  since: introduced.accessTokens,
+  levelOf: ({ change }) => (change.kind === "create" && change.token.role === "backup" ? introduced.fullBackups : 0),
   keyed: false,
   reserved: true,
   fields: { change: accessChange },

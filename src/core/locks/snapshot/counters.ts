@@ -1,26 +1,24 @@
 import { type ByteReader, demand } from "../../kernel/bytes.ts";
 import { GENERATION_STEP } from "../../machine/clock-numbers.ts";
-import { capability, supports } from "../../kernel/feature-level.ts";
 import { limits } from "../../kernel/limits.ts";
 import type { BlockReader, BlockWriter } from "../../kernel/snapshot-blocks.ts";
 import { readCounter } from "../../machine/snapshot.ts";
 import type { LockState } from "../state.ts";
+import { controlHas, hasFirstToken } from "../../migrate/snapshot-layouts.ts";
 
 export function writeCounters({ bytes }: BlockWriter, state: LockState): void {
   bytes.varint(state.generation);
   bytes.varint(state.tokenCounter);
   bytes.varint(state.serialCounter);
-  if (state.storesFirstToken) bytes.varint(state.firstToken);
-  if (!supports(state.featureLevel, capability.clockIds)) return;
+  bytes.varint(state.firstToken);
   bytes.varint(state.firstRevision);
   bytes.varint(state.restoredAtMs);
 }
 
-export function readCounters({ bytes, format }: BlockReader, state: LockState): void {
-  demand(
-    format >= 3 === supports(state.featureLevel, capability.clockIds),
-    "the format does not match the feature level",
-  );
+export function readCounters(input: BlockReader, state: LockState): void {
+  const { bytes } = input;
+  const hasClockCounters = controlHas(input, "clockCounters");
+  demand(hasClockCounters === state.rules.countsFromClock, "the format does not match the feature level");
   state.generation = bytes.varint();
   demand(state.generation < limits.maxGenerations, "too many generations");
   state.tokenCounter = bytes.varint();
@@ -28,8 +26,8 @@ export function readCounters({ bytes, format }: BlockReader, state: LockState): 
   // because in a long-lived cluster it may grow into the token range of later generations.
   demand(Number.isSafeInteger(state.lastToken), "the last token is not a safe integer");
   state.serialCounter = readCounter(bytes);
-  state.firstToken = state.storesFirstToken ? readToken(bytes, state) : state.generation * GENERATION_STEP;
-  if (format < 3) return;
+  state.firstToken = hasFirstToken(state.featureLevel) ? readToken(bytes, state) : state.generation * GENERATION_STEP;
+  if (!hasClockCounters) return;
   state.firstRevision = readToken(bytes, state);
   state.restoredAtMs = bytes.varint();
 }

@@ -16,8 +16,7 @@ import { readSerial } from "./counters.ts";
 const OPEN = 0;
 const OVER = 1;
 /**
- * The key has a result, followed in the snapshot by its retries and cancellations. Occurs only with
- * `capability.lockCorrections`.
+ * The key has a result, followed in the snapshot by its retries and cancellations.
  */
 const OVER_WITH_CLIENTS = 2;
 const FIRST_GONE = 1;

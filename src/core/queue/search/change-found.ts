@@ -1,4 +1,3 @@
-import { capability } from "../../kernel/feature-level.ts";
 import { limits } from "../../kernel/limits.ts";
 import { list, name, oneOf, positive, struct, type ValueOf } from "../../machine/fields.ts";
 import { command } from "../command.ts";
@@ -11,6 +10,7 @@ import { counted } from "../../tenant/results.ts";
 import type { QueueState } from "../state.ts";
 import { indexOfPlace } from "./dead-places.ts";
 import { type DeadRange, deadRange } from "./fields.ts";
+import { introduced } from "../../migrate/introduced.ts";
 
 const foundMessages = list(struct({ message: positive, state: messageState }), 1, limits.maxSearchStepItems);
 type FoundMessages = ValueOf<typeof foundMessages>;
@@ -19,7 +19,7 @@ type FoundMessages = ValueOf<typeof foundMessages>;
 export const changeFound = command({
   type: "changeFound",
   code: 41,
-  since: capability.search,
+  since: introduced.search,
   keyed: false,
   fields: { queue: name, action: oneOf(["redrive", "drop"]), messages: foundMessages, dead: deadRange },
   result: counted,

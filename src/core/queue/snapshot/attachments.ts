@@ -19,10 +19,11 @@ import { DedupeRecord, Receiver } from "../records.ts";
 import { Retention } from "../retention.ts";
 import type { QueueState } from "../state.ts";
 import { readSubscriber, writeSubscriber } from "./clients.ts";
+import { shardHas } from "../../migrate/snapshot-layouts.ts";
 
 // The snapshot sections for a queue's dedupe ids, schedules, receivers, SQS record and webhook.
 
-/** The flags of a receiver. `IS_SQS` exists with `capability.sqsReleaseOrder`. */
+/** The flags of a receiver. */
 const TAKES_RUNS = 1;
 const IS_SQS = 2;
 
@@ -31,7 +32,7 @@ const EMPTY = new Uint8Array(0);
 /** The index is the code of `DedupeRecord.part` in snapshots. */
 const PARTS = [undefined, "live", "dead"] as const;
 
-export function* writeDedupe(out: BlockWriter, state: QueueState, queue: Queue): Pieces {
+export function* writeDedupe(out: BlockWriter, queue: Queue): Pieces {
   if (out.isFull) yield out.take();
   out.bytes.varint(queue.dedupe.size);
   for (const record of [...queue.dedupe.values()].sort((a, b) => a.serial - b.serial)) {
@@ -40,7 +41,6 @@ export function* writeDedupe(out: BlockWriter, state: QueueState, queue: Queue):
     out.bytes.string(record.id);
     out.bytes.varint(record.message);
     out.bytes.varint(record.deadlineMs);
-    if (!state.purgeForgetsDedupeIds) continue;
     out.bytes.u8(PARTS.indexOf(record.part));
     if (record.part !== undefined) out.bytes.varint(record.sinceIndex);
   }
@@ -59,7 +59,7 @@ export function* readDedupe(input: BlockReader, state: QueueState, queue: Queue)
     queue.dedupe.set(id, record);
     state.dedupeIds += 1;
     state.deadlines.schedule(record, bytes.varint());
-    if (!state.purgeForgetsDedupeIds) continue;
+    if (!shardHas(input, "rateLog")) continue;
     const part = PARTS[readUpTo(bytes, PARTS.length - 1)];
     if (part === undefined) continue;
     demand(state.purgeable.get(record.message) === undefined, "a message has two dedupe ids");
@@ -103,7 +103,7 @@ export function* readSchedules(input: BlockReader, state: QueueState, queue: Que
   }
 }
 
-export function* writeReceivers(out: BlockWriter, state: QueueState, queue: Queue): Pieces {
+export function* writeReceivers(out: BlockWriter, queue: Queue): Pieces {
   if (out.isFull) yield out.take();
   out.bytes.varint(queue.receivers.size);
   for (let next = queue.receivers.first; next !== undefined; next = next.next) {
@@ -115,8 +115,8 @@ export function* writeReceivers(out: BlockWriter, state: QueueState, queue: Queu
     bytes.varint(next.max);
     writeOptional(bytes, next.visibilityMs, (ms) => bytes.varint(ms));
     bytes.varint(next.nonce);
-    if (state.tracksClients) writeSubscriber(bytes, next.subscriber);
-    if (state.keepsRecords) bytes.u8((next.takesRuns ? TAKES_RUNS : 0) | (next.isSqs ? IS_SQS : 0));
+    writeSubscriber(bytes, next.subscriber);
+    bytes.u8((next.takesRuns ? TAKES_RUNS : 0) | (next.isSqs ? IS_SQS : 0));
     bytes.varint(next.deadlineMs);
   }
 }
@@ -132,8 +132,10 @@ export function* readReceivers(input: BlockReader, state: QueueState, queue: Que
     const max = readUpTo(bytes, limits.maxReceiveMessages);
     const visibilityMs = readFlag(bytes) ? visibility.read(bytes) : undefined;
     const nonce = readUpTo(bytes, MAX_NONCE);
-    const subscriber = state.tracksClients ? readSubscriber(bytes, queue) : undefined;
-    const flags = state.keepsRecords ? readUpTo(bytes, TAKES_RUNS | (state.knowsSqsReceivers ? IS_SQS : 0)) : 0;
+    const subscriber = shardHas(input, "clients") ? readSubscriber(bytes, queue) : undefined;
+    const flags = shardHas(input, "records")
+      ? readUpTo(bytes, TAKES_RUNS | (shardHas(input, "sqsReceivers") ? IS_SQS : 0))
+      : 0;
     const takesRuns = (flags & TAKES_RUNS) !== 0;
     const isSqs = (flags & IS_SQS) !== 0;
     const receiver = new Receiver(serial, queue, operation, max, visibilityMs, nonce, 0, subscriber, takesRuns, isSqs);
@@ -150,7 +152,7 @@ export function* readReceivers(input: BlockReader, state: QueueState, queue: Que
   }
 }
 
-/** A queue's SQS record, its retention and its last deletion. The section exists with `capability.sqs`. */
+/** A queue's SQS record, its retention and its last deletion. */
 const recordSection = storedForm(
   struct({
     deletedAt: varint,
@@ -180,13 +182,13 @@ const pushSection = storedForm(
   struct({ push: optional(storedPush), pushed: list(positive, 0, limits.maxPushConcurrency) }),
 );
 
-/** With `capability.pushMisses`, this follows the webhook section of each queue that has a webhook. */
+/** This follows the webhook section of each queue that has a webhook. */
 const optionalFreeMisses = optional(freeMisses);
 
-export function* writePush(out: BlockWriter, state: QueueState, { push, pushed }: Queue): Pieces {
+export function* writePush(out: BlockWriter, { push, pushed }: Queue): Pieces {
   if (out.isFull) yield out.take();
   yield* pushSection.write(out, { push, pushed: [...(pushed ?? [])].sort((a, b) => a - b) });
-  if (push !== undefined && state.countsMisses) optionalFreeMisses.write(out.bytes, push.freeMisses);
+  if (push !== undefined) optionalFreeMisses.write(out.bytes, push.freeMisses);
 }
 
 /** Call after the queue's messages are read. */
@@ -200,6 +202,6 @@ export function* readPush(input: BlockReader, state: QueueState, queue: Queue): 
     markPushed(message);
   }
   if (push === undefined) return;
-  queue.push = { ...push, freeMisses: state.countsMisses ? optionalFreeMisses.read(input.bytes) : undefined };
+  queue.push = { ...push, freeMisses: shardHas(input, "misses") ? optionalFreeMisses.read(input.bytes) : undefined };
   state.pushing.add(queue);
 }

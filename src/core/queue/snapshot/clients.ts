@@ -8,19 +8,19 @@ import type { Queue } from "../queue.ts";
 import { type Subscriber, Subscription } from "../records.ts";
 import type { QueueState } from "../state.ts";
 import { addSubscription } from "../subscribe.ts";
+import { shardHas } from "../../migrate/snapshot-layouts.ts";
 
-// The snapshot section for subscriptions. It exists with `capability.requestIds`.
+// The snapshot section for subscriptions.
 
-/** A worker's latest report about itself. Stored only with `capability.namedWorkers`. */
+/** A worker's latest report about itself. */
 const latestReport = optional(workerReport);
 
-export function* writeSubscriptions(out: BlockWriter, state: QueueState, { subscriptions }: Queue): Pieces {
+export function* writeSubscriptions(out: BlockWriter, { subscriptions }: Queue): Pieces {
   out.bytes.varint(subscriptions.size);
   // The map is in order of creation on every replica, because a restore keeps that order.
   for (const { serial, id, epoch, deadlineMs, report, reportedAtMs } of subscriptions.values()) {
     if (out.isFull) yield out.take();
     for (const value of [serial, id, epoch, deadlineMs]) out.bytes.varint(value);
-    if (!state.knowsWorkers) continue;
     latestReport.write(out.bytes, report);
     if (report !== undefined) out.bytes.varint(reportedAtMs);
   }
@@ -36,7 +36,7 @@ export function* readSubscriptions(input: BlockReader, state: QueueState, queue:
     subscription.epoch = bytes.varint();
     addSubscription(state, subscription);
     state.deadlines.schedule(subscription, bytes.varint());
-    if (!state.knowsWorkers) continue;
+    if (!shardHas(input, "workers")) continue;
     subscription.report = latestReport.read(bytes);
     if (subscription.report !== undefined) subscription.reportedAtMs = bytes.varint();
   }

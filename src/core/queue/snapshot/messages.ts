@@ -22,21 +22,22 @@ import { Group, isUnpageable, Message } from "../records.ts";
 import type { QueueState } from "../state.ts";
 import type { MessageState } from "../types.ts";
 import { demandPlace, type ListPlace, readPages, writePages } from "./pages.ts";
+import { shardHas } from "../../migrate/snapshot-layouts.ts";
 
 /** Flags. `GROUPED` marks a member of a group; a delayed message joins its group only when it first becomes ready. */
 const GROUPED = 1;
 const WITH_REASON = 2;
-/** The message is suspected of having crashed a worker. Needs `capability.failureControl`. */
+/** The message is suspected of having crashed a worker. */
 const SUSPECT = 4;
-/** The body's page id, offset and length are stored instead of the body. Needs `capability.pagedBodies`. */
+/** The body's page id, offset and length are stored instead of the body. */
 const PAGED = 8;
 /**
  * `WITH_SQS`: the message is in flight to an SQS receiver. `RELEASED`: its `place` in the delivery order follows the
- * flags. Both need `capability.sqsReleaseOrder`.
+ * flags.
  */
 const WITH_SQS = 16;
 const RELEASED = 32;
-/** The count of the message's unanswered webhook requests follows the flags. Needs `capability.pushMisses`. */
+/** The count of the message's unanswered webhook requests follows the flags. */
 const MISSED = 64;
 /** The message's `redrivenAs` follows the flags. Needs `capability.retentionRestarts`. */
 const REDRIVEN = 128;
@@ -70,11 +71,11 @@ export function* writeStoredMessage(out: BlockWriter, message: Message): Pieces 
   } else yield* writeBytes(out, body);
 }
 
-function knownFlags({ knowsWorkers, pagesBodies, knowsSqsReceivers, countsMisses, featureLevel }: QueueState): number {
+function knownFlags(input: BlockReader, { featureLevel }: QueueState): number {
   const redriven = supports(featureLevel, capability.retentionRestarts) ? REDRIVEN : 0;
-  const sqsFlags = (knowsSqsReceivers ? WITH_SQS | RELEASED : 0) | redriven;
-  const laterFlags = (knowsWorkers ? SUSPECT : 0) | (pagesBodies ? PAGED : 0) | (countsMisses ? MISSED : 0);
-  return GROUPED | WITH_REASON | sqsFlags | laterFlags;
+  const sqsFlags = (shardHas(input, "sqsReceivers") ? WITH_SQS | RELEASED : 0) | redriven;
+  const laterFlags = (shardHas(input, "workers") ? SUSPECT : 0) | (shardHas(input, "pagedBodies") ? PAGED : 0);
+  return GROUPED | WITH_REASON | sqsFlags | laterFlags | (shardHas(input, "misses") ? MISSED : 0);
 }
 
 function readPagedBody(bytes: ByteReader, queue: Queue): PagedBody {
@@ -104,10 +105,10 @@ export function* readStoredMessage(
   const publishedAtMs = bytes.varint();
   const expiresAtMs = bytes.varint();
   const { deadReason, deadAtMs } = readDeath(bytes);
-  demand(deadAtMs === 0 || state.keepsWallTime, "a dead letter has a time below its feature level");
+  demand(deadAtMs === 0 || shardHas(input, "wallTime"), "a dead letter has a time below its feature level");
   demand((deadReason !== undefined) === (where === "dead"), "a dead reason does not match the message's state");
   const found = attributes.read(bytes, state.featureLevel);
-  const flags = readUpTo(bytes, knownFlags(state));
+  const flags = readUpTo(bytes, knownFlags(input, state));
   const place = (flags & RELEASED) === 0 ? 0 : readUpTo(bytes, state.messageCounter);
   const misses = (flags & MISSED) === 0 ? 0 : readPositive(bytes);
   demand(misses === 0 || (attempt > 0 && where !== "dead"), "a new message or a dead letter has misses");

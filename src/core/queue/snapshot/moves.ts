@@ -7,7 +7,7 @@ import { moveTasks, openMove, verdictFields } from "../move-fields.ts";
 import type { Queue } from "../queue.ts";
 import type { QueueState } from "../state.ts";
 
-// The snapshot sections that exist with `capability.messageMoves`.
+// The snapshot sections for moves between queues.
 
 const ofShard = storedForm(
   struct({

@@ -25,25 +25,26 @@ import { readSubscriber, readSubscriptions, writeSubscriber, writeSubscriptions 
 import { readPagedList, readStoredMessage, writePagedList, writeStoredMessage } from "./messages.ts";
 import { readQueueMoves, writeQueueMoves } from "./moves.ts";
 import { demandPlace, readBodyPages, writeBodyPages } from "./pages.ts";
+import { shardHas } from "../../migrate/snapshot-layouts.ts";
 
 export function* writeQueues(out: BlockWriter, state: QueueState): Pieces<SnapshotPiece> {
   out.bytes.varint(state.queues.size);
   for (const queue of state.queues.ordered()) {
     if (out.isFull) yield out.take();
-    writeMetadata(out, state, queue);
-    if (state.keepsRecords) yield* writeRecord(out, queue);
-    if (state.tracksClients) yield* writeSubscriptions(out, state, queue);
-    if (state.pagesBodies) yield* writeBodyPages(out, state, queue);
+    writeMetadata(out, queue);
+    yield* writeRecord(out, queue);
+    yield* writeSubscriptions(out, queue);
+    yield* writeBodyPages(out, state, queue);
     yield* writeReady(out, state, queue);
     yield* writeMessages(out, sorted(queue.delayed.values()), (message) => out.bytes.varint(message.deadlineMs));
     yield* writeInFlight(out, state, queue);
     yield* writeWaiting(out, queue);
     yield* writePagedList(out, state, queue.dead);
-    if (state.keepsMoves && queue.record !== undefined) yield* writeQueueMoves(out, queue);
-    if (state.keepsPushes) yield* writePush(out, state, queue);
-    yield* writeDedupe(out, state, queue);
+    if (queue.record !== undefined) yield* writeQueueMoves(out, queue);
+    yield* writePush(out, queue);
+    yield* writeDedupe(out, queue);
     yield* writeSchedules(out, queue);
-    yield* writeReceivers(out, state, queue);
+    yield* writeReceivers(out, queue);
   }
   const idle = [...state.queues.idle()];
   out.bytes.varint(idle.length);
@@ -59,9 +60,9 @@ export function* readQueues(input: BlockReader, state: QueueState): Steps {
   for (let i = 0; i < count; i++) {
     if (input.isEmpty) yield;
     const queue = readMetadata(input, state);
-    if (state.keepsRecords) yield* readRecord(input, state, queue);
-    if (state.tracksClients) yield* readSubscriptions(input, state, queue);
-    if (state.pagesBodies) yield* readBodyPages(input, state, queue);
+    if (shardHas(input, "records")) yield* readRecord(input, state, queue);
+    if (shardHas(input, "clients")) yield* readSubscriptions(input, state, queue);
+    if (shardHas(input, "pagedBodies")) yield* readBodyPages(input, state, queue);
     yield* readReady(input, state, queue);
     yield* readMessages(input, state, queue, "delayed", (message) => {
       message.deadlineMs = input.bytes.varint();
@@ -71,8 +72,8 @@ export function* readQueues(input: BlockReader, state: QueueState): Steps {
     yield* readWaiting(input, state, queue);
     yield* readPagedList(input, state, queue, queue.dead, "dead");
     for (const page of queue.bodies.pages.values()) demand(page.isUsed, "no message refers to a page of bodies");
-    if (state.keepsMoves && queue.record !== undefined) yield* readQueueMoves(input, state, queue);
-    if (state.keepsPushes) yield* readPush(input, state, queue);
+    if (shardHas(input, "moves") && queue.record !== undefined) yield* readQueueMoves(input, state, queue);
+    if (shardHas(input, "pushes")) yield* readPush(input, state, queue);
     yield* readDedupe(input, state, queue);
     yield* readSchedules(input, state, queue);
     yield* readReceivers(input, state, queue);
@@ -91,33 +92,33 @@ function sorted(messages: Iterable<Message>): Message[] {
   return [...messages].sort((a, b) => a.number - b.number);
 }
 
-function writeMetadata({ bytes }: BlockWriter, state: QueueState, queue: Queue): void {
+function writeMetadata({ bytes }: BlockWriter, queue: Queue): void {
   bytes.string(queue.key);
   bytes.varint(queue.serial);
   allSettings.write(bytes, queue.settings);
   bytes.u8(queue.paused ? 1 : 0);
-  if (!state.usesRateLog) bytes.varint(queue.arrivalUs);
-  else writeCorrections(bytes, queue);
+  writeRateAndPurges(bytes, queue);
   for (const name of COUNTERS) bytes.varint(queue.counters[name]);
   writeOptional(bytes, queue.heapIndex === -1 ? undefined : queue.deadlineMs, (ms) => bytes.varint(ms));
 }
 
-function readMetadata({ bytes }: BlockReader, state: QueueState): Queue {
+function readMetadata(input: BlockReader, state: QueueState): Queue {
+  const { bytes } = input;
   const name = readName(bytes);
   demand(state.queues.find(name) === undefined, "duplicate queue");
   const queue = new Queue(name, readUpTo(bytes, state.shard.serialCounter), state);
   queue.settings = allSettings.read(bytes, state.featureLevel);
   queue.paused = readFlag(bytes);
-  if (!state.usesRateLog) queue.arrivalUs = bytes.varint();
-  else readCorrections(bytes, queue);
+  if (!shardHas(input, "rateLog")) queue.arrivalUs = bytes.varint();
+  else readRateAndPurges(bytes, queue);
   for (const counter of COUNTERS) queue.counters[counter] = bytes.varint();
   if (readFlag(bytes)) state.deadlines.schedule(queue, bytes.varint());
   state.queues.restore(queue);
   return queue;
 }
 
-/** Writes the fields added at `capability.queueCorrections`: the rate log and the last purges. */
-function writeCorrections(bytes: ByteWriter, { rate, purgedAt }: Queue): void {
+/** Writes the rate log and the last purges. */
+function writeRateAndPurges(bytes: ByteWriter, { rate, purgedAt }: Queue): void {
   bytes.varint(rate.steps.length);
   for (const { atMs, count } of rate.steps) {
     bytes.varint(atMs);
@@ -127,7 +128,7 @@ function writeCorrections(bytes: ByteWriter, { rate, purgedAt }: Queue): void {
   bytes.varint(purgedAt.dead);
 }
 
-function readCorrections(bytes: ByteReader, { rate, purgedAt }: Queue): void {
+function readRateAndPurges(bytes: ByteReader, { rate, purgedAt }: Queue): void {
   const steps = readUpTo(bytes, 2 * limits.maxRateSteps);
   for (let i = 0; i < steps; i++) rate.add(bytes.varint(), readPositive(bytes));
   purgedAt.live = bytes.varint();
@@ -193,7 +194,7 @@ function* writeInFlight(out: BlockWriter, state: QueueState, queue: Queue): Piec
     out.bytes.varint(deadlineMs);
     out.bytes.varint(batch?.ingress ?? 0);
     out.bytes.varint(batch?.sequence ?? 0);
-    if (state.tracksClients) writeSubscriber(out.bytes, subscriber);
+    writeSubscriber(out.bytes, subscriber);
   });
 }
 
@@ -204,7 +205,7 @@ function* readInFlight(input: BlockReader, state: QueueState, queue: Queue): Ste
     const message = yield* readStoredMessage(input, state, queue, "in_flight");
     message.deadlineMs = input.bytes.varint();
     demand(
-      (isMoving(message) ? state.keepsMoves : message.attempt > 0) && !state.inFlight.has(message.number),
+      (isMoving(message) ? shardHas(input, "moves") : message.attempt > 0) && !state.inFlight.has(message.number),
       "a message in flight is a duplicate or has no attempt",
     );
     if (!isMoving(message)) state.deadlines.schedule(message, message.deadlineMs);
@@ -212,7 +213,7 @@ function* readInFlight(input: BlockReader, state: QueueState, queue: Queue): Ste
     queue.inFlight += 1;
     const ingress = input.bytes.varint();
     const sequence = input.bytes.varint();
-    if (state.tracksClients) assignDelivery(message, readSubscriber(input.bytes, queue));
+    if (shardHas(input, "clients")) assignDelivery(message, readSubscriber(input.bytes, queue));
     if (ingress === 0) continue;
     const granted = state.shard.ingresses.find(ingress)?.granted;
     demand(granted !== undefined, "a message refers to an unknown ingress");

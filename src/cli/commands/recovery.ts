@@ -388,14 +388,13 @@ export const recoverCommand = command({
       }
       const recovered = await recoverSurvivor(dataDirectory, bar.update, { tokensAbove, keepAccessTokens });
       bar.end();
-      const { keptAt, point, counts, shards, warnings } = recovered;
+      const { keptAt, point, counts, shards } = recovered;
       const { index, term } = point;
       const text =
         `recovered ${countsText(counts)}, as of entry ${index} of term ${term}\n` +
         shards.filter(mayBeOutdated).map(shardText).join("") +
-        warningsText(warnings) +
         plain`old data  ${keptAt}\n`;
-      const asJson = { recovered: true, ...bootstrappedJson(recovered), old_data: keptAt, warnings };
+      const asJson = { recovered: true, ...bootstrappedJson(recovered), old_data: keptAt, warnings: [] };
       context.print(asJson, text + bootstrappedText(recovered, listen, programName(context)) + LOSS);
     } finally {
       bar.end();
@@ -403,12 +402,11 @@ export const recoverCommand = command({
   },
 });
 
-function surveyWarnings({ shortage, warnings }: Survey): readonly string[] {
-  if (shortage === undefined) return warnings;
+function surveyWarnings({ shortage }: Survey): readonly string[] {
+  if (shortage === undefined) return [];
   const needed = Math.ceil(shortage.neededBytes / 2 ** 20);
   const free = Math.floor(shortage.freeBytes / 2 ** 20);
   return [
-    ...warnings,
     `the recovery needs about ${needed} MiB beside the old files, and the disk has ${free} MiB: free some space first`,
   ];
 }

@@ -9,7 +9,7 @@ import type { NewDataDirectory } from "../io/disk/new-data-directory.ts";
 import { systemRandom } from "../io/crypto/random.ts";
 import { SnapshotDirectory } from "../io/disk/snapshot-directory.ts";
 import { GENERATION_STEP } from "../../core/machine/clock-numbers.ts";
-import { capability, FEATURE_LEVEL, supports } from "../../core/kernel/feature-level.ts";
+import { FEATURE_LEVEL } from "../../core/kernel/feature-level.ts";
 import { limits } from "../../core/kernel/limits.ts";
 import { snapshotBytes } from "../../core/kernel/snapshot-pages.ts";
 import { StartError } from "../../core/kernel/start-error.ts";
@@ -31,8 +31,9 @@ import type { LogRecord } from "../../core/wal/records.ts";
 import { SnapshotWriter } from "../../core/wal/snapshot-writer.ts";
 import { adminToken, generateToken } from "../server/plumbing/access/secret.ts";
 import { notePresentLedger } from "../server/features/ledger/ledger-files.ts";
-import { closedRecords, type KeptLedger, type LedgerExtent, mayHaveHadLedger } from "./kept-ledger.ts";
+import { closedRecords, type KeptLedger, type LedgerExtent } from "./kept-ledger.ts";
 import type { ReplicaCount } from "../../core/kernel/replica-count.ts";
+import { ReplicatedMachine } from "../../core/machine/replicated-machine.ts";
 
 /** Reports the progress of a step. `total` may be an estimate. */
 export type Progress = (
@@ -71,6 +72,7 @@ export interface InheritedState extends InheritedGroup {
   readonly replicaCount?: ReplicaCount | undefined;
   /** The old cluster's ledger, if any. Its databases must already be in the new directory. */
   readonly ledger?: KeptLedger | undefined;
+  readonly mayHaveHadLedger: boolean;
 }
 
 /** A single-node cluster that is ready to start. */
@@ -113,6 +115,15 @@ export function requireKnownLevels({ machine, shards }: States): void {
 }
 
 /**
+ * Converts the states that are below the base level. Call it before anything changes or writes them, because an older
+ * state has no place for what a restore records, such as the old cluster's id.
+ */
+export function raiseToBaseLevel({ machine, shards }: States): void {
+  machine.raiseToBaseLevel();
+  for (const shard of shards) if (shard.machine instanceof ReplicatedMachine) shard.machine.raiseToBaseLevel();
+}
+
+/**
  * Raises fencing tokens, message numbers and all other counters above any value that the old cluster issued, even after
  * this state was saved, and records the restore.
  *
@@ -133,23 +144,6 @@ export function raiseTokens({ machine, shards }: States, wallMs: number, earlier
 /** Lets the SQS messages of the old cluster keep their ids in the new one. */
 export function keepMessageIds({ shards }: States, oldClusterId: string): void {
   for (const { machine } of shards) if (machine instanceof ShardMachine) machine.inheritFrom(oldClusterId);
-}
-
-/**
- * Warns if SQS messages will get new ids despite {@link keepMessageIds}. A shard below `capability.fullSqs` has no
- * field for the old cluster's id. Its level cannot be raised here, because a restore is how users downgrade to 0.3.0.
- */
-export function messageIdWarnings({ shards }: States): string[] {
-  const losesIds = shards.some(({ machine }) => {
-    if (!(machine instanceof ShardMachine) || supports(machine.featureLevel, capability.fullSqs)) return false;
-    const names = machine.queues.recorded({ prefix: "", after: "", limit: limits.maxQueues }, undefined);
-    return names.some((name) => machine.queues.view(name).bytes > 0);
-  });
-  if (!losesIds) return [];
-  return [
-    `the SQS messages get new MessageIds, because their data is below feature level ${capability.fullSqs}: ` +
-      "a consumer that skips the ids it has seen may process them again",
-  ];
 }
 
 /**
@@ -195,18 +189,16 @@ export async function bootstrapCluster(
       shardReplicas: inherited.shardReplicas,
     };
     directory.seal(identity);
-    return { ...bootstrappedOf(directory.path, identity, point, machine), ledger };
+    return { ...bootstrappedOf(directory.path, identity, inherited), ledger };
   } catch (error) {
     throw refuseDirectory(directory.path, error);
   }
 }
 
-/** @param machine the state at `point` */
 function bootstrappedOf(
   path: string,
   identity: DirectoryIdentity,
-  point: LogPoint,
-  machine: ControlMachine,
+  { point, machine, mayHaveHadLedger }: InheritedState,
 ): Bootstrapped {
   const { generation, lastToken: tokenFloor } = machine;
   const { counts } = machine.locks;
@@ -217,7 +209,7 @@ function bootstrappedOf(
     generation,
     tokenFloor,
     counts,
-    mayHaveHadLedger: mayHaveHadLedger(machine),
+    mayHaveHadLedger,
     queueReplicas: identity.membership?.facts?.replicaCount ?? identity.shardReplicas ?? SHARD_REPLICAS,
   };
 }

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import type { ControlMachine } from "../../core/control/control-machine.ts";
 import { LEDGER_GROUP } from "../engine/ledger/ledger-host.ts";
 import { RecordLog } from "../engine/ledger/record-log.ts";
-import { capability, supports } from "../../core/kernel/feature-level.ts";
+import { isServed } from "../../core/kernel/feature-level.ts";
 import type { LedgerRecord } from "../../core/pbft/records.ts";
 import type { SegmentedLog } from "../../core/wal/log.ts";
 import type { LogRecord } from "../../core/wal/records.ts";
@@ -14,10 +14,7 @@ import { sha256 } from "../server/features/ledger/sha256.ts";
 export interface LedgerExtent {
   /** The last batch that the node executed. */
   readonly batches: number;
-  /**
-   * The last batch whose entries the node can prove. Without `capability.signingReports` a node stores only the proofs
-   * of its checkpoints.
-   */
+  /** The last batch whose entries the node can prove. An old log has only the proofs of its checkpoints. */
   readonly certified: number;
 }
 
@@ -41,11 +38,11 @@ export interface SurvivingLedger extends KeptLedger {
 }
 
 /**
- * Whether any node of the cluster may have run a ledger. With `capability.keyClaims`, validators record their keys in
- * the control group. Below that level nothing is recorded, so a ledger cannot be ruled out.
+ * Whether any node of the cluster may have run a ledger. Validators record their keys in the control group, but a state
+ * below the base level may be older than those records. So call this before the state is raised.
  */
 export function mayHaveHadLedger({ featureLevel, keyClaims }: ControlMachine): boolean {
-  return !supports(featureLevel, capability.keyClaims) || keyClaims.length > 0;
+  return !isServed(featureLevel) || keyClaims.length > 0;
 }
 
 /** @returns undefined if the node was no validator */

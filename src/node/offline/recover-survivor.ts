@@ -25,8 +25,8 @@ import {
   notedToken,
   noteToken,
   keepMessageIds,
-  messageIdWarnings,
   type Progress,
+  raiseToBaseLevel,
   raiseTokens,
   voidAccessTokens,
 } from "./bootstrap-cluster.ts";
@@ -52,8 +52,6 @@ export interface Survey {
   readonly mayHaveHadLedger: boolean;
   /** Set if the disk has less room than the recovered cluster's files will take. */
   readonly shortage: { readonly neededBytes: number; readonly freeBytes: number } | undefined;
-  /** What a recovery changes for clients. */
-  readonly warnings: readonly string[];
 }
 
 /**
@@ -80,7 +78,7 @@ export interface RecoverOptions {
   readonly machineFor?: MachineFor | undefined;
 }
 
-export interface Recovered extends Bootstrapped, Pick<Survey, "warnings"> {
+export interface Recovered extends Bootstrapped {
   /** The folder with the survivor's original files. */
   readonly keptAt: string;
   /** The state of each shard on the surviving node. */
@@ -89,7 +87,7 @@ export interface Recovered extends Bootstrapped, Pick<Survey, "warnings"> {
 
 /** The file in the survivor's directory that records the fencing token floor: see {@link notedToken}. */
 const NOTE = "tokens";
-/** Releases before 0.4.0 built the new directory beside the old one, under this suffix. */
+/** An interrupted recovery in the old layout has left the new directory beside the old one, under this suffix. */
 const ASIDE = ".recovered";
 
 /**
@@ -99,7 +97,7 @@ const ASIDE = ".recovered";
  */
 export function surveySurvivor(path: string, progress: Progress, machineFor?: MachineFor): Survey {
   return locked(path, () => {
-    const survivor = readSurvivor(path, progress, machineFor);
+    const survivor = readRaised(path, progress, machineFor);
     const { identity, last, machine, missing, ledger } = survivor;
     const { nodeId, clusterName, clusterId } = identity;
     const shards = shardSurveys(survivor);
@@ -112,12 +110,21 @@ export function surveySurvivor(path: string, progress: Progress, machineFor?: Ma
       missing,
       counts: machine.locks.counts,
       ledger,
-      mayHaveHadLedger: mayHaveHadLedger(machine),
+      mayHaveHadLedger: survivor.mayHaveHadLedger,
       shards,
       shortage: shortageOf(path, survivor),
-      warnings: messageIdWarnings(survivor),
     };
   });
+}
+
+type RaisedSurvivor = Survivor & Pick<Survey, "mayHaveHadLedger">;
+
+/** Reads a survivor, and raises its states to the base level in memory. */
+function readRaised(path: string, progress: Progress, machineFor: MachineFor | undefined): RaisedSurvivor {
+  const survivor = readSurvivor(path, progress, machineFor);
+  const raised = { ...survivor, mayHaveHadLedger: mayHaveHadLedger(survivor.machine) };
+  raiseToBaseLevel(raised);
+  return raised;
 }
 
 /**
@@ -161,7 +168,7 @@ async function recoverLocked(
 ): Promise<Recovered> {
   const lock = lockSurvivor(path);
   try {
-    const survivor = readSurvivor(path, progress, machineFor);
+    const survivor = readRaised(path, progress, machineFor);
     const note = join(path, NOTE);
     keepMessageIds(survivor, survivor.identity.clusterId);
     raiseTokens(survivor, wallMs, {
@@ -172,15 +179,14 @@ async function recoverLocked(
     const bootstrapped = await stage(path, survivor, progress);
     const unnoted = noteToken(note, bootstrapped.tokenFloor);
     const keptAt = runAtOnce(swapIn(path));
-    const warnings = messageIdWarnings(survivor);
-    return { ...bootstrapped, unnoted, adminToken, path, keptAt, shards: shardSurveys(survivor), warnings };
+    return { ...bootstrapped, unnoted, adminToken, path, keptAt, shards: shardSurveys(survivor) };
   } finally {
     lock.release();
   }
 }
 
 /** Builds the new files beside the survivor's. A failure, such as a full disk, removes them again. */
-async function stage(path: string, survivor: Survivor, progress: Progress): Promise<Bootstrapped> {
+async function stage(path: string, survivor: RaisedSurvivor, progress: Progress): Promise<Bootstrapped> {
   let directory: NewDataDirectory | undefined;
   try {
     directory = new NewDataDirectory(stagingOf(path));
@@ -196,19 +202,13 @@ async function stage(path: string, survivor: Survivor, progress: Progress): Prom
   }
 }
 
-function inheritedFrom({
-  machine,
-  last,
-  configuration,
-  identity,
-  stateBytes,
-  shards,
-  ledger,
-}: Survivor): InheritedState {
+function inheritedFrom(survivor: RaisedSurvivor): InheritedState {
+  const { machine, last, configuration, identity, stateBytes, shards, ledger } = survivor;
   const { nodeId, clusterName, shardReplicas } = identity;
   const inherited = { machine, point: last, configuration, nodeId, clusterName, shardReplicas, stateBytes, ledger };
   return {
     ...inherited,
+    mayHaveHadLedger: survivor.mayHaveHadLedger,
     replicaCount: configuration.facts?.replicaCount,
     shards: shards.map((shard) => ({ ...shard, point: shard.last })),
   };

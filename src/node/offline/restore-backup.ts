@@ -8,7 +8,7 @@ import { NewDataDirectory, requireFree } from "../io/disk/new-data-directory.ts"
 import { assert } from "../../core/kernel/assert.ts";
 import { BackupError } from "../../core/wal/backup-error.ts";
 import { DecodeError } from "../../core/kernel/bytes.ts";
-import { capability, supports } from "../../core/kernel/feature-level.ts";
+import { BASE_LEVEL, isServed } from "../../core/kernel/feature-level.ts";
 import { ShardMachine } from "../../core/shard/shard-machine.ts";
 import { ControlMachine } from "../../core/control/control-machine.ts";
 import { CONTROL_GROUP, type GroupId, type Snapshot } from "../../core/raft/types.ts";
@@ -17,7 +17,7 @@ import type { BackupHead, BackupPart } from "../../core/wal/backup-format.ts";
 import { BackupReader } from "../../core/wal/backup-reader.ts";
 import { checkingMachine, kindOf, type MachineFor, machineOf } from "../server/plumbing/groups/group-kinds.ts";
 import type { LedgerGenesis } from "../server/features/ledger/genesis.ts";
-import { NO_MOMENT, requireWhole, whyPartial } from "../server/features/backup/backup-caveats.ts";
+import { requireWhole, whyPartial } from "../server/features/backup/backup-caveats.ts";
 import { forEachPiece } from "./file-pieces.ts";
 import {
   bootstrapCluster,
@@ -27,8 +27,8 @@ import {
   notedToken,
   noteToken,
   keepMessageIds,
-  messageIdWarnings,
   type Progress,
+  raiseToBaseLevel,
   raiseTokens,
   requireKnownLevels,
   voidAccessTokens,
@@ -36,6 +36,7 @@ import {
 import { whyLedgerHasGaps } from "./ledger-gaps.ts";
 import { type RestoredLedger, RestoredParts } from "./restored-parts.ts";
 import type { ReplicaCount } from "../../core/kernel/replica-count.ts";
+import { mayHaveHadLedger } from "./kept-ledger.ts";
 
 export interface BackupInput {
   readonly file: string;
@@ -83,6 +84,9 @@ const NOTE = ".tokens";
  */
 const MORE_REPLICAS = 5;
 
+/** The groups of an old backup may have been saved one after the other. */
+const OLD_STATE = `is below feature level ${BASE_LEVEL}, and may not be one moment of the cluster: it may lack a message that moved between queues while it was taken, and ledger entries that its node had missed`;
+
 /** The contents of a verified backup. */
 export interface ReadBackup {
   readonly head: BackupHead;
@@ -96,6 +100,7 @@ export interface ReadBackup {
   /** What the shards hold, including dead letters and finished jobs. */
   readonly backlog: { readonly messages: number; readonly jobs: number };
   readonly ledger: RestoredLedger | undefined;
+  readonly mayHaveHadLedger: boolean;
   /** The nodes whose audit logs the backup holds. */
   readonly audited: readonly string[];
   /** Warnings about what the backup may lack. */
@@ -119,6 +124,7 @@ export async function restoreBackup(options: RestoreOptions, progress: Progress)
   let backup: ReadBackup;
   try {
     backup = await readBackup(options, progress, () => opened().path);
+    raiseToBaseLevel(backup);
     keepMessageIds(backup, backup.head.clusterId);
     raiseTokens(backup, wallMs, {
       highest: Math.max(tokensAbove, note === undefined ? 0 : notedToken(note)),
@@ -135,7 +141,6 @@ export async function restoreBackup(options: RestoreOptions, progress: Progress)
   const paused = options.sendWebhooks === true ? [] : pauseWebhooks(backup.shards);
   try {
     const { head, snapshot, machine, shards, backlog, ledger, audited, warnings } = backup;
-    const { caveats, ...replicas } = replicasOf(backup, options);
     const inherited: InheritedState = {
       ...inheritedFrom(machine, snapshot),
       machine,
@@ -143,8 +148,9 @@ export async function restoreBackup(options: RestoreOptions, progress: Progress)
       nodeId,
       configuration: snapshot.configuration,
       clusterName: clusterName ?? head.clusterName,
-      ...replicas,
+      ...replicasOf(backup, options),
       ledger,
+      mayHaveHadLedger: backup.mayHaveHadLedger,
     };
     const bootstrapped = await bootstrapCluster(opened(), inherited, progress);
     // Record the fencing token floor before a node can start and issue tokens.
@@ -157,7 +163,7 @@ export async function restoreBackup(options: RestoreOptions, progress: Progress)
       backup: head,
       backlog,
       audited,
-      warnings: [...warnings, ...caveats, ...unservedWarnings(ledger, nodeId), ...paused],
+      warnings: [...warnings, ...unservedWarnings(ledger, nodeId), ...paused],
       auditPath: join(bootstrapped.path, RESTORED_AUDIT),
     };
   } finally {
@@ -211,7 +217,14 @@ async function readBackup(source: BackupInput, progress: Progress, directory?: (
       throw new BackupError("foreign_backup", `holds ${what}`);
     }
     const backlog = backlogOf(groups.shards);
-    return { ...groups, backlog, ledger, audited: [...parts.audited], warnings: warningsOf(groups, parts.ledgers) };
+    return {
+      ...groups,
+      backlog,
+      ledger,
+      mayHaveHadLedger: mayHaveHadLedger(groups.machine),
+      audited: [...parts.audited],
+      warnings: warningsOf(groups, parts.ledgers),
+    };
   } finally {
     parts.close();
   }
@@ -242,16 +255,11 @@ function backlogOf(shards: readonly InheritedGroup[]): ReadBackup["backlog"] {
 }
 
 function warningsOf(
-  { head, machine, shards }: Pick<ReadBackup, "head" | "machine" | "shards">,
+  { head, machine }: Pick<ReadBackup, "head" | "machine">,
   ledgers: readonly LedgerGenesis[],
 ): string[] {
-  const caveats = [
-    whyPartial(head),
-    whyLedgerHasGaps(ledgers),
-    !supports(machine.featureLevel, capability.consistentBackups) ? NO_MOMENT : undefined,
-  ];
-  const ofBackup = caveats.flatMap((caveat) => (caveat === undefined ? [] : `the backup ${caveat}`));
-  return [...ofBackup, ...messageIdWarnings({ machine, shards })];
+  const caveats = [whyPartial(head), whyLedgerHasGaps(ledgers), isServed(machine.featureLevel) ? undefined : OLD_STATE];
+  return caveats.flatMap((caveat) => (caveat === undefined ? [] : `the backup ${caveat}`));
 }
 
 function unservedWarnings(ledger: RestoredLedger | undefined, nodeId: string): string[] {
@@ -267,25 +275,13 @@ function inheritedFrom(machine: StateMachine<unknown>, snapshot: Snapshot): Inhe
   return { machine, point: { index, term, leaseTimeMs }, stateBytes };
 }
 
-/**
- * Chooses the new cluster's replica count. A restore keeps the backup's feature level, and below
- * `capability.replicaCount` the value `all` cannot be recorded, so it becomes five replicas.
- */
-function replicasOf({ machine, snapshot, shardReplicas }: ReadBackup, options: RestoreOptions) {
+/** Chooses the new cluster's replica count. Only the control group can record the value `all`. */
+function replicasOf({ snapshot, shardReplicas }: ReadBackup, options: RestoreOptions) {
   const changed = snapshot.configuration.facts?.replicaCount;
   const count = options.queueReplicas ?? changed ?? options.configuredReplicas ?? shardReplicas;
-  const isRecorded =
-    changed !== undefined || (count === "all" && supports(machine.featureLevel, capability.replicaCount));
-  const isLowered = count === "all" && !isRecorded;
-  const remedy = 'run "mufakat cluster replicas all" once it has risen';
   return {
     shardReplicas: count === "all" ? MORE_REPLICAS : count,
-    replicaCount: isRecorded ? count : undefined,
-    caveats: isLowered
-      ? [
-          `each queue gets five replicas, because the backup is below feature level ${capability.replicaCount}: ${remedy}`,
-        ]
-      : [],
+    replicaCount: changed !== undefined || count === "all" ? count : undefined,
   };
 }
 
@@ -339,7 +335,7 @@ class BackupContents {
   }
 
   /** @throws {BackupError} if the backup is intact but this release cannot decode it */
-  read(): Omit<ReadBackup, "ledger" | "backlog" | "audited" | "warnings"> {
+  read(): Omit<ReadBackup, "ledger" | "mayHaveHadLedger" | "backlog" | "audited" | "warnings"> {
     const { machine, shards, shardReplicas } = this;
     const { head, snapshot } = this.known;
     assert(head !== undefined, "a backup that was read has a head");

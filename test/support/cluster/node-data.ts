@@ -2,7 +2,7 @@ import { encodeCommand } from "../../../src/core/control/commands.ts";
 import { openDataDirectory } from "../../../src/node/io/disk/data-directory.ts";
 import { FileVolume } from "../../../src/node/io/disk/file-volume.ts";
 import { SnapshotDirectory } from "../../../src/node/io/disk/snapshot-directory.ts";
-import type { ControlMachine } from "../../../src/core/control/control-machine.ts";
+import { ControlMachine } from "../../../src/core/control/control-machine.ts";
 import type { ControlCommand } from "../../../src/core/control/types.ts";
 import type { Configuration, Entry, LogPoint, Snapshot } from "../../../src/core/raft/types.ts";
 import type { LogRecord } from "../../../src/core/wal/records.ts";
@@ -20,6 +20,13 @@ export function commandEntries(first: number, term: number, commands: readonly C
     const index = first + i;
     return { index, term, kind: "command", leaseTimeMs: 10 * index, payload: encodeCommand(envelope) };
   });
+}
+
+/** An empty control machine that can write snapshots. */
+export function servedMachine(): ControlMachine {
+  const machine = new ControlMachine();
+  machine.raiseToBaseLevel();
+  return machine;
 }
 
 export const registration: ControlCommand = { type: "registerIngress", node: "node1" };

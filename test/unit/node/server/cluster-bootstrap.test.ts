@@ -1,7 +1,6 @@
 /** Tests bootstrap settings against an existing data directory. */
 import { afterAll, describe, expect, test } from "bun:test";
 import { join } from "node:path";
-import { ControlMachine } from "../../../../src/core/control/control-machine.ts";
 import { NewDataDirectory } from "../../../../src/node/io/disk/new-data-directory.ts";
 import { bootstrapCluster } from "../../../../src/node/offline/bootstrap-cluster.ts";
 import { nodeConfiguration, type NodeFlags } from "../../../../src/node/settings/node-configuration.ts";
@@ -14,6 +13,7 @@ import { appOver } from "../../../support/http/app.ts";
 import { ScriptedControlGroup } from "../../../support/engine/scripted-control-group.ts";
 import { freePorts } from "../../../support/free-ports.ts";
 import { temporaryDirectory } from "../../../support/temporary-directory.ts";
+import { servedMachine } from "../../../support/cluster/node-data.ts";
 
 const temporary = temporaryDirectory();
 const group = new ScriptedControlGroup();
@@ -101,9 +101,9 @@ describe("the data directory of a single-node cluster", () => {
 
   test("accepts --peers with any number of nodes after a restore, and warns that they must join", async () => {
     const directory = new NewDataDirectory(join(temporary.path, "restored"));
-    const state = { machine: new ControlMachine(), point: { index: 1, term: 1, leaseTimeMs: 0 }, stateBytes: 0 };
+    const state = { machine: servedMachine(), point: { index: 1, term: 1, leaseTimeMs: 0 }, stateBytes: 0 };
     const old = { configuration: grown("node1"), clusterName: "mufakat", nodeId: "node1", shards: [] };
-    const { path } = await bootstrapCluster(directory, { ...state, ...old }, () => {});
+    const { path } = await bootstrapCluster(directory, { ...state, ...old, mayHaveHadLedger: false }, () => {});
     directory.finish();
     directory.close();
     const five = { peers: peers("node1", "node2", "node3", "node4", "node5") };

@@ -29,6 +29,7 @@ import {
 } from "../../../support/cluster/node-data.ts";
 import { entries, hardState, logStart } from "../../../support/storage/wal.ts";
 import { Harness, small } from "../../core/queue/harness.ts";
+import { BASE_LEVEL } from "../../../../src/core/kernel/feature-level.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "mufakat-recover-"));
 const path = join(folder, "node2");
@@ -40,9 +41,11 @@ afterEach(() => {
 
 const log: readonly Entry[] = commandEntries(1, 4, [registration, exclusive("x", "a"), exclusive("y", "b")]);
 
+/** The log has no feature entry, so the state is raised after it, as a recovery does. */
 function stateAfter(list: readonly Entry[]): ControlMachine {
   const machine = new ControlMachine();
   for (const entry of list) machine.apply(entry, () => {});
+  machine.raiseToBaseLevel();
   return machine;
 }
 
@@ -171,21 +174,20 @@ describe("recovering a node with several groups", () => {
     expect(readSurvivor(path, silent).shards[0]?.machine.digest()).toBe(machine.digest());
   });
 
-  test.each([
-    [13, "sqs", true],
-    [13, "native", false],
-    [14, "sqs", false],
-  ])("at level %d, with a message in the queue %s, warns of new MessageIds: %p", async (level, queue, warns) => {
-    const harness = new Harness(undefined, 1, level);
+  test("raises an old shard to the base level, at which its SQS messages keep their ids", async () => {
+    const harness = new Harness(undefined, 1, 13);
     const record = { content: "{}", retentionMs: 0, deadLetterQueue: undefined };
     harness.ask({ type: "setRecord", queue: "sqs", version: 0, record, changes: {} });
-    harness.publish(queue, "m");
+    harness.publish("sqs", "m");
     const shard = [hardState(1, 8, 2), entries(1, ...harness.log.map((entry) => ({ ...entry, term: 8 })))];
     await writeNodeData({ path, shards: 1, records: [hardState(0, 6, 1), entries(0, ...log), ...shard] });
-    for (const more of [[], ["--json"], ["--accept-loss"], ["--accept-loss", "--json"]]) {
-      const { stdout } = await cli(["recover", "--from-survivor", "--data", path, ...more]);
-      expect(stdout.includes("new MessageIds"), stdout).toBe(warns);
-    }
+    const { tokenFloor } = await recoverSurvivor(path, silent, { wallMs: 0 });
+    const { machine, shards } = readSurvivor(path, silent);
+    expect(machine.featureLevel).toBe(BASE_LEVEL);
+    harness.machine.raiseToBaseLevel();
+    harness.machine.inheritFrom("c0");
+    harness.machine.skipNumbersTo(tokenFloor);
+    expect(shards[0]?.machine.digest()).toBe(harness.machine.digest());
   });
 
   test("warns of each shard that belongs on other nodes, although the node has not heard that it left", async () => {
@@ -276,7 +278,7 @@ describe("an interrupted recovery", () => {
     expect(folderDigest(folder)).toEqual(before);
   });
 
-  test.each([`${path}.recovered`, path])("of release 0.3.0 is taken up again (%#)", async (at) => {
+  test.each([`${path}.recovered`, path])("in the old layout is taken up again (%#)", async (at) => {
     await write(at);
     renameSync(join(at, "VERSION"), join(at, "unfinished"));
     expect(() => surveySurvivor(path, silent)).toThrow("was interrupted: run that command again");

@@ -13,7 +13,13 @@ import { restoreBackup, type Restored } from "../../../../src/node/offline/resto
 import { readSurvivor } from "../../../../src/node/offline/survivor.ts";
 import { backupFile, backupHead } from "../../../support/cluster/backup-file.ts";
 import { folderDigest } from "../../../support/storage/folder-digest.ts";
-import { commandEntries, exclusive, registration, threeNodes } from "../../../support/cluster/node-data.ts";
+import {
+  commandEntries,
+  exclusive,
+  registration,
+  threeNodes,
+  servedMachine,
+} from "../../../support/cluster/node-data.ts";
 import { contentOf, restoreInto } from "../../core/locks/snapshots.ts";
 import { message, Harness } from "../../core/queue/harness.ts";
 import { readMembership } from "../../../../src/node/io/disk/unchanged-log.ts";
@@ -28,7 +34,7 @@ afterEach(() => {
 });
 
 function machineWithLocks(): ControlMachine {
-  const machine = new ControlMachine();
+  const machine = servedMachine();
   const session = { kind: "session", id: "s" } as const;
   const commands = [
     registration,
@@ -82,6 +88,7 @@ describe("restoring a backup", () => {
     expect([survivor.configuration.voters, survivor.configuration.facts?.nextReplica]).toEqual([[9], 10]);
     for (const lock of ["x", "y", "z"]) expect(survivor.machine.locks.view(lock)).toEqual(machine.locks.view(lock));
     machine.raiseGeneration(0, { takenAtMs: backupHead.wallMs });
+    machine.noteRestoredBackup(0);
     expect(survivor.machine.digest()).toBe(machine.digest());
   });
 
@@ -182,8 +189,7 @@ describe("restoring a backup", () => {
     ["all", {}, "all"],
     ["all", { configuredReplicas: 3 }, "all"],
     ["all", { queueReplicas: 3 }, 3],
-    // The state is below feature level 16.
-    [undefined, { queueReplicas: "all" }, 5],
+    [undefined, { queueReplicas: "all" }, "all"],
   ] as const)(
     "with the recorded count %p and the target %j keeps %p replicas",
     async (replicaCount, requested, kept) => {
@@ -192,9 +198,8 @@ describe("restoring a backup", () => {
         backupFile([contentOf(machineWithLocks())], { ...place, configuration: { ...threeNodes, facts } }),
       );
       const options = { file, dataDirectory: join(folder, "data"), nodeId: "node1", clusterName: undefined };
-      const { path, queueReplicas, warnings } = await restoreBackup({ ...options, ...requested }, () => {});
-      expect([queueReplicas, readMembership(path)?.facts?.replicaCount ?? 5]).toEqual([kept, kept]);
-      expect(warnings.join().includes("cluster replicas all")).toBe(kept === 5);
+      const { path, queueReplicas } = await restoreBackup({ ...options, ...requested }, () => {});
+      expect([queueReplicas, readMembership(path)?.facts?.replicaCount]).toEqual([kept, kept]);
     },
   );
 
@@ -243,16 +248,17 @@ describe("restoring a backup of several groups", () => {
   // Rule M2.
   test("restores every group and the shard count, and raises tokens only in the control group", async () => {
     const machine = machineWithLocks();
-    const shard = new ControlMachine();
+    const shard = servedMachine();
     for (const entry of commandEntries(1, 4, [registration, exclusive("s", "a")])) shard.apply(entry, () => {});
-    const file = fileOf(backupFile([contentOf(machine), contentOf(shard), contentOf(new ControlMachine())], place));
+    const file = fileOf(backupFile([contentOf(machine), contentOf(shard), contentOf(servedMachine())], place));
     const { path, identity } = await restoreBackup({ ...options(), file, wallMs: 0, machineFor: locks }, () => {});
     expect([identity.shards, identity.replica]).toEqual([2, 9]);
     const survivor = readSurvivor(path, () => {}, locks);
     expect(survivor.identity).toEqual(identity);
     machine.raiseGeneration(0, { takenAtMs: backupHead.wallMs });
+    machine.noteRestoredBackup(0);
     const digests = [survivor, ...survivor.shards].map((group) => group.machine.digest());
-    expect(digests).toEqual([machine, shard, new ControlMachine()].map((each) => each.digest()));
+    expect(digests).toEqual([machine, shard, servedMachine()].map((each) => each.digest()));
     for (const { last, configuration } of survivor.shards) {
       expect(last).toEqual({ index: LAST_INDEX, term: 4, leaseTimeMs: 60 });
       // Only the control group's configuration has node facts.
@@ -261,7 +267,7 @@ describe("restoring a backup of several groups", () => {
   });
 
   test("reads the whole file to distinguish an unknown group from damage", async () => {
-    const contents = [machineWithLocks(), new ControlMachine()].map(contentOf);
+    const contents = [machineWithLocks(), servedMachine()].map(contentOf);
     const file = backupFile(contents, place);
     const machineFor = () => undefined;
     const unknown = await refusal(restoreBackup({ ...options(), file: fileOf(file), machineFor }, () => {}));

@@ -14,8 +14,7 @@ import { type Options, UsageError } from "./options.ts";
 export interface Match {
   readonly title: string;
   readonly workload: Workload;
-  readonly before: Contender;
-  readonly after: Contender;
+  readonly contender: Contender;
 }
 
 /** This checkout's executable, and another checkout's. Each is driven through its own client library. */
@@ -48,12 +47,11 @@ export class TwoVersions {
     const olderBuild = this.circumstances.versions["before"] ?? "";
     const matches: Match[] = [];
     for (const workload of workloadGroups(this.options.only).flat()) {
-      for (const after of choose(workload)) {
-        const before = reasonOfAge(after, olderBuild) === undefined ? after : (after.predecessor ?? after);
-        const title = `${workload.title}; ${after.name}${before === after ? "" : ` (before: ${before.name})`}`;
-        const tooOld = reasonOfAge(before, olderBuild);
-        const obstacle = tooOld ?? reasonOfNeeds(after);
-        if (obstacle === undefined) matches.push({ title, workload, before, after });
+      for (const contender of choose(workload)) {
+        const title = `${workload.title}; ${contender.name}`;
+        const tooOld = reasonOfAge(contender, olderBuild);
+        const obstacle = tooOld ?? reasonOfNeeds(contender);
+        if (obstacle === undefined) matches.push({ title, workload, contender });
         else this.skipped.push(`${title}: ${obstacle}`);
         this.lacksProgram ||= obstacle !== tooOld;
       }
@@ -62,15 +60,15 @@ export class TwoVersions {
   }
 
   /** Measures on new servers of each version. The older version's result comes first. */
-  async run({ workload, before, after }: Match, measure: typeof takeTurns): Promise<Result[]> {
+  async run({ workload, contender }: Match, measure: typeof takeTurns): Promise<Result[]> {
     const { options, programs, disk } = this;
     await using older = new Stage(programs.before, disk, options.isQuick, this.checkout);
     await using newer = new Stage(programs.after, disk, options.isQuick);
     return await measure(
       workload,
       [
-        { contender: before, stage: older },
-        { contender: after, stage: newer },
+        { contender, stage: older },
+        { contender, stage: newer },
       ],
       options,
     );

@@ -62,10 +62,8 @@ export interface Contender {
   readonly isOurs: boolean;
   /** The contender is skipped unless these programs are installed. */
   readonly needs: readonly PeerProgram[];
-  /** The first release of mufakat that can take the load. */
+  /** The version of mufakat that the load needs. Set it only if the last release cannot take the load. */
   readonly since?: string;
-  /** The contender that an earlier release runs in its place. The row's title says so. */
-  readonly predecessor?: Contender;
   /** A faster load on the same servers and processes, if its own would take minutes to reach `warmOperations`. */
   readonly warmLoad?: Load | undefined;
   /** The name of our contender that this one is compared with. */
@@ -75,7 +73,7 @@ export interface Contender {
 export function ours(
   variant: string,
   load: Load,
-  options: Partial<Pick<Contender, "since" | "needs" | "against" | "predecessor" | "warmLoad">> = {},
+  options: Partial<Pick<Contender, "since" | "needs" | "against" | "warmLoad">> = {},
 ): Contender {
   return { name: variant === "" ? "mufakat" : `mufakat, ${variant}`, load, isOurs: true, needs: [], ...options };
 }

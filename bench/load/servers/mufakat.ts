@@ -5,8 +5,6 @@ import { Cluster, fetchStatus, type Member, type System } from "./cluster.ts";
 import { HOST, loopbackUrl } from "./loopback.ts";
 
 export const CLUSTER_NAME = "bench";
-/** The first release whose package has an entry for Node. */
-export const LIBRARY_SINCE = "0.3.0";
 const READY_MS = 120_000;
 
 interface Group {

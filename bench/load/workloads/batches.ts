@@ -16,7 +16,6 @@ type Shape = Pick<BatchSetup, "size" | "concurrency">;
 const data = structuredBody(100);
 /** CPU time comes in steps of 10 ms, and a message takes only a few µs. */
 const BACKLOG: Record<Kind, number> = { Jobs: 20_000, Messages: 100_000 };
-const BATCHES_SINCE = "0.7.0";
 const SHAPES: readonly Shape[] = [
   { size: 10, concurrency: 1 },
   { size: 10, concurrency: 8 },
@@ -50,8 +49,8 @@ function drain(kind: Kind, shape: Shape, isPlain: boolean): Load {
 
 function pair(kind: Kind, shape: Shape): Contender[] {
   const { size, concurrency } = shape;
-  const batched = ours(`${concurrency} × ${size} in batches`, drain(kind, shape, false), { since: BATCHES_SINCE });
-  const options = { since: BATCHES_SINCE, against: batched.name };
+  const batched = ours(`${concurrency} × ${size} in batches`, drain(kind, shape, false));
+  const options = { against: batched.name };
   return [batched, ours(`${size * concurrency} plain slots`, drain(kind, shape, true), options)];
 }
 

@@ -8,7 +8,7 @@ import { figure } from "../report/markdown.ts";
 import type { Stage } from "../rounds/stage.ts";
 import { type Contender, type Load, ours, peer, type Sample, type Workload } from "../rounds/workload.ts";
 import { loopbackUrl } from "../servers/loopback.ts";
-import { LIBRARY_SINCE, startMufakat } from "../servers/mufakat.ts";
+import { startMufakat } from "../servers/mufakat.ts";
 import { cpuSecondsOf } from "../servers/usage.ts";
 import { wholeMs, wholeRate } from "./jobs.ts";
 
@@ -104,7 +104,7 @@ function restart(start: Start, size: number): Load {
 
 function contenders(loadOf: typeof bulk, size: number): Contender[] {
   return [
-    ours("", loadOf(onMufakat, size), { since: LIBRARY_SINCE }),
+    ours("", loadOf(onMufakat, size)),
     peer("Redis, appendfsync always", loadOf(onRedis, size), { needs: ["redis-server"] }),
   ];
 }

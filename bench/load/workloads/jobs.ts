@@ -7,7 +7,7 @@ import { startPostgres } from "../peers/postgres.ts";
 import { redisPorts } from "../peers/redis.ts";
 import type { Stage } from "../rounds/stage.ts";
 import { type Contender, type Load, ours, peer, type Sample, warmedBy, type Workload } from "../rounds/workload.ts";
-import { LIBRARY_SINCE, ourPorts } from "../servers/mufakat.ts";
+import { ourPorts } from "../servers/mufakat.ts";
 
 const data = structuredBody(100);
 
@@ -43,7 +43,7 @@ function contenders(
     return driven({ driver, variant: store, setup, sample });
   };
   return [
-    ours("", loadOn("mufakat"), { since: LIBRARY_SINCE }),
+    ours("", loadOn("mufakat")),
     peer("Redis, appendfsync always", loadOn("redis"), { needs: ["redis-server"] }),
     peer("PostgreSQL, synchronous_commit", loadOn("postgres"), { needs: ["postgres"] }),
   ];

@@ -11,7 +11,7 @@ import type { Stage } from "../rounds/stage.ts";
 import { lengthened, type Load, ours, peer, type Workload } from "../rounds/workload.ts";
 import type { Cluster } from "../servers/cluster.ts";
 import { HOST, loopbackUrl } from "../servers/loopback.ts";
-import { CLUSTER_NAME, LIBRARY_SINCE, startMufakat } from "../servers/mufakat.ts";
+import { CLUSTER_NAME, startMufakat } from "../servers/mufakat.ts";
 
 const OUTSTANDING = 256;
 const PATH = "/pbft/request";
@@ -56,11 +56,8 @@ function withOutstanding(name: string, title: string, callers: number, hasCertif
       }),
     });
   const validators = async (stage: Stage): Promise<number[]> => (await sharedValidators(stage)).ports;
-  const certified = ours("", entries("mufakat.entries", validators), { since: LIBRARY_SINCE });
-  const uncertified = ours("no certificates", entries("mufakat.uncertifiedEntries", validators), {
-    since: "0.7.0",
-    predecessor: lengthened(certified),
-  });
+  const certified = ours("", entries("mufakat.entries", validators));
+  const uncertified = ours("no certificates", entries("mufakat.uncertifiedEntries", validators), {});
   const onCometBft = entries("cometbft.entries", (stage) =>
     stage.once("CometBFT", () => startCometBft(stage, callers <= OUTSTANDING)),
   );

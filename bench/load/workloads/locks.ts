@@ -16,7 +16,7 @@ import {
   warmedBy,
   type Workload,
 } from "../rounds/workload.ts";
-import { LIBRARY_SINCE, ourPorts } from "../servers/mufakat.ts";
+import { ourPorts } from "../servers/mufakat.ts";
 import { cpuSecondsOf } from "../servers/usage.ts";
 
 type Shape = Callers & Pick<LockSetup, "holdMs"> & { readonly processes: number };
@@ -71,7 +71,7 @@ function redlock(
 
 function uncontended(shape: Shape): Contender[] {
   return [
-    ours("", pairs("mufakat.locks", onMufakat, shape), { since: LIBRARY_SINCE }),
+    ours("", pairs("mufakat.locks", onMufakat, shape)),
     peer("etcd, its Go client", pairs("go.etcdPairs", onEtcd, shape), { needs: ["etcd", "go"] }),
     peer("etcd, grpc-js", pairs("etcd.locks", onEtcd, shape), { needs: ["etcd"] }),
     redlock("appendfsync always", "always", shape),
@@ -81,7 +81,7 @@ function uncontended(shape: Shape): Contender[] {
 
 function contended(shape: Shape): Contender[] {
   return [
-    ours("", pairs("mufakat.locks", onMufakat, shape), { since: LIBRARY_SINCE }),
+    ours("", pairs("mufakat.locks", onMufakat, shape)),
     peer("etcd, its Go mutex", pairs("go.etcdMutex", onEtcd, shape), { needs: ["etcd", "go"] }),
     redlock("synced, its default delays", "always", shape),
     redlock("synced, retries after 10 ms", "always", shape, { retryMs: 10 }),
@@ -97,8 +97,8 @@ function warmAndCold(): Contender[] {
     const cpuBefore = cpuSecondsOf(fresh.nodePids);
     return { ...(await load(fresh, seconds)), ...fresh.nodeUsage(cpuBefore) };
   };
-  const warm = ours("warm", load, { since: LIBRARY_SINCE });
-  return [warm, ours("just started", onNewNodes, { since: LIBRARY_SINCE, against: warm.name, warmLoad: load })];
+  const warm = ours("warm", load);
+  return [warm, ours("just started", onNewNodes, { against: warm.name, warmLoad: load })];
 }
 
 const pipelined = uncontended(ONE_CLIENT);

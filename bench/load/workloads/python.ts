@@ -33,7 +33,7 @@ const onNode = driven<LockSetup>({
   setup: async (stage) => ({ ports: (await threeNodes(stage)).ports, clients: 1, callers: 1, transport: "http" }),
 });
 
-const python = { since: "0.4.0", needs: ["python3"] } as const;
+const python = { needs: ["python3"] } as const;
 const blocking = ours("Python", inPython("blocking", nodeUrls), python);
 
 export const pythonWorkload: Workload = {

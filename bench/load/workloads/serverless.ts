@@ -25,7 +25,6 @@ function takes(name: "onMufakat" | "onRedis", portsOf: Ports): Load {
   });
 }
 
-const since = "0.4.0";
 const needs = ["redis-server"] as const;
 const pushes = delivered("pushed", OUTSTANDING);
 const posts = delivered("postedByBullmq", OUTSTANDING, (stage) => redisPorts(stage, "always"));
@@ -37,7 +36,7 @@ export const serverlessWorkloads: readonly Workload[] = [
     title: "publish and push, 64 at once",
     unit: "/s",
     warmOperations: 20_000,
-    contenders: [ours("", pushes, { since }), peer("BullMQ, appendfsync always", posts, { needs })],
+    contenders: [ours("", pushes), peer("BullMQ, appendfsync always", posts, { needs })],
   },
   {
     name: "push-latency",
@@ -45,8 +44,8 @@ export const serverlessWorkloads: readonly Workload[] = [
     unit: "ms",
     warmOperations: 20_000,
     contenders: [
-      ours("push", delivered("pushed", 1), { since, warmLoad: pushes }),
-      ours("a worker", delivered("worked", 1), { since, warmLoad: delivered("worked", OUTSTANDING) }),
+      ours("push", delivered("pushed", 1), { warmLoad: pushes }),
+      ours("a worker", delivered("worked", 1), { warmLoad: delivered("worked", OUTSTANDING) }),
     ],
   },
   {
@@ -55,7 +54,7 @@ export const serverlessWorkloads: readonly Workload[] = [
     unit: "/s",
     warmOperations: 100_000,
     contenders: [
-      ours("", takes("onMufakat", ourPorts), { since }),
+      ours("", takes("onMufakat", ourPorts)),
       peer("rate-limiter-flexible, one Redis", redisTakes, { needs }),
     ],
   },

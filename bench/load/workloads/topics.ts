@@ -12,7 +12,6 @@ import { cpuSecondsOf } from "../servers/usage.ts";
 import { wholeRate } from "./jobs.ts";
 import { OUTSTANDING } from "./messages/pass.ts";
 
-const since = "0.7.0";
 const LISTENERS = 3;
 const common = { callers: OUTSTANDING, data: structuredBody(1_000) };
 
@@ -60,13 +59,13 @@ function smallTopics(count: number, against?: string): Contender {
     const cpuBefore = cpuSecondsOf(stage.nodePids);
     return { ...(await run(stage, 0)), ...stage.nodeUsage(cpuBefore) };
   };
-  return ours(`${figure(count)} topics`, load, { since, ...(against !== undefined && { against }) });
+  return ours(`${figure(count)} topics`, load, against === undefined ? {} : { against });
 }
 
 const syncedRedis: Ports = (stage) => redisPorts(stage, "always");
 const plainRedis: Ports = (stage) => redisPorts(stage, "nothing");
 const NATS = "JetStream, sync_interval: always";
-const toMessage = { since, against: "mufakat, a message to its worker" };
+const toMessage = { against: "mufakat, a message to its worker" };
 const fewTopics = smallTopics(10_000);
 
 export const topicWorkloads: readonly Workload[] = [
@@ -77,7 +76,7 @@ export const topicWorkloads: readonly Workload[] = [
     warmOperations: 50_000,
     details: ["clientMicros", "busiestMicros"],
     contenders: [
-      ours("", fanOut("mufakat", ourPorts), { since }),
+      ours("", fanOut("mufakat", ourPorts)),
       peer(`${NATS}, Go`, fanOut("nats", natsStreamPorts, "go.natsEvents"), { needs: ["nats-server", "go"] }),
       peer(`${NATS}, Node`, fanOut("nats", natsStreamPorts), { needs: ["nats-server"] }),
       peer("a Redis stream, appendfsync always", fanOut("stream", syncedRedis), { needs: ["redis-server"] }),
@@ -90,7 +89,7 @@ export const topicWorkloads: readonly Workload[] = [
     unit: "ms",
     warmOperations: 2_000,
     contenders: [
-      ours("a message to its worker", delay("message"), { since }),
+      ours("a message to its worker", delay("message")),
       ours("an event to a listener", delay("listener"), toMessage),
       ours("an event to a subscribed queue's worker", delay("subscription"), toMessage),
     ],

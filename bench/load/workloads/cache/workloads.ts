@@ -9,7 +9,7 @@ import type { Stage } from "../../rounds/stage.ts";
 import { type Contender, type Load, ours, peer, type Workload } from "../../rounds/workload.ts";
 import type { Cluster } from "../../servers/cluster.ts";
 import { loopbackUrl } from "../../servers/loopback.ts";
-import { LIBRARY_SINCE, threeNodes } from "../../servers/mufakat.ts";
+import { threeNodes } from "../../servers/mufakat.ts";
 import { StaleReads } from "./stale-reads.ts";
 
 type Mix = Pick<CacheSetup, "keys" | "data" | "processes" | "writeEvery">;
@@ -17,7 +17,6 @@ type Mix = Pick<CacheSetup, "keys" | "data" | "processes" | "writeEvery">;
 const SMALL = { keys: 10_000, data: structuredBody(100) };
 const READS: Mix = { keys: 1_000, data: structuredBody(1_000), processes: 1 };
 const WARM_OPERATIONS = 1_000_000;
-const since = LIBRARY_SINCE;
 
 /** Writes one key through each node until all have joined the cache. Resolves with their ports. */
 export async function untilCacheServes({ ports }: Cluster): Promise<number[]> {
@@ -73,17 +72,17 @@ function redis(name: string, store: StoreName, mix: Mix, options: Pick<Contender
 
 function withWrites(name: string, share: string, writeEvery: number): Workload {
   const mix = { ...SMALL, processes: 3, writeEvery };
-  const near = ours("near cache", mixOn("near", mix), { since });
+  const near = ours("near cache", mixOn("near", mix));
   const contenders = [
     near,
-    ours("no near cache", mixOn("plain", mix), { since, against: near.name }),
+    ours("no near cache", mixOn("plain", mix), { against: near.name }),
     redis("Redis GET, auto-pipelining", "redis", mix),
     redis("Redis, client-side caching", "redisTracking", mix),
   ];
   return { name, title: `cache, 3 processes, ${share}`, unit: "/s", warmOperations: WARM_OPERATIONS, contenders };
 }
 
-const parsingHits = ours("near cache", mixOn("near", READS), { since });
+const parsingHits = ours("near cache", mixOn("near", READS));
 
 export const cacheWorkloads: readonly Workload[] = [
   withWrites("cache-1000", "1 write in 1,000", 1_000),
@@ -93,10 +92,7 @@ export const cacheWorkloads: readonly Workload[] = [
     title: "cache, 1 process, reads of 1 kB",
     unit: "/s",
     warmOperations: WARM_OPERATIONS / 2,
-    contenders: [
-      ours("no near cache", mixOn("plain", READS), { since }),
-      redis("Redis GET, auto-pipelining", "redis", READS),
-    ],
+    contenders: [ours("no near cache", mixOn("plain", READS)), redis("Redis GET, auto-pipelining", "redis", READS)],
   },
   {
     name: "near-hits",
@@ -104,7 +100,7 @@ export const cacheWorkloads: readonly Workload[] = [
     unit: "/s",
     warmOperations: WARM_OPERATIONS,
     contenders: [
-      ours("frozen near cache", mixOn("frozen", READS), { since: "0.6.0", predecessor: parsingHits }),
+      ours("frozen near cache", mixOn("frozen", READS)),
       parsingHits,
       redis("Redis, frozen client-side caching", "redisFrozen", READS),
       redis("Redis, client-side caching", "redisTracking", READS, { against: parsingHits.name }),

@@ -88,7 +88,7 @@ function withLink(isTruncated: boolean): Start {
   };
 }
 
-const SICK = { against: "mufakat, healthy", since: "0.6.0" };
+const SICK = { against: "mufakat, healthy" };
 
 export const sickNodeWorkloads: readonly Workload[] = [
   {

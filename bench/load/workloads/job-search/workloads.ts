@@ -5,7 +5,6 @@ import { ours, peer, type Workload } from "../../rounds/workload.ts";
 import { busyWorker, searchOnMufakat } from "./mufakat.ts";
 import { searchOnRedis } from "./redis.ts";
 
-const SEARCH_SINCE = "0.7.0";
 const JOBS = 300_000;
 const waiting: SearchedJobs = { state: "waiting", count: JOBS };
 
@@ -20,7 +19,7 @@ function search(name: string, jobs: SearchedJobs): Workload {
     warmOperations: JOBS,
     details: ["riseMiB", "totalRiseMiB"],
     contenders: [
-      ours("", searchOnMufakat(jobs), { since: SEARCH_SINCE }),
+      ours("", searchOnMufakat(jobs)),
       peer("Redis, getJobs and a filter", searchOnRedis("getJobs", jobs), { needs }),
       peer("Redis, ids and pipelined HGET", searchOnRedis("ids", jobs), { needs }),
     ],
@@ -29,8 +28,8 @@ function search(name: string, jobs: SearchedJobs): Workload {
 
 /** @param backlog enough for several requests of the search, which take up to a second each */
 function worker(concurrency: number, backlog: number): Workload {
-  const during = ours("during a search", busyWorker(waiting, concurrency, backlog, true), { since: SEARCH_SINCE });
-  const options = { since: SEARCH_SINCE, against: during.name };
+  const during = ours("during a search", busyWorker(waiting, concurrency, backlog, true));
+  const options = { against: during.name };
   return {
     name: `job-search-worker-${concurrency}`,
     title: `a busy Worker with concurrency ${concurrency}, beside ${figure(JOBS)} searched jobs`,

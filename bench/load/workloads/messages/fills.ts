@@ -77,9 +77,7 @@ function bothSizes(name: string, size: number, what: string, fill: Fill): Worklo
     unit: "ms",
     startsCold: true,
     details: ["longestMs", "residentMiB", "peakMiB"],
-    contenders: [
-      ours("HTTP", filling(fill, count), { since: "0.4.0", needs: fill.slowSyncMs === undefined ? [] : ["cc"] }),
-    ],
+    contenders: [ours("HTTP", filling(fill, count), { needs: fill.slowSyncMs === undefined ? [] : ["cc"] })],
   }));
 }
 

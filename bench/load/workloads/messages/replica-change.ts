@@ -67,5 +67,5 @@ export const replicaChangeWorkload: Workload = {
   unit: "ms",
   startsCold: true,
   details: ["longestMs"],
-  contenders: [ours("HTTP", changing, { since: "0.6.0" })],
+  contenders: [ours("HTTP", changing)],
 };

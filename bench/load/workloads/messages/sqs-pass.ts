@@ -2,8 +2,6 @@ import type { HttpConnection } from "../../clients/http-connection.ts";
 import { type QueueRoutes, WAIT_SECONDS } from "./http-pass.ts";
 import { BODY } from "./pass.ts";
 
-/** The first release with the SQS protocol. */
-export const SQS_SINCE = "0.3.0";
 const QUEUE = "bench-sqs";
 const QueueUrl = `http://127.0.0.1/000000000000/${QUEUE}`;
 

@@ -9,11 +9,11 @@ import { redisPorts, startRedis } from "../../peers/redis.ts";
 import type { Stage } from "../../rounds/stage.ts";
 import { type Contender, type Load, ours, peer, type Workload } from "../../rounds/workload.ts";
 import { HOST } from "../../servers/loopback.ts";
-import { LIBRARY_SINCE, ourPorts, startMufakat } from "../../servers/mufakat.ts";
+import { ourPorts, startMufakat } from "../../servers/mufakat.ts";
 import { httpPass, queueRoutes } from "./http-pass.ts";
 import { inMessages, OUTSTANDING, repeatPasses } from "./pass.ts";
 import { untilReplicas } from "./replica-change.ts";
-import { createSqsQueue, SQS_SINCE, sqsRoutes } from "./sqs-pass.ts";
+import { createSqsQueue, sqsRoutes } from "./sqs-pass.ts";
 
 type Ports = (stage: Stage) => Promise<readonly number[]>;
 
@@ -48,7 +48,7 @@ function worked(
 function besideBullmq(shape: Shape): Contender[] {
   const redis: Ports = (stage) => redisPorts(stage, "always");
   return [
-    ours("", worked("mufakat.messages", ourPorts, shape), { since: LIBRARY_SINCE }),
+    ours("", worked("mufakat.messages", ourPorts, shape)),
     peer("BullMQ, appendfsync always", worked("bullmq.messages", redis, shape), { needs: ["redis-server"] }),
   ];
 }
@@ -95,8 +95,8 @@ export const messageWorkloads: readonly Workload[] = [
     unit: "/s",
     warmOperations: 100_000,
     contenders: [
-      ours("3 replicas", onFiveNodes("3"), { since: "0.4.0" }),
-      ours("all", onFiveNodes("all"), { since: "0.6.0", against: "mufakat, 3 replicas" }),
+      ours("3 replicas", onFiveNodes("3")),
+      ours("all", onFiveNodes("all"), { against: "mufakat, 3 replicas" }),
     ],
   },
   singles("messages", "messages of 100 B, 64 outstanding", { bytes: 100 }, [
@@ -128,7 +128,7 @@ function sqsMessages(batch: number, portsOf: Ports): Load {
 
 function throughSqs(name: string, title: string, batch: number): Workload {
   const contenders = [
-    ours("SQS", sqsMessages(batch, ourPorts), { since: SQS_SINCE }),
+    ours("SQS", sqsMessages(batch, ourPorts)),
     peer("ElasticMQ, in memory", sqsMessages(batch, elasticMq), { needs: ["elasticmq"] }),
   ];
   // Java needs this many passes to compile its hot code.

@@ -10,6 +10,8 @@ import type { Front } from "./http/exchange.ts";
 import { NO_STORE } from "./http/replies.ts";
 import { documentRoute, type Route, route } from "./http/route.ts";
 import { type Router, routerOf } from "./http/router.ts";
+import { badField } from "../src/api/errors.ts";
+import { type GroupRequest } from "../src/node/server/features/backup/backups.ts";
 
 const healthCheck = { withoutHost: true };
 
@@ -48,15 +50,14 @@ const SILENCE_SECONDS = 240;
 function backupRoute({ dispatcher }: Front, backups: NonNullable<ApplicationDependencies["backups"]>): Route {
   return documentRoute("/cluster/backup", downloadBackup, async (input, { request, controls, requester }) => {
     controls?.timeout?.(request, SILENCE_SECONDS);
-    const { stream, isOneMoment, unaudited } = await backups.open({
+    const { stream, unaudited } = await backups.open({
       signal: request.signal,
-      only: input.group ?? input.part,
-      snapshotId: input.cut,
+      only: groupRequestOf(input) ?? input.part,
       token: requester?.token,
     });
     const headers = {
       "Content-Type": "application/octet-stream",
-      [MOMENT_HEADER]: String(isOneMoment),
+      [MOMENT_HEADER]: "true",
       ...(unaudited.length > 0 && { [UNAUDITED_HEADER]: unaudited.join(",") }),
       ...NO_STORE,
     };
@@ -70,6 +71,19 @@ function backupRoute({ dispatcher }: Front, backups: NonNullable<ApplicationDepe
     });
     return new Response(stream.pipeThrough(whileAllowed), { headers });
   });
+}
+
+/** @throws {ApiError} */
+function groupRequestOf({
+  group,
+  cut,
+}: {
+  group?: number | undefined;
+  cut?: number | undefined;
+}): GroupRequest | undefined {
+  if (group === undefined) return undefined;
+  if (cut === undefined) throw badField("cut", "is needed with group");
+  return { group, snapshotId: cut };
 }
 
 function metricsRoute({ dispatcher }: Front, metrics: Metrics): Route {

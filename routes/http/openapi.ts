@@ -162,12 +162,11 @@ function describedDocument(operation: Operation, components: Components, mediaTy
   };
 }
 
-function heading({ name, summary, access, since }: Operation): object {
+function heading({ name, summary, access }: Operation): object {
   return {
     operationId: name,
     summary,
     ...describedAccess(access),
-    ...(since !== undefined && { "x-feature-level": since }),
     tags: [name.split(".")[0]],
   };
 }

@@ -1,5 +1,4 @@
 import { z } from "zod";
-import { capability } from "../core/kernel/feature-level.ts";
 import { Consistency, integer, Name } from "./names.ts";
 import { controlReadErrors, controlWriteErrors, operation } from "./operation.ts";
 import { Durability } from "./queues/fields.ts";
@@ -326,11 +325,10 @@ export const recordBackup = operation({
   /** Both values come from the backup file's header. */
   input: z.strictObject({ cluster_id: Name, taken_at_ms: integer(1, Number.MAX_SAFE_INTEGER) }),
   output: z.strictObject({ last_backup_at_ms: z.int() }),
-  errors: ["feature_level", ...controlWriteErrors],
+  errors: controlWriteErrors,
   access: { role: "operator", scope: "all", spared: true, forBackups: true },
   retry: { insteadOfKey: "`cluster_id` and `taken_at_ms`" },
   audit: ["taken_at_ms"],
-  since: capability.fullBackups,
 });
 
 export const health = operation({

@@ -28,7 +28,7 @@ export const downloadBackup = operation({
   input: z.strictObject({
     /** Back up only this group. A node uses this to fetch the groups that it does not replicate. */
     group: integer(0, limits.maxShards).optional(),
-    /** With `group`: the id of the consistent snapshot that this node is keeping for the other node's backup. */
+    /** Needed with `group`: the id of the consistent snapshot that this node is keeping for the other node's backup. */
     cut: integer(1, Number.MAX_SAFE_INTEGER).optional(),
     /** Back up only this node's ledger or audit log, for another node's backup. */
     part: z.enum(["ledger", "audit"]).optional(),

@@ -4,7 +4,6 @@ import { mayOverwrite, OPERATOR_COMMANDS, queuesOf } from "../core/jobs/commands
 import { splitQueueKey } from "../core/jobs/fields.ts";
 import { jobQuery } from "../core/jobs/queries.ts";
 import { DecodeError } from "../core/kernel/bytes.ts";
-import { capability } from "../core/kernel/feature-level.ts";
 import { limits } from "../core/kernel/limits.ts";
 import { utf8Length } from "../core/kernel/utf8.ts";
 import type { Field } from "../core/machine/fields.ts";
@@ -86,7 +85,6 @@ export const executeJobs = operation({
   retry: "request_id",
   overwrites: ({ commands }) => mayOverwrite(commands),
   audit: ["queues", "acts"],
-  since: capability.jobs,
   reserved: "renewals",
   stores: true,
   attaches: ["commands", "results"],
@@ -109,7 +107,7 @@ export const queryJobs = operation({
     wait: duration(0, limits.maxWaitMs).default(0),
   }),
   output: z.strictObject({ answer: z.string() }),
-  errors: [...readErrors, "feature_level"],
+  errors: readErrors,
   access: {
     role: "reader",
     scope: "jobs",
@@ -117,7 +115,6 @@ export const queryJobs = operation({
   },
   retry: "read",
   audit: false,
-  since: capability.jobs,
 });
 
 export const jobQueueFigures = {
@@ -165,12 +162,11 @@ export const listJobQueues = operation({
     /** The `after` of the next page, if there is one. */
     next: z.string().optional(),
   }),
-  errors: [...readErrors, "feature_level"],
+  errors: readErrors,
   // The request names no queue to check. Instead, the reply leaves out the queues that the token may not see.
   access: { role: "reader", scope: "jobs", names: () => [] },
   retry: "read",
   audit: false,
-  since: capability.jobs,
 });
 
 export const listJobFailures = operation({
@@ -198,11 +194,10 @@ export const listJobFailures = operation({
       )
       .readonly(),
   }),
-  errors: [...readErrors, "feature_level"],
+  errors: readErrors,
   access: { role: "reader", scope: "jobs", names: ({ queue }) => [queue] },
   retry: "read",
   audit: false,
-  since: capability.jobs,
 });
 
 const JobBound = z.strictObject({
@@ -233,5 +228,4 @@ export const changeJobBound = operation({
   retry: "unsafe",
   overwrites: true,
   audit: ["max_bytes"],
-  since: capability.jobBounds,
 });

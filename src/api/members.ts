@@ -1,5 +1,4 @@
 import { z } from "zod";
-import { capability } from "../core/kernel/feature-level.ts";
 import { isWildcard, readHostPort } from "./text/addresses.ts";
 import { limits } from "../core/kernel/limits.ts";
 import { QueueReplicas } from "./cluster.ts";
@@ -66,7 +65,6 @@ export const addNode = operation({
   retry: "unsafe",
   overwrites: true,
   audit: ["node_id", "peer_address", "replace", "status"],
-  since: capability.membership,
 });
 
 export const recoverShard = operation({
@@ -91,7 +89,6 @@ export const recoverShard = operation({
   access: { role: "admin", scope: "all" },
   retry: "unsafe",
   audit: ["shard", "accept_loss", "status", "node_id"],
-  since: capability.shardRecovery,
 });
 
 export const removeNode = operation({
@@ -107,7 +104,6 @@ export const removeNode = operation({
   retry: "unsafe",
   overwrites: true,
   audit: ["node_id", "status"],
-  since: capability.membership,
 });
 
 export const setReplicas = operation({
@@ -126,5 +122,4 @@ export const setReplicas = operation({
   retry: "unsafe",
   overwrites: true,
   audit: ["queue_replicas", "status"],
-  since: capability.replicaCount,
 });

@@ -31,11 +31,6 @@ export interface Operation<
    */
   readonly audit: false | readonly (FieldOf<Fields> | FieldOf<Reply>)[];
   /**
-   * The feature level that the operation needs (rule R7). The dispatcher does not check it, because each consensus
-   * group has its own level. The group that executes the request refuses it if its level is too low.
-   */
-  readonly since?: number;
-  /**
    * The operation may use the capacity that a node reserves under load (rule R9): `true` for keepalives and releases,
    * `renewals` if the handler checks `overload` and admits only renewals.
    */

@@ -1,5 +1,4 @@
 import { z } from "zod";
-import { capability } from "../core/kernel/feature-level.ts";
 import { limits } from "../core/kernel/limits.ts";
 import { duration, integer, Name } from "./names.ts";
 import { operation } from "./operation.ts";
@@ -12,7 +11,7 @@ const count = z.strictObject({
   limit: integer(1, limits.maxRateLimitCost),
   window: duration(1, limits.maxRateLimitWindowMs),
 });
-const errors = ["home_unreachable", "outcome_unknown", "feature_level", "no_leader"] as const;
+const errors = ["home_unreachable", "outcome_unknown", "no_leader"] as const;
 
 export const takeRate = operation({
   name: "rateLimits.take",
@@ -37,7 +36,6 @@ export const takeRate = operation({
   retry: "unsafe",
   overwrites: true,
   audit: false,
-  since: capability.rateLimits,
 });
 
 export const resetRate = operation({
@@ -50,5 +48,4 @@ export const resetRate = operation({
   retry: "unsafe",
   overwrites: true,
   audit: false,
-  since: capability.rateLimits,
 });

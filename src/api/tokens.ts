@@ -63,7 +63,7 @@ export const createToken = operation({
       path: ["allow"],
     }),
   output: TokenFacts.extend({ token: z.string() }),
-  errors: ["feature_level", ...controlWriteErrors],
+  errors: controlWriteErrors,
   access: { role: "admin", scope: "all", alwaysNeedsToken: true },
   retry: "unsafe",
   audit: ["role", "label", "allow", "rate", "id", "expires_at_ms"],

@@ -1,5 +1,4 @@
 import { z } from "zod";
-import { capability } from "../core/kernel/feature-level.ts";
 import { limits } from "../core/kernel/limits.ts";
 import { utf8Length } from "../core/kernel/utf8.ts";
 import { AnyJson } from "./json-text.ts";
@@ -8,8 +7,6 @@ import { operation } from "./operation.ts";
 import { numbered, numberedErrors, QueueName, readErrors, ReceiveMax, ReceiveWait } from "./queues/fields.ts";
 
 const DEFAULT_PAGE = 100;
-const since = capability.topics;
-const topicReadErrors = [...readErrors, "feature_level"] as const;
 const ofTopic = { scope: "topics", names: ({ topic }: { readonly topic: string }) => [topic] } as const;
 const ofQueue = { scope: "queues", names: ({ queue }: { readonly queue: string }) => [queue] } as const;
 
@@ -50,7 +47,6 @@ export const publishEvent = operation({
   access: { role: "writer", ...ofTopic },
   retry: "request_id",
   audit: false,
-  since,
   stores: true,
   payload: { whole: "data" },
 });
@@ -73,7 +69,6 @@ export const publishEventBatch = operation({
   access: { role: "writer", ...ofTopic },
   retry: "request_id",
   audit: false,
-  since,
   stores: true,
   payload: { list: "events", member: "data" },
 });
@@ -106,11 +101,10 @@ export const readTopic = operation({
     /** Whether the read has stopped at a limit before the topic's end. */
     more: z.boolean(),
   }),
-  errors: topicReadErrors,
+  errors: readErrors,
   access: { role: "reader", ...ofTopic },
   retry: "read",
   audit: false,
-  since,
   returnsPayload: true,
 });
 
@@ -129,7 +123,6 @@ export const subscribeToTopic = operation({
   retry: "request_id",
   overwrites: true,
   audit: false,
-  since,
 });
 
 export const unsubscribeFromTopic = operation({
@@ -147,7 +140,6 @@ export const unsubscribeFromTopic = operation({
   retry: "request_id",
   overwrites: true,
   audit: ["topic", "queue", "drop_backlog"],
-  since,
 });
 
 const settings = { retention_ms: z.int(), max_bytes: z.int() };
@@ -167,7 +159,6 @@ export const configureTopic = operation({
   retry: "request_id",
   overwrites: true,
   audit: false,
-  since,
 });
 
 const backlog = {
@@ -209,11 +200,10 @@ export const topicStatistics = operation({
       )
       .readonly(),
   }),
-  errors: topicReadErrors,
+  errors: readErrors,
   access: { role: "reader", ...ofTopic },
   retry: "read",
   audit: false,
-  since,
 });
 
 export const listTopics = operation({
@@ -234,10 +224,9 @@ export const listTopics = operation({
     /** The `after` of the next page, if there is one. */
     next: z.string().optional(),
   }),
-  errors: topicReadErrors,
+  errors: readErrors,
   // The request names no topic to check. Instead, the reply leaves out the topics that the token may not see.
   access: { role: "reader", scope: "topics", names: () => [] },
   retry: "read",
   audit: false,
-  since,
 });

@@ -1,5 +1,4 @@
 import { z } from "zod";
-import { capability } from "../../core/kernel/feature-level.ts";
 import { limits } from "../../core/kernel/limits.ts";
 import { duration, Wait } from "../names.ts";
 import { operation } from "../operation.ts";
@@ -34,11 +33,10 @@ export const beginFill = operation({
     /** Another client still held the fill token when the wait ended. */
     z.strictObject({ status: z.literal("loading"), key: z.string(), fill_id: z.string().optional() }),
   ]),
-  errors: ["read_only_origin", "feature_level", ...fillErrors],
+  errors: ["read_only_origin", ...fillErrors],
   access: { role: "writer", scope: "cache", names: ({ key }) => [key] },
   retry: "unsafe",
   audit: false,
-  since: capability.cacheFills,
   returnsPayload: true,
 });
 

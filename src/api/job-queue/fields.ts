@@ -1,7 +1,6 @@
 /** The parts that the operations on jobs as JSON share. */
 import { z } from "zod";
 import { splitQueueKey } from "../../core/jobs/fields.ts";
-import { capability } from "../../core/kernel/feature-level.ts";
 import { limits } from "../../core/kernel/limits.ts";
 import { utf8Length } from "../../core/kernel/utf8.ts";
 import { duration, integer, Switch, text } from "../names.ts";
@@ -174,11 +173,10 @@ const names = ({ queue }: { readonly queue: string }): string[] => [queue];
 
 /** What the declarations of all reads have in common. */
 export const jobRead = {
-  errors: [...readErrors, "feature_level"],
+  errors: readErrors,
   access: { role: "reader", scope: "jobs", names },
   retry: "read",
   audit: false,
-  since: capability.jobApi,
   returnsPayload: true,
 } as const;
 
@@ -191,7 +189,6 @@ export const jobChange = {
   access: { role: "writer", scope: "jobs", names },
   retry: "request_id",
   audit: false,
-  since: capability.jobApi,
 } as const;
 
 export const operatorAccess = { role: "operator", scope: "jobs", names } as const;

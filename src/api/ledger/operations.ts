@@ -1,5 +1,4 @@
 import { z } from "zod";
-import { capability } from "../../core/kernel/feature-level.ts";
 import { limits } from "../../core/kernel/limits.ts";
 import { AnyJson } from "../json-text.ts";
 import { integer, Switch, text } from "../names.ts";
@@ -242,7 +241,6 @@ export const changeValidators = operation({
   access: { role: "admin", scope: "all" },
   retry: "unsafe",
   audit: ["replaces_validator_set", "validator_set", "sequence", "status"],
-  since: capability.validatorChanges,
 });
 
 export const listEvidence = operation({

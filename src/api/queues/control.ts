@@ -1,5 +1,4 @@
 import { z } from "zod";
-import { capability } from "../../core/kernel/feature-level.ts";
 import { integer } from "../names.ts";
 import { EVERY_NAME, operation } from "../operation.ts";
 import { confirmed, numbered, numberedErrors, QueueName, readErrors, sqsOutputs } from "./fields.ts";
@@ -68,7 +67,6 @@ export const changeDefaults = operation({
   retry: "unsafe",
   overwrites: true,
   audit: ["max_messages", "max_bytes"],
-  since: capability.queueBounds,
 });
 
 export const purgeQueue = operation({
@@ -99,7 +97,6 @@ export const deleteQueue = operation({
   retry: "request_id",
   overwrites: true,
   audit: ["queue", "status", "purged"],
-  since: capability.sqs,
 });
 
 export const DEFAULT_REDRIVE = 1000;

@@ -1,5 +1,4 @@
 import { z } from "zod";
-import { capability } from "../../core/kernel/feature-level.ts";
 import { limits } from "../../core/kernel/limits.ts";
 import { AckToken } from "../ack-token.ts";
 import { integer, Switch, text } from "../names.ts";
@@ -204,7 +203,7 @@ export const subscribe = operation({
     results: z.array(z.enum(["acknowledged", "stale_attempt", "unknown_receipt"])).readonly(),
     messages: z.array(z.strictObject(delivery)).readonly(),
   }),
-  errors: [...changeErrors, "feature_level"],
+  errors: changeErrors,
   access: {
     role: "writer",
     scope: "queues",
@@ -213,7 +212,6 @@ export const subscribe = operation({
   },
   retry: { insteadOfKey: "`epoch` and `held`" },
   audit: false,
-  since: capability.subscriptions,
   reserved: "renewals",
   returnsPayload: true,
 });

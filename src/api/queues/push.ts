@@ -1,5 +1,4 @@
 import { z } from "zod";
-import { capability } from "../../core/kernel/feature-level.ts";
 import { limits } from "../../core/kernel/limits.ts";
 import { decodeSecret, SECRET_FORM } from "../text/webhook-secret.ts";
 import { duration, integer } from "../names.ts";
@@ -99,7 +98,6 @@ export const setPush = operation({
   retry: "request_id",
   overwrites: true,
   audit: ["queue", "status", "target"],
-  since: capability.push,
 });
 
 export const readPush = operation({
@@ -119,11 +117,10 @@ export const readPush = operation({
       })
       .nullable(),
   }),
-  errors: ["feature_level", ...readErrors],
+  errors: readErrors,
   access: { role: "reader", ...access },
   retry: "read",
   audit: false,
-  since: capability.push,
 });
 
 export const stopPush = operation({
@@ -136,5 +133,4 @@ export const stopPush = operation({
   retry: "request_id",
   overwrites: true,
   audit: ["queue", "status"],
-  since: capability.push,
 });

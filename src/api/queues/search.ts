@@ -1,5 +1,4 @@
 import { z } from "zod";
-import { capability } from "../../core/kernel/feature-level.ts";
 import type { SearchCursor } from "../../core/search/message-cursor.ts";
 import { Switch } from "../names.ts";
 import { operation } from "../operation.ts";
@@ -77,11 +76,10 @@ export const searchMessages = operation({
     messages: z.array(FoundMessage).readonly(),
     ...searchProgress,
   }),
-  errors: [...readErrors, "feature_level"],
+  errors: readErrors,
   access: { role: "reader", scope: "queues", names: ({ queue }) => [queue] },
   retry: "read",
   audit: false,
-  since: capability.search,
   payload: { member: "value" },
   returnsPayload: true,
 });
@@ -91,11 +89,10 @@ export const groupErrors = operation({
   summary: "Count a queue's dead letters, or its failed messages in another state, by their error.",
   input: z.strictObject({ ...search, state: MessageState.default("dead") }).superRefine(checkFilter),
   output: z.strictObject({ ...confirmed, groups: ErrorGroups, ...searchProgress }),
-  errors: [...readErrors, "feature_level"],
+  errors: readErrors,
   access: { role: "reader", scope: "queues", names: ({ queue }) => [queue] },
   retry: "read",
   audit: false,
-  since: capability.search,
   payload: { member: "value" },
 });
 
@@ -120,12 +117,11 @@ export const redriveMatches = operation({
   summary: "Make the dead letters that match a filter ready again.",
   input: z.strictObject(change).superRefine(checkFilter).transform(withConditions),
   output: Changed,
-  errors: [...changeErrors, "feature_level"],
+  errors: changeErrors,
   access: { role: "operator", scope: "queues", names: ({ queue }) => [queue] },
   retry: "unsafe",
   overwrites: ({ dry_run }) => !dry_run,
   audit: AUDITED,
-  since: capability.search,
   payload: { member: "value" },
 });
 
@@ -151,11 +147,10 @@ export const dropMatches = operation({
       state: input.state ?? (selectsByError(input) ? ("dead" as const) : undefined),
     })),
   output: Changed,
-  errors: [...changeErrors, "feature_level"],
+  errors: changeErrors,
   access: { role: "operator", scope: "queues", names: ({ queue }) => [queue] },
   retry: "unsafe",
   overwrites: ({ dry_run }) => !dry_run,
   audit: [...AUDITED, "state"],
-  since: capability.search,
   payload: { member: "value" },
 });

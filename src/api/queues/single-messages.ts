@@ -1,5 +1,4 @@
 import { z } from "zod";
-import { capability } from "../../core/kernel/feature-level.ts";
 import { operation } from "../operation.ts";
 import {
   confirmed,
@@ -14,8 +13,7 @@ import {
 
 /** `id` is the message id returned by publish, receive or browse. */
 const input = z.strictObject({ queue: QueueName, id: MessageId });
-/** `feature_level`: some nodes run a release without these operations. */
-const errors = ["not_found", "feature_level"] as const;
+const errors = ["not_found"] as const;
 
 export const showMessage = operation({
   name: "queues.message",
@@ -26,7 +24,6 @@ export const showMessage = operation({
   access: { role: "reader", scope: "queues", names: ({ queue }) => [queue] },
   retry: "read",
   audit: false,
-  since: capability.singleMessages,
   returnsPayload: true,
 });
 
@@ -43,7 +40,6 @@ export const dropMessage = operation({
   retry: "request_id",
   overwrites: true,
   audit: ["queue", "id", "status"],
-  since: capability.singleMessages,
 });
 
 export const redriveMessage = operation({
@@ -56,5 +52,4 @@ export const redriveMessage = operation({
   retry: "request_id",
   overwrites: true,
   audit: false,
-  since: capability.singleMessages,
 });

@@ -1,5 +1,4 @@
 import { z } from "zod";
-import { capability } from "../../core/kernel/feature-level.ts";
 import { NamePart } from "../names.ts";
 import { operation } from "../operation.ts";
 import {
@@ -89,11 +88,10 @@ export const listWorkers = operation({
     /** Whether the queue has more workers than a reply lists. */
     truncated: z.boolean(),
   }),
-  errors: [...readErrors, "feature_level"],
+  errors: readErrors,
   access: { role: "reader", scope: "queues", names: ({ queue }) => [queue] },
   retry: "read",
   audit: false,
-  since: capability.namedWorkers,
 });
 
 export const listQueues = operation({
@@ -181,9 +179,8 @@ export const largestQueues = operation({
       )
       .readonly(),
   }),
-  errors: [...readErrors, "feature_level"],
+  errors: readErrors,
   access: { role: "reader", scope: "all" },
   retry: "read",
   audit: false,
-  since: capability.jobBounds,
 });

@@ -1,6 +1,5 @@
 /** The actions of the SQS protocol. Their inputs ignore unknown fields, as those of SQS do. */
 import { z } from "zod";
-import { capability } from "../../core/kernel/feature-level.ts";
 import { limits } from "../../core/kernel/limits.ts";
 import type { RankedRole } from "../../core/control/roles.ts";
 import { NamePart } from "../names.ts";
@@ -64,7 +63,6 @@ function action<Input extends z.ZodType>(
     access: { role, scope: "queues", names: queuesOf, ...(isSettlement && { spared: true }) },
     retry: role === "reader" ? "read" : "unsafe",
     audit: role === "operator" && ["queue", "seconds"],
-    since: capability.sqs,
     ...(isSettlement && { reserved: true }),
     ...(OVERWRITING.test(name) && { overwrites: true }),
   };
@@ -170,11 +168,10 @@ export const actions = {
   DeleteMessageBatch: action("DeleteMessageBatch", "writer", batch, true),
   ChangeMessageVisibility: action("ChangeMessageVisibility", "writer", onQueue(VisibilityChange.shape), true),
   ChangeMessageVisibilityBatch: action("ChangeMessageVisibilityBatch", "writer", batch, true),
-  StartMessageMoveTask: { ...action("StartMessageMoveTask", "writer", TaskStart), since: capability.messageMoves },
-  ListMessageMoveTasks: { ...action("ListMessageMoveTasks", "reader", TaskListing), since: capability.messageMoves },
+  StartMessageMoveTask: action("StartMessageMoveTask", "writer", TaskStart),
+  ListMessageMoveTasks: action("ListMessageMoveTasks", "reader", TaskListing),
   CancelMessageMoveTask: {
     ...action("CancelMessageMoveTask", "writer", TaskCancellation),
-    since: capability.messageMoves,
   },
 };
 

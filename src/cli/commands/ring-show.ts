@@ -28,7 +28,7 @@ export const ringShowCommand = clientCommand({
     }
     const all = groups.slice(1);
     if (all.length === 0) {
-      throw new CliError("store_unavailable", "the cluster has no shards: it was created by an earlier release.");
+      throw new CliError("store_unavailable", "the cluster has no shards: create a new one to use queues.");
     }
     if (queue !== undefined) await checkQueueName(context, queue);
     const shard = queue === undefined ? undefined : 1 + shardOf(queue, all.length);

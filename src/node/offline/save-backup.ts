@@ -14,7 +14,7 @@ import { BackupReader } from "../../core/wal/backup-reader.ts";
 import type { LedgerGenesis } from "../server/features/ledger/genesis.ts";
 import { type HttpAnswer, httpDownload, RefusedDownload, tlsFault } from "../server/plumbing/outgoing/http-request.ts";
 import type { NodeTarget } from "../server/plumbing/outgoing/node-client.ts";
-import { MOMENT_HEADER, NO_MOMENT, requireWhole, UNAUDITED_HEADER } from "../server/features/backup/backup-caveats.ts";
+import { requireWhole, UNAUDITED_HEADER } from "../server/features/backup/backup-caveats.ts";
 import { forEachPiece } from "./file-pieces.ts";
 import type { Progress } from "./bootstrap-cluster.ts";
 import { whyLedgerHasGaps } from "./ledger-gaps.ts";
@@ -175,15 +175,11 @@ async function passThrough(
   return { ...saved, bytes };
 }
 
-/** Reads the warnings from a download's response headers. A node before release 0.4.0 sends no such headers. */
+/** Reads the warnings from a download's response headers. */
 function warningsOf(headers: IncomingHttpHeaders): string[] {
   const unaudited = headers[UNAUDITED_HEADER.toLowerCase()];
-  return [
-    ...(headers[MOMENT_HEADER.toLowerCase()] === "true" ? [] : [`the backup ${NO_MOMENT}`]),
-    ...(typeof unaudited === "string"
-      ? [`the backup lacks the audit log of ${unaudited}, which could not be reached`]
-      : []),
-  ];
+  if (typeof unaudited !== "string") return [];
+  return [`the backup lacks the audit log of ${unaudited}, which could not be reached`];
 }
 
 /**

@@ -207,11 +207,11 @@ function openLocked(path: string, options: DataDirectoryOptions): DataDirectory 
 
 function openIdentity(path: string, options: DataDirectoryOptions): DirectoryIdentity {
   checkVersion(path, !STATE.some((name) => existsSync(join(path, name))));
-  // A crash or an earlier release can leave the file `unused` in a directory that is in use.
+  // A crash, or a program that does not know the file, can leave the file `unused` in a directory that is in use.
   if (!isUnused(path)) removeDurably(path, [UNUSED_MARK]);
   else if (!hasIdentity(path)) {
-    // An unused directory that was emptied completely has no `EARLY_FILES`. If any remain, they could hold a vote that
-    // an earlier release has cast, so the node must not reuse the incarnation.
+    // An unused directory that was emptied completely has no `EARLY_FILES`. If any remain, they could hold a vote,
+    // so the node must not reuse the incarnation.
     const keepsIncarnation = options.replacesUnused !== true && !readdirSync(path).some(isEarlyFile);
     clearUnused(path, { keepsIncarnation });
   } else if (options.replacesUnused === true) {

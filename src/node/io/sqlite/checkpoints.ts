@@ -41,7 +41,7 @@ export class SqliteCheckpoints implements CheckpointDatabases {
    */
   constructor(
     private readonly directory: string,
-    private readonly mayShrink: () => boolean = () => false,
+    private readonly mayShrink: boolean = false,
   ) {}
 
   list(): string[] {
@@ -67,7 +67,7 @@ export class SqliteCheckpoints implements CheckpointDatabases {
     if (isRemoved(path)) throw new Error(`${path} cannot be replaced while it is open`);
     const isNew = fileSize(path) === 0;
     try {
-      return new SqliteRows(this.directory, name, this.mayShrink());
+      return new SqliteRows(this.directory, name, this.mayShrink);
     } catch (error) {
       // The next start would have to finish a half-created database, which needs space too.
       if (isNew) this.remove(name);

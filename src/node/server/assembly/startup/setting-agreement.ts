@@ -30,8 +30,7 @@ export class SettingAgreement {
   }
 
   /**
-   * Compares a peer's digests with this node's. It skips the settings that only one side announces; releases up to
-   * 0.4.0 announce none.
+   * Compares a peer's digests with this node's. It skips the settings that only one side announces.
    */
   heard(nodeId: string, digests: string | undefined): void {
     if (this.told.get(nodeId) === digests) return;

@@ -3,17 +3,12 @@
  * completes a sentence that begins with "the backup".
  */
 import { BackupError } from "../../../../core/wal/backup-error.ts";
-import { capability } from "../../../../core/kernel/feature-level.ts";
 import { type BackupHead, PARTIAL } from "../../../../core/wal/backup-format.ts";
 
-/**
- * The response headers of a download. The first says whether all Raft groups show the same moment (`true` or `false`).
- * The second lists the nodes whose audit logs are missing.
- */
+/** Says that all Raft groups of a download show the same moment. The command of 0.7.0 warns unless it is `true`. */
 export const MOMENT_HEADER = "Mufakat-Backup-One-Moment";
+/** The response header of a download that lists the nodes whose audit logs are missing. */
 export const UNAUDITED_HEADER = "Mufakat-Backup-Missing-Audit";
-
-export const NO_MOMENT = `is not one moment of the cluster, which needs feature level ${capability.consistentBackups}, so it may lack a message that moved between queues while it was taken, and ledger entries that its node had missed`;
 
 /** The variable lets an installed nightly job accept such a backup, and the command of 0.7.0 ignores it. */
 export const WITHOUT_REDIS_VARIABLE = "MUFAKAT_BACKUP_WITHOUT_REDIS";
@@ -27,7 +22,7 @@ export function whyPartial({ version, groups }: BackupHead): string | undefined 
   if (!version.endsWith(PARTIAL)) return undefined;
   return groups <= 1
     ? "holds only a part of the cluster"
-    : "lacks the ledger and the audit logs, because a command before release 0.3.0 took it";
+    : "lacks the ledger and the audit logs, because it was written in format 1";
 }
 
 /** @throws {BackupError} if the backup must not count as a success */

@@ -37,7 +37,7 @@ export async function holdLedger(
   const isBehind = (): boolean => {
     const { executed, checkpoint } = host.replica;
     const unproven = executed - host.archive.lastCertified;
-    return (checkpoint?.batch ?? 0) > executed || unproven > limits.checkpointEvery || past?.delaysBackups === true;
+    return (checkpoint?.batch ?? 0) > executed || unproven > limits.checkpointEvery || past?.isFetching === true;
   };
   const untilMs = performance.now() + nodeLimits.backupLedgerMs;
   while ((isBehind() || host.archive.lastCertified < proposed) && performance.now() < untilMs) await Bun.sleep(POLL_MS);

@@ -4,18 +4,11 @@ import { limits } from "../../../../core/kernel/limits.ts";
 import type { Logger } from "../../../../core/kernel/logger.ts";
 import { messageOf } from "../../../../core/kernel/thrown.ts";
 import type { GroupId, ReplicaId, Snapshot } from "../../../../core/raft/types.ts";
-import {
-  BACKUP_FORMAT,
-  type BackupHead,
-  type BackupPart,
-  BackupWriter,
-  PARTIAL,
-} from "../../../../core/wal/backup-format.ts";
+import { BACKUP_FORMAT, type BackupPart, BackupWriter, PARTIAL } from "../../../../core/wal/backup-format.ts";
 import { apiErrorOf, GroupError } from "../../plumbing/groups/control-group.ts";
 import { MemberError } from "../../plumbing/groups/member-requests.ts";
 import { type DialMember, dialPlainly } from "../../plumbing/outgoing/http-request.ts";
 import { version } from "../../plumbing/base/version.ts";
-import { NO_MOMENT } from "./backup-caveats.ts";
 import type { PartSources } from "./part-sources.ts";
 import { type HeldGroupsDependencies, type HeldGroup, HeldGroups } from "./held-groups.ts";
 import { type HeldParts, holdParts, type PartName } from "./held-parts.ts";
@@ -28,8 +21,14 @@ export interface BackupsDependencies extends HeldGroupsDependencies {
   readonly dial?: DialMember;
   readonly cluster: () => { readonly clusterName: string; readonly clusterId: string };
   readonly wallMs: () => number;
-  /** The sources of the ledger and the audit logs. Without them, backups have format 1, which holds only groups. */
-  readonly parts?: PartSources;
+  /** The sources of the ledger and the audit logs. */
+  readonly parts: PartSources;
+}
+
+export interface GroupRequest {
+  readonly group: GroupId;
+  /** The id of the consistent snapshot that the other node's backup is based on. */
+  readonly snapshotId: number;
 }
 
 export interface BackupRequest {
@@ -39,31 +38,21 @@ export interface BackupRequest {
    * Requests only one local Raft group, ledger or audit log, which another node needs for its backup. Such a request is
    * served even while this node makes a whole backup.
    */
-  readonly only?: GroupId | PartName | undefined;
-  /** With `only`: the id of the consistent snapshot that the other node's backup is based on. */
-  readonly snapshotId?: number | undefined;
+  readonly only?: GroupRequest | PartName | undefined;
   /** The client's bearer token, which is passed on in the requests to other nodes. */
   readonly token?: string | undefined;
-  /** Whether the client can read only format 1, which has no ledger and no audit logs. */
-  readonly needsFirstFormat?: boolean;
 }
 
 export interface OpenBackup {
   /** The backup's bytes, which are produced only as fast as the client reads them. */
   readonly stream: ReadableStream<Uint8Array>;
-  readonly isOneMoment: boolean;
   /** The nodes whose audit logs the backup lacks. */
   readonly unaudited: readonly string[];
 }
 
-/**
- * What a backup will consist of. Without `parts` (the ledger and the audit logs) it is written in format 1, which holds
- * only the Raft groups.
- */
+/** What a backup will consist of. */
 interface Contents extends Partial<HeldParts> {
   readonly groups: readonly HeldGroup[];
-  /** Whether the backup leaves out some of the cluster's state. */
-  readonly isPartial: boolean;
 }
 
 /**
@@ -101,10 +90,8 @@ export class Backups {
       lifetime.signal.throwIfAborted();
       const { unaudited = [] } = contents;
       for (const { why } of unaudited) deps.log.warn({}, `a backup lacks an audit log: ${why}`);
-      const { isOneMoment } = groups;
-      if (isWhole && !isOneMoment) deps.log.warn({}, `a backup ${NO_MOMENT}`);
-      const stream = streamOf(this.pieces(contents, wallMs), request.signal, end);
-      return { stream, isOneMoment, unaudited: unaudited.map(({ nodeId }) => nodeId) };
+      const stream = streamOf(this.pieces(contents, wallMs, isWhole), request.signal, end);
+      return { stream, unaudited: unaudited.map(({ nodeId }) => nodeId) };
     } catch (error) {
       end();
       throw error instanceof MemberError ? this.failed(error) : apiErrorOf(error, deps.group);
@@ -114,19 +101,17 @@ export class Backups {
   private async hold(request: BackupRequest, groups: HeldGroups, reach: Reach): Promise<Contents> {
     const { parts, group } = this.deps;
     const { only } = request;
-    if (typeof only === "number") return { groups: [await groups.one(only, request.snapshotId)], isPartial: true };
-    if (only === "audit") return { groups: [], parts: [parts?.audit?.() ?? []], isPartial: true };
+    if (typeof only === "object") return { groups: [await groups.snapshot(only.group, only.snapshotId)] };
+    if (only === "audit") return { groups: [], parts: [parts.audit?.() ?? []] };
     if (only === "ledger") {
-      if (parts?.ledger !== undefined) return { groups: [], parts: [await parts.ledger()], isPartial: true };
+      if (parts.ledger !== undefined) return { groups: [], parts: [await parts.ledger()] };
       throw new ApiError("backup_failed", { message: "This node runs no ledger.", details: { reason: "ledger" } });
     }
     const snapshots = await groups.fix();
-    if (parts?.areKnown() !== true) return { groups: await snapshots(), isPartial: false };
-    if (request.needsFirstFormat === true) return { groups: await snapshots(), isPartial: await parts.exist() };
     // Building the snapshots can take long. Choose the ledger's last batch before waiting for them, so that the ledger
     // is close in time to the state of the groups.
     const held = await holdParts(parts, group, reach);
-    return { groups: await snapshots(), ...held, isPartial: false };
+    return { groups: await snapshots(), ...held };
   }
 
   /** Logs a failure, because the client learns no cause once the stream has begun. */
@@ -145,17 +130,21 @@ export class Backups {
     return Promise.reject(new MemberError({ nodeId, url: "an unknown address" }, "it has not announced its port"));
   }
 
-  private async *pieces({ groups, parts, isPartial }: Contents, wallMs: number): AsyncGenerator<Uint8Array, void> {
+  private async *pieces(
+    { groups, parts }: Contents,
+    wallMs: number,
+    isWhole: boolean,
+  ): AsyncGenerator<Uint8Array, void> {
     const { clusterName, clusterId } = this.deps.cluster();
     const writer = new BackupWriter();
-    const head: BackupHead = {
+    yield writer.head({
+      format: BACKUP_FORMAT,
       clusterName,
       clusterId,
-      version: isPartial ? version + PARTIAL : version,
+      version: isWhole ? version : version + PARTIAL,
       wallMs,
       groups: groups.length,
-    };
-    yield writer.head(parts === undefined ? head : { ...head, format: BACKUP_FORMAT });
+    });
     try {
       for (const held of groups) {
         if ("peer" in held) {

@@ -3,7 +3,6 @@
  * pass them on.
  */
 import { ApiError } from "../../../../api/errors.ts";
-import { capability, supports } from "../../../../core/kernel/feature-level.ts";
 import { nodeLimits } from "../../../limits.ts";
 import type { ControlGroup } from "../../plumbing/groups/control-group.ts";
 import { rangesText } from "../ledger/entry-range.ts";
@@ -20,8 +19,6 @@ const POLL_MS = 100;
  * @throws {ApiError} if the other nodes do not catch up in time
  */
 export async function awaitHandOver(sources: PartSources, group: ControlGroup, leaving: string): Promise<void> {
-  // Below this feature level the peers do not report which ledger entries they have, so they would seem to have none.
-  if (!supports(group.state.featureLevel, capability.consistentBackups)) return;
   const { members, nodeId } = group.status();
   const peers = members.filter((member) => member.nodeId !== nodeId);
   const isValidator =

@@ -3,7 +3,6 @@ import { ApiError } from "../../../../api/errors.ts";
 import type { ConsistentSnapshots } from "../../../engine/consistent-snapshots/consistent-snapshots.ts";
 import type { SnapshotGroup } from "../../../engine/consistent-snapshots/consistent-snapshot.ts";
 import type { SnapshotFailure, SnapshotMade } from "../../../engine/snapshots/snapshot-maker.ts";
-import { capability, supports } from "../../../../core/kernel/feature-level.ts";
 import type { GroupId, Snapshot } from "../../../../core/raft/types.ts";
 import type { SnapshotStore } from "../../../../core/wal/snapshot-store.ts";
 import { nodeLimits } from "../../../limits.ts";
@@ -32,6 +31,12 @@ interface Place extends SnapshotGroup {
   readonly peer: Peer | undefined;
 }
 
+/** A consistent snapshot, and where each of its groups is. */
+interface Moment {
+  readonly snapshotId: number;
+  readonly places: readonly Place[];
+}
+
 /**
  * The minimum delay between two attempts at a consistent snapshot. Each attempt pauses writes, and the delay lets them
  * proceed.
@@ -45,8 +50,6 @@ const SHORT_PAUSES = 4;
 
 /** Pins the Raft groups' snapshots for one backup. The `signal` must abort when the backup ends, which unpins them. */
 export class HeldGroups {
-  /** The id of the consistent snapshot that all groups are taken from, if there is one. */
-  private snapshotId: number | undefined;
   private failedAttempts = 0;
 
   constructor(
@@ -55,50 +58,24 @@ export class HeldGroups {
     private readonly signal: AbortSignal,
   ) {}
 
-  get isOneMoment(): boolean {
-    return this.snapshotId !== undefined;
-  }
-
   /**
-   * Chooses the state that the backup will hold of every Raft group, at one moment if the cluster's feature level
-   * allows it (rule M3).
+   * Chooses the state that the backup will hold of every Raft group, at one moment (rule M3).
    *
    * @returns a function that waits for the local snapshots
    */
   async fix(): Promise<() => Promise<HeldGroup[]>> {
-    const { group } = this.deps;
-    const hasMoments = (): boolean => supports(group.state.featureLevel, capability.consistentBackups);
-    // A node that has just started may not have applied the cluster's level yet.
-    await group.readBarrier();
-    if (!hasMoments()) {
-      const held = await this.snapshots(await this.withRetries(() => this.places()));
-      // A restore infers from a backup's feature level that the backup is consistent across groups. If the level has
-      // risen meanwhile, these independent snapshots would be mistaken for that, so take a consistent snapshot instead.
-      if (!hasMoments()) return () => Promise.resolve(held);
-    }
-    const places = await this.withRetries(() => this.tryConsistentSnapshot());
-    return () => this.snapshots(places);
+    // Without a leader, fail at once and with the cause.
+    await this.deps.group.readBarrier();
+    const moment = await this.findMoment();
+    return () => this.snapshots(moment);
   }
 
-  /**
-   * Pins one local group's snapshot for another node's backup.
-   *
-   * @param snapshotId the consistent snapshot that the other backup is based on, if any
-   */
-  async one(group: GroupId, snapshotId: number | undefined): Promise<HeldGroup> {
-    this.snapshotId = snapshotId;
-    if (snapshotId !== undefined) return this.snapshot(group);
-    const source = this.deps.sources[group];
-    if (source === undefined || !(await isCurrentHere(source))) throw elsewhere(group);
-    return this.snapshot(group);
-  }
-
-  /** Retries an attempt until it succeeds or the time is up. A change of leader can make an attempt fail. */
-  private async withRetries(attempt: () => Promise<Place[] | ApiError>): Promise<Place[]> {
+  /** Retries until an attempt succeeds or the time is up. A change of leader can make an attempt fail. */
+  private async findMoment(): Promise<Moment> {
     const untilMs = performance.now() + (this.deps.attemptsMs ?? nodeLimits.maxBackupAttemptsMs);
     for (;;) {
       this.signal.throwIfAborted();
-      const result = await attempt();
+      const result = await this.tryConsistentSnapshot();
       if (!(result instanceof ApiError)) return result;
       if (performance.now() >= untilMs) throw result;
       // The delay is random, so that two nodes that take backups do not keep refusing each other's consistent
@@ -133,37 +110,39 @@ export class HeldGroups {
     }
   }
 
-  private async tryConsistentSnapshot(): Promise<Place[] | ApiError> {
+  private async tryConsistentSnapshot(): Promise<Moment | ApiError> {
     const places = await this.places();
     if (places instanceof ApiError) return places;
     this.signal.throwIfAborted();
     const pauseMs = this.failedAttempts < SHORT_PAUSES ? nodeLimits.backupPauseMs : nodeLimits.maxBackupPauseMs;
+    let snapshotId = 0;
     const failedGroup = await new Promise<GroupId | undefined>((resolve, reject) => {
       const attempt = this.deps.consistentSnapshots.start(places, pauseMs, resolve);
-      this.snapshotId = attempt.id;
+      snapshotId = attempt.id;
       this.signal.addEventListener("abort", () => {
         attempt.end();
         reject(this.signal.reason);
       });
     });
-    if (failedGroup === undefined) return places;
+    if (failedGroup === undefined) return { snapshotId, places };
     this.failedAttempts += 1;
     const message = `The backup found no common moment of all groups, because the leader of group ${failedGroup} kept changing or answered too slowly: retry when "mufakat status" shows a healthy cluster.`;
     return new ApiError("backup_failed", { message, details: { reason: "moment", group: failedGroup } });
   }
 
-  private async snapshots(places: readonly Place[]): Promise<HeldGroup[]> {
+  private async snapshots({ snapshotId, places }: Moment): Promise<HeldGroup[]> {
     const held: HeldGroup[] = [];
     for (const { group, peer } of places) {
-      const query = `group=${group}${this.snapshotId === undefined ? "" : `&cut=${this.snapshotId}`}`;
-      held.push(peer === undefined ? await this.snapshot(group) : { group, peer, query });
+      const query = `group=${group}&cut=${snapshotId}`;
+      held.push(peer === undefined ? await this.snapshot(group, snapshotId) : { group, peer, query });
     }
     return held;
   }
 
-  private snapshot(group: GroupId): Promise<HeldGroup> {
-    const { snapshotId, signal } = this;
-    const { consistentSnapshots, sources, store } = this.deps;
+  /** Pins a local group's part of a consistent snapshot, for this node's backup or for another node's. */
+  snapshot(group: GroupId, snapshotId: number): Promise<HeldGroup> {
+    const { signal } = this;
+    const { consistentSnapshots, store } = this.deps;
     return new Promise((resolve, reject) => {
       signal.throwIfAborted();
       const done: SnapshotMade = (failure, snapshot) => {
@@ -172,8 +151,7 @@ export class HeldGroups {
         signal.addEventListener("abort", store.pin(group, snapshot));
         return resolve({ group, snapshot });
       };
-      if (snapshotId === undefined) sources[group]?.take(done);
-      else consistentSnapshots.snapshot(snapshotId, group, done);
+      consistentSnapshots.snapshot(snapshotId, group, done);
     });
   }
 }

@@ -1,5 +1,4 @@
 /** Finds the nodes from which a backup takes the ledger and the audit logs. */
-import { capability, supports } from "../../../../core/kernel/feature-level.ts";
 import { messageOf } from "../../../../core/kernel/thrown.ts";
 import type { ReplicaId } from "../../../../core/raft/types.ts";
 import type { BackupPart } from "../../../../core/wal/backup-format.ts";
@@ -39,18 +38,15 @@ export async function holdParts(sources: PartSources, group: ControlGroup, reach
   const { members, nodeId } = group.status();
   const others = members.filter((member) => member.nodeId !== nodeId);
   const query = (): Promise<Answers> => sources.query(others.map(({ replica }) => replica));
-  const answers = supports(group.state.featureLevel, capability.consistentBackups) ? await query() : undefined;
-  const from =
-    answers === undefined
-      ? announcedLedger(sources, others)
-      : await chooseLedger(sources, nodeId, others, answers, query);
+  const answers = await query();
+  const from = await chooseLedger(sources, nodeId, others, answers, query);
   const parts: HeldPart[] = [];
   if (from === "here") parts.push((await sources.ledger?.()) ?? []);
   else if (from !== undefined) parts.push({ name: "ledger", peer: await reach(from.replica) });
   if (sources.audit !== undefined) parts.push(sources.audit());
 
   const unaudited: HeldParts["unaudited"][number][] = [];
-  const audited = others.filter(({ replica }) => answers?.get(replica)?.hasAudit ?? sources.audit !== undefined);
+  const audited = others.filter(({ replica }) => answers.get(replica)?.hasAudit ?? sources.audit !== undefined);
   const logs = audited.map(async (member): Promise<HeldPart> => {
     try {
       if (!member.connected) throw new Error(`${member.nodeId} is not connected.`);
@@ -100,18 +96,4 @@ export function reportsOf(sources: PartSources, others: readonly MemberStatus[],
     nodeId,
     ledger: answers.get(replica)?.ledger ?? (known.has(replica) ? "away" : "none"),
   }));
-}
-
-/**
- * Chooses the ledger's source below `capability.consistentBackups`, where peers cannot report their entries. It takes
- * this node's ledger, or that of any connected validator, preferably one that signs.
- */
-function announcedLedger(sources: PartSources, others: readonly MemberStatus[]): MemberStatus | "here" | undefined {
-  if (sources.ledger !== undefined) return "here";
-  const validators = others.filter(({ replica, connected }) => connected && sources.validators.has(replica));
-  const validator = validators.find(({ replica }) => sources.validators.get(replica)) ?? validators[0];
-  if (validator !== undefined) return validator;
-  const away = others.filter(({ connected }) => !connected);
-  wholeLedger(reportsOf(sources, away, new Map()));
-  return undefined;
 }

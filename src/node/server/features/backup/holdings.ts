@@ -1,7 +1,6 @@
 /** Queries other nodes for their *holdings*: the ledger entries and the audit log that they could add to a backup. */
 import { z } from "zod";
 import type { Engine } from "../../../engine/engine.ts";
-import { capability } from "../../../../core/kernel/feature-level.ts";
 import type { ReplicaId } from "../../../../core/raft/types.ts";
 import { nodeLimits } from "../../../limits.ts";
 
@@ -37,9 +36,7 @@ const Message = z.object({ id: z.string(), holdings: Holdings.optional() });
 export type HeldLedger = z.infer<typeof HeldLedger>;
 export type Holdings = z.infer<typeof Holdings>;
 
-type ExchangeEngine = Pick<Engine, "send" | "wake" | "isConnected"> & {
-  readonly features: Pick<Engine["features"], "knows">;
-};
+type ExchangeEngine = Pick<Engine, "send" | "wake" | "isConnected">;
 
 const POLL_MS = 5;
 
@@ -75,7 +72,7 @@ export class HoldingsExchange {
 
   private send(peer: ReplicaId, message: z.infer<typeof Message>): boolean {
     const { engine } = this;
-    if (!engine.isConnected(peer) || !engine.features.knows(peer, capability.consistentBackups)) return false;
+    if (!engine.isConnected(peer)) return false;
     engine.send(peer, { type: "holdings", payload: Buffer.from(JSON.stringify(message)) });
     engine.wake();
     return true;

@@ -1,8 +1,7 @@
 import { recordBackup } from "../../../../api/cluster.ts";
 import { badField } from "../../../../api/errors.ts";
-import { capability, supports } from "../../../../core/kernel/feature-level.ts";
+import { isServed } from "../../../../core/kernel/feature-level.ts";
 import { expectResult } from "../../plumbing/groups/control-errors.ts";
-import { clusterLevel } from "../../plumbing/groups/level-gate.ts";
 import type { NodeContext, Subsystem } from "../../plumbing/subsystem/subsystem.ts";
 import type { Exposition } from "../../plumbing/telemetry/exposition.ts";
 
@@ -12,13 +11,11 @@ import type { Exposition } from "../../plumbing/telemetry/exposition.ts";
  */
 export function openLastBackup(context: NodeContext): Subsystem {
   const { group, identity, clock } = context;
-  const level = clusterLevel(context, capability.fullBackups);
   return {
     handlers(register) {
       register(recordBackup, async ({ cluster_id: clusterId, taken_at_ms: claimedMs }) => {
         if (clusterId !== identity.clusterId)
           throw badField("cluster_id", "shows that another cluster made the backup");
-        await level.pass();
         const nowMs = Math.floor(clock.wallMs());
         const result = await group.submit({ type: "recordBackup", takenAtMs: Math.min(claimedMs, nowMs), nowMs });
         return { last_backup_at_ms: expectResult(result, "backupRecorded").lastAtMs };
@@ -29,11 +26,11 @@ export function openLastBackup(context: NodeContext): Subsystem {
 }
 
 /**
- * Adds the backup metrics. They are omitted below `capability.fullBackups`, where backups are not recorded and a 0
+ * Adds the backup metrics. They are omitted below the base level, where the node is still replaying its log and a 0
  * would wrongly say that none was taken.
  */
 function addLastBackup(page: Exposition, { group: { state } }: NodeContext): void {
-  if (!supports(state.featureLevel, capability.fullBackups)) return;
+  if (!isServed(state.featureLevel)) return;
   page.add(
     "mufakat_backup_last_success_timestamp_seconds",
     "gauge",

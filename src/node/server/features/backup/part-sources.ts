@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { LEDGER_GROUP } from "../../../engine/ledger/ledger-host.ts";
 import { RecordLog } from "../../../engine/ledger/record-log.ts";
 import { LEDGER_FILE } from "../../../io/disk/data-directory.ts";
-import { capability, supports } from "../../../../core/kernel/feature-level.ts";
+import { isServed } from "../../../../core/kernel/feature-level.ts";
 import type { ReplicaId } from "../../../../core/raft/types.ts";
 import type { BackupPart } from "../../../../core/wal/backup-format.ts";
 import { AUDIT_FOLDER } from "../audit/files.ts";
@@ -23,10 +23,6 @@ import { LedgerPeers } from "./ledger-peers.ts";
 const SURVEY_EVERY_MS = 10_000;
 
 export interface PartSources {
-  /** Whether every node has the feature level to send and restore ledgers and audit logs as parts of a backup. */
-  areKnown(): boolean;
-  /** Whether the cluster may have ledger entries or audit logs, which a backup of only the Raft groups would lack. */
-  exist(): Promise<boolean>;
   /** Undefined if this node runs no ledger. @throws {ApiError} */
   readonly ledger: (() => Promise<Iterable<BackupPart>>) | undefined;
   /** Undefined if this node keeps no audit log. */
@@ -69,13 +65,6 @@ export function openPartSources(context: LedgerContext, { service, past }: Ledge
     receive: (peer, { payload }) => exchange.receive(peer, payload),
   });
   const sources: PartSources & Subsystem = {
-    areKnown: () => supports(group.state.featureLevel, capability.fullBackups),
-    async exist() {
-      // Query the peers too, because this node may not have received the ledger's entries yet.
-      const answers = await query([...engine.peers()]);
-      if ([own(), ...answers.values()].some(hasParts)) return true;
-      return source === undefined && [...peers.all].some((peer) => !answers.has(peer));
-    },
     ledger: source && (() => holdLedger(source, log)),
     audit: auditFolder === undefined ? undefined : () => auditParts(configuration.nodeId, auditFolder),
     own,
@@ -85,24 +74,18 @@ export function openPartSources(context: LedgerContext, { service, past }: Ledge
     tick() {
       const nowMs = engine.nowMs();
       for (const peer of engine.peers()) {
-        if (!engine.features.knows(peer, capability.consistentBackups)) {
-          surveyAtMs.delete(peer);
-          if (engine.isConnected(peer) && validators.has(peer) && service?.isClosed !== true) peers.all.add(peer);
-        } else if (nowMs >= (surveyAtMs.get(peer) ?? 0)) {
+        if (!engine.isConnected(peer)) surveyAtMs.delete(peer);
+        else if (nowMs >= (surveyAtMs.get(peer) ?? 0)) {
           surveyAtMs.set(peer, nowMs + SURVEY_EVERY_MS);
           void query([peer]);
         }
       }
-      if (supports(group.state.featureLevel, capability.consistentBackups)) peers.save();
+      // A data directory below the base level stays as it is, in case the upgrade is given up.
+      if (isServed(group.state.featureLevel)) peers.save();
     },
     close: detach,
   };
   return sources;
-}
-
-function hasParts({ hasAudit, ledger }: Holdings): boolean {
-  if (hasAudit || typeof ledger === "string") return hasAudit || ledger === "locked";
-  return ledger.prepared > 0 || ledger.chain.length > 1;
 }
 
 function heldLedger({ genesis, host, past }: LedgerSource, isClosed: boolean): HeldLedger {

@@ -10,19 +10,15 @@ import { isPlaceholder } from "./placeholders.ts";
 /** Shorter than a read's 3 s timeout, so that the reader learns why the load failed. */
 export const LOAD_MS = 2_500;
 
-/**
- * Adapts a store or origin to the cache host. Each callback runs exactly once, even on failure.
- *
- * @param knowsReplies whether all nodes can decode the output of `keptReply`
- */
-export function cacheBacking(store: CacheStore, knowsReplies: () => boolean = () => false): Backing {
+/** Adapts a store or origin to the cache host. Each callback runs exactly once, even on failure. */
+export function cacheBacking(store: CacheStore): Backing {
   return {
     kind: store.servedBy,
     load: (key, fence, done) => {
       const silence = Promise.withResolvers<Loaded>();
       const timer = setTimeout(() => silence.resolve({ type: "unavailable" }), LOAD_MS);
       const answer = async (): Promise<void> => {
-        done(await Promise.race([loadFrom(store, key, fence, knowsReplies()), silence.promise]));
+        done(await Promise.race([loadFrom(store, key, fence), silence.promise]));
         clearTimeout(timer);
       };
       void answer();
@@ -34,11 +30,11 @@ export function cacheBacking(store: CacheStore, knowsReplies: () => boolean = ()
   };
 }
 
-async function loadFrom(store: CacheStore, key: string, fence: string, knowsReplies: boolean): Promise<Loaded> {
+async function loadFrom(store: CacheStore, key: string, fence: string): Promise<Loaded> {
   try {
     const found = await store.load(key, fence);
-    if (found === undefined || ("absentMs" in found && !knowsReplies)) return { type: "nothing" };
-    const { value, expiresInMs } = "absentMs" in found || knowsReplies ? keptReply(found) : found;
+    if (found === undefined) return { type: "nothing" };
+    const { value, expiresInMs } = keptReply(found);
     const version = "version" in found ? (found.version ?? fence) : fence;
     return { type: "value", copy: { value, version, expiresInMs }, by: store.servedBy };
   } catch {

@@ -21,12 +21,6 @@ export interface CacheApiDependencies {
   readonly clock?: NodeClock;
   /** The backend caches a read-only origin, so no key ever holds a placeholder for a client's load (see `Fills`). */
   readonly isReadOnly?: boolean;
-  /**
-   * Whether all nodes support fill tokens, which let one client load a missing value (see `Fills`). Defaults to true.
-   */
-  readonly mayFill?: () => boolean;
-  /** Whether all nodes accept a `fill_id`, so that a reply may offer one. Defaults to true. */
-  readonly namesFills?: () => boolean;
   /** The hash ring, from which clients learn the home node of each key. */
   readonly ring?: () => CacheRing;
 }
@@ -40,7 +34,6 @@ export class CacheApi {
   readonly localHits = new DurationHistogram(LOCAL_HIT_BOUNDS_MS);
   readonly backend: CacheBackend;
   readonly fills: Fills;
-  readonly namesFills: () => boolean;
   readonly ring: CacheApiDependencies["ring"];
   private readonly filter: PlaceholderFilter;
 
@@ -48,20 +41,13 @@ export class CacheApi {
     backend: CacheBackend,
     /** The durability of acknowledged writes (rule C7). Absent without a store. */
     private readonly store?: Pick<RedisRouter, "durability" | "replicas">,
-    {
-      clock = systemClock,
-      isReadOnly = false,
-      mayFill = () => true,
-      namesFills = () => true,
-      ring,
-    }: CacheApiDependencies = {},
+    { clock = systemClock, isReadOnly = false, ring }: CacheApiDependencies = {},
   ) {
     this.filter = new PlaceholderFilter(backend);
     // With a read-only origin, bypass the `PlaceholderFilter`. The filter reads each key before deleting it, which
     // would send a request to the origin.
     this.backend = isReadOnly ? backend : this.filter;
-    this.fills = new Fills(this.filter, mayFill, clock);
-    this.namesFills = namesFills;
+    this.fills = new Fills(this.filter, clock);
     this.ring = ring;
   }
 

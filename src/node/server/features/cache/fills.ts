@@ -1,5 +1,4 @@
 import type { CancelSignal } from "../../../../core/kernel/interrupt.ts";
-import { ApiError } from "../../../../api/errors.ts";
 import {
   type CachedValue,
   CacheError,
@@ -54,10 +53,8 @@ export class Fills {
   /** The requests that wait for a fill to end, by its token. `maxPendingRequests` bounds them. */
   private readonly waiters = new Map<string, Set<() => void>>();
 
-  /** @param isEnabled whether all nodes support fill tokens, and so hide placeholders from their clients */
   constructor(
     private readonly cache: PlaceholderFilter,
-    private readonly isEnabled: () => boolean,
     private readonly clock: NodeClock,
   ) {}
 
@@ -109,7 +106,6 @@ export class Fills {
 
   /** @returns whether the key now holds a placeholder with this token */
   private async claim(key: string, token: string, ttlMs: number): Promise<boolean> {
-    if (!this.isEnabled()) throw new ApiError("feature_level");
     const other = this.claims.get(key);
     if (other !== undefined) return other.then(() => false);
     const write = (): Written | Promise<Written> =>

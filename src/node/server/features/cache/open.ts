@@ -2,7 +2,6 @@ import { CacheHost, type TrackingMark } from "../../../engine/cache/cache-host.t
 import { EngineCache } from "../../../engine/cache/engine-cache.ts";
 import { OriginCache } from "../../../engine/cache/origin-cache.ts";
 import { systemRandom } from "../../../io/crypto/random.ts";
-import { capability, supports } from "../../../../core/kernel/feature-level.ts";
 import { sleep } from "../../plumbing/base/promises.ts";
 import { cacheBacking } from "./backing.ts";
 import { CacheApi } from "./cache-api.ts";
@@ -54,8 +53,7 @@ export function openCache(context: CacheContext): CacheSubsystem {
       random: systemRandom,
       group: groups.control,
       roster: () => machine.roster.current,
-      backing:
-        cacheStore && cacheBacking(cacheStore.store, () => supports(machine.featureLevel, capability.originReplies)),
+      backing: cacheStore && cacheBacking(cacheStore.store),
       trackingMark,
       onExcluded: (values) => log.warn({ values }, EXCLUDED),
     },
@@ -71,8 +69,6 @@ export function openCache(context: CacheContext): CacheSubsystem {
     clock,
     ring: () => host.ring,
     isReadOnly: backend instanceof OriginCache,
-    mayFill: () => supports(machine.featureLevel, capability.cacheFills),
-    namesFills: () => supports(machine.featureLevel, capability.namedWorkers),
   });
   const slowClients = new SlowClients(clock);
   host.node.tracking.onSlow = (client = "unnamed") => {

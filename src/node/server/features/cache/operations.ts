@@ -77,7 +77,7 @@ function cacheFillOperations(register: Register, cache: CacheApi): void {
     if (start.type === "found") return { status: start.type, ...entryOutput(key, start.hit) };
     return start.type === "granted"
       ? { status: start.type, key, fill_token: start.token }
-      : { status: start.type, key, fill_id: cache.namesFills() ? start.fillId : undefined };
+      : { status: start.type, key, fill_id: start.fillId };
   });
 
   register(completeFill, async ({ key, fill_token: token, data, ttl }) => {

@@ -68,7 +68,7 @@ export function trackingOperations(
   });
 }
 
-/** Clients of 0.3.0 send no name, so their token and address identify them instead. */
+/** A client need not send a name. Its token and address then identify it. */
 function describeUnnamed({ requester }: RunContext): string | undefined {
   return requester && `${requester.rights?.token.label ?? "unnamed"} at ${requester.address() ?? "an unknown address"}`;
 }

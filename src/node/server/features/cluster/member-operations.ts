@@ -22,9 +22,8 @@ export function memberOperations(
   loopbackOnly: boolean,
   beforeRemoval?: BeforeRemoval,
 ): void {
-  register(addNode, async ({ replace, cluster_id: clusterId, ...node }, { request }) => {
+  register(addNode, async ({ replace, cluster_id: clusterId, ...node }) => {
     await group.readBarrier();
-    if (node.incarnation !== undefined && group.state.restoredAtMs > 0) refuseEarlierRelease(request);
     const status = group.status();
     if (clusterId !== undefined && clusterId !== status.clusterId) throw wrongCluster(status.clusterName);
     if (loopbackOnly === true) refuseBeyondLoopback(node);
@@ -66,17 +65,6 @@ export function memberOperations(
     return { status: "removed" as const, node_id: nodeId, replica };
   });
   shardOperations(register, group);
-}
-
-/**
- * Refuses to let a node of release 0.1.0 or 0.2.0 join a restored cluster, because it would sign with the closed
- * ledger's keys (rule P5). Release 0.1.0 is recognized by sending no `User-Agent`.
- */
-function refuseEarlierRelease(request: Request | undefined): void {
-  if (!/^(mufakat\/0\.2\.|$)/.test(request?.headers.get("user-agent") ?? "")) return;
-  throw new ApiError("bad_request", {
-    message: "This cluster was restored or recovered, so a node needs release 0.3.0 or later to join.",
-  });
 }
 
 function shardOperations(register: Register, group: ControlGroup): void {

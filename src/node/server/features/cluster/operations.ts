@@ -4,7 +4,7 @@ import type { OperationOutput } from "../../../../api/operation.ts";
 import type { TransferResult } from "../../../engine/consensus/transfers.ts";
 import type { RedisHealth } from "../../../io/redis/health.ts";
 import { unreachable } from "../../../../core/kernel/assert.ts";
-import { capability, supports } from "../../../../core/kernel/feature-level.ts";
+import { isServed } from "../../../../core/kernel/feature-level.ts";
 import { NO_SECURITY } from "../../plumbing/base/configuration.ts";
 import { redisStatus } from "../../plumbing/redis/redis-health.ts";
 import { describeBehind } from "../../plumbing/groups/catch-up.ts";
@@ -169,9 +169,8 @@ function allView(status: NodeStatus, lastBackupAtMs: number) {
     ...healthView(status),
     ...(status.isWaitingToStop === true && { waiting_to_stop: true }),
     feature_level: { current: featureLevel, supported: supportedLevel, hold: holdLevel },
-    ...(supports(featureLevel, capability.fullBackups) && {
-      last_backup_at_ms: lastBackupAtMs === 0 ? null : lastBackupAtMs,
-    }),
+    // A node that is still replaying its log would wrongly report that no backup was taken.
+    ...(isServed(featureLevel) && { last_backup_at_ms: lastBackupAtMs === 0 ? null : lastBackupAtMs }),
     ...(outside && {
       client_certificate: { ...outsideView(outside), renew_at_ms: outside.renewAtMs, problem: outside.problem },
     }),

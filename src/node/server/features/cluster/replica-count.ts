@@ -1,12 +1,10 @@
 /** Changes the queues' replication factor. The shards' leaders then move the replicas by themselves (rule R6). */
 import { ApiError } from "../../../../api/errors.ts";
 import { setReplicas } from "../../../../api/members.ts";
-import { capability } from "../../../../core/kernel/feature-level.ts";
 import { messageOf } from "../../../../core/kernel/thrown.ts";
 import { type ReplicaCount, replicaCountOf, replicasAmong } from "../../../../core/kernel/replica-count.ts";
 import { gainedShards } from "../../../../core/ring/placement.ts";
 import type { NodeContext, Subsystem } from "../../plumbing/subsystem/subsystem.ts";
-import { clusterLevel } from "../../plumbing/groups/level-gate.ts";
 import { changeMembers } from "./member-operations.ts";
 
 const CHECK_MS = 1_000;
@@ -18,7 +16,6 @@ const WARN_AFTER_MS = 30_000;
 
 export function openReplicaCount(context: NodeContext, areQueuesInRedis: boolean): Subsystem {
   const { group } = context;
-  const level = clusterLevel(context, capability.replicaCount);
 
   /**
    * @param isDefault change the count only if none was ever set
@@ -28,7 +25,6 @@ export function openReplicaCount(context: NodeContext, areQueuesInRedis: boolean
     if (areQueuesInRedis) {
       throw refused("redis", "The queues are kept in Redis, which has its own replicas.", []);
     }
-    await level.pass();
     await group.readBarrier();
     const isSame = group.status().replicaCount === count;
     // The log entry is written even if the count is unchanged, so that no node's `--queue-replicas` overrides it later.

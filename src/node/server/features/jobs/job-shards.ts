@@ -1,7 +1,6 @@
 import { ApiError } from "../../../../api/errors.ts";
 import type { NodeClock } from "../../../io/clocks.ts";
 import { type AnswerOf, isEmpty, type JobQuery } from "../../../../core/jobs/queries.ts";
-import { capability } from "../../../../core/kernel/feature-level.ts";
 import type { CancelSignal } from "../../../../core/kernel/interrupt.ts";
 import { decode } from "../../../../core/machine/variants.ts";
 import {
@@ -14,9 +13,10 @@ import {
 import { shardOf } from "../../../../core/ring/shard-of.ts";
 import { Observers } from "../../plumbing/groups/observers.ts";
 import type { ChangeOptions } from "../queues/backend.ts";
-import { hasLevel, queryShard, reachLevel, submit } from "../../plumbing/shards/shard-client.ts";
+import { hasLevel, queryShard, submit } from "../../plumbing/shards/shard-client.ts";
 import type { HostedShard } from "../../plumbing/shards/hosted-shard.ts";
 import { IdleWorkers, type WorkSource } from "./idle-workers.ts";
+import { isServed } from "../../../../core/kernel/feature-level.ts";
 
 /**
  * A node without a replica of the shard applies no entries that could wake a wait, so it polls the leader this often.
@@ -78,23 +78,9 @@ export class JobShards {
     return decode(jobReceipt, bytes);
   }
 
-  /** @throws {QueueError} @throws {ApiError} `feature_level` */
-  reachLevel(prefix: string, level: number): Promise<void> {
-    return reachLevel(this.shard(prefix), level);
-  }
-
   /** @throws {QueueError} */
   hasLevel(prefix: string, level: number): Promise<boolean> {
     return hasLevel(this.shard(prefix), level);
-  }
-
-  /** @throws {QueueError} @throws {ApiError} `feature_level` if a shard cannot keep jobs yet */
-  async allHaveLevel(level: number): Promise<boolean> {
-    // A new shard starts at a low feature level and soon jumps to the highest that the nodes support. Wait for that
-    // jump before checking `level`.
-    const check = (shard: HostedShard): Promise<boolean> =>
-      reachLevel(shard, capability.jobs).then(() => hasLevel(shard, level));
-    return !(await Promise.all(this.shards.map(check))).includes(false);
   }
 
   /** Whether another node answers the queries about this prefix. */
@@ -108,11 +94,6 @@ export class JobShards {
     query: Query,
     shard: HostedShard = this.shard(prefix),
   ): Promise<AnswerOf<Query["type"]>> {
-    await reachLevel(shard, capability.jobs);
-    // A worker takes any answer to this query as proof that the shard has `capability.fairClaims`, so refuse the query
-    // if it does not.
-    if (query.type === "backlog" && !(await hasLevel(shard, capability.fairClaims)))
-      throw new ApiError("feature_level");
     return (await queryShard(shard, { type: "jobs", prefix, query }, "jobs")).answer as AnswerOf<Query["type"]>;
   }
 
@@ -160,10 +141,10 @@ export class JobShards {
     this.idle.close();
   }
 
-  /** Reads the local replica without a barrier, if this node has one. */
+  /** Reads the local replica without a barrier, if this node has one that serves. */
   async queryLocally<Query extends JobQuery>(prefix: string, query: Query): Promise<AnswerOf<Query["type"]>> {
     const shard = this.shard(prefix);
-    return shard.isElsewhere()
+    return shard.isElsewhere() || !isServed(shard.machine.featureLevel)
       ? this.query(prefix, query)
       : shard.machine.jobs.query(prefix, query, shard.leaseTimeMs());
   }

@@ -1,11 +1,10 @@
-import { ApiError, badField } from "../../../../api/errors.ts";
+import { ApiError } from "../../../../api/errors.ts";
 import { queryJobs, executeJobs, listJobFailures, listJobQueues } from "../../../../api/jobs.ts";
 import { splitQueueKey } from "../../../../core/jobs/fields.ts";
-import { jobAnswer, jobQuery } from "../../../../core/jobs/queries.ts";
+import { jobAnswer } from "../../../../core/jobs/queries.ts";
 import { isDrop } from "../../../../core/jobs/transfer-fields.ts";
-import { capability } from "../../../../core/kernel/feature-level.ts";
 import { encode } from "../../../../core/machine/variants.ts";
-import { isReservedBatch, runJobs } from "../../../../core/jobs/log-commands.ts";
+import { isReservedBatch } from "../../../../core/jobs/log-commands.ts";
 import { Base64Bytes } from "../../../../api/text/base64.ts";
 import type { Register } from "../../plumbing/handlers/handler.ts";
 import { changeOptions } from "../queues/operations/store.ts";
@@ -27,28 +26,16 @@ export function jobOperations(register: Register, { shards, admit, wallMs }: Job
     // Check for memory and disk space only if the batch adds jobs. Setting a scheduler is exempt, because an
     // application does that at startup, before its workers can free any memory.
     if (commands.some((each) => "jobs" in each || (each.type === "transfer" && !isDrop(each.step)))) admit();
-    try {
-      const results = await shards().execute({ prefix, commands }, changeOptions(request_id, context));
-      return { results: new Base64Bytes(results) };
-    } catch (error) {
-      throw toFinalRefusal(
-        error,
-        prefix === "" ? "key_prefix" : "commands",
-        runJobs.levelOf({ type: "jobs", prefix, commands }),
-      );
-    }
+    const results = await shards().execute({ prefix, commands }, changeOptions(request_id, context));
+    return { results: new Base64Bytes(results) };
   });
 
   register(queryJobs, async ({ key_prefix: prefix, question: query, wait }, context) => {
-    try {
-      const answer =
-        wait > 0 && "queue" in query
-          ? await shards().wait(prefix, query, wait, context.signal)
-          : await shards().query(prefix, query);
-      return { answer: encode(jobAnswer, answer).toBase64() };
-    } catch (error) {
-      throw toFinalRefusal(error, "question", jobQuery.variantOf(query).since);
-    }
+    const answer =
+      wait > 0 && "queue" in query
+        ? await shards().wait(prefix, query, wait, context.signal)
+        : await shards().query(prefix, query);
+    return { answer: encode(jobAnswer, answer).toBase64() };
   });
 
   register(listJobQueues, async ({ prefix, after, limit }) => {
@@ -68,13 +55,4 @@ export function jobOperations(register: Register, { shards, admit, wallMs }: Job
     }));
     return { queue, failures };
   });
-}
-
-/**
- * Turns `feature_level` into `bad_request` for a command or query above `capability.jobs`, which is how a node of 0.3.0
- * refuses it. The client would retry `feature_level` until its timeout, instead of falling back at once.
- */
-function toFinalRefusal(error: unknown, field: string, level: number): unknown {
-  if (level <= capability.jobs || !(error instanceof ApiError) || error.code !== "feature_level") return error;
-  return badField(field, `needs feature level ${level}: upgrade all nodes, and remove --hold-level`);
 }

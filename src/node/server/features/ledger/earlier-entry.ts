@@ -40,8 +40,8 @@ export async function earlierEntry(
     if (own !== undefined) refusal = new ApiError("timestamp_reused", { details: { sequence: own } });
     else if (isStale) refusal ??= new ApiError("stale_timestamp");
   }
-  // Release 0.3.0 allowed a successor ledger to reuse a client and timestamp for a different operation. If the present
-  // ledger has recorded this request, its retry must still get the receipt.
+  // An old successor ledger may have reused a client and timestamp for a different operation. If the present ledger
+  // has recorded this request, its retry must still get the receipt.
   if (refusal === undefined || service.host.remembers({ client, timestamp, operation })) return undefined;
   await service.checkSignature(wanted);
   throw refusal;

@@ -28,7 +28,7 @@ export class SubmitForwarder {
   /** @throws {ApiError} */
   async submit(
     { nodeId, address }: MemberStatus,
-    { operation, certificate, ...fields }: z.output<typeof submitEntry.input>,
+    { operation, ...fields }: z.output<typeof submitEntry.input>,
     token: string | undefined,
   ): Promise<Submitted> {
     throwIfRefused(checkFeature("maxLedgerRequests", this.pending));
@@ -49,10 +49,7 @@ export class SubmitForwarder {
     const answer = await callMember(this.dial, { nodeId, url: `http://${address}` }, post)
       .catch((error: MemberError) => Promise.reject(toForwardingError(error)))
       .finally(() => this.pending--);
-    const reply = parseSubmitReply(nodeId, answer);
-    // Remove the certificate here instead of passing the flag on, because a validator before 0.7.0 would reject the
-    // flag.
-    return certificate === false ? { ...reply, certificate: undefined } : reply;
+    return parseSubmitReply(nodeId, answer);
   }
 }
 

@@ -1,7 +1,6 @@
 /**
  * Two small files beside the ledger's keys say whether a key may have signed (rule P5). They matter only to a node
- * whose data directory has no ledger yet. They are separate files so that earlier releases can still read the key
- * files.
+ * whose data directory has no ledger yet.
  */
 import { errorCode } from "../../../../core/kernel/thrown.ts";
 import { readFileIfThere, writeFileDurably } from "../../../io/disk/durable-file.ts";

@@ -5,7 +5,7 @@ import { PastLedgers } from "./past-ledgers.ts";
 
 /** @returns undefined unless this node's ledger is the successor of an earlier one */
 export function openPastLedgers(context: LedgerContext, ledger: LedgerService): PastLedgers | undefined {
-  const { configuration, directory, engine, groups, group, log } = context;
+  const { configuration, directory, engine, groups, log } = context;
   const genesis = configuration.ledger?.genesis;
   if (genesis?.predecessor === undefined || directory === undefined) return undefined;
   return new PastLedgers(directory, genesis, {
@@ -13,7 +13,6 @@ export function openPastLedgers(context: LedgerContext, ledger: LedgerService): 
     validators: context.validators,
     log,
     monotonicMs: () => engine.nowMs(),
-    level: () => group.state.featureLevel,
     otherValidators() {
       const members = membersOf(groups.control.followMembers());
       // A node that has just joined applies old configurations first, and those do not list it.

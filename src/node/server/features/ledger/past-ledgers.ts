@@ -8,7 +8,6 @@ import { replayStored } from "../../../engine/ledger/replay.ts";
 import { SqliteLedger } from "../../../io/sqlite/ledger.ts";
 import { ByteReader, ByteWriter, DecodeError } from "../../../../core/kernel/bytes.ts";
 import { readDigest, writeDigest } from "../../../../core/kernel/digest.ts";
-import { capability, supports } from "../../../../core/kernel/feature-level.ts";
 import { limits } from "../../../../core/kernel/limits.ts";
 import { appendProgram } from "../../../../core/ledger/appending.ts";
 import { Ledger } from "../../../../core/ledger/ledger.ts";
@@ -24,7 +23,7 @@ import { LedgerTexts } from "./texts.ts";
 
 /** How long a node waits for batches before it asks the next peer. */
 const ANSWER_MS = 500;
-/** Sent in place of a batch number, this value says that the sender lacks the ledger. Earlier releases ignore it. */
+/** Sent in place of a batch number, this value says that the sender lacks the ledger. */
 const LACKING = 0;
 
 export interface PastLedger {
@@ -53,14 +52,10 @@ interface Fetch {
 }
 
 interface PastLedgerDependencies {
-  readonly engine: Pick<Engine, "send" | "wakeComponents" | "isConnected"> & {
-    readonly features: Pick<Engine["features"], "knows">;
-  };
+  readonly engine: Pick<Engine, "send" | "wakeComponents" | "isConnected">;
   readonly validators: AnnouncedValidators;
   readonly monotonicMs: () => number;
   readonly log: Pick<Logger, "info" | "warn">;
-  /** The cluster's feature level. */
-  readonly level?: () => number;
   /** The other members that are validators, or undefined while this node has not learned the members. */
   readonly otherValidators?: () => readonly ReplicaId[] | undefined;
 }
@@ -123,22 +118,10 @@ export class PastLedgers {
   }
 
   /**
-   * Whether a backup must wait for the fetch. With `capability.lostLedgers` the backup waits only while batches keep
-   * arriving. If they stop, it can take the ledger from another node, or learn that the ledger is lost.
-   */
-  get delaysBackups(): boolean {
-    return !supports(this.deps.level?.() ?? 0, capability.lostLedgers) ? this.fetch !== undefined : this.isFetching;
-  }
-
-  /**
    * A ledger that this node lacks and can still expect to receive. Until it arrives, the node could mistake a retry for
    * a new request.
    */
   get awaited(): PastLedger | undefined {
-    // Below this feature level no peer reports that it lacks a ledger, so a node would wait indefinitely for a lost
-    // ledger.
-    if (!supports(this.deps.level?.() ?? 0, capability.lostLedgers))
-      return this.isFetching ? this.fetch?.past : undefined;
     return this.all.findLast(({ archive, isLost }) => archive === undefined && !isLost);
   }
 
@@ -151,9 +134,7 @@ export class PastLedgers {
     const { engine, monotonicMs } = this.deps;
     if (this.wanted === undefined || monotonicMs() - this.lastQuery.atMs < ANSWER_MS) return;
     this.noteLoss(this.wanted);
-    const peers = [...this.deps.validators.keys()]
-      .filter((peer) => engine.isConnected(peer) && engine.features.knows(peer, capability.ledgerSuccession))
-      .toSorted((a, b) => a - b);
+    const peers = [...this.deps.validators.keys()].filter((peer) => engine.isConnected(peer)).toSorted((a, b) => a - b);
     const next = peers.find((peer) => peer > this.lastQuery.peer) ?? peers[0];
     if (next !== undefined) this.request(next);
   }

@@ -3,7 +3,6 @@ import { acquireLock, acquireLocks, checkFence, inspectLock, listLocks, releaseL
 import { defaultTtlMs } from "../../../../api/names.ts";
 import { acquirePermits, inspectSemaphore, listSemaphores, releasePermits } from "../../../../api/semaphores.ts";
 import { closeSession, listSessions, openSession, renewSession } from "../../../../api/sessions.ts";
-import { capability, supports } from "../../../../core/kernel/feature-level.ts";
 import { limits } from "../../../../core/kernel/limits.ts";
 import type { ControlCommand } from "../../../../core/control/types.ts";
 import type { LockView, Principal, SemaphoreView, WaitEdge } from "../../../../core/locks/types.ts";
@@ -142,10 +141,7 @@ const SESSION = "ses_";
 
 function sessionOperations(register: Register, group: ControlGroup): void {
   register(openSession, async ({ ttl, name }, context) => {
-    // Put the session's name in its id only once all nodes support that. Replicas of an earlier release would derive a
-    // different public name from such an id (rule R7).
-    const isNamed = name !== undefined && supports(group.state.featureLevel, capability.namedWorkers);
-    const id = SESSION + randomId() + (isNamed ? `@${name}` : "");
+    const id = SESSION + randomId() + (name === undefined ? "" : `@${name}`);
     const result = await group.submit({ type: "openSession", session: id, ttlMs: ttl }, context);
     const { session, expiresInMs } = expectResult(result, "sessionOpened");
     return { session, expires_in_ms: expiresInMs };

@@ -1,6 +1,5 @@
 import type { Logger } from "../../../../core/kernel/logger.ts";
 import type { Clock } from "../../../../library/client/clock.ts";
-import { capability, supports } from "../../../../core/kernel/feature-level.ts";
 import { limits } from "../../../../core/kernel/limits.ts";
 import type { DeliveryId } from "../../../../core/queue/fields.ts";
 import { isStalled, type PushHealth, type StoredPush } from "../../../../core/queue/push-fields.ts";
@@ -16,7 +15,7 @@ import type { Tracer } from "../../plumbing/telemetry/tracing/trace.ts";
 import type { Endpoints } from "./endpoints.ts";
 import { Pace } from "./pace.ts";
 import { RequestBuilder, shownUrl } from "./request.ts";
-import { decideRetry, isVerdict, outcomeOf, type RetryDecision, type Trouble, withoutCount } from "./retry-decision.ts";
+import { decideRetry, isVerdict, outcomeOf, type RetryDecision, type Trouble } from "./retry-decision.ts";
 import { roomFor, type Use } from "./quota.ts";
 import { Troubles, type Try } from "./troubles.ts";
 
@@ -168,10 +167,6 @@ export class Pusher {
     return view?.version === this.version ? view : undefined;
   }
 
-  private get storesMisses(): boolean {
-    return supports(this.shard.machine.featureLevel, capability.pushMisses);
-  }
-
   private step(): void {
     const nowMs = this.deps.clock.monotonicMs();
     const freed = this.acks.length;
@@ -221,14 +216,12 @@ export class Pusher {
     const { troubles, yielding } = this;
     const isProbing = this.pace.state !== "working";
     // The shard itself limits how many concurrency slots go to retries, the messages with two or more misses. The
-    // pusher must apply that limit instead while it probes a paused endpoint, which the shard does not know of, and
-    // while the shard's feature level cannot store the counts that identify retries.
-    const isLeftToShard = !isProbing && this.storesMisses;
-    const retryRoom = isLeftToShard || troubles.isBlank ? Infinity : slotsForRetries(slots) - troubles.hanging.size;
+    // pusher must apply that limit instead while it probes a paused endpoint, which the shard does not know of.
+    const retryRoom = !isProbing || troubles.isBlank ? Infinity : slotsForRetries(slots) - troubles.hanging.size;
     const isYielding = slots === 1 && !isProbing && nowMs < yielding.untilMs;
     if (retryRoom <= 0 || isYielding) {
       // Naming one message is enough: if `tried` is not empty, the shard takes all retries last.
-      const tried = isLeftToShard ? [yielding.message] : troubles.likelyToHang;
+      const tried = isProbing ? troubles.likelyToHang : [yielding.message];
       if (this.shard.machine.queues.hasUntried(this.queue, tried)) return { max: take.max, tried };
     }
     return { max: Math.min(take.max, retryRoom), tried: take.tried };
@@ -290,7 +283,7 @@ export class Pusher {
   }
 
   private decide(taken: TakenMessage, begun: Try, trouble: Trouble, tookMs: number): RetryDecision {
-    const { troubles, storesMisses, freeMisses } = this;
+    const { troubles, freeMisses } = this;
     const { clock } = this.deps;
     const random = (): number => clock.random();
     const nowMs = clock.monotonicMs();
@@ -299,9 +292,7 @@ export class Pusher {
     const decision = decideRetry(trouble, { ...facts, taken, tookMs, freeMisses, backOff }, random);
     if (isRetry(decision.type === "miss" ? decision : begun))
       this.yielding = { message: taken.message, untilMs: nowMs + tookMs };
-    if (decision.type !== "miss") return decision;
-    troubles.keepUnstored(taken.message, storesMisses ? 0 : decision.misses);
-    return storesMisses ? decision : withoutCount(decision);
+    return decision;
   }
 
   /**
@@ -337,8 +328,7 @@ export class Pusher {
 
   private noteHealth(reason: string | undefined): void {
     const { queue, target, health, deps } = this;
-    const isFailing =
-      this.failures >= FAILURES_IN_A_ROW && supports(this.shard.machine.featureLevel, capability.pushHealth);
+    const isFailing = this.failures >= FAILURES_IN_A_ROW;
     const { reportedState } = this.pace;
     const state = reportedState === "working" && isFailing ? "failing" : reportedState;
     if (state === health.state && reason === undefined) return;

@@ -168,15 +168,6 @@ export function decideRetry(trouble: Trouble, facts: RetryFacts, random: () => n
   return { type: "miss", misses, delayMs: Math.max(delayMs, failureDelayMs), reason: trouble.reason };
 }
 
-/**
- * Adapts a decision for a shard without `capability.pushMisses`, whose commands store no miss count and accept only
- * shorter delays.
- */
-export function withoutCount({ delayMs, reason }: Miss): RetryDecision {
-  if (reason !== undefined) return { type: "nack", delayMs, reason };
-  return { type: "return", delayMs: Math.min(delayMs, limits.maxPushPauseMs) };
-}
-
 function throttledDelayMs({ waitMs = 0 }: Trouble, crowd: number, random: number): number {
   const leastMs = Math.max(waitMs, limits.maxPushBackOffMs);
   const spanMs = Math.min(crowd * SPREAD.stepMs, SPREAD.crowdMs) + SPREAD.stepMs;

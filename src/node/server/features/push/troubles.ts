@@ -27,11 +27,6 @@ interface Troubled {
    * message and do not pause the push.
    */
   readonly hasPermit: boolean;
-  /**
-   * The message's miss count (see `retry-decision.ts`) while the shard's feature level is too low to store it.
-   * Otherwise 0.
-   */
-  unstoredMisses: number;
 }
 
 /**
@@ -88,15 +83,14 @@ export class Troubles {
    * stored miss count.
    */
   get likelyToHang(): number[] {
-    const found = [...this.troubled].filter(([, known]) => this.mayHang(known.unstoredMisses, known));
+    const found = [...this.troubled].filter(([, known]) => this.mayHang(0, known));
     return found.slice(-limits.maxPushConcurrency).map(([message]) => message);
   }
 
-  /** Records the start of a request. @param storedMisses the miss count that the shard has stored for the message */
-  begin(message: number, storedMisses: number, nowMs: number): Try {
+  /** Records the start of a request. @param misses the miss count that the shard has stored for the message */
+  begin(message: number, misses: number, nowMs: number): Try {
     const { pace } = this;
     const known = this.troubled.get(message);
-    const misses = Math.max(storedMisses, known?.unstoredMisses ?? 0);
     const isProbe = pace.state !== "working";
     if (this.mayHang(misses, known)) this.hanging.add(message);
     const request = pace.begin(isProbe && !isRetry({ misses }) && !this.tried.includes(message), nowMs);
@@ -139,19 +133,9 @@ export class Troubles {
       since: isRenewed ? pace.begun : known.since,
       type,
       hasPermit: waitsAlone || hasPermit,
-      unstoredMisses: known?.unstoredMisses ?? 0,
     });
     if (troubled.size > nodeLimits.maxPushTroubled) this.forget(troubled.keys().next().value ?? 0);
     return facts;
-  }
-
-  /**
-   * Remembers a miss count that the shard cannot store. Call this after {@link endWithTrouble}, with 0 if the shard
-   * stores the count.
-   */
-  keepUnstored(message: number, misses: number): void {
-    const known = this.troubled.get(message);
-    if (known !== undefined) known.unstoredMisses = misses;
   }
 
   /** Discards the history of a message that will not be delivered again. */

@@ -71,7 +71,7 @@ export interface SubscribeRequest extends ReceiveRequest {
    * the worker still holds.
    */
   readonly held: readonly Receipt[] | undefined;
-  /** The worker's name and capacity, for listings. A shard without `capability.namedWorkers` ignores this report. */
+  /** The worker's name and capacity, for listings. */
   readonly report?: WorkerReport | undefined;
 }
 
@@ -144,12 +144,10 @@ export interface QueueDescription {
 
 /**
  * What the SQS protocol needs of a store. A queue's *record* holds its SQS attributes, and makes it exist for SQS. The
- * methods throw {@link QueueError}, and need `capability.sqs`.
+ * methods throw {@link QueueError}.
  */
 export interface QueueRecords {
   describe(queue: string): Promise<QueueDescription>;
-  /** Whether the queue's shard has reached a feature level. */
-  hasLevel(queue: string, level: number): Promise<boolean>;
   /**
    * Sets the queue's SQS record and the settings atomically, if the record's version is still `version` (0 if there is
    * no record).
@@ -174,13 +172,13 @@ export interface QueueRecords {
     deadLetterQueue?: string | undefined;
   }): Promise<string[]>;
   /**
-   * A publish for SQS that keeps the order within each message group. Needs `capability.fullSqs`.
+   * A publish for SQS that keeps the order within each message group.
    *
    * @returns an empty list if the queue has no SQS record
    */
   send(queue: string, messages: readonly NewMessage[]): Promise<readonly Published[]>;
   /**
-   * Starts an SQS message move task. Needs `capability.messageMoves`.
+   * Starts an SQS message move task.
    *
    * @returns the task's id, or undefined if the queue has no SQS record or already runs a task
    */
@@ -189,17 +187,13 @@ export interface QueueRecords {
   cancelMoveTask(queue: string, task: number): Promise<boolean>;
   /** The queue's latest SQS message move tasks, newest first. */
   moveTasks(queue: string): Promise<readonly MoveTask[]>;
-  /** Drops all messages. Without `capability.fullSqs` the dead letters stay. @returns how many were dropped */
+  /** Drops all messages. @returns how many were dropped */
   purgeAll(queue: string, options?: ChangeOptions): Promise<number>;
   /** Drops the queue's messages, dedupe ids, settings, schedules and SQS record. @returns the number of messages */
   delete(queue: string, options?: ChangeOptions): Promise<number>;
   /**
-   * A receive that may take several messages of a group, in order. The rest of the group waits until they are settled.
-   */
-  receiveRuns(queue: string, request: ReceiveRequest, options?: QueryOptions): Promise<readonly Delivery[]>;
-  /**
-   * A receive for SQS, optionally like {@link receiveRuns}, whose failed messages are requeued behind the waiting ones
-   * (rule U10). Needs `capability.sqsReleaseOrder`.
+   * A receive for SQS, whose failed messages are requeued behind the waiting ones (rule U10). With `takesRuns` it may
+   * take several messages of a group, in order, and the rest of the group waits until they are settled.
    */
   receiveSqs(queue: string, request: SqsReceiveRequest, options?: QueryOptions): Promise<readonly Delivery[]>;
   /** An ack that also removes a message whose delivery has ended, unless a later delivery has begun (rule U1). */
@@ -284,8 +278,8 @@ export interface QueueBackend<Body extends Uint8Array = Uint8Array> {
    */
   defaultBounds(): Promise<readonly QueueBounds[]>;
   /**
-   * Changes only the given default bounds. Needs `capability.queueBounds`. A failed call may have changed them on only
-   * some shards, and is safe to repeat.
+   * Changes only the given default bounds. A failed call may have changed them on only some shards, and is safe to
+   * repeat.
    */
   setDefaultBounds(changes: Partial<QueueBounds>, options?: Pick<ChangeOptions, "sender">): Promise<void>;
   /** A paused queue delivers nothing. All other operations still work. */

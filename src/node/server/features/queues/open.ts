@@ -1,7 +1,5 @@
-import { capability, supports } from "../../../../core/kernel/feature-level.ts";
 import { shardOf } from "../../../../core/ring/shard-of.ts";
 import { randomNonce } from "../../plumbing/base/random-id.ts";
-import { clusterLevel } from "../../plumbing/groups/level-gate.ts";
 import { DEFAULT_METRICS_QUEUES } from "../../plumbing/base/configuration.ts";
 import type { Register } from "../../plumbing/handlers/handler.ts";
 import type { ShardSubsystem } from "../../plumbing/shards/open.ts";
@@ -42,7 +40,7 @@ export interface QueueSubsystem extends Subsystem {
 
 /** Queues and schedules. */
 export function openQueues(context: QueueContext, { shards, pacer }: ShardSubsystem): QueueSubsystem {
-  const { groups, log, queueStore: redis } = context;
+  const { log, queueStore: redis } = context;
   const { nodeId, metricsQueues = DEFAULT_METRICS_QUEUES } = context.configuration;
   const wallMs = (): number => context.clock.wallMs();
   const admit = (): void => context.group.admit();
@@ -58,15 +56,10 @@ export function openQueues(context: QueueContext, { shards, pacer }: ShardSubsys
   const hasRoom = (): boolean => context.group.refusalOfNewData() === undefined;
   const mover = queues && new DeadLetterMover(shards, { backend: queues, wallMs, hasRoom }, log);
   const source = redis === undefined ? embeddedSource(shards, wallMs) : redisSource(redis);
-  const workerLevel = redis && clusterLevel(context, capability.namedWorkers);
-  const boundsLevel = redis && clusterLevel(context, capability.queueBounds);
   const store = queueStore({
     nodeId,
     queues,
     conflict: context.queueConflict,
-    workerLevel,
-    boundsLevel,
-    takesCursors: () => supports(groups.control.machine.featureLevel, capability.deadLetterCursors),
     wallMs,
     gate: context.gate,
   });

@@ -35,10 +35,7 @@ interface Anchor {
 
 const CURSOR = /^([\w-]+)\.(\d+)\.([\w-]+)\.(\d+)$/;
 
-/**
- * Encodes the position between two adjacent dead letters. A node without `capability.deadLetterCursors` treats such a
- * cursor as the start of the list.
- */
+/** Encodes the position between two adjacent dead letters. */
 export function deadLetterCursor(last: Pick<MessageView, "id" | "attempt">, following: typeof last): string {
   return `${last.id}.${last.attempt}.${following.id}.${following.attempt}`;
 }

@@ -5,9 +5,6 @@ import type { CacheHost } from "../../../engine/cache/cache-host.ts";
 import { RateHost } from "../../../engine/cache/rate-host.ts";
 import type { RateRequest } from "../../../engine/cache/rate-messages.ts";
 import { systemRandom } from "../../../io/crypto/random.ts";
-import { capability } from "../../../../core/kernel/feature-level.ts";
-import { clusterLevel } from "../../plumbing/groups/level-gate.ts";
-import { lateError } from "../../plumbing/dispatch/stalls.ts";
 import type { RunContext } from "../../plumbing/handlers/handler.ts";
 import type { NodeContext, Subsystem } from "../../plumbing/subsystem/subsystem.ts";
 import { seriesBy } from "../../plumbing/telemetry/exposition.ts";
@@ -16,15 +13,9 @@ import { seriesBy } from "../../plumbing/telemetry/exposition.ts";
 export function openRateLimits(context: NodeContext, cache: CacheHost): Subsystem {
   const { engine, clock } = context;
   const host = new RateHost(cache, engine, clock, systemRandom);
-  const level = clusterLevel(context, capability.rateLimits);
   const takes = { allowed: 0, refused: 0 };
-  const decide = async (request: RateRequest, { idempotencyKey, sender }: RunContext): Promise<RateDecision> => {
+  const decide = async (request: RateRequest, { idempotencyKey }: RunContext): Promise<RateDecision> => {
     if (idempotencyKey !== undefined) throw badField("Idempotency-Key", "is not supported: every request counts");
-    const waiting = level.pass();
-    if (waiting !== undefined) {
-      await waiting;
-      if (sender?.isLate === true) throw lateError();
-    }
     const result = await host.request(request);
     if (typeof result !== "string") return result;
     throw new ApiError(result === "unknown" ? "outcome_unknown" : "home_unreachable");

@@ -91,8 +91,8 @@ function shownAttributes(queue: SqsQueue, context: RunContext): Map<string, stri
 }
 
 /**
- * The queue's redrive policies as SQS shows them. A policy that was set without `capability.fullSqs` stores only queue
- * names, so its ARNs are rebuilt.
+ * The queue's redrive policies as SQS shows them. A record without `policies` stores only queue names, so its
+ * ARNs are rebuilt.
  */
 function shownPolicies({ attributes, policies = {} }: SqsQueue, context: RunContext) {
   const { RedrivePolicy: redrive, RedriveAllowPolicy: allow } = attributes;

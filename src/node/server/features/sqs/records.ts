@@ -7,7 +7,6 @@ import type { JsonBytes } from "../../../../api/json-text.ts";
 import { invalidValue } from "../../../../api/sqs/errors.ts";
 import { isFifo, noSuchQueue } from "../../../../api/sqs/fields.ts";
 import type { GivenPolicies, QueueAttributes } from "../../../../api/sqs/queue-attributes.ts";
-import { capability } from "../../../../core/kernel/feature-level.ts";
 import { limits } from "../../../../core/kernel/limits.ts";
 import type { QueueSettings } from "../../../../core/queue/queue-settings.ts";
 import { utf8Length } from "../../../../core/kernel/utf8.ts";
@@ -34,10 +33,6 @@ export interface SqsQueue extends Content {
   readonly version: number;
   /** Whether the queue has been used, through SQS or the native API. */
   readonly isUsed: boolean;
-  /** Whether the queue's shard has `capability.fullSqs`. */
-  readonly hasFullSqs: boolean;
-  /** Whether the queue's shard has `capability.sqsReleaseOrder`. */
-  readonly reordersReleased: boolean;
   readonly statistics: QueueStatistics;
   /**
    * The id of the original cluster, if this cluster was restored or recovered. MessageIds then derive from it instead
@@ -90,8 +85,6 @@ export class SqsQueues {
   /** Reads the queue's current state, even if it has no SQS record. */
   async read(name: string): Promise<SqsQueue> {
     const { record, isUsed, settings, statistics, firstClusterId } = await this.records.describe(name);
-    const reordersReleased = await this.records.hasLevel(name, capability.sqsReleaseOrder);
-    const hasFullSqs = reordersReleased || (await this.records.hasLevel(name, capability.fullSqs));
     const nowMs = this.store.wallMs();
     const content: Content =
       record === undefined
@@ -101,18 +94,7 @@ export class SqsQueues {
     const attributes = { ...defaults, ...content.attributes, ...storeAttributes(settings, record) };
     const obstacles = obstaclesOf(settings, statistics, record);
     const version = record?.version ?? 0;
-    return {
-      ...content,
-      attributes,
-      name,
-      version,
-      isUsed,
-      hasFullSqs,
-      reordersReleased,
-      statistics,
-      firstClusterId,
-      obstacles,
-    };
+    return { ...content, attributes, name, version, isUsed, statistics, firstClusterId, obstacles };
   }
 
   /** @throws {ApiError} if the queue has no SQS record */
@@ -151,7 +133,7 @@ export class SqsQueues {
     const modifiedAtMs = given === undefined ? queue.modifiedAtMs : this.store.wallMs();
     const content = JSON.stringify({
       attributes,
-      ...(queue.hasFullSqs && { policies: { ...queue.policies, ...policies } }),
+      policies: { ...queue.policies, ...policies },
       tags,
       createdAtMs: queue.createdAtMs,
       modifiedAtMs,
@@ -167,28 +149,15 @@ export class SqsQueues {
   }
 
   /** @throws {ApiError} if the queue has been deleted since it was read */
-  async send(
-    { name, hasFullSqs }: SqsQueue,
-    messages: readonly NewMessage<JsonBytes>[],
-  ): Promise<readonly Published[]> {
-    const published = await (hasFullSqs
-      ? this.records.send(name, messages)
-      : this.store.backend.publish(name, messages));
+  async send({ name }: SqsQueue, messages: readonly NewMessage<JsonBytes>[]): Promise<readonly Published[]> {
+    const published = await this.records.send(name, messages);
     if (published.length > 0) return published;
     this.cache.delete(name);
     throw noSuchQueue(name);
   }
 
-  receive(
-    { name, reordersReleased }: SqsQueue,
-    request: ReceiveRequest,
-    options: QueryOptions,
-  ): Promise<readonly Delivery[]> {
-    const takesRuns = isFifo(name);
-    if (reordersReleased) return this.records.receiveSqs(name, { ...request, takesRuns }, options);
-    return takesRuns
-      ? this.records.receiveRuns(name, request, options)
-      : this.store.backend.receive(name, request, options);
+  receive({ name }: SqsQueue, request: ReceiveRequest, options: QueryOptions): Promise<readonly Delivery[]> {
+    return this.records.receiveSqs(name, { ...request, takesRuns: isFifo(name) }, options);
   }
 
   async delete(name: string, options: ChangeOptions): Promise<void> {

@@ -37,7 +37,7 @@ export function sendActions(register: Register, queues: SqsQueues, clusterId: st
     checkTotal(all.map(({ size }) => size));
     checkTotal(
       messages.map(({ body }) => body.length),
-      maxStoredBytes(queue),
+      limits.maxStoredBodyBytes,
     );
     const published = await queues.send(queue, messages);
     return published.map(({ id }, place) => ({
@@ -51,7 +51,7 @@ export function sendActions(register: Register, queues: SqsQueues, clusterId: st
 
   register(actions.SendMessage, async (input, context) => {
     const queue = await queues.recent(input.queue);
-    const prepared = prepare(queue, input, traceHeaderOf(queue, context));
+    const prepared = prepare(queue, input, traceHeaderOf(context));
     // SQS answers MissingParameter here, but InvalidParameterValue for an entry of a batch.
     if (isFifo(queue.name) && input.MessageGroupId === undefined)
       throw sqsError("MissingRequiredParameterException", NO_GROUP);
@@ -66,7 +66,7 @@ export function sendActions(register: Register, queues: SqsQueues, clusterId: st
     );
     return batch(
       entries,
-      (entry) => prepare(queue, validated(Sending, entry), traceHeaderOf(queue, context)),
+      (entry) => prepare(queue, validated(Sending, entry), traceHeaderOf(context)),
       (all) => publish(queue, all),
     );
   });
@@ -77,14 +77,10 @@ function checkTotal(sizes: readonly number[], maxBytes: number = limits.maxBodyB
   throw sqsError("BatchRequestTooLong", `The messages exceed ${maxBytes} bytes together: send fewer.`);
 }
 
-function maxStoredBytes({ hasFullSqs }: SqsQueue): number {
-  return hasFullSqs ? limits.maxStoredBodyBytes : limits.maxBodyBytes;
-}
-
 /** An overlong header is ignored, because a send must not fail for what a proxy has added. */
-function traceHeaderOf({ hasFullSqs }: SqsQueue, { request }: RunContext): string | undefined {
+function traceHeaderOf({ request }: RunContext): string | undefined {
   const header = request?.headers.get("x-amzn-trace-id");
-  return hasFullSqs && header && header.length <= nodeLimits.maxTraceHeaderBytes ? header : undefined;
+  return header && header.length <= nodeLimits.maxTraceHeaderBytes ? header : undefined;
 }
 
 /** @throws {ApiError} */
@@ -111,8 +107,10 @@ function prepare(queue: SqsQueue, input: Input, traceHeader: string | undefined)
     group: isFifo(queue.name) ? undefined : group,
   };
   const body = traceHeader === undefined ? encodeEnvelope(envelope) : encodeTraced(envelope, traceHeader);
-  if (body.length > maxStoredBytes(queue)) {
-    throw invalidValue(`The message must be at most ${maxStoredBytes(queue)} bytes, also as a string in its envelope.`);
+  if (body.length > limits.maxStoredBodyBytes) {
+    throw invalidValue(
+      `The message must be at most ${limits.maxStoredBodyBytes} bytes, also as a string in its envelope.`,
+    );
   }
   return { input, body, size, attributesDigest: digestOf(attributes), systemDigest: digestOf(system) };
 }

@@ -1,5 +1,3 @@
-import { capability } from "../../../../core/kernel/feature-level.ts";
-import { clusterLevel } from "../../plumbing/groups/level-gate.ts";
 import type { NodeContext, Subsystem } from "../../plumbing/subsystem/subsystem.ts";
 import { accessMetrics } from "./metrics.ts";
 import { tokenOperations } from "./operations.ts";
@@ -14,7 +12,7 @@ const TICK_MS = 100;
 export function openAccess(context: NodeContext): Subsystem {
   const { gate } = context;
   return {
-    handlers: (register) => tokenOperations(register, gate?.store, clusterLevel(context, capability.fullBackups)),
+    handlers: (register) => tokenOperations(register, gate?.store),
     metrics: gate && accessMetrics(gate),
     tick: gate && (() => gate.tick()),
     tickMs: TICK_MS,

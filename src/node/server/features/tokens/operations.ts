@@ -1,15 +1,11 @@
 import { ApiError, badField } from "../../../../api/errors.ts";
 import { createToken, listTokens, revokeToken } from "../../../../api/tokens.ts";
 import type { AccessToken } from "../../../../core/control/access/table.ts";
-import type { LevelGate } from "../../plumbing/groups/level-gate.ts";
 import type { TokenStore } from "../../plumbing/access/token-store.ts";
 import type { Register } from "../../plumbing/handlers/handler.ts";
 
-/**
- * @param tokens undefined if the node does not check tokens
- * @param backupLevel passes once the cluster can store the role `backup`
- */
-export function tokenOperations(register: Register, tokens: TokenStore | undefined, backupLevel?: LevelGate): void {
+/** @param tokens undefined if the node does not check tokens */
+export function tokenOperations(register: Register, tokens: TokenStore | undefined): void {
   // Refuse all token operations while tokens are off. Otherwise any client could create an admin token, and still have
   // it after the cluster has been secured.
   const store = (): TokenStore => {
@@ -20,7 +16,6 @@ export function tokenOperations(register: Register, tokens: TokenStore | undefin
 
   register(createToken, async ({ role, label, allow = [], expires: lifeMs, rate = 0 }, { idempotencyKey }) => {
     if (idempotencyKey !== undefined) throw badField("Idempotency-Key", "is not supported: a token is shown only once");
-    if (role === "backup") await backupLevel?.pass();
     const { text, token } = await store().create({ role, label, allow, rate, lifeMs });
     return { token: text, ...tokenOutput(token) };
   });

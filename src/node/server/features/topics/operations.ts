@@ -2,14 +2,13 @@ import { ApiError } from "../../../../api/errors.ts";
 import { type JsonBytes, JsonText } from "../../../../api/json-text.ts";
 import { shownName } from "../../../../api/names.ts";
 import * as api from "../../../../api/topics.ts";
-import { capability } from "../../../../core/kernel/feature-level.ts";
 import { limits } from "../../../../core/kernel/limits.ts";
 import { configureTopic, publishEvents, unsubscribeQueue } from "../../../../core/topics/commands.ts";
 import type { RequestId } from "../../../../core/queue/types.ts";
 import { ageMs } from "../../../../core/queue/views.ts";
 import type { Backlog, TopicView } from "../../../../core/topics/fields.ts";
 import type { Register, RunContext } from "../../plumbing/handlers/handler.ts";
-import { queryShard, reachLevel, submit } from "../../plumbing/shards/shard-client.ts";
+import { queryShard, submit } from "../../plumbing/shards/shard-client.ts";
 import { changeOptions } from "../queues/operations/store.ts";
 import type { TopicCounters } from "./metrics.ts";
 import type { TopicReader } from "./reader.ts";
@@ -95,11 +94,7 @@ export function eventOperations(
 }
 
 export function topicOperations(register: Register, { shards, wallMs }: TopicDependencies): void {
-  const describe = async (topic: string) => {
-    const shard = shards().of(topic);
-    await reachLevel(shard, capability.topics);
-    return queryShard(shard, { type: "topic", topic }, "topic");
-  };
+  const describe = (topic: string) => queryShard(shards().of(topic), { type: "topic", topic }, "topic");
 
   register(api.subscribeToTopic, async ({ topic, queue, keys, request_id }, context) => {
     await shards().subscribe({ topic, queue }, keys, changeOptions(request_id, context));

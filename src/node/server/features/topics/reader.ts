@@ -1,12 +1,11 @@
 import { ApiError } from "../../../../api/errors.ts";
-import { capability } from "../../../../core/kernel/feature-level.ts";
 import type { CancelSignal } from "../../../../core/kernel/interrupt.ts";
 import { setClock } from "../../../../core/shard/commands.ts";
 import type { EventPage } from "../../../../core/topics/fields.ts";
 import { readEvents, type ReadRequest } from "../../../../core/topics/read.ts";
 import type { NodeClock } from "../../../io/clocks.ts";
 import { Observers } from "../../plumbing/groups/observers.ts";
-import { queryShard, reachLevel, submit } from "../../plumbing/shards/shard-client.ts";
+import { queryShard, submit } from "../../plumbing/shards/shard-client.ts";
 import type { HostedShard } from "../../plumbing/shards/hosted-shard.ts";
 import type { TopicShards } from "./topic-shards.ts";
 
@@ -91,7 +90,6 @@ export class TopicReader {
 
   /** A linearizable read: the page reflects every event that was confirmed before the call (rule R4). */
   private async readCurrent(shard: HostedShard, request: ReadRequest): Promise<EventPage> {
-    await reachLevel(shard, capability.topics);
     for (;;) {
       const { page } = await queryShard(shard, { type: "events", ...request }, "events");
       if (page !== undefined) return page;

@@ -1,5 +1,4 @@
 import { ApiError } from "../../../../api/errors.ts";
-import { capability } from "../../../../core/kernel/feature-level.ts";
 import { forgetSubscription, openInbox, removeInbox, subscribeQueue } from "../../../../core/topics/commands.ts";
 import { shardOf } from "../../../../core/ring/shard-of.ts";
 import type { TopicView } from "../../../../core/topics/fields.ts";
@@ -7,7 +6,7 @@ import type { Inbox } from "../../../../core/topics/inboxes.ts";
 import type { SubscriptionKey } from "../../../../core/topics/subscriptions.ts";
 import { firstListed, type TopicListing } from "../../../../core/topics/views.ts";
 import type { ChangeOptions } from "../queues/backend.ts";
-import { queryShard, reachLevel, submit } from "../../plumbing/shards/shard-client.ts";
+import { queryShard, submit } from "../../plumbing/shards/shard-client.ts";
 import type { HostedShard } from "../../plumbing/shards/hosted-shard.ts";
 
 /** The topic operations that span several shards. `src/core/topics/subscriptions.ts` explains the protocol. */
@@ -25,10 +24,8 @@ export class TopicShards {
   }
 
   async list(listing: TopicListing): Promise<TopicView[]> {
-    const answers = this.all.map(async (shard) => {
-      await reachLevel(shard, capability.topics);
-      return (await queryShard(shard, { type: "topics", ...listing }, "topics")).topics;
-    });
+    const query = { type: "topics", ...listing } as const;
+    const answers = this.all.map(async (shard) => (await queryShard(shard, query, "topics")).topics);
     return firstListed((await Promise.all(answers)).flat(), listing);
   }
 
@@ -43,7 +40,6 @@ export class TopicShards {
   ): Promise<void> {
     const { topic, queue } = key;
     const { requestId, ...submitOptions } = options;
-    await reachLevel(this.of(topic), capability.topics);
     const { id, version } = await this.openInbox(key);
     try {
       await submit(

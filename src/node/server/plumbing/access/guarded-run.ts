@@ -54,8 +54,8 @@ export function guardedRun(gate: RunGate, run: Run): Run {
 }
 
 /**
- * A node with `--tokens require` is not ready until tokens work. With `--tokens accept` it is ready regardless, so that
- * a rolling upgrade can go on until the cluster reaches the feature level for tokens.
+ * A node with `--tokens require` is not ready until tokens work. With `--tokens accept` it is ready regardless, because
+ * it still serves clients without a token.
  */
 async function checkReadiness({ isRequired, store }: RunGate, run: Run, context: RunContext): Promise<unknown> {
   const output = await run(readiness, {}, context);

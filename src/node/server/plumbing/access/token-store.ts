@@ -1,5 +1,5 @@
 import { ApiError } from "../../../../api/errors.ts";
-import { capability, supports } from "../../../../core/kernel/feature-level.ts";
+import { isServed } from "../../../../core/kernel/feature-level.ts";
 import { limits } from "../../../../core/kernel/limits.ts";
 import {
   type AccessChange,
@@ -138,9 +138,6 @@ export class TokenStore {
   get obstacle(): string | undefined {
     const { machine, clock } = this.deps;
     if (!this.isCurrent(clock.monotonicMs())) return "the node has not verified its tokens with a leader";
-    if (!supports(machine.featureLevel, capability.accessTokens)) {
-      return `tokens need feature level ${capability.accessTokens}: start every node once with this release, and remove --hold-level`;
-    }
     if (this.unadopted !== undefined) return "the token of the access file is not stored yet";
     return machine.access.table.revision === 0
       ? "the cluster has no token: start a node with --access FILE"
@@ -276,7 +273,7 @@ export class TokenStore {
   private dueChange(): AccessChange | undefined {
     const { group, machine } = this.deps;
     const { unadopted, revision } = this;
-    if (!supports(machine.featureLevel, capability.accessTokens)) return undefined;
+    if (!isServed(machine.featureLevel)) return undefined;
     if (unadopted !== undefined) return { kind: "adopt", token: unadopted };
     return confirmedBy(machine.access.table, group.nodeId) < revision ? { kind: "confirm", revision } : undefined;
   }

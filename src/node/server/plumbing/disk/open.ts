@@ -1,5 +1,4 @@
 import { diskSpaceOf } from "../../../io/disk/disk-space.ts";
-import { capability, supports } from "../../../../core/kernel/feature-level.ts";
 import type { NodeContext, Subsystem } from "../subsystem/subsystem.ts";
 import { fitsCheckpoint, logAllowance, type Reserve, reserveOf } from "./reserve.ts";
 
@@ -7,18 +6,14 @@ const NO_RESERVE: Reserve = { bytes: 0, missingBytes: 0, wantedBytes: 0, isBackl
 
 /** Keeps a part of the disk free, so that a queue backlog which fills the disk can still be consumed (rule D12). */
 export function openDiskReserve(context: NodeContext, directory: string): Subsystem {
-  const { engine, groups, log } = context;
+  const { engine, log } = context;
   if (diskSpaceOf(directory) === undefined) {
     log.warn({ directory }, "the file system does not report its free space, so a backlog can fill it for good");
   }
   let reserve = NO_RESERVE;
 
   function tick(): void {
-    // The reserve needs `capability.diskReserve`. Earlier releases cannot take a snapshot on demand, so the space of a
-    // drained backlog might never be freed.
-    const space = supports(groups.control.machine.featureLevel, capability.diskReserve)
-      ? diskSpaceOf(directory)
-      : undefined;
+    const space = diskSpaceOf(directory);
     if (space === undefined) return;
     const hosts = engine.allGroups();
     const wasMissing = reserve.missingBytes > 0;
@@ -35,8 +30,7 @@ export function openDiskReserve(context: NodeContext, directory: string): Subsys
     // When this disk has only its reserved space left, the cluster refuses new data in two cases: a group's majority
     // needs this node, or draining the queues would free the space. Otherwise the other nodes continue without it.
     const canDrain = isBacklogLarge && engine.disk.state === "ok";
-    const refusal =
-      reserve.isSpent && supports(groups.control.machine.featureLevel, capability.lockQuota) ? "spent" : "refusing";
+    const refusal = reserve.isSpent ? "spent" : "refusing";
     const stateIfMissing = needing.length > 0 || canDrain ? refusal : "reached";
     engine.disk.reserve = { state: missingBytes > 0 ? stateIfMissing : "kept", missingBytes };
     // Limit the growth of the log only if the cluster is refusing data because of this disk. If the other nodes can

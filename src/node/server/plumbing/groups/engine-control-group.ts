@@ -3,7 +3,6 @@ import { memberMemoryShort } from "../../../admission.ts";
 import type { Engine } from "../../../engine/engine.ts";
 import type { GroupHost } from "../../../engine/consensus/group-host.ts";
 import { operationOptions } from "../../../engine/consensus/control-protocol.ts";
-import { capability, supports } from "../../../../core/kernel/feature-level.ts";
 import { limits } from "../../../../core/kernel/limits.ts";
 import type { MembershipChange, MembershipResult } from "../../../engine/consensus/membership-change.ts";
 import type { TransferResult } from "../../../engine/consensus/transfers.ts";
@@ -156,22 +155,15 @@ export class EngineControlGroup implements ControlGroup {
     return !this.engine.memory.allHaveRoom || this.engine.disk.isAnyRefusing;
   }
 
-  /**
-   * During a shortage of memory or disk space, new locks are still allowed within the {@link LockQuota}. Without
-   * `capability.lockQuota` they are all refused, because a node cannot report that its disk reserve is used up.
-   */
+  /** During a shortage of memory or disk space, new locks are still allowed within the {@link LockQuota}. */
   private refusalOfNewLocks(): ApiError | undefined {
     if (!this.isShort) return undefined;
     const { state, engine, lockQuota } = this;
-    const hasQuota =
-      supports(state.featureLevel, capability.lockQuota) && !engine.disk.isAnySpent && lockQuota.hasRoom(state.records);
+    const hasQuota = !engine.disk.isAnySpent && lockQuota.hasRoom(state.records);
     return hasQuota ? undefined : this.refusalOfNewData();
   }
 
-  /**
-   * The error for new work while a member is short of memory. Its code is `limit`, which clients of every release know
-   * and retry.
-   */
+  /** The error for new work while a member is short of memory. Its code is `limit`, which clients retry. */
   private memoryRefusal(): ApiError | undefined {
     const reports = this.engine.memory;
     if (reports.allHaveRoom) return undefined;

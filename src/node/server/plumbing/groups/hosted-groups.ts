@@ -11,7 +11,6 @@ import { firstShardConfiguration } from "../../../engine/shards/desired-placemen
 import type { ControlCommand, ControlResult } from "../../../../core/control/types.ts";
 import { roleIn } from "../../../../core/raft/configuration.ts";
 import { CONTROL_GROUP, type Configuration, type GroupId, type ReplicaId } from "../../../../core/raft/types.ts";
-import type { SnapshotMade } from "../../../engine/snapshots/snapshot-maker.ts";
 import { sleep } from "../base/promises.ts";
 import { type ControlGroup, GroupError } from "./control-group.ts";
 import { lostShard } from "./group-client.ts";
@@ -147,7 +146,6 @@ export class HostedGroups {
         isHere: () => isControl || (!host().isRelayed && roleIn(host().raft.configuration, self) !== "none"),
         leader: () => this.reachableLeader(host()),
         readBarrier: () => (isControl ? control.readBarrier() : this.readBarrier(host())),
-        take: (done) => host().takeSnapshot(done),
       };
     });
   }
@@ -226,6 +224,4 @@ export interface BackupSource {
   leader(): ReplicaId;
   /** Resolves when the local state covers all earlier acknowledged changes (rule R4). @throws {GroupError} */
   readBarrier(): Promise<unknown>;
-  /** Takes a snapshot of the applied state. */
-  take(done: SnapshotMade): void;
 }

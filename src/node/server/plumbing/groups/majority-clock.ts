@@ -5,7 +5,6 @@
  * A node queries its peers' clocks, and keeps each as an offset from its own monotonic clock. A step of its own wall
  * clock therefore has no effect, even before the next query.
  */
-import { capability } from "../../../../core/kernel/feature-level.ts";
 import type { ReplicaId } from "../../../../core/raft/types.ts";
 import type { Engine } from "../../../engine/engine.ts";
 import type { LoopComponent } from "../../../engine/loop-component.ts";
@@ -100,9 +99,7 @@ export class MajorityClock implements NodeClock {
     for (const peer of samples.keys()) if (!peers.has(peer)) samples.delete(peer);
     this.nodes = peers.size + 1;
     this.sortOffsets();
-    for (const peer of peers) {
-      if (engine.features.knows(peer, capability.clockProbes)) engine.send(peer, { type: "clock", id: nowMs });
-    }
+    for (const peer of peers) engine.send(peer, { type: "clock", id: nowMs });
     engine.wakeComponents();
   }
 

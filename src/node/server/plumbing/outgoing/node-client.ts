@@ -14,7 +14,7 @@ export interface NodeTarget extends Credentials {
   readonly relayTo?: string | undefined;
 }
 
-/** Uses HTTP and not the WebSocket, because nodes of earlier releases have no other transport. */
+/** Uses HTTP and not the WebSocket, because a single call needs no lasting connection, and only HTTP is relayed. */
 export function nodeTransport({ token, ca, relayTo }: Omit<NodeTarget, "url">): Transport {
   return httpTransport({ clock: systemClock, token, fetch: (url, init) => directFetch(url, init, { ca, relayTo }) });
 }

@@ -1,15 +1,8 @@
 import { ApiError } from "../../../../api/errors.ts";
-import { unreachable } from "../../../../core/kernel/assert.ts";
-import { capability } from "../../../../core/kernel/feature-level.ts";
-import { CONTROL_GROUP, type GroupId } from "../../../../core/raft/types.ts";
+import { BASE_LEVEL, isServed } from "../../../../core/kernel/feature-level.ts";
+import type { GroupId } from "../../../../core/raft/types.ts";
 import type { ShardCommand } from "../../../../core/shard/commands.ts";
-import {
-  decodeAnswer,
-  encodeQuery,
-  levelOfQuery,
-  type ShardAnswer,
-  type ShardQuery,
-} from "../../../../core/shard/queries.ts";
+import { decodeAnswer, encodeQuery, type ShardAnswer, type ShardQuery } from "../../../../core/shard/queries.ts";
 import type { ShardResult } from "../../../../core/shard/results.ts";
 import type { ShardMachine } from "../../../../core/shard/shard-machine.ts";
 import type { Engine } from "../../../engine/engine.ts";
@@ -23,7 +16,7 @@ import type { QueueShard } from "./shard-client.ts";
 /** A shard with this node's state machine for it, which may be empty or stale if the node is not a replica. */
 export interface HostedShard extends QueueShard {
   readonly machine: ShardMachine;
-  /** Whether this node is the shard's established leader. */
+  /** Whether this node is the shard's established leader, and the shard has reached the base level. */
   leads(): boolean;
   /** True if this node has no replica. */
   isOutside(): boolean;
@@ -41,17 +34,14 @@ export function hostShard(engine: Engine, groups: HostedGroups, group: GroupId, 
       return stopped === undefined ? undefined : stoppedError(stopped);
     },
   });
-  const control = new GroupClient<never, unknown>(engine, CONTROL_GROUP, {
-    optionsOf: unreachable,
-    stoppedError: () => undefined,
-  });
-  const reader = new ShardReader(client, machine, control);
+  const reader = new ShardReader(client, machine);
   const gates = new Map<number, LevelGate>();
   const addGate = (level: number): LevelGate => {
     const gate = new LevelGate({
       isKnown: () => reader.knownLevel >= level,
       confirm: () => reader.hasLevel(level),
       isBlocked: () => engine.features.hasNodeBelow(level),
+      overdueError: () => (level === BASE_LEVEL ? notServing(group) : notReported()),
     });
     gates.set(level, gate);
     return gate;
@@ -62,25 +52,36 @@ export function hostShard(engine: Engine, groups: HostedGroups, group: GroupId, 
     machine,
     read: (query) => reader.read(query),
     readLocally: (query) =>
-      client.host.isRelayed ? undefined : machine.query(query, client.host.raft.leaseTime.nowMs),
+      client.host.isRelayed || !isServed(machine.featureLevel)
+        ? undefined
+        : machine.query(query, client.host.raft.leaseTime.nowMs),
     hasLevel: (level) => reader.hasLevel(level),
     awaitLevel: (level) => (gates.get(level) ?? addGate(level)).pass(),
-    leads: () => engine.group(group)?.raft.established === true,
+    leads: () => engine.group(group)?.raft.established === true && isServed(machine.featureLevel),
     isOutside: () => client.host.isOutside,
     isElsewhere: () => client.host.isRelayed,
     leaseTimeMs: () => Math.max(client.host.raft.leaseTime.nowMs, machine.leaseTimeMs),
   };
 }
 
+function notServing(shard: GroupId): ApiError {
+  const message = `Queue shard ${shard} does not serve yet. The request had no effect: retry, and start any missing nodes.`;
+  return new ApiError("no_leader", { message, details: { shard } });
+}
+
+function notReported(): ApiError {
+  const message =
+    "This feature needs every node to report its version once: start or remove the missing nodes, and remove any --hold-level.";
+  return new ApiError("feature_level", { message });
+}
+
 /** Reads a shard's state from the local replica if there is one, otherwise from the shard's leader. */
 class ShardReader {
   private level = 0;
 
-  /** @param control used only to read the control group's feature level, which every node is known to support */
   constructor(
     private readonly client: GroupClient<ShardCommand, ShardResult>,
     private readonly machine: ShardMachine,
-    private readonly control: GroupClient<never, unknown>,
   ) {}
 
   async read(query: ShardQuery): Promise<ShardAnswer> {
@@ -106,33 +107,17 @@ class ShardReader {
   /**
    * Feature levels only rise, so a local level that is high enough settles the question. A lower one must be confirmed
    * by a linearizable read (rule R7). Otherwise a restarted node that has not replayed its log yet would see the
-   * initial level, and drop the reason of a nack.
+   * initial level.
    */
   async hasLevel(level: number): Promise<boolean> {
     if (this.knownLevel >= level) return true;
-    if (this.client.host.isOutside && !(await this.clusterHas(capability.queueCorrections))) return false;
     const answer = await this.read({ type: "level" });
     if (answer.type === "level") this.level = Math.max(this.level, answer.level);
     return this.level >= level;
   }
 
-  /** Whether every node supports the feature level. */
-  private async clusterHas(level: number): Promise<boolean> {
-    const { control } = this;
-    if (control.host.machine.featureLevel < level) await control.readBarrier();
-    return control.host.machine.featureLevel >= level;
-  }
-
-  /** Sends the query to the shard's leader, which may run an older release. */
+  /** Sends the query to the shard's leader. */
   private async query(query: ShardQuery): Promise<ShardAnswer> {
-    const isKnown = await this.clusterHas(Math.max(capability.queueCorrections, levelOfQuery(query)));
-    return decodeAnswer(await this.client.query(encodeQuery(isKnown ? query : downgradeQuery(query))));
+    return decodeAnswer(await this.client.query(encodeQuery(query)));
   }
-}
-
-/** Rewrites the query in a form that every release can decode. @throws {ApiError} if it has no such form */
-function downgradeQuery(query: ShardQuery): ShardQuery {
-  if (query.type === "messages") return { ...query, withReasons: false };
-  if (levelOfQuery(query) > 0) throw new ApiError("feature_level");
-  return query;
 }

@@ -2,11 +2,11 @@ import { ApiError, badField } from "../../../../api/errors.ts";
 import { shownName } from "../../../../api/names.ts";
 import { type QueueFailure, QueueError } from "./errors.ts";
 import { assert } from "../../../../core/kernel/assert.ts";
-import { capability, supports } from "../../../../core/kernel/feature-level.ts";
+import { BASE_LEVEL } from "../../../../core/kernel/feature-level.ts";
 import type { Declared, PlainCommand, ShardCommand } from "../../../../core/shard/commands.ts";
 import type { ShardRefusal } from "../../../../core/tenant/results.ts";
 import type { ShardResult } from "../../../../core/shard/results.ts";
-import type { ShardAnswer, ShardQuery } from "../../../../core/shard/queries.ts";
+import { type ShardAnswer, type ShardQuery, levelOfQuery } from "../../../../core/shard/queries.ts";
 import type { RequestId } from "../../../../core/queue/types.ts";
 import type { NumberedCommand } from "../../../../core/shard/request-ids.ts";
 import type { GroupId } from "../../../../core/raft/types.ts";
@@ -21,7 +21,6 @@ export interface QueueShard {
    * A linearizable read: the answer reflects every write that was acknowledged before the call (rule R4).
    *
    * @throws {GroupError}
-   * @throws {ApiError} `feature_level`
    */
   read(query: ShardQuery): Promise<ShardAnswer>;
   /**
@@ -31,12 +30,11 @@ export interface QueueShard {
   /** Whether the shard has reached a feature level. @throws {GroupError} */
   hasLevel(level: number): Promise<boolean>;
   /**
-   * Waits until the shard has reached `level`, which is at least `capability.requestIds`. A shard that always has such
-   * levels omits this method.
+   * Waits until the shard has reached `level`. A shard that has every level from its start omits this method.
    *
    * @returns undefined if the level is known to be reached, so that the caller need not await
    * @throws {GroupError}
-   * @throws {ApiError} `feature_level`
+   * @throws {ApiError} `feature_level`, or `no_leader` if the shard stays below the base level
    */
   awaitLevel?(level: number): Promise<void> | undefined;
 }
@@ -53,10 +51,9 @@ export async function submit<Command extends PlainCommand, Result>(
   id?: RequestId,
 ): Promise<Result> {
   const command = { type: declared.type, ...fields } as unknown as Command;
-  const level = Math.max(declared.levelOf(command), id === undefined ? 0 : capability.requestIds);
   let result: ShardResult;
   try {
-    const waiting = passLevel(shard, level);
+    const waiting = passLevel(shard, declared.levelOf(command));
     if (waiting !== undefined) await waiting;
     const sent: ShardCommand =
       id === undefined ? command : { type: "numbered", id, command: command as NumberedCommand["command"] };
@@ -71,15 +68,12 @@ export async function submit<Command extends PlainCommand, Result>(
 }
 
 /**
- * Ensures that the shard has reached a feature level before a command is submitted. A shard would skip a command of a
- * higher level as undecodable, and never answer it (rule R7).
+ * Ensures that the shard has reached a feature level, and at least the base level, before a command or a query is sent.
+ * A shard would skip a command of a higher level as undecodable, and never answer it (rule R7). That includes a new
+ * shard whose leader runs 0.7.0, which takes commands before it has raised the level.
  */
 function passLevel(shard: QueueShard, level: number): Promise<void> | undefined {
-  if (level <= capability.membership) return undefined;
-  if (supports(level, capability.requestIds)) return shard.awaitLevel?.(level);
-  return shard.hasLevel(level).then((isReached) => {
-    if (!isReached) throw new ApiError("feature_level");
-  });
+  return shard.awaitLevel?.(Math.max(BASE_LEVEL, level));
 }
 
 /** @throws {QueueError} */
@@ -88,19 +82,18 @@ export async function queryShard<T extends ShardAnswer["type"]>(
   query: ShardQuery,
   type: T,
 ): Promise<Extract<ShardAnswer, { type: T }>> {
+  const waiting = passLevel(shard, levelOfQuery(query));
+  if (waiting !== undefined) await waiting.catch(rethrow);
   const answer = await shard.read(query).catch(rethrow);
   assert(answer.type === type, `expected the answer ${type}, got ${answer.type}`);
   return answer as Extract<ShardAnswer, { type: T }>;
 }
 
 /** @throws {QueueError} */
-export function hasLevel(shard: QueueShard, level: number): Promise<boolean> {
+export async function hasLevel(shard: QueueShard, level: number): Promise<boolean> {
+  // A new shard rises in one step to the highest level that the nodes support. Wait for that step.
+  await passLevel(shard, BASE_LEVEL)?.catch(rethrow);
   return shard.hasLevel(level).catch(rethrow);
-}
-
-/** @throws {QueueError} @throws {ApiError} `feature_level` */
-export async function reachLevel(shard: QueueShard, level: number): Promise<void> {
-  await passLevel(shard, level)?.catch(rethrow);
 }
 
 /** Converts a {@link GroupError} to a {@link QueueError}. Other errors pass through. */

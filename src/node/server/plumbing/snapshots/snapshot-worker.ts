@@ -11,7 +11,6 @@ import { DirectoryReads } from "../../../io/disk/directory-reads.ts";
 import { SnapshotDirectory } from "../../../io/disk/snapshot-directory.ts";
 import { SqliteCheckpoints } from "../../../io/sqlite/checkpoints.ts";
 import { blockingCollector, GarbageLimit } from "../../../io/garbage-limit.ts";
-import { capability, supports } from "../../../../core/kernel/feature-level.ts";
 import type { Snapshot } from "../../../../core/raft/types.ts";
 import { ExcerptReader } from "../../../../core/wal/entry-source.ts";
 import { type GroupKind, machineOf, openCheckpoints } from "../groups/group-kinds.ts";
@@ -67,9 +66,7 @@ self.onmessage = ({ data }: MessageEvent<WorkerOrder>): void => {
   const order = loaded === undefined ? data.order : { ...data.order, base: undefined };
   const machine = loaded ?? machineOf(kind, snapshotDirectory);
   const files = new SnapshotDirectory(snapshotDirectory);
-  const checkpoints = openCheckpoints(
-    new SqliteCheckpoints(snapshotDirectory, () => supports(machine.featureLevel, capability.boundedRestarts)),
-  );
+  const checkpoints = openCheckpoints(new SqliteCheckpoints(snapshotDirectory, true));
   const reads = new DirectoryReads(logDirectory);
   const entries = new ExcerptReader(reads, order.excerpt, (name) => `${logDirectory}/${name}`);
   const pace = pacer(data);

@@ -19,8 +19,8 @@ function covers(certificate: X509Certificate, given: string): boolean {
 }
 
 /**
- * The host to advertise. Up to release 0.4.0, Kubernetes pods advertised their name without the namespace, so an
- * existing certificate may cover only that short name.
+ * The host to advertise. An existing certificate may cover only a Kubernetes pod's short name, which lacks the
+ * namespace.
  */
 export function coveredHost(certificate: X509Certificate, host: string): string {
   const short = host.replace(/(?<=-nodes)\.[^.]+\.svc$/, "");

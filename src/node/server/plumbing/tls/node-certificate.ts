@@ -64,8 +64,7 @@ export function readNodeCertificate(path: string, nodeId: string, nowMs: number 
     const fault = validityFault(each, nowMs, renewalAdvice(path));
     if (fault !== undefined) throw new StartError(`The ${each.ca ? "CA " : ""}certificate in ${path} ${fault.text}.`);
   }
-  // Only a directory gets this check. Earlier releases started with a single file that fails it, and an upgrade must
-  // not break those nodes.
+  // Only a directory gets this check. An existing single file may fail it, and an upgrade must not stop its node.
   const unmet = isDirectory ? unmetPeerNeed(certificate) : undefined;
   if (unmet !== undefined) throw refusal("has a certificate that peers would refuse", `Get one with ${unmet}.`);
   const presented = [certificate, ...issuers.filter((each) => !isRoot(each))];

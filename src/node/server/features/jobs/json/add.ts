@@ -11,7 +11,7 @@ import { encodeJson, toBullmqOptions } from "./options.ts";
 export function addOperations(register: Register, open: OpenJobQueue, admit: () => void): void {
   register(addJob, async (input, context) => {
     const request = requestOf(addJob, input, context);
-    const queue = await open(input.queue);
+    const queue = open(input.queue);
     const job = toNewJob(queue, input, "data");
     admit();
     const { ids, after } = await add(queue, [job], request);
@@ -20,7 +20,7 @@ export function addOperations(register: Register, open: OpenJobQueue, admit: () 
 
   register(addJobs, async (input, context) => {
     const request = requestOf(addJobs, input, context);
-    const queue = await open(input.queue);
+    const queue = open(input.queue);
     const jobs = input.jobs.map((job, at) => toNewJob(queue, job, `jobs.${at}.data`));
     admit();
     return { queue: queue.key, ...(await add(queue, jobs, request)) };

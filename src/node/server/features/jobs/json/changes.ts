@@ -24,7 +24,7 @@ export function changeOperations(register: Register, open: OpenJobQueue): void {
   register(setJobData, async (input, context) => {
     const { id, data } = input;
     checkSize("data", data.bytes.length, "maxJobBytes");
-    const queue = await open(input.queue);
+    const queue = open(input.queue);
     const { result, memo } = await queue.runOn(
       { type: "setData", id, data: data.bytes },
       input.if_version,
@@ -39,7 +39,7 @@ export function changeOperations(register: Register, open: OpenJobQueue): void {
     const { id } = input;
     const row = encodeText(input.row);
     checkSize("row", row.length, "maxJobNoteBytes");
-    const queue = await open(input.queue);
+    const queue = open(input.queue);
     const { job } = await queue.query({ type: "job", id });
     const options: BullmqOptions = job === undefined ? {} : decodeObject(job.view.options);
     const keep = toCount(options.keepLogs) || undefined;
@@ -50,7 +50,7 @@ export function changeOperations(register: Register, open: OpenJobQueue): void {
 
   for (const operation of [pauseJobs, resumeJobs]) {
     register(operation, async (input, context) => {
-      const queue = await open(input.queue);
+      const queue = open(input.queue);
       const paused = operation === pauseJobs;
       if (!paused && !(await queue.exists())) return { queue: queue.key, paused };
       await queue.run({ type: "pause", paused }, requestOf(operation, input, context));
@@ -63,7 +63,7 @@ function stateOperations(register: Register, open: OpenJobQueue): void {
   register(retryJob, async (input, context) => {
     const { id, reset_attempts: resets } = input;
     const request = requestOf(retryJob, input, context);
-    const queue = await open(input.queue);
+    const queue = open(input.queue);
     for (const state of ["failed", "completed"] as const) {
       const command = { type: "retry", id, state, lifo: false, resetsMade: resets, resetsStarted: resets } as const;
       const { result } = await queue.runOn(command, input.if_version, request);
@@ -74,7 +74,7 @@ function stateOperations(register: Register, open: OpenJobQueue): void {
 
   register(promoteJob, async (input, context) => {
     const { id } = input;
-    const queue = await open(input.queue);
+    const queue = open(input.queue);
     const { result } = await queue.runOn(
       { type: "promote", id },
       input.if_version,
@@ -86,7 +86,7 @@ function stateOperations(register: Register, open: OpenJobQueue): void {
 
   register(cancelJob, async (input, context) => {
     const { id, reason } = input;
-    const queue = await open(input.queue);
+    const queue = open(input.queue);
     const { result } = await queue.runOn(
       { type: "cancel", id, reason },
       input.if_version,
@@ -97,7 +97,7 @@ function stateOperations(register: Register, open: OpenJobQueue): void {
   });
 
   register(removeJob, async (input, context) => {
-    const queue = await open(input.queue);
+    const queue = open(input.queue);
     await remove(queue, input, requestOf(removeJob, input, context));
     return { queue: queue.key, id: input.id, status: "removed" as const };
   });

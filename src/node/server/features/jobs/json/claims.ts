@@ -42,7 +42,7 @@ export function claimOperation(register: Register, open: OpenJobQueue, log: Logg
   const logged = new Set<string>();
   register(claimJobs, async (input, context) => {
     const request = requestOf(claimJobs, input, context);
-    const queue = await open(input.queue);
+    const queue = open(input.queue);
     const poll = new Poll(queue, input, input.wait > 0 ? context.signal : undefined);
     const held = await poll.run(request);
     for (const warning of poll.warnings.difference(logged)) {

@@ -68,7 +68,7 @@ class RequestHash extends Hash {
   }
 }
 
-/** One job queue, as the handlers of the JSON API use it. Its shard has `capability.jobApi`. */
+/** One job queue, as the handlers of the JSON API use it. */
 export class JobQueue {
   readonly prefix: string;
   readonly name: string;
@@ -220,8 +220,8 @@ export class JobQueue {
   }
 }
 
-/** @throws {ApiError} `feature_level`, or if the cluster keeps no jobs */
-export type OpenJobQueue = (key: string) => Promise<JobQueue>;
+/** @throws {ApiError} if the cluster keeps no jobs */
+export type OpenJobQueue = (key: string) => JobQueue;
 
 type SizeLimit = "maxJobBytes" | "maxJobNoteBytes";
 

@@ -1,5 +1,3 @@
-import { splitQueueKey } from "../../../../../core/jobs/fields.ts";
-import { capability } from "../../../../../core/kernel/feature-level.ts";
 import type { Register } from "../../../plumbing/handlers/handler.ts";
 import type { SearchPacer } from "../../../plumbing/search/pacer.ts";
 import type { NodeContext } from "../../../plumbing/subsystem/subsystem.ts";
@@ -20,10 +18,7 @@ type JsonJobDependencies = Pick<JobDependencies, "shards" | "admit"> &
 
 /** Jobs as JSON, for any language. These handlers send the commands that `mufakat/bullmq` sends. */
 export function jsonJobOperations(register: Register, { shards, admit, clock, log, pacer }: JsonJobDependencies): void {
-  const open: OpenJobQueue = async (key) => {
-    await shards().reachLevel(splitQueueKey(key).prefix, capability.jobApi);
-    return new JobQueue(shards(), clock, key);
-  };
+  const open: OpenJobQueue = (key) => new JobQueue(shards(), clock, key);
   addOperations(register, open, admit);
   readOperations(register, open, new Outcomes());
   statsOperation(register, open);

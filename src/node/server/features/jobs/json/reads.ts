@@ -7,7 +7,7 @@ import { showJob, showJson, showVersion } from "./views.ts";
 
 export function readOperations(register: Register, open: OpenJobQueue, outcomes: Outcomes): void {
   register(getJob, async ({ queue: key, id, wait, after }, context) => {
-    const queue = await open(key);
+    const queue = open(key);
     const found = await outcomes.wait(queue, id, after, wait, wait > 0 ? context.signal : undefined);
     if (found === undefined) throw queue.notFound(id);
     if ("view" in found) {
@@ -27,14 +27,14 @@ export function readOperations(register: Register, open: OpenJobQueue, outcomes:
   });
 
   register(readJobLogs, async ({ queue: key, id, after, limit }) => {
-    const queue = await open(key);
+    const queue = open(key);
     const { rows, total } = await queue.query({ type: "logs", id, ...ranksOf(after, limit) });
     if (total === 0) await demandJob(queue, id);
     return { queue: key, id, rows: rows.map(decodeText), ...pageEnd(after, rows.length, total) };
   });
 
   register(listJobChildren, async ({ queue: key, id, kind, after, limit }) => {
-    const queue = await open(key);
+    const queue = open(key);
     const answer = await queue.query({ type: "children", id, kind, ...ranksOf(after, limit) });
     if (answer.total === 0) await demandJob(queue, id);
     const children = answer.children.map(({ key: child, value }) => ({

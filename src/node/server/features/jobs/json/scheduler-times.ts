@@ -37,7 +37,7 @@ export function zoneOf(options: BullmqOptions, addedMs: number): string | undefi
   const { repeat = {}, prevMillis: dueMs = 0, computedIn } = options;
   if (computedIn === BY_REPEAT_STRATEGY) return undefined;
   if (computedIn !== undefined && isZone(computedIn)) return computedIn;
-  // Jobs that came from Redis or from an earlier release do not say how their time was computed, so check that time.
+  // Jobs that came from Redis, and old stored jobs, do not say how their time was computed, so check that time.
   const zone = repeat.tz || Intl.DateTimeFormat().resolvedOptions().timeZone;
   try {
     const isSame = [dueMs - 1, addedMs].some((afterMs) => nextTimeOf(repeat, zone, afterMs) === dueMs);

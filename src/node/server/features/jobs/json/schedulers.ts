@@ -24,7 +24,7 @@ type Iteration = Omit<CommandOf<"advanceScheduler">, "type" | "queue" | "produce
 
 export function schedulerOperations(register: Register, open: OpenJobQueue): void {
   register(setJobScheduler, async (input, context) => {
-    const queue = await open(input.queue);
+    const queue = open(input.queue);
     const command = toSetCommand(input, queue.clock.wallMs());
     const { result } = await queue.run(command, requestOf(setJobScheduler, input, context));
     if (result.type !== "scheduled") {
@@ -36,7 +36,7 @@ export function schedulerOperations(register: Register, open: OpenJobQueue): voi
 
   register(removeJobScheduler, async (input, context) => {
     const { scheduler: id } = input;
-    const queue = await open(input.queue);
+    const queue = open(input.queue);
     const { result } = await queue.run({ type: "removeScheduler", id }, requestOf(removeJobScheduler, input, context));
     if (result.type === "count" && result.count > 0)
       return { queue: queue.key, scheduler: id, status: "removed" as const };
@@ -46,9 +46,11 @@ export function schedulerOperations(register: Register, open: OpenJobQueue): voi
   });
 
   register(listJobSchedulers, async ({ queue: key, after, limit }) => {
-    const { schedulers, total } = await (
-      await open(key)
-    ).query({ type: "schedulers", id: undefined, ...ranksOf(after, limit) });
+    const { schedulers, total } = await open(key).query({
+      type: "schedulers",
+      id: undefined,
+      ...ranksOf(after, limit),
+    });
     return { queue: key, schedulers: schedulers.map(showScheduler), ...pageEnd(after, schedulers.length, total) };
   });
 }

@@ -40,7 +40,7 @@ interface Step extends Progress {
 type BulkReply = OperationOutput<typeof removeMatchingJobs>;
 
 export function searchOperations(register: Register, open: OpenJobQueue, pacer: SearchPacer): void {
-  const begin = async (input: JobSearchInput): Promise<Search> => new Search(await open(input.queue), input, pacer);
+  const begin = async (input: JobSearchInput): Promise<Search> => new Search(open(input.queue), input, pacer);
 
   register(browseJobs, async (input) => (await begin(input)).findJobs(input.limit));
   register(searchJobs, async (input) => (await begin(input)).findJobs(input.limit));

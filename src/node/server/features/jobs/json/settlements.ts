@@ -39,7 +39,7 @@ export function settlementOperations(register: Register, open: OpenJobQueue): vo
   register(completeJob, async (input, context) => {
     const value = input.result?.bytes ?? encodeText("null");
     checkSize("result", value.length, "maxJobBytes");
-    const queue = await open(input.queue);
+    const queue = open(input.queue);
     return settle(queue, input, requestOf(completeJob, input, context, true), ({ job }, wallMs) => ({
       command: finish(job, input.token, "completed", value, wallMs),
       outcome: { state: "completed" },
@@ -48,13 +48,13 @@ export function settlementOperations(register: Register, open: OpenJobQueue): vo
 
   register(failJob, async (input, context) => {
     const request = requestOf(failJob, input, context, true);
-    return settle(await open(input.queue), input, request, (attempt, wallMs) => afterFailure(attempt, input, wallMs));
+    return settle(open(input.queue), input, request, (attempt, wallMs) => afterFailure(attempt, input, wallMs));
   });
 
   register(releaseJob, async (input, context) => {
     const { id, token, delay: delayMs } = input;
     const unchanged = { failedReason: undefined, stacktrace: undefined, countsAttempt: false, next: undefined };
-    return settle(await open(input.queue), input, requestOf(releaseJob, input, context, true), (attempt, wallMs) =>
+    return settle(open(input.queue), input, requestOf(releaseJob, input, context, true), (attempt, wallMs) =>
       // Skip the delay if the job has a pending cancellation, because only `giveBack` turns that into a failure.
       delayMs === 0 || attempt.cancellation !== undefined
         ? { command: { type: "giveBack", id, token }, outcome: { state: "waiting" } }
@@ -65,7 +65,7 @@ export function settlementOperations(register: Register, open: OpenJobQueue): vo
   register(extendJob, async (input, context) => {
     const { id, token, progress } = input;
     checkSize("progress", progress?.bytes.length ?? 0, "maxJobNoteBytes");
-    const queue = await open(input.queue);
+    const queue = open(input.queue);
     const command = { type: "extend", locks: [{ id, token }], lockMs: input.visibility } as const;
     const { result } = await queue.run(command, requestOf(extendJob, input, context, true));
     if (result.type !== "ids" || result.ids.length > 0) throw staleAttempt();

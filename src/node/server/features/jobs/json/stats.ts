@@ -5,7 +5,7 @@ import type { OpenJobQueue } from "./job-queue.ts";
 
 export function statsOperation(register: Register, open: OpenJobQueue): void {
   register(jobQueueStatistics, async ({ queue: key }) => {
-    const queue = await open(key);
+    const queue = open(key);
     const stats = await queue.query({ type: "stats", wallMs: queue.clock.wallMs() });
     const { rateMax: max, rateMs } = stats;
     // A worker's stored name is `PREFIX:BASE64:w:NAME`, as in BullMQ. The second word of its id identifies its process.

@@ -16,7 +16,7 @@ import { type Batch, readPage } from "../paging.ts";
 import { ApiError } from "../../../../../api/errors.ts";
 import { assert } from "../../../../../core/kernel/assert.ts";
 import { capability } from "../../../../../core/kernel/feature-level.ts";
-import { NO_BOUNDS, type QueueBounds } from "../../../../../core/queue/bounds.ts";
+import type { QueueBounds } from "../../../../../core/queue/bounds.ts";
 import { withAttributes } from "../../../../../core/queue/message-attributes.ts";
 import { configure, pause, setDefaultBounds } from "../../../../../core/queue/configure.ts";
 import { deleteQueue, purgeAll } from "../../../../../core/queue/delete.ts";
@@ -24,9 +24,9 @@ import { endMoveTask, ONE_TASK, startMoveTask } from "../../../../../core/queue/
 import { publish, send } from "../../../../../core/queue/publish.ts";
 import { purge, redrive } from "../../../../../core/queue/purge.ts";
 import { setRecord } from "../../../../../core/queue/queue-record.ts";
-import { receive, receiveRuns, receiveSqs } from "../../../../../core/queue/receive.ts";
+import { receive, receiveSqs } from "../../../../../core/queue/receive.ts";
 import { removeSchedule, setSchedule } from "../../../../../core/queue/schedules.ts";
-import { giveBack, hasReason, settle } from "../../../../../core/queue/settle.ts";
+import { giveBack, settle } from "../../../../../core/queue/settle.ts";
 import { ackLate, dropMessage, dropMessageIn, redriveMessage } from "../../../../../core/queue/single.ts";
 import { subscribe, subscribeWithReport } from "../../../../../core/queue/subscribe.ts";
 import type { TakenMessage } from "../../../../../core/queue/results.ts";
@@ -48,8 +48,8 @@ import type {
   SettlementResult,
   WorkerView,
 } from "../../../../../core/queue/types.ts";
-import { endsOf, idOf, numberOf, storesReasons, storesReports, viewOf } from "./shard-messages.ts";
-import { hasLevel, queryShard, type QueueShard, reachLevel, submit } from "../../../plumbing/shards/shard-client.ts";
+import { endsOf, idOf, numberOf, viewOf } from "./shard-messages.ts";
+import { hasLevel, queryShard, type QueueShard, submit } from "../../../plumbing/shards/shard-client.ts";
 import { searchShard } from "./shard-search.ts";
 
 export interface EmbeddedQueuesDependencies {
@@ -85,18 +85,14 @@ export class EmbeddedQueues implements QueueBackend {
   };
   private readonly records: QueueRecords = {
     describe: async (queue) => {
-      await reachLevel(this.shard(queue), capability.sqs);
       const { record, isUsed, firstClusterId, view } = await this.commands.query({ type: "record", queue }, "record");
       return { record, isUsed, firstClusterId, settings: view.settings, statistics: this.statisticsOf(view) };
     },
-    hasLevel: (queue, level) => hasLevel(this.shard(queue), level),
     setRecord: async (queue, version, record, changes, options) =>
       (await this.commands.execute(setRecord, { queue, version, record, changes }, options)).count > 0,
     names: async ({ prefix, after, limit, deadLetterQueue }) => {
-      const replies = this.deps.shards.map(async (shard) => {
-        await reachLevel(shard, capability.sqs);
-        return (await queryShard(shard, { type: "recorded", prefix, after, limit, deadLetterQueue }, "names")).names;
-      });
+      const query = { type: "recorded", prefix, after, limit, deadLetterQueue } as const;
+      const replies = this.deps.shards.map(async (shard) => (await queryShard(shard, query, "names")).names);
       return (await Promise.all(replies)).flat().sort().slice(0, limit);
     },
     send: (queue, messages) => this.put(send, queue, messages),
@@ -115,13 +111,9 @@ export class EmbeddedQueues implements QueueBackend {
     },
     cancelMoveTask: async (queue, task) =>
       (await this.commands.execute(endMoveTask, { queue, task, end: "cancelled" })).count > 0,
-    moveTasks: async (queue) => {
-      await reachLevel(this.shard(queue), capability.messageMoves);
-      return (await this.commands.query({ type: "moveTasks", queue }, "moveTasks")).tasks;
-    },
+    moveTasks: async (queue) => (await this.commands.query({ type: "moveTasks", queue }, "moveTasks")).tasks,
     purgeAll: async (queue, options) => (await this.commands.execute(purgeAll, { queue }, options)).count,
     delete: async (queue, options) => (await this.commands.execute(deleteQueue, { queue }, options)).count,
-    receiveRuns: (queue, request, options) => this.take(receiveRuns, queue, request, options),
     receiveSqs: (queue, request, options) => this.take(receiveSqs, queue, request, options),
     ackLate: async (queue, receipts) => {
       const isOwn = ownedBy(this.shard(queue), queue);
@@ -157,7 +149,7 @@ export class EmbeddedQueues implements QueueBackend {
     const nonce = this.deps.nonce();
     const fields = { queue, subscription, epoch, max, waitMs, visibilityMs, nonce, acks, held };
     const result =
-      report !== undefined && (await storesReports(shard))
+      report !== undefined
         ? await submit(shard, subscribeWithReport, { ...fields, report }, options)
         : await submit(shard, subscribe, fields, options);
     return {
@@ -188,14 +180,7 @@ export class EmbeddedQueues implements QueueBackend {
     const isOwn = ownedBy(shard, queue);
     const own = receipts.filter(isOwn);
     if (own.length === 0) return receipts.map(() => "unknown_receipt");
-    // Drop the nack's reason if the shard's feature level cannot store it yet.
-    const dropsReason =
-      settlement.type === "nack" &&
-      hasReason(settlement) &&
-      options.requestId === undefined &&
-      !(await storesReasons(shard));
-    const taken = dropsReason ? { ...settlement, reason: undefined } : settlement;
-    const { ends } = await this.commands.execute(settle, { queue, receipts: own, settlement: taken }, options);
+    const { ends } = await this.commands.execute(settle, { queue, receipts: own, settlement }, options);
     return endsOf(receipts, isOwn, ends);
   }
 
@@ -215,7 +200,6 @@ export class EmbeddedQueues implements QueueBackend {
   }
 
   async workers(queue: string): Promise<readonly WorkerView[]> {
-    await reachLevel(this.shard(queue), capability.namedWorkers);
     return (await this.commands.query({ type: "workers", queue }, "workers")).workers;
   }
 
@@ -236,18 +220,14 @@ export class EmbeddedQueues implements QueueBackend {
   }
 
   defaultBounds(): Promise<readonly QueueBounds[]> {
-    const replies = this.deps.shards.map(async (shard) => {
-      if (!(await hasLevel(shard, capability.queueBounds))) return NO_BOUNDS;
-      return (await queryShard(shard, { type: "defaultBounds" }, "defaultBounds")).bounds;
-    });
+    const query = { type: "defaultBounds" } as const;
+    const replies = this.deps.shards.map(async (shard) => (await queryShard(shard, query, "defaultBounds")).bounds);
     return Promise.all(replies);
   }
 
   async setDefaultBounds({ maxMessages, maxBytes }: Partial<QueueBounds>, options?: ChangeOptions): Promise<void> {
     const { shards } = this.deps;
-    // Read from all shards first. If one is down or below the feature level, the request then fails before any shard
-    // changes.
-    await Promise.all(shards.map((shard) => reachLevel(shard, capability.queueBounds)));
+    // Read from all shards first. If one is down, the request then fails before any shard changes.
     await this.defaultBounds();
     const ends = await Promise.allSettled(
       shards.map((shard) => submit(shard, setDefaultBounds, { maxMessages, maxBytes }, { sender: options?.sender })),
@@ -339,7 +319,7 @@ export class EmbeddedQueues implements QueueBackend {
   }
 
   private async take(
-    command: typeof receive | typeof receiveRuns | typeof receiveSqs,
+    command: typeof receive | typeof receiveSqs,
     queue: string,
     { max, waitMs, visibilityMs, takesRuns }: ReceiveRequest & { readonly takesRuns?: boolean },
     { signal }: QueryOptions = {},

@@ -1,6 +1,5 @@
 import type { JsonBytes } from "../../../../../api/json-text.ts";
 import { assert } from "../../../../../core/kernel/assert.ts";
-import { capability, supports } from "../../../../../core/kernel/feature-level.ts";
 import { limits } from "../../../../../core/kernel/limits.ts";
 import { contentsOf, countFitting, exceededBound, type QueueContents } from "../../../../../core/queue/bounds.ts";
 import { withAttributes } from "../../../../../core/queue/message-attributes.ts";
@@ -9,7 +8,6 @@ import { endMoveTask } from "../../../../../core/queue/move-tasks.ts";
 import { beginMove, finishMove, offerMove } from "../../../../../core/queue/moves.ts";
 import type { DueMove } from "../../../../../core/queue/reader.ts";
 import type { ShardMachine } from "../../../../../core/shard/shard-machine.ts";
-import { dropMoved } from "../../../../../core/queue/single.ts";
 import type { NewMessage } from "../../../../../core/queue/types.ts";
 import type { StoredMessageView } from "../../../../../core/queue/views.ts";
 import type { QueueBackend, QueueRecords } from "../backend.ts";
@@ -20,13 +18,13 @@ import { idOf } from "./shard-messages.ts";
 import { type QueueShard, submit } from "../../../plumbing/shards/shard-client.ts";
 
 export interface MovedShard extends QueueShard {
-  readonly machine: Pick<ShardMachine, "queues" | "featureLevel">;
+  readonly machine: Pick<ShardMachine, "queues">;
   /** Whether this node leads the shard and has applied all earlier entries. */
   leads(): boolean;
 }
 
 export interface MoveDependencies {
-  readonly backend: Pick<QueueBackend, "publish" | "capabilities">;
+  readonly backend: Pick<QueueBackend, "capabilities">;
   readonly wallMs: () => number;
   /** Whether the nodes have memory and disk space for further messages. */
   readonly hasRoom: () => boolean;
@@ -88,8 +86,6 @@ export class MoveSteps {
     if ("move" in due) return this.finish(shard, due.queue, due.move);
     this.underWay.delete(due.queue);
     if ("task" in due) return this.advance(shard, due.queue, due.task);
-    if (!supports(shard.machine.featureLevel, capability.messageMoves))
-      return this.publishAndDrop(shard, due.queue, due.target);
     if (this.full.has(due.target)) return false;
     const letters = shard.machine.queues.messages(due.queue, "dead", 0, limits.maxMoveMessages);
     return this.begin(shard, due.queue, due.target, 0, letters);
@@ -217,20 +213,6 @@ export class MoveSteps {
     const letters = page.filter((_, at) => targets[at] === target);
     return this.begin(shard, queue, target, task.id, letters);
   }
-
-  /**
-   * Moves dead letters on a shard below `capability.messageMoves`, by publishing them to the target and then dropping
-   * them. If that is interrupted, only the target's dedupe window prevents duplicates.
-   */
-  private async publishAndDrop(shard: MovedShard, queue: string, target: string): Promise<boolean> {
-    if ((await this.records.describe(target)).record === undefined) return false;
-    const letters = shard.machine.queues.messages(queue, "dead", 0, limits.maxMoveMessages);
-    const all = letters.map((letter) => asDeadLetter(queue, idOf(shard, letter.message), letter, false));
-    const moved = fitting(all, limits.maxBodyBytes);
-    if (moved.length === 0) return false;
-    await this.deps.backend.publish(target, moved);
-    return (await submit(shard, dropMoved, { queue, messages: letters.slice(0, moved.length) })).count > 0;
-  }
 }
 
 function bytesOf(messages: readonly { readonly body: Uint8Array }[]): number {
@@ -244,7 +226,7 @@ function arrivalOf(
   letter: StoredMessageView,
 ): { readonly message: NewMessage; readonly reason: string | undefined } {
   return task === 0
-    ? { message: asDeadLetter(queue, idOf(shard, letter.message), letter, true), reason: letter.reason }
+    ? { message: asDeadLetter(queue, idOf(shard, letter.message), letter), reason: letter.reason }
     : { message: asRedriven(letter), reason: undefined };
 }
 
@@ -258,23 +240,21 @@ function fitting<Item extends { readonly body: Uint8Array }>(messages: readonly 
   return messages.filter(({ body }, place) => (bytes += body.length) <= maxBytes || place === 0);
 }
 
-/**
- * Returns the message as its dead-letter queue stores it.
- *
- * @param hasFullSqs whether the shards have `capability.fullSqs`
- */
-function asDeadLetter(source: string, id: string, letter: StoredMessageView, hasFullSqs: boolean): NewMessage {
+/** Returns the message as its dead-letter queue stores it. */
+function asDeadLetter(source: string, id: string, letter: StoredMessageView): NewMessage {
   const { attempt, publishedAtMs, reason } = letter;
   const envelope = decodeEnvelope(letter.body);
   const first = envelope.moved ?? { id, receives: 0, sent_at_ms: publishedAtMs };
   const moved = { ...first, source, receives: first.receives + attempt };
   const hidesTrace = nativeData(letter.body as JsonBytes).bytes !== letter.body;
-  const more = hasFullSqs && { reason, ...(hidesTrace && { hides_trace: true }) };
-  const wrapped = encodeEnvelope({ ...envelope, moved: { ...moved, ...more } });
+  const wrapped = encodeEnvelope({
+    ...envelope,
+    moved: { ...moved, reason, ...(hidesTrace && { hides_trace: true }) },
+  });
   // If the envelope would make the body too large, move the message without its history.
-  const body = wrapped.length <= (hasFullSqs ? limits.maxStoredBodyBytes : limits.maxBodyBytes) ? wrapped : letter.body;
-  // The dedupe id prevents a second copy if `publishAndDrop` published the message before the shard reached
-  // `capability.messageMoves`.
+  const body = wrapped.length <= limits.maxStoredBodyBytes ? wrapped : letter.body;
+  // An old log may end between the publish of this copy and the removal of its dead letter. The dedupe id then prevents
+  // a second copy.
   return newMessageOf(letter, body, `moved:${id}:${attempt}`);
 }
 

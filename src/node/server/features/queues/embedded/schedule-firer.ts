@@ -1,4 +1,3 @@
-import { capability, supports } from "../../../../../core/kernel/feature-level.ts";
 import type { Logger } from "../../../../../core/kernel/logger.ts";
 import type { ShardCommand } from "../../../../../core/shard/commands.ts";
 import type { QueueReader } from "../../../../../core/queue/reader.ts";
@@ -9,7 +8,7 @@ import { type NextInstant, nextInstantOf } from "../schedules/next-instant.ts";
 
 export interface FiredShard {
   readonly client: Pick<QueueShard["client"], "submit">;
-  readonly machine: { readonly queues: Pick<QueueReader, "allSchedules">; readonly featureLevel: number };
+  readonly machine: { readonly queues: Pick<QueueReader, "allSchedules"> };
   /** Whether this node leads the shard and has applied all earlier entries. */
   leads(): boolean;
 }
@@ -79,7 +78,7 @@ export class ScheduleFirer {
   private fireIfDue(shard: FiredShard, queue: string, state: ScheduleState, known: Known, wallMs: number): void {
     if (known.firing) return;
     const sinceMs = Math.max(state.setAtMs, state.firedAtMs);
-    if (sinceMs > wallMs + AHEAD_MS && supports(shard.machine.featureLevel, capability.queueCorrections)) {
+    if (sinceMs > wallMs + AHEAD_MS) {
       this.correct(shard, queue, state, known, wallMs);
       return;
     }

@@ -1,22 +1,8 @@
 /** What the handlers of messages need beyond a shard's client. */
 import { ApiError } from "../../../../../api/errors.ts";
-import { capability } from "../../../../../core/kernel/feature-level.ts";
 import type { MessageView, Receipt, SettlementResult } from "../../../../../core/queue/types.ts";
 import type { StoredMessageView } from "../../../../../core/queue/views.ts";
-import { hasLevel, type QueueShard, reachLevel } from "../../../plumbing/shards/shard-client.ts";
-
-/** Whether the shard can store the reason of a nack. @throws {QueueError} */
-export function storesReasons(shard: QueueShard): Promise<boolean> {
-  return hasLevel(shard, capability.queueCorrections);
-}
-
-/** Whether the shard can store the name and capacity that a worker reports. @throws {QueueError} */
-export async function storesReports(shard: QueueShard): Promise<boolean> {
-  // A new shard starts at a low feature level and soon jumps to the highest that the nodes support. Wait for that jump,
-  // or a worker's first report would be dropped.
-  await reachLevel(shard, capability.requestIds);
-  return hasLevel(shard, capability.namedWorkers);
-}
+import type { QueueShard } from "../../../plumbing/shards/shard-client.ts";
 
 /**
  * Returns one result per receipt. A receipt that fails `isOwn` gets `unknown_receipt`.

@@ -1,8 +1,7 @@
-import { capability } from "../../../../../core/kernel/feature-level.ts";
 import { changeFound } from "../../../../../core/queue/search/change-found.ts";
 import type { FoundMessages, QueueSearch } from "../backend.ts";
 import { numberOf, viewOf } from "./shard-messages.ts";
-import { queryShard, type QueueShard, reachLevel, submit } from "../../../plumbing/shards/shard-client.ts";
+import { queryShard, type QueueShard, submit } from "../../../plumbing/shards/shard-client.ts";
 
 interface Dependencies {
   readonly nonce: () => number;
@@ -15,7 +14,6 @@ export async function searchShard(
   queue: string,
   { nonce, admit }: Dependencies,
 ): Promise<QueueSearch> {
-  await reachLevel(shard, capability.search);
   const isRemote = shard.readLocally?.({ type: "level" }) === undefined;
   // One read barrier serves all steps, so that no step holds up other searches while it waits for the leader.
   if (!isRemote) await queryShard(shard, { type: "level" }, "level");

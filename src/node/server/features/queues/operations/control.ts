@@ -35,13 +35,11 @@ export function queueControlOperations(register: Register, store: QueueStore): v
     return { ...reply, source_queues: sources.filter((name) => requester?.rights?.allows("queues", name) !== false) };
   });
   register(changeSettings, async ({ queue, request_id, ...changes }, context) => {
-    if ((changes.max_messages ?? changes.max_bytes) !== undefined) await store.boundsLevel?.pass();
     const settings = await store.backend.configure(queue, settingsOf(changes), changeOptions(request_id, context));
     return { queue, ...store.confirmed(), ...settingFields(settings) };
   });
   register(readDefaults, () => defaultsOutput(store));
   register(changeDefaults, async (changes, { sender }) => {
-    await store.boundsLevel?.pass();
     await store.backend.setDefaultBounds(settingsOf(changes), { sender });
     // The change has been made, so a definite error would be wrong (rule Q2).
     return defaultsOutput(store).catch(() => Promise.reject(new QueueError("outcome_unknown")));

@@ -5,10 +5,9 @@
 import { badField } from "../../../../../api/errors.ts";
 import { shownName } from "../../../../../api/names.ts";
 import { splitQueueKey } from "../../../../../core/jobs/fields.ts";
-import { capability } from "../../../../../core/kernel/feature-level.ts";
 import { shardOf } from "../../../../../core/ring/shard-of.ts";
 import type { Register, RunContext } from "../../../plumbing/handlers/handler.ts";
-import { hasLevel, queryShard, type QueueShard } from "../../../plumbing/shards/shard-client.ts";
+import { queryShard, type QueueShard } from "../../../plumbing/shards/shard-client.ts";
 
 const BULL = "bull:";
 
@@ -46,7 +45,6 @@ async function refuseJobQueue(
   { requester }: RunContext,
 ): Promise<void> {
   const shardFor = (name: string): QueueShard => shards[shardOf(name, shards.length)] as QueueShard;
-  if (!(await hasLevel(shardFor(queue), capability.jobApi))) return;
   if ((await queryShard(shardFor(queue), { type: "record", queue }, "record")).isUsed) return;
   if (!(isEarly && queue.startsWith(BULL))) {
     if (requester?.rights?.allows("jobs", queue) === false) return;

@@ -4,9 +4,7 @@ import { shownName } from "../../../../../api/names.ts";
 import { listSchedules, removeSchedule, setSchedule } from "../../../../../api/queues/schedules.ts";
 import { durationMsOf } from "../../../../../api/text/duration.ts";
 import { limits } from "../../../../../core/kernel/limits.ts";
-import { capability, supports } from "../../../../../core/kernel/feature-level.ts";
 import { intervalMsOf, intervalText } from "../../../../../core/queue/intervals.ts";
-import { levelOfSchedule } from "../../../../../core/queue/schedules.ts";
 import type { ScheduleView } from "../../../../../core/queue/types.ts";
 import { storedSpelling } from "../schedules/cron-spellings.ts";
 import { nextInstantOf } from "../schedules/next-instant.ts";
@@ -22,9 +20,6 @@ export function scheduleOperations(register: Register, store: QueueStore): void 
     const nextAtMs = firstInstant(cron, zone, store.wallMs());
     const { dedupeId: _none, ...message } = newMessage(input);
     const schedule = { id, cron, zone, missed, message, ...(overlap === "skip" && { overlap }) };
-    // Nodes that share a Redis must all support this kind of schedule before it is stored. A node of release 0.2.0
-    // would ignore `overlap`, and would never fire an interval.
-    if (supports(levelOfSchedule(schedule), capability.intervalSchedules)) await store.workerLevel?.pass();
     await store.backend.setSchedule(queue, schedule, changeOptions(request_id, context));
     return { status: "scheduled" as const, queue, ...store.confirmed(), schedule: id, next_at_ms: nextAtMs };
   });

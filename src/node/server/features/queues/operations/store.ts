@@ -5,7 +5,6 @@ import type { ChangeOptions, Durability, QueueBackend } from "../backend.ts";
 import { limits } from "../../../../../core/kernel/limits.ts";
 import type { NewMessage, RequestId } from "../../../../../core/queue/types.ts";
 import type { AccessGate } from "../../../plumbing/access/gate.ts";
-import type { LevelGate } from "../../../plumbing/groups/level-gate.ts";
 import type { RunContext } from "../../../plumbing/handlers/handler.ts";
 
 /** The backend as the handlers see it. It takes only validated JSON, so replies may embed its bodies unchecked. */
@@ -17,17 +16,6 @@ export interface QueueStore {
   readonly backend: JsonQueues;
   /** The fields common to all queue replies. */
   confirmed(): { readonly node: string; readonly durability: Durability };
-  /**
-   * Waits until all nodes have `capability.namedWorkers`. Set only for Redis, which nodes of an earlier release may
-   * share. A shard checks its own level instead.
-   */
-  readonly workerLevel: Pick<LevelGate, "pass"> | undefined;
-  /**
-   * Like `workerLevel`, for `capability.queueBounds`. Nodes of an earlier release would ignore the bounds of queues.
-   */
-  readonly boundsLevel: Pick<LevelGate, "pass"> | undefined;
-  /** Whether every node can continue a listing from a `deadLetterCursor`. */
-  readonly takesCursors: () => boolean;
   readonly wallMs: () => number;
   /** Counts and audits the access denials that a handler detects after the request has passed the gate. */
   readonly gate?: Pick<AccessGate, "denied"> | undefined;
@@ -39,29 +27,17 @@ interface QueueDependencies {
   readonly queues: QueueBackend | undefined;
   /** Returns the reason if queues cannot be served at present. */
   readonly conflict?: (() => string | undefined) | undefined;
-  readonly workerLevel?: QueueStore["workerLevel"];
-  readonly boundsLevel?: QueueStore["boundsLevel"];
-  readonly takesCursors?: QueueStore["takesCursors"];
   readonly wallMs?: QueueStore["wallMs"];
   readonly gate?: QueueStore["gate"];
 }
 
 export function queueStore(deps: QueueDependencies): QueueStore {
-  const {
-    nodeId,
-    queues,
-    conflict,
-    workerLevel,
-    boundsLevel,
-    gate,
-    takesCursors = () => true,
-    wallMs = Date.now,
-  } = deps;
+  const { nodeId, queues, conflict, gate, wallMs = Date.now } = deps;
   const kept = (): JsonQueues => {
     // The cast is safe: a store returns the bytes that it was given, and only these handlers give it any.
     if (queues !== undefined) return queues as JsonQueues;
     throw new ApiError("store_unavailable", {
-      message: "This cluster was created by a release without queues: create a new cluster to use them.",
+      message: "This cluster has no shards: create a new one to use queues.",
     });
   };
   const served = (): JsonQueues => {
@@ -74,9 +50,6 @@ export function queueStore(deps: QueueDependencies): QueueStore {
       return served();
     },
     confirmed: () => ({ node: nodeId, durability: kept().durability }),
-    workerLevel,
-    boundsLevel,
-    takesCursors,
     wallMs,
     gate,
   };

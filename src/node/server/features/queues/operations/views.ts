@@ -57,7 +57,7 @@ async function browse(store: QueueStore, queue: string, page: BrowseRequest, { s
   const last = shown.at(-1);
   const following = found[shown.length];
   if (last === undefined || following === undefined) return output;
-  return { ...output, next: state === "dead" && store.takesCursors() ? deadLetterCursor(last, following) : last.id };
+  return { ...output, next: state === "dead" ? deadLetterCursor(last, following) : last.id };
 }
 
 /**

@@ -20,8 +20,7 @@ export async function dropOne(
       );
       return end === 1 ? "done" : end === 0 ? "in_flight" : "not_found";
     } catch (error) {
-      // `GAP` means that a node of an earlier release added the message to its group without indexing it. Rebuild the
-      // index and retry.
+      // `GAP` means that the message was stored before the `places` index existed. Rebuild the index and retry.
       if (tries === MAX_TRIES || !(error instanceof Error) || !error.message.startsWith("GAP")) throw error;
       await calls.arrange(queue);
     }

@@ -1,4 +1,3 @@
-import { capability } from "../../../../../core/kernel/feature-level.ts";
 import { limits } from "../../../../../core/kernel/limits.ts";
 import { QUEUE_SETTINGS, type SettingKey, settingKey } from "../../../../../core/queue/queue-settings.ts";
 import { COUNTERS } from "../../../../../core/queue/queue.ts";
@@ -43,8 +42,11 @@ import taken from "./lua/taken.lua" with { type: "text" };
 import views from "./lua/views.lua" with { type: "text" };
 import worker from "./lua/worker.lua" with { type: "text" };
 
-/** The scripts implement the settings and message attributes up to this feature level, and none of later levels. */
-export const SCRIPTS_LEVEL = capability.queueBounds;
+/**
+ * The scripts implement the settings and message attributes up to this feature level. It is a number, so that it rises
+ * only together with the scripts.
+ */
+export const SCRIPTS_LEVEL = 17;
 export const SETTING_NAMES: readonly SettingKey[] = QUEUE_SETTINGS.filter(({ since }) => since <= SCRIPTS_LEVEL).map(
   settingKey,
 );

@@ -1,4 +1,3 @@
-import { capability } from "../../../../../core/kernel/feature-level.ts";
 import { decodeRecord, encodeRecord } from "./records.ts";
 import type { ShardCommand } from "../../../../../core/shard/commands.ts";
 import type { ShardResult } from "../../../../../core/shard/results.ts";
@@ -62,7 +61,7 @@ export class RedisSchedules implements FiredShard {
     private readonly wallMs: () => number,
   ) {}
 
-  readonly machine = { queues: { allSchedules: () => this.all() }, featureLevel: capability.queueCorrections };
+  readonly machine = { queues: { allSchedules: () => this.all() } };
   readonly client = { submit: (command: ShardCommand) => this.fire(command) };
 
   leads(): boolean {

@@ -14,10 +14,7 @@ type RunQuery = (name: "advance" | "arrange", queue: string, inputs: readonly Re
 
 /** How long a request waits for the work that a script left unfinished. That work then continues in the background. */
 const MAX_WAIT_MS = 2_000;
-/**
- * The minimum time between two rebuilds of a queue's `places` index. Nodes of an earlier release do not maintain that
- * index, and would otherwise trigger rebuilds continuously.
- */
+/** The minimum time between two rebuilds of a queue's `places` index, each of which reads the whole queue. */
 const BETWEEN_ARRANGEMENTS_MS = 10_000;
 const MAX_KNOWN = 10_000;
 

@@ -1,7 +1,7 @@
 /**
  * Translates the cron spellings of BullMQ (cron-parser) and Kubernetes (robfig/cron) into those of croner.
  *
- * Every release fires a stored expression with croner, so the translation happens once, when a schedule is set. It
+ * A stored expression is fired with croner, so the translation happens once, when a schedule is set. It
  * changes only what croner refuses: an expression that was valid keeps its text and its times. What is invalid
  * everywhere passes through, and croner names its fault.
  */

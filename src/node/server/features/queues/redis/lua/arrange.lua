@@ -1,5 +1,5 @@
 --[[
-Rebuilds the `places` index, one page per call, after a release without that index has written to the queue.
+Rebuilds the `places` index, one page per call, for a queue that was stored without that index.
 
 ARGV[3]  a unique id for this rebuild
 ARGV[4]  the phase: '' at first, then 'behind' or 'timers' as returned by the previous call
@@ -17,7 +17,7 @@ end
 
 local function begin()
   call('UNLINK', places)
-  -- Later publishes preserve the mark, unless they come from a release without `places`.
+  -- Later publishes preserve the mark.
   if known[1] then call('HSET', state, 'placed', known[1] .. mark) end
   return { 'behind', '-' }
 end

@@ -32,7 +32,7 @@ return once(function()
     isDefault = isDefault and changed[name] == DEFAULT_SETTINGS[name]
     isSame = isSame and changed[name] == settings[name]
   end
-  -- Without bounds, the settings and a kept reply are stored as release 0.4.0 stores them.
+  -- Without bounds, the settings and a kept reply are stored in their shorter format, which lacks the two fields.
   if changed.maxMessages + changed.maxBytes == 0 then
     changed.maxMessages, changed.maxBytes = nil, nil
     reply = { unpack(reply, 1, #reply - 2) }

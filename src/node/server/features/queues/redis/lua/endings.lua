@@ -25,7 +25,7 @@ if dueOut or dueTimers or NEEDS_ENDINGS then
     local place = placeBehind(message.number, '')
     local known = call('ZRANGE', places, '[' .. place, '[' .. place .. '\255', 'BYLEX', 'LIMIT', 0, 1)[1]
     if known then call('ZREM', places, known) end
-    -- A release without `places` uses the next number as the position of a message that it publishes.
+    -- A message that was stored without `places` has the next number as its position.
     local position = known and string.sub(known, #place + 1) or struct.pack('>I8', message.number + 1)
     return call('ZREM', behind, groupPrefix(message.group) .. position .. message.priority .. message.number) == 1
   end
@@ -118,7 +118,7 @@ if dueOut or dueTimers or NEEDS_ENDINGS then
     if withdraw(message) or message.group == '' or arrangement == '' then
       deadLetter(message, 2)
     else
-      -- A release without `places` queued it. Retry after the index is rebuilt.
+      -- It was stored without `places`. Retry after the index is rebuilt.
       isGap = true
       call('ZADD', timers, text(nowMs + 1000), 'x' .. message.number)
     end

@@ -13,7 +13,7 @@ end
 return once(function()
   advance()
   if isMissed() then return 0 end
-  -- An earlier release can leave stale entries in the keys other than `state`.
+  -- Old data can have stale entries in the keys other than `state`.
   call('UNLINK', state, deliveries, remains, places)
   return 1
 end, {}, {}, {})

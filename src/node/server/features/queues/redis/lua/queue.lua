@@ -7,8 +7,7 @@ ARGV   1: the notification channel; 2: the request's fingerprint if it has an Id
        (request-ids.lua), or ''; then the script's own arguments
 reply  {0 if the queue is missing from the index, the script's result, flags: 1 more is due, 2 `places` has gaps}
 
-Nodes of an earlier release may use the same keys without maintaining `places` or `named`, so no script assumes that
-these two are complete.
+A queue may have been stored before `places` and `named` existed, so no script assumes that these two are complete.
 
 At `maxmemory`, Redis refuses a script's first write if it could allocate, but no later write. Scripts therefore free
 memory first where they can: a full Redis rejects publishes but accepts receives, acks and nacks.
@@ -49,7 +48,7 @@ local function publishedAtMs(number)
   return EPOCH * 1000 + math.floor(number / 1000)
 end
 
--- `placed` equals `last` as long as every writer maintains `places`; a release without it updates only `last`.
+-- `placed` equals `last` unless messages were stored without `places`.
 -- `arrangement` is '' if `places` is complete, the mark of a rebuild in progress (arrange.lua), or nil if it has gaps.
 local arrangement = nil
 if known[5] == known[1] then

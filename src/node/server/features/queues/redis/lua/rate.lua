@@ -3,7 +3,7 @@ The rate limiter, which mirrors that of the embedded queues. It logs the deliver
 {time, count, time, count, …}, oldest first, in at most 101 buckets. Its fields in `state` are:
 
 given      the log
-arrivalUs  the limiter state of an earlier release; both releases update it, so each sees the other's deliveries
+arrivalUs  the theoretical arrival time of a GCRA limiter, which is all that the first stored format has
 ]]
 local limit, intervalMs = settings.rateLimit, settings.rateIntervalMs
 local stepUs = limit > 0 and math.max(1, math.floor(intervalMs * 1000 / limit)) or 0

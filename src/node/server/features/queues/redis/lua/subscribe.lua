@@ -10,8 +10,8 @@ ARGV[3…]  the arguments of receive.lua; the receipts to ack; the receipts held
           of receipts held or '' if the request is not a resume
 returns   the reply of receive.lua, the reply of settle.lua, and 1 if a resume has ended the request's epoch
 
-Other scripts, and nodes of an earlier release, end deliveries without updating the subscription. Each of its entries
-is therefore checked against `deliveries` before use.
+Other scripts end deliveries without updating the subscription. Each of its entries is therefore checked
+against `deliveries` before use.
 ]]
 local SWEEP_SLACK = 64
 local subscription, workers = KEYS[OWN_KEYS + 1], KEYS[OWN_KEYS + 2]

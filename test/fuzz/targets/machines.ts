@@ -1,6 +1,6 @@
 /* The commands, results, queries and snapshots of the lock and queue machines. */
 import { ByteReader, DecodeError } from "../../../src/core/kernel/bytes.ts";
-import { FEATURE_LEVEL } from "../../../src/core/kernel/feature-level.ts";
+import { FEATURE_LEVEL, isServed } from "../../../src/core/kernel/feature-level.ts";
 import { BLOCK_LENGTH_BYTES, BlockReader, BlockWriter } from "../../../src/core/kernel/snapshot-blocks.ts";
 import { snapshotBytes } from "../../../src/core/kernel/snapshot-pages.ts";
 import { runAtOnce } from "../../../src/core/kernel/steps.ts";
@@ -32,6 +32,10 @@ import {
 import { joinParts, splitParts } from "../inputs.ts";
 import { jobRun, LEVELS, lockLog, QUEUE_LIMITS, queueRun, topicRun } from "../machine-logs.ts";
 import { assertSame, encoderOf, roundTrip, type Subject, type Target, unlessRefused } from "../target.ts";
+import { HEAD_BYTES } from "../../../src/core/kernel/block-restoration.ts";
+import { readU32 } from "../../../src/core/kernel/integers.ts";
+import { readLogs, readSnapshots, type RecordedLog } from "../../support/releases/recorded-logs.ts";
+import { releases } from "../../support/releases/releases.ts";
 
 type Machine = ControlMachine | ShardMachine;
 
@@ -56,6 +60,7 @@ function apply(machine: Machine, kind: MachineEntry["kind"], afterMs: number, pa
 }
 
 function stateOf(machine: Machine): Uint8Array {
+  machine.raiseToBaseLevel();
   return joined([...snapshotBytes(machine.snapshot())]);
 }
 
@@ -93,14 +98,32 @@ function logs(create: () => Machine, valid: readonly MachineEntry[][]): Subject 
   };
 }
 
+/** The small snapshots of a machine in the formats that only earlier releases write. */
+function oldSnapshots(name: RecordedLog["machine"]): Uint8Array[] {
+  return releases
+    .filter(({ level }) => !isServed(level))
+    .flatMap(({ commit }) => {
+      const logs = readLogs(commit);
+      const own = readSnapshots(commit).filter(({ length }, at) => logs[at]!.machine === name && length < 50_000);
+      return own.slice(0, 2);
+    });
+}
+
 /** The parts are the header and the blocks without their lengths. */
-function states(create: () => Machine, valid: readonly MachineEntry[][]): Subject {
-  const samples = valid.map((log) => {
+function states(create: () => Machine, valid: readonly MachineEntry[][], old: readonly Uint8Array[] = []): Subject {
+  const current = valid.map((log) => {
     const machine = create();
     for (const entry of log) machine.apply(entry, () => {});
-    return joinParts(
-      [...snapshotBytes(machine.snapshot())].map((piece, i) => piece.subarray(i === 0 ? 0 : BLOCK_LENGTH_BYTES)),
-    );
+    return stateOf(machine);
+  });
+  const samples = [...current, ...old].map((snapshot) => {
+    const parts = [snapshot.subarray(0, HEAD_BYTES)];
+    for (let at = HEAD_BYTES; at < snapshot.length; at += parts.at(-1)!.length) {
+      const length = readU32(snapshot, at);
+      at += BLOCK_LENGTH_BYTES;
+      parts.push(snapshot.subarray(at, at + length));
+    }
+    return joinParts(parts);
   });
   const seal = encoderOf<Uint8Array[]>((writer, parts) => {
     for (const [i, part] of parts.entries()) {
@@ -234,14 +257,14 @@ export const machineTargets: readonly Target[] = [
   { name: "lock-commands", weight: 100, open: lockCommands },
   { name: "lock-results", weight: 50, open: lockResultCodec },
   { name: "lock-machine", weight: 4, open: () => logs(newLocks, lockLogs()) },
-  { name: "lock-snapshots", weight: 6, open: () => states(newLocks, lockLogs()) },
+  { name: "lock-snapshots", weight: 6, open: () => states(newLocks, lockLogs(), oldSnapshots("locks")) },
   { name: "queue-commands", weight: 100, open: queueCommands },
   { name: "queue-results", weight: 50, open: queueResults },
   { name: "queue-questions", weight: 50, open: queries },
   { name: "queue-answers", weight: 50, open: answers },
   { name: "queue-pages", weight: 30, open: pages },
   { name: "queue-machine", weight: 4, open: () => logs(newQueues, queueLogs()) },
-  { name: "queue-snapshots", weight: 6, open: () => states(newQueues, queueLogs()) },
+  { name: "queue-snapshots", weight: 6, open: () => states(newQueues, queueLogs(), oldSnapshots("queues")) },
   { name: "job-machine", weight: 2, open: () => logs(newQueues, jobLogs()) },
   { name: "job-snapshots", weight: 3, open: () => states(newQueues, jobLogs()) },
   { name: "topic-machine", weight: 2, open: () => logs(newQueues, topicLogs()) },

@@ -6,15 +6,15 @@ import { contentOf, restoreInto } from "./snapshots.ts";
 const anonymous = (node = "node1") => ({ kind: "anonymous", node }) as const;
 const named = (name: string) => ({ kind: "session", id: name }) as const;
 
-function corrected(): Harness {
-  const h = new Harness().corrected();
+function prepared(): Harness {
+  const h = new Harness();
   h.open("ses_secret");
   return h;
 }
 
 describe("a hold whose holder hangs", () => {
   test("is released by the public name of its session", () => {
-    const h = corrected();
+    const h = prepared();
     const token = h.token("x", session("ses_secret"));
     permitsOf(h.permits("p", "1/2", session("ses_secret")));
     expect(h.release("x", named("session-1"))).toMatchObject({ releasedBy: "session-1", fencingToken: token });
@@ -23,7 +23,7 @@ describe("a hold whose holder hangs", () => {
   });
 
   test("is released by its fencing token alone, for any holder and through any node", () => {
-    const h = corrected();
+    const h = prepared();
     for (const holder of [owner("a"), session("ses_secret"), once("r", "node9")]) {
       const token = h.token("x", holder);
       expect(h.release("x", anonymous(), token - 1)).toEqual({ type: "error", code: "stale_token", highest: token });
@@ -32,7 +32,7 @@ describe("a hold whose holder hangs", () => {
   });
 
   test("is released by its token among other holders of permits", () => {
-    const h = corrected();
+    const h = prepared();
     const [first, second] = [h.permits("p", "1/3", owner("a")), h.permits("p", "1/3", session("ses_secret"))];
     const { fencingToken } = permitsOf(second);
     expect(h.releasePermits("p", anonymous(), fencingToken)).toMatchObject({ releasedBy: "session-1", fencingToken });
@@ -42,7 +42,7 @@ describe("a hold whose holder hangs", () => {
   });
 
   test("is released by closing its session by public name", () => {
-    const h = corrected();
+    const h = prepared();
     h.acquireAll(["x", "y"], session("ses_secret"));
     expect(h.run({ type: "closeSession", session: "session-1" })).toMatchObject({ released: ["x", "y"] });
     expect(errorOf(h.run({ type: "closeSession", session: "session-1" }))).toBe("session_expired");
@@ -50,7 +50,7 @@ describe("a hold whose holder hangs", () => {
   });
 
   test("cannot be released by a token that several readers share", () => {
-    const h = corrected();
+    const h = prepared();
     const token = h.token("x", owner("a"), { mode: "shared" });
     h.acquire("x", owner("b"), { mode: "shared" });
     expect(errorOf(h.release("x", anonymous(), token))).toBe("not_owner");
@@ -62,13 +62,13 @@ describe("a hold whose holder hangs", () => {
 });
 
 test("cannot be acquired or renewed with a session's public name", () => {
-  const h = corrected();
+  const h = prepared();
   expect(errorOf(h.acquire("x", session("session-1")))).toBe("session_expired");
   expect(h.run({ type: "keepalive", sessions: ["session-1"] })).toMatchObject({ expiresInMs: [undefined] });
 });
 
 test("reports its token when it is released anonymously", () => {
-  const h = corrected();
+  const h = prepared();
   const tokens = [h.token("x", once("r1")), h.token("y", once("r2"))];
   expect(h.release("x", anonymous())).toMatchObject({ fencingToken: tokens[0] as number });
   expect(permitsOf(h.permits("p", "1/1", once("r3")))).toMatchObject({ fencingToken: 3 });
@@ -92,7 +92,7 @@ describe("renewals use the reserve (R9)", () => {
     ["another number of permits", { ...permits("p", 1), principal: owner("a") }],
   ];
   const full = (): Harness => {
-    const h = new Harness({ maxOperationWindow: 100, maxIdempotencyKeys: 10 }).corrected();
+    const h = new Harness({ maxOperationWindow: 100, maxIdempotencyKeys: 10 });
     h.open("ses_secret");
     h.acquireAll(["x", "y"], owner("a"));
     h.acquire("z", session("ses_secret"));
@@ -118,7 +118,7 @@ describe("renewals use the reserve (R9)", () => {
   });
 
   test("a multi-lock is renewed even above the hold limit", () => {
-    const h = new Harness({ maxHolds: 3 }).corrected();
+    const h = new Harness({ maxHolds: 3 });
     h.acquireAll(["x", "y"], owner("a"));
     h.acquire("z", owner("b"));
     h.wait("z", owner("c"), { mode: "shared" });

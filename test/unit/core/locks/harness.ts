@@ -1,5 +1,4 @@
-import { encodeFeatureLevel } from "../../../../src/core/kernel/feature-level.ts";
-import { CORRECTIONS_LEVEL } from "../../../support/levels.ts";
+import { encodeFeatureLevel, FEATURE_LEVEL } from "../../../../src/core/kernel/feature-level.ts";
 import { limits } from "../../../../src/core/kernel/limits.ts";
 import { encodeCommand } from "../../../../src/core/control/commands.ts";
 import { ControlMachine } from "../../../../src/core/control/control-machine.ts";
@@ -23,9 +22,11 @@ export class Harness {
   nowMs = 0;
   private sequences = new Map<number, number>();
 
-  constructor(bounds: Partial<LockLimits> = {}) {
+  /** @param level below the base level, the harness shows how an old log is replayed */
+  constructor(bounds: Partial<LockLimits> = {}, level = FEATURE_LEVEL) {
     this.machine = new ControlMachine({ ...limits, ...bounds });
     this.twin = new ControlMachine({ ...limits, ...bounds });
+    this.entry("feature", encodeFeatureLevel(level));
     this.register(NODE1, "node1");
   }
 
@@ -46,12 +47,6 @@ export class Harness {
       "command",
       encodeCommand({ ingress, sequence, floor: 1, idempotencyKey: undefined, command, ...options }),
     );
-  }
-
-  /** Raises the group to `CORRECTIONS_LEVEL`. */
-  corrected(): this {
-    this.entry("feature", encodeFeatureLevel(CORRECTIONS_LEVEL));
-    return this;
   }
 
   /** The sequence that the next operation of the ingress will get. */

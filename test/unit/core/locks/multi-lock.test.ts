@@ -1,5 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { errorOf, Harness, once, owner, session, tokensOf } from "./harness.ts";
+import { CORRECTIONS_LEVEL } from "../../../support/levels.ts";
 
 const waiting = { waitMs: 10_000 };
 
@@ -345,8 +346,8 @@ describe("a repeated multi-lock request (L6, Q1)", () => {
     expect(errorOf(h.resultOf(again))).toBe("grantedAll");
   });
 
-  test("executes again if the request with the same key was cancelled", () => {
-    const h = new Harness();
+  test("executes again if the request with the same key was cancelled, in an old log", () => {
+    const h = new Harness({}, CORRECTIONS_LEVEL - 1);
     const envelope = { idempotencyKey: "k", sequence: h.next() };
     const first = tokensOf(h.acquireAll(["a", "b"], owner("c"), { envelope }));
     h.cancel(envelope.sequence);

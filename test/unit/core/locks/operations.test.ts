@@ -1,6 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { encodeCommand } from "../../../../src/core/control/commands.ts";
 import { acquire, errorOf, Harness, NODE1, once, owner, session, tokenOf } from "./harness.ts";
+import { CORRECTIONS_LEVEL } from "../../../support/levels.ts";
 
 const NODE2 = 2001;
 const key = { envelope: { idempotencyKey: "k" } };
@@ -244,8 +245,8 @@ describe("idempotency keys (Q1)", () => {
     expect(h.machine.locks.counts.sessions).toBe(1);
   });
 
-  test("a retry after a cancel executes again", () => {
-    const h = new Harness();
+  test("a retry after a cancel executes again, in an old log", () => {
+    const h = new Harness({}, CORRECTIONS_LEVEL - 1);
     h.acquire("x", owner("a"));
     const waiting = h.wait("x", once("r1"), key);
     h.cancel(waiting);
@@ -277,7 +278,7 @@ describe("idempotency keys (Q1)", () => {
     const h = new Harness({ idempotencyKeyKeepMs: 5_000 });
     h.acquire("x", once("r1"), { ttlMs: 1_000, ...key });
     h.time(4_999);
-    expect(h.acquire("x", once("r2"), { ttlMs: 1_000, ...key })).toMatchObject({ principalId: "r1" });
+    expect(h.acquire("x", once("r2"), { ttlMs: 1_000, ...key })).toMatchObject({ code: "not_held" });
     h.time(5_000);
     expect(h.acquire("x", once("r3"), { ttlMs: 1_000, ...key })).toMatchObject({ principalId: "r3" });
   });

@@ -1,6 +1,5 @@
 import { ByteWriter } from "../../../../src/core/kernel/bytes.ts";
-import { encodeFeatureLevel } from "../../../../src/core/kernel/feature-level.ts";
-import { CORRECTIONS_LEVEL } from "../../../support/levels.ts";
+import { encodeFeatureLevel, BASE_LEVEL, FEATURE_LEVEL } from "../../../../src/core/kernel/feature-level.ts";
 import { Prng } from "../../../../src/core/kernel/prng.ts";
 import { type RosterChange, writeRosterEntry } from "../../../../src/core/control/roster.ts";
 import { encodeCommand } from "../../../../src/core/control/commands.ts";
@@ -62,10 +61,12 @@ export function randomLog(seed: number, length: number): RandomEntry[] {
   return log;
 }
 
-/** Like {@link randomLog}, but even seeds start at `CORRECTIONS_LEVEL`. */
+/** Like {@link randomLog}, but the log starts at the base level for odd seeds, and at the newest for even ones. */
 export function logOfLevel(seed: number, length: number): RandomEntry[] {
-  if (seed % 2 === 1) return randomLog(seed, length);
-  return [{ kind: "feature", leaseTimeMs: 1_000, level: CORRECTIONS_LEVEL }, ...randomLog(seed, length - 1)];
+  return [
+    { kind: "feature", leaseTimeMs: 1_000, level: seed % 2 === 1 ? BASE_LEVEL : FEATURE_LEVEL },
+    ...randomLog(seed, length - 1),
+  ];
 }
 
 function rosterChanges(seed: number): RosterChange[] {

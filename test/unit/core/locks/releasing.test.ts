@@ -26,7 +26,7 @@ describe("release", () => {
     expect(h.release("x", owner("a"), 1)).toEqual({ type: "error", code: "stale_token", highest: 2 });
     expect(h.release("x", owner("a"), 2)).toEqual({
       type: "released",
-      fencingToken: undefined,
+      fencingToken: 2,
       lock: "x",
       releasedBy: "a",
       grantedTo: undefined,

@@ -18,8 +18,8 @@ const claims: readonly (readonly [string, (attempt: string) => ControlCommand])[
   ["permits", (attempt) => acquirePermits("x", "2/3", once(attempt), { waitMs: 1_000 })],
 ];
 
-function corrected(): Harness {
-  const h = new Harness().corrected();
+function prepared(): Harness {
+  const h = new Harness();
   h.open("s1", 600_000);
   return h;
 }
@@ -47,7 +47,7 @@ function held(h: Harness): number {
 describe.each(claims)("one key, one grant: %s", (_, command) => {
   // Rule Q1.
   test("a retry after a disconnect gets the grant and keeps it", () => {
-    const h = corrected();
+    const h = prepared();
     const first = ask(h, command("1"));
     const holds = held(h);
     h.cancel(first.sequence);
@@ -60,7 +60,7 @@ describe.each(claims)("one key, one grant: %s", (_, command) => {
 
   // Rule L7.
   test("an unclaimed grant is soon released, and a later retry learns that it has ended", () => {
-    const h = corrected();
+    const h = prepared();
     h.cancel(ask(h, command("1")).sequence);
     h.time(KEPT_MS - 1);
     expect(held(h)).toBeGreaterThan(0);
@@ -74,7 +74,7 @@ describe.each(claims)("one key, one grant: %s", (_, command) => {
   });
 
   test("the grant survives repeated disconnects, before or after the next retry", () => {
-    const h = corrected();
+    const h = prepared();
     const first = ask(h, command("1"));
     const second = ask(h, command("2"));
     h.cancel(first.sequence);
@@ -92,7 +92,7 @@ describe.each(claims)("one key, one grant: %s", (_, command) => {
   });
 
   test("a waiting request and its retry share one grant", () => {
-    const h = corrected();
+    const h = prepared();
     h.acquire("x", owner("z"));
     h.permits("x", "3/3", owner("z"));
     const first = ask(h, command("1"));
@@ -109,7 +109,7 @@ describe.each(claims)("one key, one grant: %s", (_, command) => {
   });
 
   test("a replica restored from a snapshot behaves the same", () => {
-    const h = corrected();
+    const h = prepared();
     const first = ask(h, command("1"));
     const second = ask(h, command("2"));
     h.cancel(first.sequence);
@@ -124,7 +124,7 @@ describe.each(claims)("one key, one grant: %s", (_, command) => {
   });
 
   test("a cancelled grant without a key is released immediately", () => {
-    const h = corrected();
+    const h = prepared();
     const sequence = h.next();
     h.run(command("1"), { sequence });
     h.cancel(sequence);
@@ -132,7 +132,7 @@ describe.each(claims)("one key, one grant: %s", (_, command) => {
   });
 
   test("a retry gets the remaining lease, and a repeated proposal changes nothing", () => {
-    const h = corrected();
+    const h = prepared();
     const first = ask(h, command("1"));
     h.nowMs = 1_234;
     const { result } = ask(h, command("2"));
@@ -146,7 +146,7 @@ describe.each(claims)("one key, one grant: %s", (_, command) => {
 describe("a retry gets an up-to-date result", () => {
   // Rule Q1.
   test("a lock that now has another holder is not reported as granted", () => {
-    const h = corrected();
+    const h = prepared();
     h.acquire("x", owner("a"), { ttlMs: 3_000, envelope: { idempotencyKey: "k" } });
     h.time(3_000);
     h.acquire("x", owner("b"));
@@ -155,7 +155,7 @@ describe("a retry gets an up-to-date result", () => {
   });
 
   test("a later grant to the same owner is not reported as the retry's", () => {
-    const h = corrected();
+    const h = prepared();
     h.acquire("x", owner("a"), { envelope: { idempotencyKey: "k" } });
     h.release("x", owner("a"));
     h.acquire("x", owner("a"));
@@ -163,14 +163,14 @@ describe("a retry gets an up-to-date result", () => {
   });
 
   test("a multi-lock has ended once any of its holds has", () => {
-    const h = corrected();
+    const h = prepared();
     ask(h, acquireAll(["x", "y"], owner("a")));
     h.release("y", owner("a"));
     expect(errorOf(ask(h, acquireAll(["x", "y"], owner("a"))).result)).toBe("not_held");
   });
 
   test("an opened session reports its remaining time, and later its expiry", () => {
-    const h = corrected();
+    const h = prepared();
     const open = (id: string): ControlCommand => ({ type: "openSession", session: id, ttlMs: 3_000 });
     ask(h, open("s2"));
     h.nowMs = 1_000;
@@ -180,14 +180,14 @@ describe("a retry gets an up-to-date result", () => {
   });
 
   test("a session's grant ends with the session", () => {
-    const h = corrected();
+    const h = prepared();
     ask(h, acquire("x", session("s1")));
     h.run({ type: "closeSession", session: "s1" });
     expect(errorOf(ask(h, acquire("x", session("s1"))).result)).toBe("session_expired");
   });
 
   test("a refusal stays a refusal but lists the current holders", () => {
-    const h = corrected();
+    const h = prepared();
     h.acquire("x", owner("a"), { ttlMs: 3_000 });
     ask(h, acquire("x", owner("b")));
     h.nowMs = 1_000;
@@ -198,7 +198,7 @@ describe("a retry gets an up-to-date result", () => {
   });
 
   test("a fence refuses a token that was accepted, once it has seen a larger one", () => {
-    const h = corrected();
+    const h = prepared();
     const offer = (token: number): ControlCommand => ({ type: "fence", resource: "r", token });
     ask(h, offer(33));
     expect(ask(h, offer(33)).result).toEqual({ type: "fenceAccepted", highest: 33 });
@@ -207,7 +207,7 @@ describe("a retry gets an up-to-date result", () => {
   });
 
   test("a hold that continues in a restored cluster reports a new token", () => {
-    const h = corrected();
+    const h = prepared();
     const before = ask(h, acquire("x", owner("a"))).result;
     const restored = restoreInto(new ControlMachine(), contentOf(h.machine));
     restored.raiseGeneration(Date.now());
@@ -221,7 +221,7 @@ describe("a retry gets an up-to-date result", () => {
 });
 
 test("a grant counts as delivered after too many retries to track", () => {
-  const h = corrected();
+  const h = prepared();
   const sequences = Array.from({ length: limits.maxToldRetries + 2 }, () => ask(h, acquire("x", owner("a"))).sequence);
   for (const sequence of sequences) h.cancel(sequence);
   h.time(KEPT_MS);
@@ -229,7 +229,7 @@ test("a grant counts as delivered after too many retries to track", () => {
 });
 
 test("a grant that another request was also answered with is not released", () => {
-  const h = corrected();
+  const h = prepared();
   const { sequence } = ask(h, acquire("x", owner("a")));
   h.cancel(sequence);
   h.acquire("x", owner("a"));

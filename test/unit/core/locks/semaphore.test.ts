@@ -197,7 +197,7 @@ describe("waiting for permits (L7, FIFO)", () => {
     for (const name of ["b", "c", "d", "e"]) h.waitPermits("s", "1/3", owner(name));
     expect(h.releasePermits("s", owner("a"))).toEqual({
       type: "permitsReleased",
-      fencingToken: undefined,
+      fencingToken: 1,
       semaphore: "s",
       releasedBy: "a",
       grantedTo: ["b", "c", "d"],

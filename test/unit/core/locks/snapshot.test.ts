@@ -178,10 +178,10 @@ describe("a restored machine", () => {
     restoredTwin(h);
     expectTwins(h);
     const other = new ControlMachine();
-    const [node1, ...node0] = h.log;
-    for (const [i, entry] of [...node0, node1!].entries()) other.apply({ ...entry, index: i + 1 }, () => {});
+    const [level, node1, ...node0] = h.log;
+    for (const [i, entry] of [level!, ...node0, node1!].entries()) other.apply({ ...entry, index: i + 1 }, () => {});
     // Skip the state hash, which differs between histories.
-    expect(contentOf(other).slice(31)).toEqual(contentOf(h.machine).slice(31));
+    expect(contentOf(other).slice(34)).toEqual(contentOf(h.machine).slice(34));
   });
 });
 
@@ -291,7 +291,7 @@ describe("raising the generation", () => {
 
   // Rule L2.
   test("is refused if tokens would no longer be safe integers", () => {
-    const machine = new ControlMachine();
+    const { machine } = new Harness();
     for (let i = 1; i < limits.maxGenerations; i++) expect(machine.raiseGeneration(0)).toBeUndefined();
     const before = machine.stateHash();
     expect(machine.raiseGeneration(0)).toEqual({ type: "error", code: "limit", limit: "maxGenerations" });

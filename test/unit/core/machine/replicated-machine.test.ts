@@ -41,6 +41,7 @@ function describeMachine<Command>(name: string, { create, encode, add, reserved 
     machine = create();
 
     constructor() {
+      this.machine.raiseToBaseLevel();
       this.propose(1, register("node1"));
     }
 

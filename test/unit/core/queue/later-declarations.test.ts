@@ -15,10 +15,10 @@ describe("a setting and a message attribute of a later level", () => {
   const today = run();
   const later = run("declared");
 
-  test("change no snapshot, hash or reply until a client uses them", () => {
+  test("change no snapshot or hash until a client uses them", () => {
     expect(today.at.unused.settings.visibility_ms).toBe(9_000);
-    expect(later.below.unused).toEqual(today.below.unused);
-    expect(later.at.unused).toEqual(today.at.unused);
+    expect(later.below.unused).toMatchObject(today.below.unused);
+    expect(later.at.unused).toMatchObject(today.at.unused);
   });
 
   test("are refused below their level, without an effect", () => {

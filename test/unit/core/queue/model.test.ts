@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { FEATURE_LEVEL } from "../../../../src/core/kernel/feature-level.ts";
+import { FEATURE_LEVEL, BASE_LEVEL, isServed } from "../../../../src/core/kernel/feature-level.ts";
 import {
   CONTINUITY_LEVEL,
   CORRECTIONS_LEVEL,
@@ -214,7 +214,7 @@ function run(seed: number, commands: number, level = FEATURE_LEVEL): { harness: 
     expect(told).toEqual(results);
     for (const [sequence, result] of told) source.learn(sequence, asked.get(sequence)!, result);
     if (i % 10 === 0) compare(harness, model);
-    if (random.chance(0.02)) {
+    if (random.chance(0.02) && isServed(level)) {
       const copy = harness.restored();
       expect(snapshotOf(copy)).toBe(snapshotOf(harness.machine));
       expect([copy.stateHash(), copy.digest()]).toEqual([harness.machine.stateHash(), harness.machine.digest()]);
@@ -312,20 +312,20 @@ describe("the queue machine matches the reference model", () => {
   });
 });
 
-describe.each([CORRECTIONS_LEVEL, WORKER_LEVEL, CONTINUITY_LEVEL, SQS_LEVEL, LEVEL_0_4])(
-  "a group that reaches feature level %i",
+describe.each([CORRECTIONS_LEVEL, WORKER_LEVEL, CONTINUITY_LEVEL, SQS_LEVEL, LEVEL_0_4, BASE_LEVEL])(
+  "a group that rises from below feature level %i",
   (level) => {
-    test("has the same state on replicas that were restored before, meanwhile and never", () => {
+    test("has the same state on replicas that were restored afterwards and never", () => {
       for (const seed of variedSeeds(200, 15)) {
         const random = new Prng(seed);
         const source = new RandomCommands(random, level - 1);
         const harness = new Harness(seed % 2 === 0 ? CRAMPED : small, 1, level - 1);
         for (let i = 0; i < 300; i++) {
-          if (i === 150) harness.raise((source.level = level));
+          if (i === 150) harness.raise((source.level = BASE_LEVEL));
           if (random.chance(0.1)) harness.pass(random.int(200));
           const command = source.next(harness.sequence + 1, harness.machine);
           source.learn(harness.sequence + 1, command, harness.ask(command));
-          if (random.chance(0.03)) harness.machine = harness.restored();
+          if (i === 150 || (i > 150 && random.chance(0.03))) harness.machine = harness.restored();
         }
         expectSameAfterReplay(harness);
       }

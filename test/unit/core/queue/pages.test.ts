@@ -141,6 +141,7 @@ describe("a long backlog", () => {
       ...Array.from({ length: 700 }, (_, i) => `m${i}`),
       ...Array.from({ length: 40 }, (_, i) => `late ${i}`),
     ]);
+    machine.raiseToBaseLevel();
     const again = new ShardMachine(small);
     const next = again.restore();
     next.take(bytesOf(machine));

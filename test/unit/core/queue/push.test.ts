@@ -72,16 +72,16 @@ test("the leader's look at a push changes nothing", () => {
 });
 
 test.each([
-  [LEVEL_0_4, "working", undefined],
-  [LEVEL_0_5, "failing", "failing"],
-] as const)("at level %d, the report of a failing push leaves it %s", (level, stored, shown) => {
+  [LEVEL_0_4, "working"],
+  [LEVEL_0_5, "failing"],
+] as const)("at level %d, the report of a failing push leaves it %s", (level, stored) => {
   const shard = new Harness(limits, 1, level);
   shard.ask({ type: "setPush", queue: "q", wallMs: 1, target });
   const { version } = shard.machine.queues.pushView("q")!;
   shard.ask({ type: "reportPush", queue: "q", version, health: { state: "failing", sinceMs: 2, failure: undefined } });
   expect(shard.machine.queues.pushView("q")?.health.state).toBe(stored);
   const answer = decodeAnswer(encodeAnswer({ type: "queues", queues: [shard.machine.queues.view("q")] }));
-  expect(answer.type === "queues" && answer.queues[0]!.push).toBe(shown);
+  expect(answer.type === "queues" && answer.queues[0]!.push).toBe(stored);
 });
 
 describe("retries", () => {

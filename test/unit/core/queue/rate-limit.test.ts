@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import * as fc from "fast-check";
-import { encodeFeatureLevel } from "../../../../src/core/kernel/feature-level.ts";
+import { BASE_LEVEL } from "../../../../src/core/kernel/feature-level.ts";
 import { CORRECTIONS_LEVEL } from "../../../support/levels.ts";
 import { limits } from "../../../../src/core/kernel/limits.ts";
 import { RateLog } from "../../../../src/core/queue/rate-log.ts";
@@ -111,12 +111,12 @@ describe("a rate limit", () => {
     expect(harness.receive("q", { max: 9 })!.length).toBe(2);
   });
 
-  test("keeps its count when the group reaches CORRECTIONS_LEVEL", () => {
+  test("keeps the count of the first limiter when an old group is raised", () => {
     const harness = new Harness(limits, 1, CORRECTIONS_LEVEL - 1);
     harness.ask({ type: "configure", queue: "q", changes: { rateLimit: 2, rateIntervalMs: 1_000 } });
     harness.publish("q", "1", "2", "3");
     expect(harness.receive("q", { max: 9 })!.length).toBe(2);
-    harness.apply("feature", encodeFeatureLevel(CORRECTIONS_LEVEL));
+    harness.raise(BASE_LEVEL);
     harness.machine = harness.restored();
     expect(harness.receive("q", { max: 9 })).toEqual([]);
     harness.nowMs += 1_000;

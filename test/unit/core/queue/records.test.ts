@@ -104,7 +104,6 @@ test("a late ack removes a message only until its next delivery", () => {
 test("below feature level 14, a run holds its group until none of it is in flight, and returns in order", () => {
   const harness = new Harness(limits, 1, SQS_LEVEL);
   const run = (max: number): readonly TakenMessage[] => {
-    harness.machine = harness.restored();
     const result = harness.ask({ type: "receiveRuns", queue: "q", max, waitMs: 0, visibilityMs: 100, nonce: 1 });
     return result?.type === "received" ? result.messages : [];
   };

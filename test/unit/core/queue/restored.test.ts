@@ -43,7 +43,7 @@ test.each([
   const numberOf = (wallMs: number): number => {
     const harness = new Harness(undefined, 1, level);
     harness.ask({ type: "publish", queue: "q", wallMs, messages: [message("x")] });
-    return harness.restored().lastNumber;
+    return harness.machine.lastNumber;
   };
   const nowMs = Date.UTC(2027, 0, 1);
   expect(numberOf(nowMs + 1) <= numberOf(nowMs)).toBe(repeats);

@@ -1,6 +1,5 @@
 /** A queue pushes webhooks at its default settings through everyday trouble, in virtual time (rule U8). */
 import { test } from "bun:test";
-import { LEVEL_0_6 } from "../../support/levels.ts";
 import { Prng } from "../../../src/core/kernel/prng.ts";
 import { importFrom } from "../../support/releases/releases.ts";
 import type * as Pushing from "../../unit/node/server/push/world.ts";
@@ -141,10 +140,6 @@ const hangs = (concurrency: number, minutes: number, perSecond = 2): Situation =
   settings: { concurrency },
   ...always(onePercent, HANG),
 });
-const held = (situation: Situation): Situation => ({
-  ...situation,
-  settings: { ...situation.settings, level: Math.min(LEVEL_0_6, release?.level ?? LEVEL_0_6) },
-});
 const forgiving = (freeMisses: number, situation: Situation): Situation => ({ ...situation, settings: { freeMisses } });
 const burst = (endpoint: Situation["endpoint"]): Situation => ({ minutes: 10, backlog: 1_000, endpoint });
 const lone = (reply: Reply, minutes: number, settings: Pushing.Settings = {}, perSecond = 1): Situation => ({
@@ -168,14 +163,13 @@ const ONE_502: Situation = { minutes: 1, perSecond: 14, settings: { concurrency:
 const CRASHES: Situation = { minutes: 240, perSecond: 1, isBad: oneMessage, endpoint: crashes };
 const ALWAYS_500: Situation = { minutes: 10, ...always(onePercent, { ending: 500 }) };
 
-/** No row may make a dead letter of a good message. The budgets of full outages, deployments, 429 and 500 hold for 0.6.0 too. */
+/** No row may make a dead letter of a good message. */
 const SITUATIONS: [string, Situation, Partial<Counts>][] = [
   ["1 % hang, at concurrency 1", hangs(1, 30, 1), { longestWait: 65 }],
   ["1 % hang, at concurrency 1, with twice the traffic", hangs(1, 30), { longestWait: 65 }],
   ["1 % hang, at concurrency 2", hangs(2, 30), { longestWait: 35 }],
   ["1 % hang, at concurrency 2, for four hours", hangs(2, 240), { longestWait: 35 }],
   ["the same with half the traffic, and hangs by chance", BY_CHANCE, { longestWait: 120 }],
-  ["1 % hang, at concurrency 2, while level 16 is held", held(hangs(2, 60)), { longestWait: 35 }],
   ["1 % hang, at concurrency 10", hangs(10, 90), { longestWait: 0, secondsDown: 0, longestBadLife: 50 }],
   ["the same with more hangs than the retries' slots can take", hangs(10, 90, 3), { longestWait: 0, secondsDown: 0 }],
   ["the same with freeMisses 2", forgiving(2, hangs(10, 90, 3)), { longestWait: 0, longestBadLife: 25 }],
@@ -186,7 +180,6 @@ const SITUATIONS: [string, Situation, Partial<Counts>][] = [
   ["one tenant hangs for 30 minutes", tenant(1_800, HANG), { ...HALF_HOUR, bystanderWait: 1_200 }],
   ["a small tenant hangs for 30 minutes", outage(1_800, HANG, 200), HALF_HOUR],
   ["one tenant gets 502 for 30 minutes", tenant(1_800, { ending: 502 }), HALF_HOUR],
-  ["the same while level 16 is held", held(tenant(1_800, { ending: 502 })), HALF_HOUR],
   ["one tenant gets 503 for 30 minutes", tenant(1_800, { ending: 503 }), HALF_HOUR],
   ["the same with a failover", { ...tenant(1_800, { ending: 503 }), failoverAt: 20 }, HALF_HOUR],
   ["one tenant gets 504 at once for 30 minutes", tenant(1_800, { ending: 504 }), HALF_HOUR],

@@ -4,7 +4,6 @@ import { existsSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { connect as dial } from "node:net";
 import { join } from "node:path";
 import { connect } from "../../../src/library/client/index.ts";
-import { LEVEL_0_4 } from "../../support/levels.ts";
 import { shardOf } from "../../../src/core/ring/shard-of.ts";
 import { checkBackup } from "../../../src/node/offline/restore-backup.ts";
 import { cli } from "../../support/cli/cli-context.ts";
@@ -81,14 +80,6 @@ test.each([3, 5])(
   },
   900_000,
 );
-
-test("below the feature level a backup works, and both commands say that it is not one moment", async () => {
-  await using cluster = await ProcessCluster.start({ size: 1, flags: ["--hold-level", String(LEVEL_0_4 - 1)] });
-  const file = join(cluster.directory, "backup");
-  const warning = expect.stringContaining("is not one moment of the cluster");
-  expect(await cli(["backup", file, "--url", cluster.url("node1")])).toMatchObject({ code: 0, stderr: warning });
-  expect(await cli(["restore", file, "--check"])).toMatchObject({ code: 0, stdout: warning });
-}, 60_000);
 
 const submit = (cluster: ProcessCluster, id: string) =>
   eventually(

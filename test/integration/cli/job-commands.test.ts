@@ -9,7 +9,7 @@ import { cli, type CliRun } from "../../support/cli/cli-context.ts";
 import { runCommand } from "../../support/cli/run-command.ts";
 import { ProcessCluster } from "../../support/cluster/process-cluster.ts";
 import { completeNextJob, failJobs } from "../../support/jobs/settle-jobs.ts";
-import { LEVEL_0_7 } from "../../support/levels.ts";
+import { BASE_LEVEL } from "../../../src/core/kernel/feature-level.ts";
 
 const LARGE = '{"id":12345678901234567890}';
 const ESCAPE = "\u001b[31m";
@@ -229,7 +229,7 @@ test.each(["rm Q kid", "rm Q --name child", "purge Q --state waiting"])(
 );
 
 test("below level 18, a removal refuses a flow's child, unless it has --let-parent-run", async () => {
-  await using held = await ProcessCluster.start({ size: 1, flags: ["--hold-level", String(LEVEL_0_7)] });
+  await using held = await ProcessCluster.start({ size: 1, flags: ["--hold-level", String(BASE_LEVEL)] });
   await using own = connect(held.url("node1"));
   const flows = new FlowProducer({ connection: {} }, backend(own));
   await flows.add({

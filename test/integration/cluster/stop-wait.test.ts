@@ -104,13 +104,6 @@ test("five nodes that are told together all stop", async () => {
   expect(await Promise.all(cluster.ids.map((id) => cluster.stop(id)))).toEqual([0, 0, 0, 0, 0]);
 });
 
-test("nodes that hold the level of 0.3.0 also stop together", async () => {
-  await using cluster = await start({ flags: ["--hold-level", "13"] });
-  await beginWait(cluster);
-  cluster.signal("node2", "SIGTERM");
-  for (const id of ["node2", "node3"]) await exits(cluster, id, ALL);
-});
-
 test("a stalling peer and a second SIGTERM do not end the wait, but SIGINT does", async () => {
   await using cluster = await start();
   await beginWait(cluster);

@@ -146,7 +146,7 @@ describe.if(has("helm"))("the chart", () => {
     expect(JSON.stringify(await specOf("StatefulSet", values))).toContain(`.shop-mufakat-nodes${suffix}:8001`);
   });
 
-  test("refuses two aliases with one name, and keeps the name that an alias had in 0.4.0", async () => {
+  test("refuses two aliases with one name, and keeps the name of an alias without nameOverride", async () => {
     using umbrella = temporaryDirectory();
     cpSync(join(projectRoot, CHART), join(umbrella.path, "charts/mufakat"), { recursive: true });
     const dependencies = ["locks", "jobs"].map((alias) => ({ name: "mufakat", version: ">=0.0.0-0", alias }));

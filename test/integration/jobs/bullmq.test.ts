@@ -5,7 +5,6 @@ import { join } from "node:path";
 import { ConnectionClosedError, type Processor } from "bullmq";
 import { acceptCancellations, cancelJob } from "../../../src/library/bullmq/index.ts";
 import { connect, type ConnectOptions } from "../../../src/library/client/index.ts";
-import { JOBS_LEVEL } from "../../support/levels.ts";
 import { shardOf } from "../../../src/core/ring/shard-of.ts";
 import { runCommand } from "../../support/cli/run-command.ts";
 import { ProcessCluster, SLOW_HEARTBEATS } from "../../support/cluster/process-cluster.ts";
@@ -196,9 +195,6 @@ async function expectRefusal(flags: readonly string[], remedy: RegExp): Promise<
   await expect(app.flows().waitUntilReady()).rejects.toThrow(remedy);
   expect((await eventually(() => app.errors[0], { what: "the worker's error" })).message).toMatch(remedy);
 }
-
-test("a cluster below the level of jobs says to upgrade", () =>
-  expectRefusal(["--hold-level", `${JOBS_LEVEL - 1}`], /upgrade/i));
 
 test.if(has("redis-server"))("a cluster with the Redis store says to use BullMQ directly", async () => {
   await using redis = await RedisServer.start("--appendonly", "yes");

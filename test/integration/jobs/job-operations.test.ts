@@ -8,7 +8,6 @@ import { JobLink } from "../../../src/library/bullmq/link.ts";
 import type { Cluster } from "../../../src/library/client/cluster.ts";
 import { connect } from "../../../src/library/client/connect.ts";
 import type { Input } from "../../../src/library/client/operations.ts";
-import { CONTINUITY_LEVEL } from "../../support/levels.ts";
 import { limits } from "../../../src/core/kernel/limits.ts";
 import { bearerHeaders } from "../../../src/node/server/plumbing/access/secret.ts";
 import { fileName } from "../../../src/node/server/features/audit/files.ts";
@@ -123,10 +122,6 @@ async function refusalOf(flags: readonly string[]): Promise<unknown> {
   await using client = connect(nodes.url("node1"));
   return await new JobLink(client, "bull").execute(add("q")).catch((error: unknown) => String(error));
 }
-
-test("a cluster that is held below the level of jobs names the remedy", async () => {
-  expect(await refusalOf(["--hold-level", String(CONTINUITY_LEVEL)])).toContain("--hold-level");
-});
 
 test.if(has("redis-server"))("a cluster with the Redis store says to use BullMQ directly", async () => {
   await using redis = await RedisServer.start();

@@ -1,10 +1,9 @@
 /** BullMQ's `prefix: ""` on a real node. */
 import { expect, test } from "bun:test";
 import { connect } from "../../../src/library/client/index.ts";
-import { LEVEL_0_4 } from "../../support/levels.ts";
 import { ProcessCluster } from "../../support/cluster/process-cluster.ts";
 import { eventually } from "../../support/eventually.ts";
-import { BullmqApp, failure, jobs } from "../../support/jobs/bullmq-app.ts";
+import { BullmqApp, jobs } from "../../support/jobs/bullmq-app.ts";
 
 test("a queue with an empty prefix survives a restart, runs its jobs and is listed", async () => {
   await using nodes = await ProcessCluster.start({ size: 1 });
@@ -19,12 +18,4 @@ test("a queue with an empty prefix survives a restart, runs its jobs and is list
   await eventually(async () => (await queue.getFailedCount()) === 5, { what: "five failed jobs" });
   expect(await app.cluster.call("jobs.list", {})).toMatchObject({ queues: [{ queue: ":mail" }] });
   expect((await app.cluster.call("jobs.failures", { queue: ":mail" })).failures).toHaveLength(5);
-}, 120_000);
-
-test("an empty prefix is refused while a node of 0.3.0 may have to read the log", async () => {
-  await using nodes = await ProcessCluster.start({ size: 1, flags: ["--hold-level", String(LEVEL_0_4 - 1)] });
-  await using app = new BullmqApp(connect(nodes.url("node1")));
-  await app.queue().add("job", {});
-  const { message } = await failure(app.queue("mail", "").add("job", {}));
-  expect(message).toContain(`key_prefix: needs feature level ${LEVEL_0_4}`);
 }, 120_000);

@@ -2,7 +2,6 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { LEVEL_0_6 } from "../../support/levels.ts";
 import { bearerHeaders } from "../../../src/node/server/plumbing/access/secret.ts";
 import { fileName } from "../../../src/node/server/features/audit/files.ts";
 import { ProcessCluster, SLOW_HEARTBEATS } from "../../support/cluster/process-cluster.ts";
@@ -129,10 +128,4 @@ test("keys and tokens outlast the restart of every node", async () => {
   }
   const body = { token: first[1].jobs[0].token };
   expect((await send(nodes, "node2", "POST /job-queue/mail/jobs/1/complete", { body })).body.state).toBe("completed");
-});
-
-test("a cluster that is held at the level of 0.6.0 names the remedy, and stores nothing", async () => {
-  await using nodes = await ProcessCluster.start({ size: 1, flags: ["--hold-level", String(LEVEL_0_6)] });
-  expect((await send(nodes, "node1", "POST /job-queue/mail/claim")).body.error.code).toBe("feature_level");
-  expect((await send(nodes, "node1", "GET /jobs")).body.queues).toEqual([]);
 });

@@ -2,12 +2,12 @@
 import { expect, test } from "bun:test";
 import { readFileSync, writeFileSync } from "node:fs";
 import { ed25519Signer, newEd25519KeyPair } from "../../../src/node/io/crypto/ed25519.ts";
-import { CONTINUITY_LEVEL } from "../../support/levels.ts";
 import { limits } from "../../../src/core/kernel/limits.ts";
 import { requestBytes } from "../../../src/core/pbft/statement.ts";
 import { readGenesis } from "../../../src/node/server/features/ledger/genesis.ts";
 import { success } from "../../support/cluster/node-client.ts";
 import { LedgerSite } from "../../support/ledger/ledger-site.ts";
+import { withoutParts } from "../../support/cluster/backup-file.ts";
 
 const TEST_MS = 400_000;
 const customer = newEd25519KeyPair();
@@ -32,20 +32,12 @@ function submit(site: LedgerSite, id: string, invoice: number, identity = billin
 
 const entryOf = async (...inputs: Parameters<typeof submit>) => success(await submit(...inputs)).sequence;
 
-function reachLevel(site: LedgerSite, level: number) {
-  return site.until(`feature level ${level}`, async () => {
-    const reply = await site.client("node1").call<{ feature_level: { current: number } }>("GET", "/cluster?detail=all");
-    return reply.body.feature_level.current >= level;
-  });
-}
-
 async function found(site: LedgerSite, ...flags: string[]): Promise<void> {
   for (const id of site.ids) await site.start(id, ...site.keyFlags(id), ...flags);
   await site.ready(...site.ids);
 }
 
 async function backUpAndRestore(site: LedgerSite, keys: string): Promise<void> {
-  await reachLevel(site, CONTINUITY_LEVEL);
   await site.run("backup", site.path("backup"), "--force", ...site.at("node1"));
   await site.restore(site.path("backup"));
   await site.start("node1", ...site.keyFlags("node1", keys));
@@ -189,7 +181,6 @@ test(
   async () => {
     await using site = await LedgerSite.create();
     await found(site);
-    await reachLevel(site, CONTINUITY_LEVEL);
     const first = await entryOf(site, "node3", 1);
     await site.until("node1 has the entry", async () =>
       success(await site.client("node1").call("GET", `/pbft/log/${first}`)),
@@ -212,12 +203,13 @@ test(
   "after a restore from an export, joining nodes get the entries, and continue warns of nodes that may have more",
   async () => {
     await using site = await LedgerSite.create();
-    await found(site, "--hold-level", String(CONTINUITY_LEVEL - 1));
+    await found(site);
     // Without a checkpoint, a replica accepts only one window of batches.
     let last = 0;
     for (let invoice = 1; invoice <= limits.maxBatchesAhead + 6; invoice++)
       last = await entryOf(site, "node1", invoice);
     await site.run("backup", site.path("backup"), ...site.at("node1"));
+    writeFileSync(site.path("backup"), withoutParts(readFileSync(site.path("backup"))));
     writeFileSync(site.path("export"), (await site.run("ledger", "export", ...site.at("node1"))).stdout);
     const exported = ["--ledger", site.path("export"), "--genesis", site.path("keys", "genesis.json")];
     await site.restore(site.path("backup"), ...exported);

@@ -4,7 +4,6 @@
  */
 import { expect, test } from "bun:test";
 import { connect } from "../../../src/library/client/index.ts";
-import { LEVEL_0_4 } from "../../support/levels.ts";
 import { nodeLimits } from "../../../src/node/limits.ts";
 import { success } from "../../support/cluster/node-client.ts";
 import { LedgerSite } from "../../support/ledger/ledger-site.ts";
@@ -28,10 +27,6 @@ async function restoredLedger(site: LedgerSite): Promise<number> {
   for (const id of site.ids) await site.start(id, ...site.keyFlags(id));
   await site.ready(...site.ids);
   for (const invoice of [1, 2]) await append(site, "node1", invoice);
-  await site.until("the feature level", async () => {
-    const reply = await site.client("node1").call<{ feature_level: { current: number } }>("GET", "/cluster?detail=all");
-    return reply.body.feature_level.current >= LEVEL_0_4;
-  });
   await site.run("backup", site.path("backup"), ...site.at("node1"));
   await site.restore(site.path("backup"));
   await site.start("node1", ...site.keyFlags("node1"));
@@ -119,20 +114,6 @@ test(
     expect(failure).toMatchObject({
       code: "not_ready",
       message: expect.stringContaining("gone for good"),
-    });
-  },
-  TEST_MS,
-);
-
-test(
-  "a validator can remove itself while the level is too low to ask what the others have",
-  async () => {
-    await using site = await LedgerSite.create();
-    for (const id of site.ids) await site.start(id, ...site.keyFlags(id), "--hold-level", String(LEVEL_0_4 - 1));
-    await site.ready(...site.ids);
-    await append(site, "node1", 1);
-    await site.until("node1 is removed", async () => {
-      return (await site.attempt("cluster", "remove", "node1", ...site.at("node1"))).code === 0;
     });
   },
   TEST_MS,

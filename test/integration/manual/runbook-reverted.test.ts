@@ -11,8 +11,8 @@ import { freePorts } from "../../support/free-ports.ts";
 
 const REMEDY = "mufakat cluster replace node2";
 
-async function start(flags: string[] = []): Promise<ProcessCluster> {
-  const cluster = await ProcessCluster.start({ size: 3, flags: [...SLOW_HEARTBEATS, ...flags] });
+async function start(): Promise<ProcessCluster> {
+  const cluster = await ProcessCluster.start({ size: 3, flags: SLOW_HEARTBEATS });
   await cluster.featureLevelRaised();
   return cluster;
 }
@@ -104,10 +104,10 @@ test("a node on a reverted disk exits and stays out, and runs again on its newes
   await write(cluster);
 }, 120_000);
 
-test("below level 17, a leader's heartbeat proves the loss, and the remedy works", async () => {
-  await using cluster = await start(["--hold-level", "16"]);
+test("the remedy brings a reverted node back", async () => {
+  await using cluster = await start();
   const copy = await snapshot(cluster);
-  await write(cluster);
+  await writeForReport(cluster);
   await revert(cluster, copy);
   expect(await exitOfNode2(cluster)).toMatchObject({ code: 78, output: expect.stringContaining(REMEDY) });
   expect(await run(cluster, "mufakat status")).toContain(REMEDY);

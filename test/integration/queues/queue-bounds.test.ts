@@ -1,7 +1,6 @@
 import { expect, test } from "bun:test";
 import { SQS } from "@aws-sdk/client-sqs";
 import { connect, type MufakatError } from "../../../src/library/client/index.ts";
-import { LEVEL_0_4 } from "../../support/levels.ts";
 import { runCommand } from "../../support/cli/run-command.ts";
 import { ProcessCluster } from "../../support/cluster/process-cluster.ts";
 import { eventually } from "../../support/eventually.ts";
@@ -86,37 +85,6 @@ test.if(has("redis-server"))(
     await checkDefault(cluster);
   },
   120_000,
-);
-
-async function checkRefusals(flags: readonly string[]): Promise<void> {
-  await using cluster = await ProcessCluster.start({ size: 1, flags: [...flags, `--hold-level=${LEVEL_0_4}`] });
-  await cluster.featureLevelRaised();
-  await using client = connect(urlsOf(cluster));
-  const node = cluster.client("node1");
-  for (const path of ["/queue/a/settings", "/queues/defaults"]) {
-    for (const body of [{ max_messages: 1 }, { max_bytes: 1 }]) {
-      expect(await node.call("PUT", path, { body })).toMatchObject({
-        status: 503,
-        body: { error: { code: "feature_level" } },
-      });
-    }
-  }
-  expect(await client.call("queues.defaults", {})).toMatchObject({ max_messages: 0, max_bytes: 0 });
-  const settings = await client.queue("a").configure({ maxDeliveries: 2 });
-  expect([settings.maxDeliveries, settings.maxMessages]).toEqual([2, 0]);
-  for (const body of ["one", "two"]) await client.queue("a").publish(body);
-}
-
-// Rule R7.
-test("bounds are refused at level 14, where a node of 0.4.0 would not keep them", () => checkRefusals([]), 60_000);
-
-test.if(has("redis-server"))(
-  "bounds are refused at level 14 for queues in Redis too",
-  async () => {
-    await using redis = await RedisServer.start();
-    await checkRefusals(["--queue-store=redis", `--redis=${redis.url}`]);
-  },
-  60_000,
 );
 
 test("SQS refuses a send to a full queue, and dead letters wait while their target is full", async () => {

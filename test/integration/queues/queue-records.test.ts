@@ -2,16 +2,15 @@ import { expect, test } from "bun:test";
 import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { SQS } from "@aws-sdk/client-sqs";
-import { SQS_LEVEL } from "../../support/levels.ts";
 import { ProcessCluster } from "../../support/cluster/process-cluster.ts";
 import { eventually } from "../../support/eventually.ts";
 import { runCommand } from "../../support/cli/run-command.ts";
 
 process.env["AWS_EC2_METADATA_DISABLED"] = "true";
 
-// Rules R7 and U6.
-test("a queue from a held level is adopted, and its record, run and dead letters survive a restore", async () => {
-  await using cluster = await ProcessCluster.start({ size: 1, startOnly: [] });
+// Rule U6.
+test("a native queue is adopted by SQS, and its record, run and dead letters survive a restore", async () => {
+  await using cluster = await ProcessCluster.start({ size: 1 });
   const endpoint = cluster.url("node1");
   const node = cluster.client("node1");
   const sqs = new SQS({
@@ -24,15 +23,8 @@ test("a queue from a held level is adopted, and its record, run and dead letters
   const receive = async (QueueUrl: string | undefined, MaxNumberOfMessages: number) =>
     (await sqs.receiveMessage({ QueueUrl, MaxNumberOfMessages, VisibilityTimeout: 600 })).Messages ?? [];
 
-  cluster.startNode("node1", { "--hold-level": `${SQS_LEVEL - 1}` });
   await cluster.ready("node1");
   for (const body of [1, 2, 3]) await node.call("POST", "/queue/work.fifo?group=g", { body });
-  const refused = await node.call("POST", "/queue/work.fifo/delete");
-  expect(refused).toMatchObject({ status: 503, body: { error: { code: "feature_level" } } });
-
-  await cluster.stop("node1");
-  cluster.startNode("node1");
-  await cluster.featureLevelRaised();
   const policy = { deadLetterTargetArn: "arn:aws:sqs:us-east-1:000000000000:failed.fifo", maxReceiveCount: 1 };
   const Attributes = { FifoQueue: "true", MessageRetentionPeriod: "3600", RedrivePolicy: JSON.stringify(policy) };
   await sqs.createQueue({ QueueName: "failed.fifo", Attributes: { FifoQueue: "true" } });

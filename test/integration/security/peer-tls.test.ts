@@ -25,7 +25,7 @@ test("a cluster moves to TLS under load, then renews its certificates, grows and
   const renewal = Bun.spawn([...cluster.program, "certs", "renew", "--ca", "--days", "1", "--dir", cluster.keys]);
   expect(await renewal.exited).toBe(0);
   await statusShows(/The certificate of node\d expires at .*mufakat certs renew/g, 3);
-  // Release 0.2.0 rejects a reply with unknown fields.
+  // Only `detail=all` adds the certificates.
   expect(await (await fetch(`${url}/cluster`)).json()).not.toHaveProperty("tls");
 
   cluster.startNode("node4", { "--peer-tls": "require" });

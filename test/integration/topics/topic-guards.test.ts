@@ -1,6 +1,5 @@
-/** What refuses a topic's requests: grants, the feature level, the Redis store and a full disk. */
+/** What refuses a topic's requests: grants, the Redis store and a full disk. */
 import { expect, test } from "bun:test";
-import { LEVEL_0_6 } from "../../support/levels.ts";
 import { connect, type MufakatError } from "../../../src/library/client/index.ts";
 import { cli } from "../../support/cli/cli-context.ts";
 import { success } from "../../support/cluster/node-client.ts";
@@ -46,20 +45,6 @@ test("a token needs the topic's grant, the queue's to subscribe, and an operator
   }
   expect((await call(cluster, "GET /topics", reader)).body).toMatchObject({ topics: [{ topic: "t" }] });
 }, 60_000);
-
-// Rule R7.
-test("topics wait for their feature level, and work once the cluster has it", async () => {
-  await using cluster = await ProcessCluster.start({ size: 1, startOnly: [] });
-  cluster.startNode("node1", { "--hold-level": String(LEVEL_0_6) });
-  await cluster.ready("node1");
-  for (const request of REQUESTS)
-    expect((await call(cluster, request)).body.error?.code, request).toBe("feature_level");
-  await cluster.stop("node1");
-  cluster.startNode("node1");
-  await cluster.ready("node1");
-  await cluster.featureLevelRaised();
-  for (const request of REQUESTS) expect((await call(cluster, request)).status, request).toBe(200);
-}, 120_000);
 
 test.if(has("redis-server"))(
   "a cluster that keeps its queues in Redis refuses topics",

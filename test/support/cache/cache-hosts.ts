@@ -35,7 +35,7 @@ export class CacheHosts {
     count: number,
     { origin, ...others }: Partial<CacheHostDependencies> & { readonly origin?: CacheStore } = {},
   ) {
-    const options = { ...others, ...(origin !== undefined && { backing: cacheBacking(origin, () => true) }) };
+    const options = { ...others, ...(origin !== undefined && { backing: cacheBacking(origin) }) };
     const voters = Array.from({ length: count }, (_, i) => i + 1);
     const log = { lastIndex: 0, appliedIndex: 0 };
     const raft = (self: number) => ({

@@ -1,7 +1,6 @@
 import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { CACHE_LEVEL } from "../levels.ts";
 import { writeFirstToken } from "../../../src/node/server/plumbing/access/first-token.ts";
 import { bearerHeaders } from "../../../src/node/server/plumbing/access/secret.ts";
 import {
@@ -17,8 +16,11 @@ import { type ClusterNetwork, LoopbackNetwork, type NetworkFactory, ProxyNetwork
 import { eventually } from "../eventually.ts";
 import { IS_PATIENT } from "../patience.ts";
 import { type Launcher, type NodeChild, realLauncher } from "./launcher.ts";
-import { NodeClient } from "./node-client.ts";
+import { NodeClient, success } from "./node-client.ts";
 import { platform } from "../../../src/node/io/platform.ts";
+import { BASE_LEVEL } from "../../../src/core/kernel/feature-level.ts";
+import type { clusterStatus } from "../../../src/api/cluster.ts";
+import type { OperationOutput } from "../../../src/api/operation.ts";
 
 /** How a node is started: the sources under Bun, or the built executable. */
 export type Program = readonly string[];
@@ -83,6 +85,8 @@ export interface RootStatus {
   readonly leader: string | null;
   readonly term: number;
 }
+
+type ClusterStatus = OperationOutput<typeof clusterStatus>;
 
 interface NodeProcess {
   readonly id: string;
@@ -311,9 +315,21 @@ export class ProcessCluster implements AsyncDisposable {
     );
   }
 
-  /** Waits until every group of a new cluster has left its initial feature level, which it does in a single step. */
+  /** The feature level that the running nodes will reach. A missing member keeps a new cluster at the base level. */
+  private async targetLevel(): Promise<number> {
+    const levelOf = async (id: string): Promise<number> => {
+      const path = "/cluster?consistency=local&detail=all";
+      const { members, feature_level: level } = success(await this.client(id).call<ClusterStatus>("GET", path));
+      const isWhole = members.every(({ node_id: member }) => this.runningIds.includes(member));
+      return isWhole && level !== undefined ? Math.min(level.supported, level.hold ?? Infinity) : BASE_LEVEL;
+    };
+    return Math.min(...(await Promise.all(this.runningIds.map(levelOf))));
+  }
+
+  /** Waits until every group has the feature level that the cluster will reach. */
   async featureLevelRaised(): Promise<void> {
     const isRaised = async () => {
+      const target = await this.targetLevel();
       const pages = await Promise.all(
         this.runningIds.map(async (id) =>
           (
@@ -323,9 +339,7 @@ export class ProcessCluster implements AsyncDisposable {
       );
       const levels = pages.join("").matchAll(/^mufakat_feature_level\{group="(\d+)"\} (\d+)$/gm);
       const groups = [...Map.groupBy(levels, ([, group]) => group).values()];
-      return (
-        groups.length > 0 && groups.every((replicas) => replicas.some(([, , level]) => Number(level) >= CACHE_LEVEL))
-      );
+      return groups.length > 0 && groups.every((replicas) => replicas.some(([, , level]) => Number(level) >= target));
     };
     await eventually(isRaised, {
       deadlineMs: START_MS,

@@ -10,7 +10,7 @@ import { importFrom, type Release } from "../releases/releases.ts";
 import { postSqs } from "./sqs-requests.ts";
 
 /** SQS over one in-process shard, whose time moves only with `pass`. It runs today's code unless a release is given. */
-export async function localSqs({ release, level }: { release?: Release; level?: number } = {}) {
+export async function localSqs({ release }: { release?: Release } = {}) {
   const load = <Module>(path: string): Promise<Module> =>
     release === undefined ? import(`../../../${path}`) : importFrom(release, path);
   const { createApp } = await load<typeof App>("routes/app.ts");
@@ -22,7 +22,7 @@ export async function localSqs({ release, level }: { release?: Release; level?: 
   let nowMs = 1_000;
   let alarm: (() => void) | undefined;
   const clock: Shard.LeaseClock = { nowMs: () => nowMs, ringAt: (_, ring) => void (alarm = ring), stop() {} };
-  const shards = [new LocalShard(1, clock, level)];
+  const shards = [new LocalShard(1, clock)];
   const queues = new EmbeddedQueues({ shards, shardOf: () => 0, nonce: localNonce, wallMs: () => nowMs });
   const served = openSqs({ store: queueStore({ nodeId: "node1", queues }), clusterId: "test" });
   const app = createApp({ run: createRun([served]), sqs: served.credentials, allowedHosts: [] });

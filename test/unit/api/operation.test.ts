@@ -38,9 +38,3 @@ test("an operation declares retries by request id exactly if its input has one",
     expect([name, retry === "request_id"]).toEqual([name, "request_id" in shape]);
   }
 });
-
-test("an operation with a feature level lists the error that refuses it", () => {
-  const leveled = registry.map((route) => route.operation).filter(({ since }) => since !== undefined);
-  expect(leveled.length).toBeGreaterThan(5);
-  expect(leveled.filter(({ errors }) => !errors.includes("feature_level")).map(({ name }) => name)).toEqual([]);
-});

@@ -174,9 +174,9 @@ test("a missing or old peer is skipped by name", () => {
 });
 
 test("a contender is skipped beside a release that lacks its feature", () => {
-  const contender = ours("connection", load, { since: "0.2.0" });
-  expect(reasonOfAge(contender, "0.1.0 (cc42d79, executable)")).toBe("it needs mufakat 0.2.0");
-  expect(reasonOfAge(contender, "0.2.0 (b810a136, executable)")).toBeUndefined();
+  const contender = ours("connection", load, { since: "0.8.0" });
+  expect(reasonOfAge(contender, "0.7.0 (cc42d79, executable)")).toBe("it needs mufakat 0.8.0");
+  expect(reasonOfAge(contender, "0.8.0 (b810a136, executable)")).toBeUndefined();
 });
 
 describe("the report", () => {

@@ -299,7 +299,7 @@ describe("deploy/mufakat.example.toml", () => {
     const behind = { type: "url" as const, url: "https://api.example/items/{key}" };
     const shown = {
       clusterName: "mufakat",
-      holdLevel: 7,
+      holdLevel: 17,
       queueReplicas: 3,
       join: "http://127.0.0.1:8001",
       cache: { ...DEFAULT_CACHE, behind },

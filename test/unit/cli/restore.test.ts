@@ -4,13 +4,13 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { progressBar } from "../../../src/cli/support/streams/output.ts";
 import { ControlMachine } from "../../../src/core/control/control-machine.ts";
-import { encodeFeatureLevel } from "../../../src/core/kernel/feature-level.ts";
-import { LEVEL_0_4 } from "../../support/levels.ts";
+import { encodeFeatureLevel, BASE_LEVEL, isServed } from "../../../src/core/kernel/feature-level.ts";
 import { backupFile } from "../../support/cluster/backup-file.ts";
 import { cli } from "../../support/cli/cli-context.ts";
 import { commandEntries, exclusive, registration, threeNodes, writeNodeData } from "../../support/cluster/node-data.ts";
 import { entries, hardState } from "../../support/storage/wal.ts";
 import { contentOf } from "../core/locks/snapshots.ts";
+import type { Entry } from "../../../src/core/raft/types.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "mufakat-restore-cli-"));
 const data = join(folder, "data");
@@ -20,9 +20,16 @@ afterEach(() => {
 
 const log = commandEntries(1, 4, [registration, exclusive("x", "a")]);
 
+const claim = { type: "claimLedgerKey", key: "ab".repeat(32), incarnation: 7 } as const;
+
+function raising(index: number, level: number): Entry {
+  return { index, term: 4, leaseTimeMs: 10 * index, kind: "feature", payload: encodeFeatureLevel(level) };
+}
+
 function writeBackup(damage = false, history = log): string {
   const machine = new ControlMachine();
   for (const entry of history) machine.apply(entry, () => {});
+  machine.raiseToBaseLevel();
   const index = history.length;
   const bytes = backupFile([contentOf(machine)], {
     index,
@@ -83,7 +90,7 @@ describe("mufakat restore", () => {
   });
 
   test("reads - from standard input, keeps no note for it, and says that the ledger is closed", async () => {
-    const bytes = readFileSync(writeBackup());
+    const bytes = readFileSync(writeBackup(false, [...log, raising(3, BASE_LEVEL), ...commandEntries(4, 4, [claim])]));
     const restore = (part: Uint8Array<ArrayBuffer>) =>
       cli(["restore", "-", "--data", data], { input: () => new Blob([part]).stream() });
     const cut = await restore(bytes.subarray(0, -1));
@@ -133,18 +140,17 @@ describe("mufakat restore", () => {
 });
 
 test.each([
-  ["no ledger", LEVEL_0_4, false, false],
-  ["a ledger on other nodes", LEVEL_0_4, true, true],
-  ["a level that does not record ledgers", LEVEL_0_4 - 1, false, true],
+  ["no ledger", BASE_LEVEL, false, false],
+  ["a ledger on other nodes", BASE_LEVEL, true, true],
+  ["a level that may not record ledgers", BASE_LEVEL - 1, false, true],
 ])(
   "restore and recover mention a ledger only if there may have been one: %s",
   async (_name, level, isClaimed, isMentioned) => {
-    const claim = { type: "claimLedgerKey", key: "ab".repeat(32), incarnation: 7 } as const;
-    const raised = { ...log[0]!, kind: "feature", payload: encodeFeatureLevel(level) } as const;
-    const history = [raised, ...commandEntries(2, 4, isClaimed ? [registration, claim] : [registration])];
+    const history = [raising(1, level), ...commandEntries(2, 4, isClaimed ? [registration, claim] : [registration])];
     await writeNodeData({ path: data, records: [hardState(0, 6, 1), entries(0, ...history)] });
     for (const words of [
-      ["restore", writeBackup(false, history), "--data", join(folder, "restored")],
+      // This version writes no backup below the base level.
+      ...(isServed(level) ? [["restore", writeBackup(false, history), "--data", join(folder, "restored")]] : []),
       ["recover", "--from-survivor", "--data", data],
       ["recover", "--from-survivor", "--data", data, "--accept-loss"],
     ]) {

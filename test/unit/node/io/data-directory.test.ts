@@ -175,7 +175,7 @@ describe("openDataDirectory", () => {
     again.close();
   });
 
-  // Rule M1. Release 0.3.0 can vote in a directory without removing the mark.
+  // Rule M1. An old directory can hold a vote although it still has the mark.
   test("a directory that has lost its identity but has other files gets a new incarnation", () => {
     using temporary = temporaryDirectory();
     const path = opened(temporary.path);

@@ -313,7 +313,7 @@ describe("a database whose first rows were deleted", () => {
   const MIB = 2 ** 20;
 
   function drained(directory: string, mayShrink: boolean, mib: number) {
-    const databases = new SqliteCheckpoints(directory, () => mayShrink);
+    const databases = new SqliteCheckpoints(directory, mayShrink);
     const rows = databases.open(NAME);
     for (let id = 1; id <= mib; id++) {
       rows.put("piece", id, new Uint8Array(MIB).fill(id));
@@ -361,7 +361,7 @@ test.if(has("tmpfs")).each([0, 4, 16, 20, 40, 80])(
     writeFileSync(join(disk.path, "2-1.checkpoints"), "");
     disk.fill(leftKib / 1024);
     try {
-      new SqliteCheckpoints(disk.path, () => true).open(NAME).close();
+      new SqliteCheckpoints(disk.path, true).open(NAME).close();
     } catch (error) {
       expect(isNoRoom(error as Error)).toBe(true);
     }

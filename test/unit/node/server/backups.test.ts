@@ -6,7 +6,6 @@ import type {
   ConsistentSnapshotDone,
   SnapshotGroup,
 } from "../../../../src/node/engine/consistent-snapshots/consistent-snapshot.ts";
-import { LEVEL_0_4 } from "../../../support/levels.ts";
 import { nodeLimits } from "../../../../src/node/limits.ts";
 import { type BackupRequest, Backups, type OpenBackup } from "../../../../src/node/server/features/backup/backups.ts";
 import type { HeldLedger, Holdings } from "../../../../src/node/server/features/backup/holdings.ts";
@@ -15,9 +14,10 @@ import { verifyStored } from "../../../../src/node/offline/save-backup.ts";
 import { GroupError } from "../../../../src/node/server/plumbing/groups/control-group.ts";
 import { BackupReader } from "../../../../src/core/wal/backup-reader.ts";
 import { appOver } from "../../../support/http/app.ts";
-import { joined, snapshotOf } from "../../../support/cluster/backup-file.ts";
+import { joined, snapshotOf, backupFile } from "../../../support/cluster/backup-file.ts";
 import { freePorts } from "../../../support/free-ports.ts";
 import { ScriptedControlGroup } from "../../../support/engine/scripted-control-group.ts";
+import { PARTIAL } from "../../../../src/core/wal/backup-format.ts";
 
 const content = Uint8Array.from({ length: 1_000_000 }, (_, i) => (i * 7) % 251);
 
@@ -41,7 +41,7 @@ class Node {
   readonly backups: Backups;
 
   /** @param groups the number of groups, including the control group */
-  constructor(groups = 1, parts?: PartSources, attemptsMs = 0) {
+  constructor(groups = 1, parts: PartSources = partsOf("none"), attemptsMs = 0) {
     const status = this.group.status();
     const addressOf = (replica: number) => (replica === 2 ? this.remoteUrl?.slice("http://".length) : undefined);
     this.group.status = () => ({
@@ -63,7 +63,6 @@ class Node {
         isHere: () => this.here.has(group),
         leader: () => (this.here.has(group) ? 1 : this.remoteUrl === undefined ? 0 : 2),
         readBarrier: () => this.group.readBarrier(),
-        take: (done) => void this.asked.push(done),
       })),
       store: {
         pin: () => {
@@ -77,7 +76,7 @@ class Node {
       },
       cluster: () => ({ clusterName: "orders", clusterId: "c1" }),
       wallMs: () => 1_760_000_000_000,
-      ...(parts && { parts }),
+      parts,
     });
   }
 
@@ -92,10 +91,6 @@ class Node {
     do this.asked.shift()?.(undefined, this.snapshot);
     while (!(await Promise.race([isOver, settled()])));
     return opened;
-  }
-
-  set level(featureLevel: number) {
-    Object.assign(this.group.state, { featureLevel });
   }
 }
 
@@ -121,8 +116,6 @@ function partsOf(own: Holdings["ledger"], peers: Record<number, Holdings["ledger
   const ledgerPeers: number[] = [];
   const holdings = (held: Holdings["ledger"]): Holdings => ({ hasAudit: false, ledger: held, ledgerPeers });
   return {
-    areKnown: () => true,
-    exist: async () => own !== "none",
     ledger: typeof own === "string" ? undefined : async () => [{ kind: "genesis" as const, bytes: Buffer.from("own") }],
     audit: undefined,
     own: () => holdings(own),
@@ -165,22 +158,18 @@ describe("a backup of a node", () => {
     expect(node.pins).toBe(0);
   });
 
-  test.each([LEVEL_0_4 - 1, LEVEL_0_4])(
-    "that is no validator fails while the validators are away, because it would lack the ledger: level %d",
-    async (level) => {
-      const parts = partsOf("none", { 2: "none" });
-      const node = new Node(1, parts);
-      node.level = level;
-      const status = node.group.status();
-      const members = status.members.map((member) => ({ ...member, connected: member.replica !== 3 }));
-      node.group.status = () => ({ ...status, members });
-      // A connected node that no longer runs a ledger has given it up.
-      parts.ledgerPeers.push(2);
-      await (await node.open()).cancel();
-      parts.ledgerPeers.push(3);
-      expect([await codeOf(node.open()), node.pins]).toEqual(["backup_failed", 0]);
-    },
-  );
+  test("that is no validator fails while the validators are away, because it would lack the ledger", async () => {
+    const parts = partsOf("none", { 2: "none" });
+    const node = new Node(1, parts);
+    const status = node.group.status();
+    const members = status.members.map((member) => ({ ...member, connected: member.replica !== 3 }));
+    node.group.status = () => ({ ...status, members });
+    // A connected node that no longer runs a ledger has given it up.
+    parts.ledgerPeers.push(2);
+    await (await node.open()).cancel();
+    parts.ledgerPeers.push(3);
+    expect([await codeOf(node.open()), node.pins]).toEqual(["backup_failed", 0]);
+  });
 
   // Rule M4.
   test("takes the ledger from another node if its own has an earlier genesis", async () => {
@@ -200,27 +189,19 @@ describe("a backup of a node", () => {
     expect(asked).toEqual(["/cluster?consistency=local", "/backup?part=ledger"]);
   });
 
-  test.each([
-    ["one group", { only: 0 }, "holds only a part"],
-    ["the first format, while there is a ledger", { needsFirstFormat: true }, "lacks the ledger"],
-  ])("cannot be confirmed if it is %s", async (_, request, cause) => {
-    const { stream } = await new Node(2, partsOf(ledger)).request(request);
-    const refusal = { code: "partial_backup", message: expect.stringContaining(cause) };
+  test("cannot be confirmed if it is one group", async () => {
+    const { stream } = await new Node(2, partsOf(ledger)).request({ only: { group: 0, snapshotId: 1 } });
+    const refusal = { code: "partial_backup", message: expect.stringContaining("holds only a part") };
     await expect(verifyStored(stream, () => {})).rejects.toMatchObject(refusal);
-  });
-
-  test("of the first format can be confirmed if the cluster has nothing else", async () => {
-    const { stream } = await new Node(2, partsOf("none")).request({ needsFirstFormat: true });
-    expect((await verifyStored(stream, () => {})).head.format).toBeUndefined();
   });
 
   // Rule M3.
   test("tries the cut again after a failure, and ends all cuts with the backup", async () => {
     const node = new Node(2, undefined, 60_000);
     node.failures.push(1, 0, 1, 1);
-    const { stream, isOneMoment } = await node.request();
+    const { stream } = await node.request();
     const [short, long] = [nodeLimits.backupPauseMs, nodeLimits.maxBackupPauseMs];
-    expect([isOneMoment, node.cuts.map(({ pauseMs }) => pauseMs)]).toEqual([true, [short, short, short, short, long]]);
+    expect(node.cuts.map(({ pauseMs }) => pauseMs)).toEqual([short, short, short, short, long]);
     await stream.cancel();
     expect([node.cuts.some(({ isOpen }) => isOpen), node.warnings]).toEqual([false, []]);
   });
@@ -229,22 +210,6 @@ describe("a backup of a node", () => {
     const node = new Node(2);
     node.failures.push(1);
     await expect(node.open()).rejects.toMatchObject({ code: "backup_failed", details: { reason: "moment", group: 1 } });
-  });
-
-  test("below the feature level makes no cut, and says so", async () => {
-    const node = new Node(2);
-    node.level = LEVEL_0_4 - 1;
-    const { isOneMoment } = await node.request();
-    expect([isOneMoment, node.cuts, node.warnings]).toEqual([false, [], [expect.stringContaining("not one moment")]]);
-  });
-
-  test("begins again with a cut if the feature level rises during its snapshots", async () => {
-    const node = new Node(2);
-    node.level = LEVEL_0_4 - 1;
-    const opened = node.request();
-    while (node.pins === 0) await settled();
-    node.level = LEVEL_0_4;
-    expect([(await opened).isOneMoment, node.cuts.length]).toEqual([true, 1]);
   });
 
   // Rule M2.
@@ -309,8 +274,7 @@ describe("a backup of a node", () => {
         const query = new URL(url).searchParams;
         expect(Number(query.get("cut"))).toBe(node.cuts.length);
         const { stream } = await other.request({
-          only: Number(query.get("group")),
-          snapshotId: Number(query.get("cut")),
+          only: { group: Number(query.get("group")), snapshotId: Number(query.get("cut")) },
         });
         const bytes = await new Response(stream).bytes();
         return new Response(cut ? bytes.slice(0, -30) : bytes);
@@ -327,8 +291,6 @@ describe("a backup of a node", () => {
       const stream = await node.open();
       expect(await codeOf(new Response(stream).bytes())).toBe("backup_failed");
       expect([node.pins, node.warnings]).toEqual([0, [expect.stringMatching(/127\.0\.0\.1.*truncated/)]]);
-      // A single-group backup is available only for local groups.
-      expect(await codeOf(node.request({ only: 1 }))).toBe("backup_failed");
     } finally {
       await server.stop(true);
     }
@@ -386,6 +348,14 @@ describe("a backup of a node", () => {
   });
 });
 
+test("a stored backup of format 1 can be confirmed unless it is marked as partial", async () => {
+  const verify = (version: string) =>
+    verifyStored(new Blob([backupFile([content, content], {}, { version })]).stream(), () => {});
+  expect((await verify("0.3.0")).head.format).toBeUndefined();
+  const refusal = { code: "partial_backup", message: expect.stringContaining("lacks the ledger") };
+  await expect(verify(`0.3.0${PARTIAL}`)).rejects.toMatchObject(refusal);
+});
+
 describe("GET /cluster/backup", () => {
   test("returns bytes on success and JSON on error", async () => {
     const node = new Node();
@@ -398,6 +368,7 @@ describe("GET /cluster/backup", () => {
     const refused = await app.request("/cluster/backup");
     expect([refused.status, await refused.json()]).toMatchObject([409, { error: { code: "backup_under_way" } }]);
     expect((await app.request("/cluster/backup?groups=1")).status).toBe(400);
+    expect((await app.request("/cluster/backup?group=1")).status).toBe(400);
     // HEAD would open a backup that is never read.
     const { app: other } = appOver(node.group, { open: () => expect.unreachable() });
     expect((await other.request("/cluster/backup", { method: "HEAD" })).status).toBe(405);
@@ -408,10 +379,12 @@ describe("GET /cluster/backup", () => {
 
 test("a backup looks for a shard on another node if it moves away during the read barrier", async () => {
   const node = new Node(2);
-  node.group.readBarrier = () => {
+  node.group.barrier = () => {
+    // The first barrier is the backup's own, and the second is that of the control group.
+    if (node.group.barriers < 3) return 1;
     node.here.delete(1);
-    return Promise.reject(new GroupError("no_leader"));
+    throw new GroupError("no_leader");
   };
-  const opened = node.request({ only: 1 });
+  const opened = node.request();
   await expect(opened).rejects.toMatchObject({ details: { reason: "elsewhere", group: 1 } });
 });

@@ -92,12 +92,6 @@ describe("a fill token", () => {
     expect((await begin(1)).type).toBe("granted");
   });
 
-  test("is refused while some nodes would serve its placeholder", async () => {
-    const { hosts, begin } = start({}, { mayFill: () => false });
-    expect(await begin(0).catch((error: unknown) => error)).toMatchObject({ code: "feature_level" });
-    expect(await hosts.answer(hosts.caches[1]!.read("k"))).toBe("absent");
-  });
-
   test("is refused if the cache has a read-only origin", async () => {
     const { begin } = start({ origin: { servedBy: "origin", load: async () => undefined } }, { isReadOnly: true });
     expect(await begin(0).catch((error: unknown) => error)).toMatchObject({ code: "read_only_origin" });

@@ -1,5 +1,4 @@
 import { describe, expect, test } from "bun:test";
-import { LEVEL_0_4 } from "../../../support/levels.ts";
 import { limits } from "../../../../src/core/kernel/limits.ts";
 import type { ShardCommand } from "../../../../src/core/shard/commands.ts";
 import type { NewMessage } from "../../../../src/core/queue/types.ts";
@@ -15,7 +14,7 @@ type Submit = LocalShard["client"]["submit"];
 
 /** The queue "work" in one shard, and its dead-letter queue "failed" in another. */
 class TwoShards implements AsyncDisposable {
-  readonly shards = [1, 2].map((group) => new LocalShard(group, undefined, LEVEL_0_4 - 1));
+  readonly shards = [1, 2].map((group) => new LocalShard(group));
   readonly queues = new EmbeddedQueues({
     shards: this.shards,
     shardOf: (queue) => (queue === "work" ? 0 : 1),
@@ -57,7 +56,7 @@ class TwoShards implements AsyncDisposable {
 
   /** Replaces the next submit of this type. */
   intercept(type: ShardCommand["type"], instead: (submit: () => ReturnType<Submit>) => ReturnType<Submit>): void {
-    const { client } = this.shards[type === "publish" ? 1 : 0]!;
+    const { client } = this.shards[type === "offerMove" ? 1 : 0]!;
     const { submit } = client;
     client.submit = (command, options) => {
       if (command.type !== type) return submit(command, options);
@@ -89,8 +88,8 @@ async function withDeadLetters(bodies: readonly string[]): Promise<TwoShards> {
 }
 
 // Rule U6.
-describe("the mover of dead letters, below feature level 14", () => {
-  for (const type of ["publish", "dropMoved"] as const) {
+describe("the mover of dead letters", () => {
+  for (const type of ["offerMove", "finishMove"] as const) {
     test.each([
       ["before", never],
       ["after", (submit: () => Promise<unknown>) => submit().then(never)],
@@ -104,25 +103,19 @@ describe("the mover of dead letters, below feature level 14", () => {
     });
   }
 
-  test("keeps them after a publish of unknown outcome, warns and tries again", async () => {
+  test("keeps them after an offer of unknown outcome, warns and tries again", async () => {
     await using world = await withDeadLetters(["1"]);
-    world.intercept("publish", unknown);
+    world.intercept("offerMove", unknown);
     await world.move(25);
     expect([world.warnings.length, await world.bodies("failed", "ready")]).toEqual([1, ["1"]]);
   });
 
-  test("leaves them while the target is gone", async () => {
+  test("makes them ready again if the target is gone", async () => {
     await using world = await withDeadLetters(["1"]);
     await recordsFor(world.queues, "test").delete("failed");
     await world.move();
-    expect([await world.bodies("work", "dead"), await world.bodies("failed", "ready")]).toEqual([["1"], []]);
-  });
-
-  test("does not drop a message that was redriven meanwhile", async () => {
-    await using world = await withDeadLetters(["1"]);
-    world.intercept("dropMoved", (submit) => world.queues.redrive("work", 1).then(submit));
-    await world.move();
     expect(await world.bodies("work", "ready")).toEqual(["1"]);
+    expect(await world.bodies("failed", "ready")).toEqual([]);
   });
 
   test("keeps a message's group and first id, and adds up its deliveries", async () => {
@@ -144,7 +137,7 @@ describe("the mover of dead letters, below feature level 14", () => {
     const quoted = (bytes: number): string => JSON.stringify('"'.repeat(bytes / 2 - 1));
     const bodies = [500_000, 500_000, limits.maxBodyBytes].map(quoted);
     await using world = await withDeadLetters(bodies);
-    world.intercept("dropMoved", async (submit) => {
+    world.intercept("finishMove", async (submit) => {
       expect((await world.queues.statistics("failed")).bytes).toBeLessThanOrEqual(limits.maxStoredBodyBytes);
       return submit();
     });

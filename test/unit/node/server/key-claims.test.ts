@@ -2,8 +2,7 @@ import { expect, test } from "bun:test";
 import { encodeCommand } from "../../../../src/core/control/commands.ts";
 import { ControlMachine } from "../../../../src/core/control/control-machine.ts";
 import type { ControlCommand, ControlResult } from "../../../../src/core/control/types.ts";
-import { encodeFeatureLevel } from "../../../../src/core/kernel/feature-level.ts";
-import { LEVEL_0_4 } from "../../../support/levels.ts";
+import { encodeFeatureLevel, BASE_LEVEL, FIRST_FEATURE_LEVEL } from "../../../../src/core/kernel/feature-level.ts";
 import { limits } from "../../../../src/core/kernel/limits.ts";
 import { GroupError } from "../../../../src/node/server/plumbing/groups/control-group.ts";
 import { OwnKeyClaim } from "../../../../src/node/server/features/ledger/key-claim.ts";
@@ -14,8 +13,6 @@ const keyOf = (number: number): string => String(number).padStart(64, "0");
 class Cluster {
   readonly control = new ControlMachine();
   hasLeader = true;
-  /** The level that a read barrier brings this node to. */
-  committedLevel = 0;
 
   constructor(level: number) {
     this.raise(level);
@@ -35,13 +32,8 @@ class Cluster {
   claimOf(incarnation: number, mayFollowOthers = true): OwnKeyClaim {
     const led = <Value>(work: () => Value): Promise<Value> =>
       this.hasLeader ? Promise.resolve().then(work) : Promise.reject(new GroupError("no_leader"));
-    const catchUp = (): number => {
-      if (this.committedLevel > 0) this.raise(this.committedLevel);
-      return this.control.appliedIndex;
-    };
     const group = {
       submit: (command: ControlCommand) => led(() => this.submit(command)!),
-      readBarrier: () => led(catchUp),
     };
     const ports = { group, control: this.control, log: { debug() {} } };
     return new OwnKeyClaim({ key: keyOf(1), incarnation }, mayFollowOthers, ports);
@@ -61,7 +53,7 @@ async function verdictOf(claim: OwnKeyClaim): Promise<boolean | undefined> {
 }
 
 test("only the first directory that claims a key may sign with it, and only after the cluster has answered (rule P5)", async () => {
-  const cluster = new Cluster(LEVEL_0_4);
+  const cluster = new Cluster(BASE_LEVEL);
   const first = cluster.claimOf(7);
   cluster.hasLeader = false;
   first.tick();
@@ -73,33 +65,21 @@ test("only the first directory that claims a key may sign with it, and only afte
   expect(cluster.claimOf(7).isFirst).toBe(true);
 });
 
-test("a node that has just joined does not trust the low level of the entries that it has applied", async () => {
-  const cluster = new Cluster(LEVEL_0_4 - 1);
-  cluster.committedLevel = LEVEL_0_4;
-  expect(await verdictOf(cluster.claimOf(7))).toBe(true);
-  expect(cluster.control.keyClaims).toEqual([{ key: keyOf(1), incarnation: 7 }]);
+test.each([true, false])("a node claims its key only at the base level (joined: %p)", async (joined) => {
+  const cluster = new Cluster(FIRST_FEATURE_LEVEL);
+  const claim = cluster.claimOf(7, joined);
+  claim.tick();
+  await new Promise(setImmediate);
+  expect(cluster.control.undecodable).toBe(0);
+  expect(claim.isFirst).toBe(joined ? undefined : true);
+  cluster.raise(BASE_LEVEL);
+  await eventually(() => (claim.tick(), cluster.control.keyClaims.length === 1), { what: "the claim", intervalMs: 1 });
+  expect(claim.isFirst).toBe(true);
+  expect(cluster.claimOf(8).isFirst).toBe(false);
 });
 
-test.each([true, false])(
-  "a node signs below the level, and claims its key once that is reached (joined: %p)",
-  async (joined) => {
-    const cluster = new Cluster(LEVEL_0_4 - 1);
-    const claim = cluster.claimOf(7, joined);
-    expect([await verdictOf(claim), cluster.control.undecodable]).toEqual([true, 0]);
-    cluster.raise(LEVEL_0_4);
-    await eventually(() => (claim.tick(), cluster.control.keyClaims.length === 1), {
-      what: "the claim",
-      intervalMs: 1,
-    });
-    expect(cluster.claimOf(8).isFirst).toBe(false);
-  },
-);
-
-test("claims need the level, survive a snapshot, and keep the newest keys", () => {
-  const held = new Cluster(LEVEL_0_4 - 1);
-  const raised = new Cluster(LEVEL_0_4);
-  held.submit({ type: "claimLedgerKey", key: keyOf(1), incarnation: 1 });
-  expect([held.control.undecodable, Buffer.concat([...held.control.snapshot()]).readUInt32LE(8)]).toEqual([1, 4]);
+test("claims survive a snapshot, and keep the newest keys", () => {
+  const raised = new Cluster(BASE_LEVEL);
   const all = Array.from({ length: limits.maxClaimedKeys + 1 }, (_, i) => ({ key: keyOf(i), incarnation: i + 1 }));
   for (const claim of all) raised.submit({ type: "claimLedgerKey", ...claim });
   const copy = new ControlMachine();

@@ -1,6 +1,5 @@
 import { describe, expect, test } from "bun:test";
 import { FEATURE_LEVEL } from "../../../../src/core/kernel/feature-level.ts";
-import { LEVEL_0_4 } from "../../../support/levels.ts";
 import { limits } from "../../../../src/core/kernel/limits.ts";
 import { Prng } from "../../../../src/core/kernel/prng.ts";
 import { encodeCommand, type ShardCommand } from "../../../../src/core/shard/commands.ts";
@@ -334,14 +333,15 @@ describe("a move task", () => {
 
 // Rule U6.
 describe("a move between queues", () => {
-  test("that began below feature level 14 is not repeated", async () => {
-    const world = new World(LEVEL_0_4 - 1);
+  test("is not repeated if an old log has published its copy, and not yet dropped the dead letter", async () => {
+    const world = new World();
     world.fail("far", "1");
-    world.fateOf = ({ type }) => (type === "dropMoved" ? "held" : "applied");
+    const [letter] = world.of("far").machine.queues.messages("far", "dead", 0, 1);
+    const dedupeId = `moved:${shardOf("far") + 1}-${letter!.message}:${letter!.attempt}`;
+    world.of("dead").publish("dead", message("1", { dedupeId }));
     await world.move();
-    for (const shard of world.shards) shard.raise(LEVEL_0_4);
-    await world.move();
-    expect([world.bodies("far", "dead"), world.bodies("dead")]).toEqual([[], ["1"]]);
+    expect(world.bodies("far", "dead")).toEqual([]);
+    expect(world.bodies("dead")).toEqual(["1"]);
   });
 
   test.each([

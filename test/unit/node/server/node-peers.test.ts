@@ -10,6 +10,7 @@ import { FirstContact } from "../../../../src/node/server/assembly/startup/first
 import { NodePeers, type NodePeersDependencies } from "../../../../src/node/server/assembly/startup/node-peers.ts";
 import { SettingAgreement } from "../../../../src/node/server/assembly/startup/setting-agreement.ts";
 import { CLUSTER_ID, eventually, nodesOfThisFile, ScriptedPeer, TestNode } from "../../../support/peers/peer-nodes.ts";
+import { BASE_LEVEL } from "../../../../src/core/kernel/feature-level.ts";
 
 const { stops, stopLater } = nodesOfThisFile();
 const ignore = (): void => {};
@@ -79,8 +80,8 @@ test.each([false, true])(
 );
 
 test.each([
-  [13, undefined],
-  [14, "127.0.0.1"],
+  [BASE_LEVEL - 1, undefined],
+  [BASE_LEVEL, "127.0.0.1"],
 ])("at feature level %d, the IP address stored for a name is %p", async (level, host) => {
   const { network, others, addresses, tick } = newCluster(level);
   for (const node of others) node.start();
@@ -131,7 +132,7 @@ test.each([
     ["--cache-origin", "--push-to"],
   ],
   ["the same settings and an unknown one", `${digestsOf(undefined)}&later=1`, []],
-  ["an earlier release", undefined, []],
+  ["no digests", undefined, []],
 ])("a peer with %s is admitted, and each difference is logged once", async (_, settingDigests, flags) => {
   const { port, others, warnings } = newCluster();
   for (let contact = 0; contact < 2; contact++) {

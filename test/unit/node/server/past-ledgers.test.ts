@@ -3,7 +3,6 @@ import { afterAll, expect, test } from "bun:test";
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import type { PeerMessage } from "../../../../src/node/engine/peer-messages.ts";
-import { LEVEL_0_4 } from "../../../support/levels.ts";
 import { limits } from "../../../../src/core/kernel/limits.ts";
 import { Prng } from "../../../../src/core/kernel/prng.ts";
 import { Clients } from "../../../../src/core/ledger/clients.ts";
@@ -59,7 +58,6 @@ function directoryWith(...ledgers: WrittenLedger[]): string {
 class Nodes implements Disposable {
   readonly all: PastLedgers[];
   readonly down = new Set<number>();
-  level = LEVEL_0_4;
   private readonly inFlight: { readonly from: number; readonly to: number; readonly payload: Uint8Array }[] = [];
   private nowMs = 0;
 
@@ -112,10 +110,9 @@ class Nodes implements Disposable {
         void (message.type === "pastLedger" && this.inFlight.push({ from, to, payload: message.payload })),
       wakeComponents() {},
       isConnected: (peer: number) => !this.down.has(peer),
-      features: { knows: () => true },
     };
     const validators = new Map(others.map((id) => [id, true]));
-    const ports = { validators, monotonicMs: () => this.nowMs, level: () => this.level, otherValidators: () => others };
+    const ports = { validators, monotonicMs: () => this.nowMs, otherValidators: () => others };
     return new PastLedgers(this.directories[from]!, genesis, { ...ports, engine, log: { info() {}, warn() {} } });
   }
 }
@@ -141,30 +138,18 @@ test("a ledger that every validator lacks stops no request, also after a restart
   expect([await nodes.entryOf(1), await nodes.entryOf(2)]).toEqual([1, undefined]);
 });
 
-test("a node does not wait for a ledger while its peers may be too old to say that they lack it", async () => {
-  using nodes = new Nodes([directoryWith(), directoryWith(), directoryWith()]);
-  nodes.level = LEVEL_0_4 - 1;
-  expect(await nodes.entryOf(1)).toBeUndefined();
+test("a fetch whose sender falls silent stops requests but not backups, and goes on later", async () => {
+  using nodes = new Nodes([directoryWith(), directoryWith(), directoryWith(first, second)]);
+  const node = nodes.all[0]!;
+  nodes.loseSender();
+  expect(node.awaited).toBeDefined();
+  nodes.ask();
+  expect(node.isFetching).toBe(false);
+  expect(node.awaited).toBeDefined();
+  nodes.down.clear();
+  nodes.ask();
+  expect([await nodes.entryOf(1), await nodes.entryOf(2)]).toEqual([1, 2]);
 });
-
-test.each([
-  [LEVEL_0_4 - 1, false],
-  [LEVEL_0_4, true],
-])(
-  "at level %d, a fetch whose sender falls silent stops either requests or backups, and goes on later",
-  async (level, isAwaited) => {
-    using nodes = new Nodes([directoryWith(), directoryWith(), directoryWith(first, second)]);
-    const node = nodes.all[0]!;
-    nodes.level = level;
-    nodes.loseSender();
-    expect(node.awaited).toBeDefined();
-    nodes.ask();
-    expect([node.delaysBackups, node.awaited !== undefined]).toEqual([!isAwaited, isAwaited]);
-    nodes.down.clear();
-    nodes.ask();
-    expect([await nodes.entryOf(1), await nodes.entryOf(2)]).toEqual([1, 2]);
-  },
-);
 
 test("a stored successor that has reused an identity still answers each retry with its first entry", async () => {
   using nodes = new Nodes([directoryWith(first, second), directoryWith(), directoryWith()]);

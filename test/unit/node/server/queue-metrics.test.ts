@@ -11,7 +11,7 @@ import { samplesOf, valuesOf } from "../../../support/telemetry/metrics-text.ts"
 
 function queue(name: string, figures: Partial<QueueStatistics> = {}): QueueStatistics {
   return {
-    ...viewOf({ keepsMoves: true, showsPushes: true, defaultBounds: NO_BOUNDS }, name, undefined),
+    ...viewOf({ defaultBounds: NO_BOUNDS }, name, undefined),
     oldestReadyMs: undefined,
     ...figures,
   };

@@ -1,5 +1,4 @@
 import { describe, expect, test } from "bun:test";
-import { CORRECTIONS_LEVEL } from "../../../support/levels.ts";
 import { limitReached } from "../../../../src/core/machine/types.ts";
 import type { ShardCommand } from "../../../../src/core/shard/commands.ts";
 import { intervalText } from "../../../../src/core/queue/intervals.ts";
@@ -55,7 +54,6 @@ describe("schedules fire", () => {
     let leads = true;
     const shard = {
       machine: {
-        featureLevel: CORRECTIONS_LEVEL,
         queues: {
           *allSchedules() {
             yield { queue: "q", schedules: [state as ScheduleState] };

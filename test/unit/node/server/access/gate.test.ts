@@ -223,7 +223,7 @@ test("a restored node ignores an older access file, says so once, and is ready",
   expect(warnings).toEqual([expect.stringContaining("token bootstrap")]);
 });
 
-test("while an initial member is missing, the first token shows the status and nothing else", async () => {
+test("below the base level, the first token shows the status and nothing else", async () => {
   await using fresh = new GuardedApp();
   Object.defineProperty(fresh.options.machine, "featureLevel", { value: 1 });
   expect(await fresh.status(fresh.first.text, "GET /")).toBe(503);
@@ -231,7 +231,7 @@ test("while an initial member is missing, the first token shows the status and n
   fresh.gate.tick();
   for (const line of ["GET /cluster", "GET /metrics"]) expect(await fresh.status(fresh.first.text, line)).toBe(200);
   for (const line of ["GET /cache/k", "POST /tokens?role=admin"]) {
-    expect((await fresh.ask(fresh.first.text, line)).body.detail).toContain("start every node");
+    expect((await fresh.ask(fresh.first.text, line)).body.detail).toContain("not stored yet");
   }
   expect(await fresh.status(generateToken().text, "GET /")).toBe(401);
 });

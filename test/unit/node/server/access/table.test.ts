@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { encodeFeatureLevel } from "../../../../../src/core/kernel/feature-level.ts";
+import { encodeFeatureLevel, BASE_LEVEL } from "../../../../../src/core/kernel/feature-level.ts";
 import { limits } from "../../../../../src/core/kernel/limits.ts";
 import type { AccessChange, AccessToken } from "../../../../../src/core/control/access/table.ts";
 import { encodeCommand } from "../../../../../src/core/control/commands.ts";
@@ -46,31 +46,27 @@ function tokenOf(number: number): AccessToken {
 }
 
 const token = tokenOf(0);
+const backupToken = { ...token, role: "backup" } as const;
 
-test("below level 7 a token command is undecodable, and snapshots keep format 1 until there is a token", () => {
-  const machines = [
-    machineAfter(6, { kind: "create", token }),
-    machineAfter(7),
-    machineAfter(7, { kind: "create", token }),
-  ];
-  expect(machines.map((machine) => machine.undecodable)).toEqual([1, 0, 0]);
-  expect(machines.map((machine) => Buffer.concat([...machine.snapshot()]).readUInt32LE(8))).toEqual([1, 1, 2]);
+function afterBackup(level: number): ControlMachine {
+  const machine = machineAfter(level, { kind: "create", token: backupToken });
+  submit(machine, { type: "recordBackup", takenAtMs: 5, nowMs: 6 });
+  return machine;
+}
+
+test("an old log has no token command below level 7, and no backup token or time of a backup below level 10", () => {
+  expect([6, 7].map((level) => machineAfter(level, { kind: "create", token }).undecodable)).toEqual([1, 0]);
+  expect([9, 10].map((level) => afterBackup(level).undecodable)).toEqual([2, 0]);
 });
 
-test("a backup token and the time of a backup need level 10, and survive a snapshot", () => {
-  const backupToken = { ...token, role: "backup" } as const;
-  const [held, raised] = [9, 10].map((level) => {
-    const machine = machineAfter(level, { kind: "create", token: backupToken });
-    submit(machine, { type: "recordBackup", takenAtMs: 5, nowMs: 6 });
-    return machine;
-  });
-  expect([held!.undecodable, Buffer.concat([...held!.snapshot()]).readUInt32LE(8)]).toEqual([2, 3]);
-  expect(restored(raised!).access.table.tokens).toEqual([backupToken]);
-  expect(restored(raised!).lastBackupAtMs).toBe(5);
+test("a backup token and the time of a backup survive a snapshot", () => {
+  const machine = restored(afterBackup(BASE_LEVEL));
+  expect(machine.access.table.tokens).toEqual([backupToken]);
+  expect(machine.lastBackupAtMs).toBe(5);
 });
 
 test("an older backup does not lower the time of the last one, unless that came from a wrong clock", () => {
-  const machine = machineAfter(10);
+  const machine = machineAfter(BASE_LEVEL);
   const record = (takenAtMs: number, nowMs: number): number => {
     submit(machine, { type: "recordBackup", takenAtMs, nowMs });
     return machine.lastBackupAtMs;
@@ -79,7 +75,7 @@ test("an older backup does not lower the time of the last one, unless that came 
 });
 
 test("an adopted token does not return after its revocation, a snapshot or a restore", () => {
-  const machine = restored(machineAfter(7, { kind: "adopt", token }, { kind: "revoke", id: token.id }));
+  const machine = restored(machineAfter(BASE_LEVEL, { kind: "adopt", token }, { kind: "revoke", id: token.id }));
   machine.access.replaceTokens(tokenOf(1));
   submit(machine, { type: "access", change: { kind: "adopt", token } });
   expect(machine.access.table.tokens).toEqual([tokenOf(1)]);
@@ -97,7 +93,9 @@ test("each field of a token enters the state hash and the digest", () => {
     { createdAtMs: 2 },
     { expiresAtMs: 2 },
   ];
-  const machines = variants.map((fields) => machineAfter(7, { kind: "create", token: { ...token, ...fields } }));
+  const machines = variants.map((fields) =>
+    machineAfter(BASE_LEVEL, { kind: "create", token: { ...token, ...fields } }),
+  );
   expect(new Set(machines.flatMap((machine) => [machine.stateHash(), machine.digest()])).size).toBe(
     2 * variants.length,
   );
@@ -109,7 +107,7 @@ test("a full table of the largest tokens survives a snapshot, and still adopts a
     kind: "create",
     token: { ...tokenOf(i + 1), allow },
   }));
-  const machine = machineAfter(7, ...creations, { kind: "confirm", revision: 5 });
+  const machine = machineAfter(BASE_LEVEL, ...creations, { kind: "confirm", revision: 5 });
   expect(submit(machine, { type: "access", change: { kind: "create", token } })).toMatchObject({
     limit: "maxAccessTokens",
   });
@@ -123,7 +121,7 @@ test("a full table of the largest tokens survives a snapshot, and still adopts a
 });
 
 test("a restore also voids an access file that its state has never seen, but not a later one", () => {
-  const before = machineAfter(7, { kind: "adopt", token });
+  const before = machineAfter(BASE_LEVEL, { kind: "adopt", token });
   before.access.replaceTokens({ ...tokenOf(1), createdAtMs: 100 });
   const machine = restored(before);
   expect(machine.digest()).toEqual(before.digest());

@@ -1,6 +1,5 @@
 /** Rule U8: scripted endpoints in virtual time. */
 import { expect, test } from "bun:test";
-import { LEVEL_0_4, LEVEL_0_5 } from "../../../../support/levels.ts";
 import { Prng } from "../../../../../src/core/kernel/prng.ts";
 import { type Ending, named, World } from "./world.ts";
 
@@ -262,23 +261,6 @@ test("the stall of a failing push counts from its own start", async () => {
   world.publish("later");
   await world.run(1_000);
   expect([world.health.state, world.health.sinceMs >= HOUR_MS]).toEqual(["down", true]);
-});
-
-test("below the level of 0.5.0, a push works and reports only what 0.4.0 can read", async () => {
-  const world = new World((data) => ({ ending: data === "good" ? 200 : data === "bad" ? 503 : 401 }), {
-    level: LEVEL_0_4,
-  });
-  world.publish("bad");
-  const stop = world.every(MINUTE_MS, () => world.publish("good"));
-  await world.run(4 * HOUR_MS);
-  stop();
-  world.publish(...named("refused", 3));
-  await world.run(MINUTE_MS);
-  expect([world.stats.dead, world.health.state, world.stats.push]).toEqual([4, "working", undefined]);
-  world.shard.raise(LEVEL_0_5);
-  world.publish(...named("refused", 3));
-  await world.run(MINUTE_MS);
-  expect([world.stats.push, world.shard.restored().queues.view("q").push]).toEqual(["failing", "failing"]);
 });
 
 test("messages that crash the endpoint take no slow message with them into the dead letters", async () => {

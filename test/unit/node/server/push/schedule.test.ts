@@ -1,6 +1,5 @@
 /** Rule U8: how misses are counted, and what they cost. */
 import { describe, expect, test } from "bun:test";
-import { LEVEL_0_6, LEVEL_0_7 } from "../../../../support/levels.ts";
 import { limits } from "../../../../../src/core/kernel/limits.ts";
 import { type Ending, named, type Settings, World } from "./world.ts";
 
@@ -41,7 +40,7 @@ function expectAbout(delaysMs: readonly number[], seconds: readonly number[]): v
     expect(delayMs, `delay ${at + 1}`).toBeWithin(750 * seconds[at]!, 1_250 * seconds[at]! + SLACK_MS);
 }
 
-describe.each([LEVEL_0_6, LEVEL_0_7])("at level %d", (level) => {
+describe("the schedule of retries", () => {
   test.each<[Ending, number]>([
     [500, 0],
     ["late", 7],
@@ -54,31 +53,31 @@ describe.each([LEVEL_0_6, LEVEL_0_7])("at level %d", (level) => {
     [521, 20],
     [530, 20],
   ])("a message that always gets %j runs maxDeliveries + %d times", async (ending, free) => {
-    expect(await runsUntilDead(missing([ending], { level, maxDeliveries: 3 }, 100))).toBe(3 + free);
+    expect(await runsUntilDead(missing([ending], { maxDeliveries: 3 }, 100))).toBe(3 + free);
   });
 
   test.each([
     [9_999, 8],
     [10_000, 4],
   ])("a message whose misses take %d ms fails in its run %d", async (afterMs, runs) => {
-    expect(await runsUntilDead(missing([504], { level, maxDeliveries: 1 }, afterMs))).toBe(runs);
+    expect(await runsUntilDead(missing([504], { maxDeliveries: 1 }, afterMs))).toBe(runs);
   });
 
   test("the first miss has no delay, and the later ones double from five seconds to ten minutes", async () => {
-    const world = missing([504], { level, maxDeliveries: 5 }, 100);
+    const world = missing([504], { maxDeliveries: 5 }, 100);
     await runsUntilDead(world);
     expectAbout(delaysOf(world), [0, 5, 10, 20, 40, 80, 160, 320, 600, 600, 600]);
   });
 
   test("a failure waits for the queue's backoff if that is longer", async () => {
-    const world = missing([504], { level, maxDeliveries: 3 }, 100);
+    const world = missing([504], { maxDeliveries: 3 }, 100);
     world.shard.ask({ type: "configure", queue: "q", changes: { backoffMs: HOUR_MS, maxBackoffMs: 9 * HOUR_MS } });
     await runsUntilDead(world);
     expectAbout(delaysOf(world).slice(6), [160, 3_600, 7_200]);
   });
 
   test("retries that hang leave half of the slots to new messages", async () => {
-    const world = new World((data) => ({ ending: data === "good" ? 200 : "late" }), { level, maxDeliveries: 5 });
+    const world = new World((data) => ({ ending: data === "good" ? 200 : "late" }), { maxDeliveries: 5 });
     world.publish(...named("bad", 30));
     world.every(1_000, () => world.publish("good"));
     await world.run(4 * MINUTE_MS + 500);
@@ -90,7 +89,7 @@ describe.each([LEVEL_0_6, LEVEL_0_7])("at level %d", (level) => {
       (data, self) => ({
         ending: data === "bad" ? "late" : data === "busy" && self.runsOf(data).length === 0 ? 429 : 200,
       }),
-      { level, concurrency: 2, timeoutMs: 5 * MINUTE_MS },
+      { concurrency: 2, timeoutMs: 5 * MINUTE_MS },
     );
     world.publish("bad");
     world.after(MINUTE_MS, () => world.publish("good"));
@@ -102,7 +101,6 @@ describe.each([LEVEL_0_6, LEVEL_0_7])("at level %d", (level) => {
 
   test("with one slot, retries and a backlog share its time", async () => {
     const world = new World((data) => ({ ending: data.startsWith("bad") ? "late" : 200, afterMs: 1_000 }), {
-      level,
       concurrency: 1,
     });
     world.publish(...named("bad", 10), ...named("good", 900));
@@ -154,13 +152,6 @@ test("the count survives a change of leader after every few misses", async () =>
   const world = missing([502], { maxDeliveries: 1 }, 100);
   world.every(25 * MINUTE_MS + 30_000, () => world.failOver());
   expect(await runsUntilDead(world)).toBe(21);
-});
-
-test("the count in a leader's memory goes on when the feature level rises", async () => {
-  const world = missing([504], { level: LEVEL_0_6, maxDeliveries: 1 }, 100);
-  await world.run(HOUR_MS, () => world.runsOf("bad").length === 5);
-  world.shard.raise(LEVEL_0_7);
-  expect(await runsUntilDead(world)).toBe(8);
 });
 
 test("a redriven message has its free misses again", async () => {

@@ -32,7 +32,6 @@ export interface Settings {
   /** The queue's deliveries per second; 0 is no limit. */
   readonly rateLimit?: number;
   readonly seed?: number;
-  readonly level?: number;
 }
 
 const COMMIT_MS = 1;
@@ -60,11 +59,10 @@ export class World {
       maxInFlight = 0,
       rateLimit = 0,
       seed = 1,
-      level = FEATURE_LEVEL,
     }: Settings = {},
   ) {
     const prng = new Prng(seed);
-    const harness = (this.shard = new Harness(limits, 1, level));
+    const harness = (this.shard = new Harness(limits, 1, FEATURE_LEVEL));
     harness.nowMs = 0;
     const secret = `whsec_${btoa("the only secret of this world")}`;
     const target = {

@@ -1,8 +1,6 @@
 /** What SQS accepts is accepted, and reads back as it was given. */
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import { createApp } from "../../../../../routes/app.ts";
-import { FEATURE_LEVEL } from "../../../../../src/core/kernel/feature-level.ts";
-import { NEAR_CACHE_LEVEL } from "../../../../support/levels.ts";
 import { limits } from "../../../../../src/core/kernel/limits.ts";
 import { snapshotBytes } from "../../../../../src/core/kernel/snapshot-pages.ts";
 import { ShardMachine } from "../../../../../src/core/shard/shard-machine.ts";
@@ -26,8 +24,8 @@ const ATTRIBUTE_BYTES = "aStringb".length;
 let app: ReturnType<typeof createApp>;
 let shard: LocalShard;
 
-async function start(level: number, hasEncryptedDisks = false): Promise<void> {
-  shard = new LocalShard(1, undefined, level);
+async function start(hasEncryptedDisks = false): Promise<void> {
+  shard = new LocalShard(1);
   const queues = new EmbeddedQueues({ shards: [shard], shardOf: () => 0, nonce: localNonce, wallMs: Date.now });
   const store = queueStore({ nodeId: "node1", queues });
   const served = openSqs({ store, clusterId: "test", hasEncryptedDisks });
@@ -35,7 +33,7 @@ async function start(level: number, hasEncryptedDisks = false): Promise<void> {
   app = createApp({ run, sqs: served.credentials, allowedHosts: [] });
   for (const QueueName of ["q", "dead"]) await sqs("CreateQueue", { QueueName });
 }
-beforeEach(() => start(FEATURE_LEVEL));
+beforeEach(() => start());
 afterEach(() => shard.client.close());
 
 const sqs = (action: string, input: object, headers = {}) =>
@@ -81,7 +79,7 @@ describe("the attributes of a queue", () => {
   test("encryption is accepted only on disks that the operator calls encrypted", async () => {
     const encrypted = { SqsManagedSseEnabled: "true" };
     expect((await set(encrypted)).message).toContain("--encrypted-disks");
-    await start(FEATURE_LEVEL, true);
+    await start(true);
     await set(encrypted);
     expect(await get()).toMatchObject(encrypted);
     expect((await set({ KmsMasterKeyId: "alias/aws/sqs" })).error).toBe("InvalidAttributeValue");
@@ -153,13 +151,4 @@ describe("messages", () => {
       expect(await (await app.request(path)).text()).toContain('"data":{"n": 1.0}');
     }
   });
-});
-
-test("a shard at the level of 0.3.0 stores only what that release would", async () => {
-  await start(NEAR_CACHE_LEVEL);
-  await set({ RedrivePolicy: JSON.stringify({ deadLetterTargetArn: `${ARN}dead`, maxReceiveCount: 5 }) });
-  expect(shard.machine.queues.describe("q").record?.content).not.toContain(ARN);
-  await sqs("SendMessage", { MessageBody: "1" }, TRACED);
-  expect((await sqs("SendMessage", { MessageBody: '"'.repeat(600_000) })).error).toBe("InvalidParameterValueException");
-  expect(shard.machine.queues.counts).toMatchObject({ messages: 1, bytes: 1 });
 });

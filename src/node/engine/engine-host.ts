@@ -42,7 +42,7 @@ export interface EngineEvents {
   repaired(group: GroupId, lastIndex: number): void;
   /** The local replica has stopped applying and serving; the node stays up (rules R7, R8). Called once per group. */
   groupStopped(group: GroupId, stop: GroupStop): void;
-  /** The peer holds the cluster at `level`, which is below the base level, so this node ignores it (rule R7). */
+  /** The peer holds the cluster at `level`, which is below the base level, so this node takes no part (rule R7). */
   peerHeld?(peer: ReplicaId, level: number): void;
   snapshotEvent(group: GroupId, news: SnapshotEvent): void;
 }

@@ -50,6 +50,7 @@ import { ConsistentSnapshots } from "./consistent-snapshots/consistent-snapshots
 import { DiskWatch } from "./disk-watch.ts";
 import type { EngineEvents, EngineDependencies } from "./engine-host.ts";
 import { HealthWatch } from "./health/health-watch.ts";
+import { HeldPeers } from "./held-peers.ts";
 import { Flushes } from "./flushes.ts";
 import type { LoopComponent } from "./loop-component.ts";
 import { MemoryReports } from "./memory-reports.ts";
@@ -75,7 +76,6 @@ import { EngineStatistics } from "./statistics.ts";
 import { TickSchedule } from "./tick-schedule.ts";
 import { type TurnKind, turnKinds } from "./turn-kind.ts";
 import { type TurnPhase, TurnWatch } from "./turn-watch.ts";
-import { HeldPeers } from "./held-peers.ts";
 
 const hasWork = (group: AnyGroup): boolean => group.hasWork;
 const isWaiting = (group: AnyGroup): boolean => group.isWaiting;
@@ -131,7 +131,7 @@ export class Engine implements PeerEvents, GroupDependencies {
     this.progress = new AppliedPositions(this.groups);
     this.memory = new MemoryReports(self);
     this.features = new FeatureLevels(deps.featureLevel ?? FEATURE_LEVEL);
-    this.heldPeers = new HeldPeers(deps.network, events);
+    this.heldPeers = new HeldPeers(() => this.groups.get(CONTROL_GROUP)?.machine.featureLevel ?? 0, events);
     this.turns = new TurnWatch(() => this.nowMs());
     this.ticks = new TickSchedule(deps.heartbeatIntervalMs);
     this.frames = new PeerFrames(deps.network, this.notices);

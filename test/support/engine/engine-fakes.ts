@@ -22,7 +22,7 @@ import type { SnapshotPace } from "../../../src/node/engine/snapshots/snapshot-p
 import { SyncTimes } from "../../../src/node/engine/sync-times.ts";
 import type { LongTurn } from "../../../src/node/engine/turn-watch.ts";
 import { ByteWriter, DecodeError } from "../../../src/core/kernel/bytes.ts";
-import { decodeFeatureLevel } from "../../../src/core/kernel/feature-level.ts";
+import { BASE_LEVEL, decodeFeatureLevel } from "../../../src/core/kernel/feature-level.ts";
 import { hashText } from "../../../src/core/kernel/hash-table.ts";
 import type { SnapshotLimits } from "../../../src/core/raft/options.ts";
 import type { GroupLog } from "../../../src/core/raft/storage.ts";
@@ -174,7 +174,8 @@ export class EchoMachine implements StateMachine<string> {
   readonly applied: string[] = [];
   readonly known = new Set<number>();
   deadlineMs: number | undefined;
-  featureLevel = 1;
+  /** The machine starts at the base level, so that a test's log needs no `feature` entry. */
+  featureLevel = BASE_LEVEL;
   records: number | undefined;
   backlog: Backlog | undefined;
   changes = 0;
@@ -219,7 +220,7 @@ export class EchoMachine implements StateMachine<string> {
   reset(): void {
     this.applied.length = 0;
     this.known.clear();
-    this.featureLevel = 1;
+    this.featureLevel = BASE_LEVEL;
   }
 
   /** Answers every query with the applied commands. */
@@ -287,6 +288,8 @@ export class FakeNode {
   readonly diskStates: DiskState[] = [];
   readonly syncTimes = new SyncTimes();
   readonly stops: GroupStop[] = [];
+  /** The peers that were reported to hold the cluster below the base level. */
+  readonly heldBy: { readonly peer: ReplicaId; readonly level: number }[] = [];
   readonly longTurns: LongTurn[] = [];
   turnWanted = false;
   readonly repairedTo: number[] = [];
@@ -296,7 +299,7 @@ export class FakeNode {
     voters: readonly ReplicaId[],
     /** The identity of this node's ingress. */
     readonly identity = 7_000 + self,
-    featureLevel = 1,
+    featureLevel = BASE_LEVEL,
     snapshotLimits?: SnapshotLimits & SnapshotPace,
   ) {
     this.network = new FakeNetwork(this.trace);
@@ -308,6 +311,7 @@ export class FakeNode {
       repaired: (_group, index) => this.repairedTo.push(index),
       turnTooLong: (turn) => this.longTurns.push(turn),
       groupStopped: (_group, stop) => this.stops.push(stop),
+      peerHeld: (peer, level) => this.heldBy.push({ peer, level }),
       snapshotEvent: (_group, news) => this.news.push(news),
     };
     const clock = { monotonicMs: () => this.nowMs, wallMs: () => this.nowMs };
@@ -400,14 +404,14 @@ export class FakeNode {
 export class FakeNodes {
   readonly nodes: FakeNode[];
 
-  /** @param levels the feature level that each node supports; defaults to 1 */
+  /** @param levels the feature level that each node supports; defaults to the base level */
   constructor(size: number, levels: readonly number[] = [], snapshotLimits?: SnapshotLimits & SnapshotPace) {
     const voters = Array.from({ length: size }, (_, i) => i + 1);
     this.nodes = voters.map((id, i) => new FakeNode(id, voters, undefined, levels[i], snapshotLimits));
   }
 
   /** Adds a node with the next id. It learns the configuration only from its log. */
-  join(featureLevel: number): FakeNode {
+  join(featureLevel = BASE_LEVEL): FakeNode {
     const node = new FakeNode(this.nodes.length + 1, [], undefined, featureLevel);
     for (const other of this.nodes) {
       other.engine.onConnected(node.self, nodeFactsOf(node.self));

@@ -46,7 +46,7 @@ export function groupStatus(group: number): GroupStatus {
     stopped: undefined,
     stateChecks: 4,
     stateAgreedIndex: 4000,
-    featureLevel: 1,
+    featureLevel: FEATURE_LEVEL,
     voters: ["node1", "node2", "node3"],
     learners: [],
     replicasWanted: 3,

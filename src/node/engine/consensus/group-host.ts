@@ -17,6 +17,7 @@
  * The other files change the membership (`membership.ts`), the leader (`transfers.ts`) and the feature level
  * (`feature-levels.ts`, `leader-entries.ts`), or stop a faulty replica (`apply-journal.ts`, `state-agreement.ts`).
  */
+import { isServed } from "../../../core/kernel/feature-level.ts";
 import { generationOf } from "../../../core/raft/group-generation.ts";
 import type { ChunkOrder, Effects } from "../../../core/raft/outbox.ts";
 import type { FlushMark, Raft } from "../../../core/raft/raft.ts";
@@ -46,7 +47,6 @@ import { Router } from "./router.ts";
 import { type ExchangeDependencies, StateExchange } from "./state-agreement.ts";
 import type { StateMachine } from "./state-machine.ts";
 import type { TransferResult, Transfers } from "./transfers.ts";
-import { isServed } from "../../../core/kernel/feature-level.ts";
 
 export interface ApplyOptions<Command, Result> {
   /** Creates an empty host for the same group; see {@link GroupHost.renewed}. */

@@ -99,13 +99,13 @@ export class LeaderEntries {
     const ceiling = features.ceiling(group);
     // A shard cannot raise its feature level before the control group has.
     if (!isServed(ceiling) || machine.featureLevel >= ceiling || raft.log.appliedIndex < this.levelIndex) return;
-    const isBelowBase = !isServed(machine.featureLevel);
     // Replay the log first. A group that is still replaying could be mistaken for a new one, and logging the wall time
     // again would shift its fencing tokens and message numbers. An old log may also have an entry that stops the group.
-    if (isBelowBase && raft.log.term(raft.log.appliedIndex) !== raft.term) return;
-    // A missing replica cannot keep the group below the base level, because it is refused if it returns with less.
-    const isOverdue = isBelowBase && this.node.nowMs() >= this.ledSinceMs + FIRST_LEVEL_MS;
-    const level = Math.min(ceiling, features.common(raft.configuration, self) ?? (isOverdue ? BASE_LEVEL : 0));
+    if (!isServed(machine.featureLevel) && raft.log.term(raft.log.appliedIndex) !== raft.term) return;
+    // A missing replica cannot keep the group below the base level, because every release that may return supports it.
+    const common = features.common(raft.configuration, self);
+    if (common === undefined && this.node.nowMs() < this.ledSinceMs + FIRST_LEVEL_MS) return;
+    const level = Math.min(ceiling, Math.max(common ?? 0, BASE_LEVEL));
     if (level <= machine.featureLevel || raft.propose("feature", encodeFeatureLevel(level), true) !== "accepted")
       return;
     this.levelIndex = raft.log.lastIndex;

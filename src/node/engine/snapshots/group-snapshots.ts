@@ -153,6 +153,7 @@ export class GroupSnapshots implements BudgetedGroup {
     this.scheduler = new SnapshotScheduler({
       ...deps,
       present: () => ({ index: raft.log.appliedIndex, stateHash: machine.stateHash(), applied: this.appliedSoFar }),
+      isWritable: () => isServed(machine.featureLevel),
       holdsLog: () => this.holdsLog,
       wantedBytes: () => this.reclaiming.wantedBytes,
       taken: (snapshot, durationMs, isCaptured) => this.taken(snapshot, durationMs, isCaptured),

@@ -40,6 +40,8 @@ export interface SnapshotSchedulerDependencies {
   readonly pace: SnapshotPace;
   /** The position at the last applied entry. */
   readonly present: () => Position;
+  /** Whether the group has reached the base level. This release cannot write a state below it. */
+  readonly isWritable: () => boolean;
   /** Whether the group's entries keep too many segments of the node's log on disk. */
   readonly holdsLog: () => boolean;
   /** How many bytes of disk space the node needs to free. */
@@ -229,11 +231,12 @@ export class SnapshotScheduler {
 
   /** Records the state hash and counters for each backup that has reserved a snapshot at the entry just applied. */
   noteMarks(appliedIndex: number): void {
-    const { raft, present } = this.deps;
+    const { raft, present, isWritable } = this.deps;
     for (const mark of this.marks) {
       if (mark.index !== appliedIndex) continue;
-      if (raft.log.term(appliedIndex) === mark.term) mark.position = present();
-      else mark.end(OVERTAKEN);
+      if (raft.log.term(appliedIndex) !== mark.term) mark.end(OVERTAKEN);
+      else if (isWritable()) mark.position = present();
+      else mark.end({ reason: "died", message: "the group does not serve yet" });
     }
   }
 

@@ -1,23 +1,28 @@
 import { expect, test } from "bun:test";
 import { LeaderEntries } from "../../../../src/node/engine/consensus/leader-entries.ts";
-import { FIRST_FEATURE_LEVEL } from "../../../../src/core/kernel/feature-level.ts";
-import { LEVEL_0_4 } from "../../../support/levels.ts";
+import { BASE_LEVEL, decodeFeatureLevel, FIRST_FEATURE_LEVEL } from "../../../../src/core/kernel/feature-level.ts";
 
 /** A leader, and the kinds of the entries that it proposes. Its no-op is entry 9, the first of term 2. */
-function leaderAt(appliedIndex: number, nowMs = () => 0, established = true) {
+function leaderAt(appliedIndex: number, nowMs = () => 0, established = true, featureLevel = FIRST_FEATURE_LEVEL) {
   const kinds: string[] = [];
   const log = { appliedIndex, lastIndex: 9, term: (index: number) => (index < 9 ? 1 : 2) };
-  const raft = { role: "leader", established, term: 2, log, propose: (kind: string) => (kinds.push(kind), "accepted") };
-  const features = {
-    ceiling: () => LEVEL_0_4,
-    common: () => LEVEL_0_4,
-    policy: { wallMs: () => 1, isFirstLevelDue: () => false },
+  const levels: number[] = [];
+  const propose = (kind: string, payload: Uint8Array) => {
+    kinds.push(kind);
+    if (kind === "feature") levels.push(decodeFeatureLevel(payload));
+    return "accepted";
   };
-  const machine = { featureLevel: FIRST_FEATURE_LEVEL };
+  const raft = { role: "leader", established, term: 2, log, propose };
+  const features = {
+    ceiling: (): number => BASE_LEVEL,
+    common: (): number => BASE_LEVEL,
+    policy: { wallMs: () => 1 },
+  };
+  const machine = { featureLevel };
   const entries = new LeaderEntries(raft as never, machine as never, { takesTime: true }, { features, nowMs } as never);
   entries.leaderChanged(nowMs());
   entries.raiseFeatureLevel(0);
-  return { entries, raft, features, log, kinds };
+  return { entries, raft, features, log, kinds, levels };
 }
 
 test("the leader of a new group raises the level and logs the time", () => {
@@ -34,34 +39,50 @@ test("a new group holds its commands while its leader's slow disk delays the fir
   let nowMs = 0;
   const { entries, log, kinds } = leaderAt(8, () => nowMs);
   nowMs = 10_000;
-  expect(entries.awaitsFirstLevel()).toBe(true);
+  expect(entries.awaitsBaseLevel()).toBe(true);
   log.appliedIndex = 9;
-  expect(entries.awaitsFirstLevel()).toBe(true);
+  expect(entries.awaitsBaseLevel()).toBe(true);
   entries.raiseFeatureLevel(0);
-  expect([kinds, entries.awaitsFirstLevel()]).toEqual([["feature", "time"], false]);
+  expect([kinds, entries.awaitsBaseLevel()]).toEqual([["feature", "time"], false]);
 });
 
 test("a new group holds its commands while slow disks delay the commit of its leader's first entry", () => {
   let nowMs = 0;
   const { entries, raft, log, kinds } = leaderAt(8, () => nowMs, false);
   nowMs = 10_000;
-  expect(entries.awaitsFirstLevel()).toBe(true);
+  expect(entries.awaitsBaseLevel()).toBe(true);
   raft.established = true;
   log.appliedIndex = 9;
-  expect(entries.awaitsFirstLevel()).toBe(true);
+  expect(entries.awaitsBaseLevel()).toBe(true);
   entries.raiseFeatureLevel(0);
-  expect([kinds, entries.awaitsFirstLevel()]).toEqual([["feature", "time"], false]);
+  expect([kinds, entries.awaitsBaseLevel()]).toEqual([["feature", "time"], false]);
 });
 
-test("a new shard holds its commands for the control group's first level, but not for an initial member that is down", () => {
+test("a new shard holds its commands until the control group has reached the base level", () => {
   let nowMs = 0;
   const { entries, raft, features, kinds } = leaderAt(9, () => nowMs, false);
   nowMs = 10_000;
   raft.established = true;
-  features.ceiling = () => FIRST_FEATURE_LEVEL;
-  for (const areAllUp of [true, false]) {
-    features.policy.isFirstLevelDue = () => areAllUp;
-    entries.raiseFeatureLevel(1);
-    expect([kinds, entries.awaitsFirstLevel()]).toEqual([[], areAllUp]);
-  }
+  features.ceiling = () => BASE_LEVEL - 1;
+  entries.raiseFeatureLevel(1);
+  expect(kinds).toEqual([]);
+  expect(entries.awaitsBaseLevel()).toBe(true);
+});
+
+// A later entry of the log may be one that stops the group.
+test("a leader raises an old group only after it has replayed the log, and logs no time", () => {
+  const { entries, log, kinds } = leaderAt(8, () => 0, true, BASE_LEVEL - 1);
+  expect(kinds).toEqual([]);
+  log.appliedIndex = 9;
+  entries.raiseFeatureLevel(0);
+  expect(kinds).toEqual(["feature"]);
+});
+
+// A node of the last release with an outdated hold announces less while it catches up.
+test("a new shard rises straight to the base level, even if a replica announces less", () => {
+  const { entries, raft, features, levels } = leaderAt(9, () => 0, false);
+  raft.established = true;
+  features.common = () => BASE_LEVEL - 1;
+  entries.raiseFeatureLevel(1);
+  expect(levels).toEqual([BASE_LEVEL]);
 });

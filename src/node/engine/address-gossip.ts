@@ -16,7 +16,7 @@ export class AddressGossip {
   constructor(
     /** What each connected peer announced in its handshake, including its address. */
     private readonly announcements: ReadonlyMap<ReplicaId, NodeFacts>,
-    private readonly deps: Pick<GroupDependencies, "features" | "send">,
+    private readonly deps: Pick<GroupDependencies, "send">,
     private readonly network: Pick<PeerNetwork, "told">,
   ) {}
 

@@ -32,12 +32,12 @@ export class MemoryReports {
     return [...(this.isShort ? [this.self] : []), ...this.heardAtMs.keys()];
   }
 
-  /** A description of what uses the memory of a node that is short. Empty if that node's release does not report it. */
+  /** A description of what uses the memory of a node that is short. */
   holdersOf(replica: ReplicaId): string {
     return replica === this.self ? this.holders : (this.heardHolders.get(replica) ?? "");
   }
 
-  heard(peer: ReplicaId, nowMs: number, holders: string = ""): void {
+  heard(peer: ReplicaId, nowMs: number, holders: string): void {
     this.heardAtMs.set(peer, nowMs);
     this.heardHolders.set(peer, holders);
   }

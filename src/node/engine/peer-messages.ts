@@ -29,13 +29,7 @@ import {
   writeConsistentSnapshotMessage,
 } from "./consistent-snapshots/messages.ts";
 import { type DiskReport, diskStates, reserveStates } from "./disk-report.ts";
-import {
-  HEALTH,
-  HEALTH_WITH_DETAILS,
-  type HealthReport,
-  readHealthReport,
-  writeHealthReport,
-} from "./health/health-report.ts";
+import { HEALTH, type HealthReport, readHealthReport, writeHealthReport } from "./health/health-report.ts";
 import { type LogPosition, readPositions, writePositions } from "./applied-positions.ts";
 import { readShardMessage, type ShardMessage, writeShardMessage } from "./shards/shard-messages.ts";
 import { readStopMessage, type StopMessage, writeStopMessage } from "./stopping/stop-messages.ts";
@@ -85,31 +79,23 @@ export type PeerMessage =
   | ShardMessage
   | ConsistentSnapshotMessage
   | StopMessage
-  /**
-   * A request or a reply about what a node could add to a backup besides the Raft groups, such as the ledger.
-   */
+  /** A request or a reply about what a node could add to a backup besides the Raft groups, such as the ledger. */
   | { readonly type: "holdings"; readonly payload: Uint8Array }
   /** PBFT traffic (`src/core/pbft/frames.ts`). */
   | { readonly type: "ledger"; readonly payload: Uint8Array }
-  /**
-   * Requests or carries batches of a closed ledger that the present ledger continues under a new genesis.
-   */
+  /** Requests or carries batches of a closed ledger that the present ledger continues under a new genesis. */
   | { readonly type: "pastLedger"; readonly payload: Uint8Array }
   /** The sender is a ledger validator. */
   | { readonly type: "validator"; readonly signs: boolean }
   /** The state of the sender's disk, which all its groups share. */
   | ({ readonly type: "disk" } & DiskReport)
   | HealthReport
-  /**
-   * The last entry that the sender has applied in each group (rule M5).
-   */
+  /** The last entry that the sender has applied in each group (rule M5). */
   | { readonly type: "progress"; readonly positions: readonly LogPosition[] }
   /** Asks for the receiver's wall time, or answers with it. */
   | { readonly type: "clock"; readonly id: number; readonly wallMs?: number | undefined }
-  /**
-   * The sender is short of memory.
-   */
-  | { readonly type: "memoryShort"; readonly holders?: string }
+  /** The sender is short of memory. `holders` says what uses it. */
+  | { readonly type: "memoryShort"; readonly holders: string }
   | ReplayMessage
   /** The sender's state hash at `index` (rule R8). Only hashes with the same `formula` are comparable. */
   | {
@@ -120,9 +106,7 @@ export type PeerMessage =
       readonly hash: number;
     };
 
-/**
- * The messages that limit how much log a restart must replay (rule D11).
- */
+/** The messages that limit how much log a restart must replay (rule D11). */
 type ReplayMessage =
   /**
    * Asks the leader for a `point` entry, at which all replicas take a snapshot, unless the log already has one beyond
@@ -210,6 +194,7 @@ export function groupOf(message: PeerMessage): GroupId | undefined {
   return "group" in message ? message.group : undefined;
 }
 
+// Codes on the wire: append only. Code 28 is retired.
 const RAFT = 1;
 const PROPOSALS = 2;
 const REFUSED = 3;
@@ -226,12 +211,11 @@ const CACHE = 24;
 const LEASE_REQUEST = 25;
 const LEASE_GRANT = 26;
 const PLACES = 27;
-const MEMORY_SHORT = 28;
 const RATE_REQUEST = 29;
 const RATE_REPLY = 30;
 const CONSISTENT_SNAPSHOT = 32;
 const HOLDINGS = 33;
-const MEMORY_HOLDERS = 34;
+const MEMORY_SHORT = 34;
 const STOP = 35;
 const POINT_REQUEST = 36;
 const WRITE_PAUSE = 37;
@@ -325,7 +309,8 @@ function writeHealthMessage(writer: ByteWriter, message: HealthMessage): void {
     case "health":
       return writeHealthReport(writer, message);
     case "memoryShort":
-      return writeMemoryShort(writer, message.holders);
+      writer.u8(MEMORY_SHORT);
+      return writer.string(message.holders);
     case "progress":
       writer.u8(PROGRESS);
       return writePositions(writer, message.positions);
@@ -393,11 +378,6 @@ function writeBackupMessage(writer: ByteWriter, message: BackupMessage): void {
   writer.u8(message.type === "consistentSnapshot" ? CONSISTENT_SNAPSHOT : HOLDINGS);
   if (message.type === "consistentSnapshot") writeConsistentSnapshotMessage(writer, message);
   else writer.blob(message.payload);
-}
-
-function writeMemoryShort(writer: ByteWriter, holders: string | undefined): void {
-  writer.u8(holders === undefined ? MEMORY_SHORT : MEMORY_HOLDERS);
-  if (holders !== undefined) writer.string(holders);
 }
 
 function writePlaces(writer: ByteWriter, places: readonly ReplicaAddress[]): void {
@@ -536,11 +516,8 @@ function readHealthMessage(type: number, reader: ByteReader): PeerMessage | unde
     case DISK_WITH_RESERVE:
       return readDiskReport(reader, type === DISK_WITH_RESERVE);
     case HEALTH:
-    case HEALTH_WITH_DETAILS:
-      return readHealthReport(reader, type === HEALTH_WITH_DETAILS);
+      return readHealthReport(reader);
     case MEMORY_SHORT:
-      return { type: "memoryShort" };
-    case MEMORY_HOLDERS:
       return { type: "memoryShort", holders: reader.string() };
     case PROGRESS:
       return { type: "progress", positions: readPositions(reader) };
@@ -580,8 +557,8 @@ function readMembershipReply(reader: ByteReader): PeerMessage {
 }
 
 function readTransferRefused(reader: ByteReader): PeerMessage {
-  const fields = { group: reader.varint(), id: reader.varint(), reason: readOneOf(reader, transferRefusals) };
-  return { type: "transferRefused", ...fields };
+  const to = { group: reader.varint(), id: reader.varint() };
+  return { type: "transferRefused", ...to, reason: readOneOf(reader, transferRefusals) };
 }
 
 function readStateHash(reader: ByteReader): PeerMessage {

@@ -112,7 +112,8 @@ function frames(): Subject {
 
 function greetings(): Subject {
   const self = { ...nodeFactsOf(1), clusterId: "orders", replica: 1, incarnation: "1" };
-  const greeting = { ...self, nodeId: "node2", replica: 2, targetNodeId: self.nodeId };
+  const targetRecord = { incarnation: "1", positions: [{ group: 1, index: 900, term: 3 }] };
+  const greeting = { ...self, nodeId: "node2", replica: 2, targetNodeId: self.nodeId, processId: 5, targetRecord };
   const known = { knownIncarnation: () => "1", liveIncarnation: () => undefined, dialedNodeId: undefined };
   return roundTrip<Greeting>({
     values: [greeting, { ...greeting, clientAddress: undefined, queueStore: "redis" }],

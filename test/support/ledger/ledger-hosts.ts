@@ -60,7 +60,6 @@ export class LedgerHosts {
   /** The feature level of the cluster. */
   level = FEATURE_LEVEL;
   /** The feature level that every node hears from its peers. */
-  peerLevel = FEATURE_LEVEL;
   /** What each node has last announced, by replica id. */
   private readonly validators = new Map<number, boolean>();
   /** Keys that every node can sign with, besides its first one. */
@@ -130,11 +129,7 @@ export class LedgerHosts {
     const engine = {
       log,
       disk: { take: () => true, state: "ok" },
-      features: {
-        knows: (_peer: number, level: number) => level <= this.peerLevel,
-        announced: FEATURE_LEVEL,
-        policy: { controlLevel: () => this.level },
-      },
+      features: { policy: { controlLevel: () => this.level } },
       isConnected: (peer: number) => this.isConnected(place, peer - 1),
       wakeComponents: () => this.wake(),
       send: (peer: number, message: PeerMessage) => {

@@ -103,9 +103,8 @@ export const peerMessage: fc.Arbitrary<PeerMessage> = fc.oneof(
     isAnswer: fc.boolean(),
     commitIndexes: fc.array(whole, { maxLength: 9 }),
   }),
-  fc.record({ type: fc.constant("knowsStop" as const) }),
   fc.record({ type: fc.constant("features" as const), level: whole }),
-  fc.record({ type: fc.constant("memoryShort" as const), holders: fc.string() }, { requiredKeys: ["type"] }),
+  fc.record({ type: fc.constant("memoryShort" as const), holders: fc.string() }),
   fc.record({ type: fc.constant("disk" as const), state: fc.constantFrom(...diskStates), medianSyncUs: whole }),
   fc.record({
     type: fc.constant("disk" as const),
@@ -115,14 +114,11 @@ export const peerMessage: fc.Arbitrary<PeerMessage> = fc.oneof(
   }),
   fc.record({
     type: fc.constant("health" as const),
-    standing: fc.constantFrom(...standings.filter((standing) => standing !== "flapping")),
-    hears: fc.array(whole, { maxLength: 9 }),
-  }),
-  fc.record({
-    type: fc.constant("health" as const),
     standing: fc.constantFrom(...standings),
     hears: fc.array(whole, { maxLength: 9 }),
-    details: fc.record({ startedAtMs: whole, lapses: fc.array(whole), unserved: fc.array(fc.string()) }),
+    startedAtMs: whole,
+    lapses: fc.array(whole),
+    unserved: fc.array(fc.string()),
   }),
   fc.record({
     type: fc.constant("progress" as const),

@@ -278,8 +278,23 @@ export function greetingOf(changes: Partial<Greeting> = {}): Greeting {
     peerAddress,
     clientAddress: undefined,
     queueStore: "embedded",
+    processId: 1,
+    targetRecord: { incarnation: "", positions: [] },
     ...changes,
   };
+}
+
+/** The greeting from node2 in each layout before 0.7.0, by the field that ends it. */
+export function earlierGreetings(): [lastField: string, bytes: Uint8Array][] {
+  const bytes = encodeGreeting(greetingOf());
+  const afterStore = Buffer.from(bytes).indexOf("embedded") + "embedded".length;
+  // An empty text takes one byte, for its length.
+  return [
+    ["the client address", bytes.slice(0, afterStore - "embedded".length - 1)],
+    ["the queue store", bytes.slice(0, afterStore)],
+    ["the SQS key", bytes.slice(0, afterStore + 1)],
+    ["the digests of settings", bytes.slice(0, afterStore + 2)],
+  ];
 }
 
 export function frameOf(type: FrameType, body: Uint8Array): Uint8Array {

@@ -50,7 +50,7 @@ test("a command warns of an address with tcp://, but not of the variables of nod
 test.each([
   ["sim --nodes 2 --adversary forger --changes", "--adversary, --changes have no effect without --pbft"],
   ["sim --nodes 2 --losses", "--losses has no shard to destroy without --queues"],
-  ["sim --pbft --upgrade-from 0.4.0 --cache", "--cache has no effect with --pbft"],
+  ["sim --pbft --upgrade-from 0.7.0 --cache", "--cache has no effect with --pbft"],
   ["sim --seeds 0", "checks nothing"],
   ["restore absent.backup --check --tokens-above 5", "--tokens-above has no effect with --check"],
   ["audit verify --data absent --replaced", "--replaced has no effect without --ledger"],

@@ -101,14 +101,12 @@ describe("POST /cluster/nodes", () => {
   test.each<[MembershipResult["type"], number, string]>([
     ["exists", 409, "node_exists"],
     ["tooMany", 429, "limit"],
-    ["outdated", 503, "feature_level"],
     ["busy", 503, "change_under_way"],
     ["notLeader", 503, "no_leader"],
     ["timedOut", 504, "outcome_unknown"],
   ])("maps the outcome %s to %i %s", async (end, status, code) => {
     const reply = await send(ending(end), "POST", NEW);
     expect([reply.status, reply.body.error.code]).toEqual([status, code]);
-    if (end === "outdated") expect(reply.body.error.details).toEqual({ node: "node2" });
   });
 });
 

@@ -7,7 +7,7 @@ import type { ReplicaId } from "../../../core/raft/types.ts";
 /**
  * A *greeting* is a parcel (a batch of cache messages) without content that is sent periodically to every peer, member
  * or not, so that peers can tell which nodes they hear. It has nothing to acknowledge, so the field `received` carries
- * the sender's epoch instead. Releases up to 0.4.0 send 0 in that field, and ignore it.
+ * the sender's epoch instead.
  */
 export function greeting(epoch: number): Parcel {
   return { from: 0, to: 0, received: epoch, isMissing: false, first: 1, packets: [] };

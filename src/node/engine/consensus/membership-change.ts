@@ -11,13 +11,9 @@ export type MembershipChange =
   | { readonly type: "add"; readonly node: NodeFacts }
   /** `isLost`: an operator has declared the replica's data lost. */
   | { readonly type: "remove"; readonly replica: ReplicaId; readonly isLost?: boolean }
-  /**
-   * Revives a shard that permanently lost its majority, as the given `generation`.
-   */
+  /** Revives a shard that permanently lost its majority, as the given `generation`. */
   | { readonly type: "acceptLoss"; readonly group: GroupId; readonly generation: number }
-  /**
-   * Sets the shards' replica count. With `isDefault`, it does so only if no count was ever set.
-   */
+  /** Sets the shards' replica count. With `isDefault`, it does so only if no count was ever set. */
   | { readonly type: "replicas"; readonly count: ReplicaCount; readonly isDefault: boolean };
 
 /** Codes on the wire: append only, never renumber. */
@@ -32,8 +28,8 @@ export const membershipEnds = [
   "exists",
   "tooMany",
   "lastVoter",
-  /** A node has not announced the feature level that the change needs (rule R7). */
-  "outdated",
+  /** This code is only read. A leader of 0.7.0 sends it while its group is below the base level. */
+  "busy",
   /** Too few of the remaining voters are connected and undamaged to form a majority. */
   "quorum",
   /** The change may have happened, or may still happen. */

@@ -9,7 +9,7 @@ import { ConsistentSnapshot, type ConsistentSnapshotDone, type SnapshotGroup } f
 import { GroupPauses } from "./group-pauses.ts";
 import { KeptSnapshots } from "./kept-snapshots.ts";
 
-type EngineAccess = Pick<GroupDependencies, "self" | "features" | "isConnected" | "send" | "wake"> &
+type EngineAccess = Pick<GroupDependencies, "self" | "isConnected" | "send" | "wake"> &
   Pick<ConsistentSnapshotDependencies, "group">;
 
 /** The handle that a backup holds on the consistent snapshot that it has started. */

@@ -1,9 +1,7 @@
 import { type ByteReader, type ByteWriter, DecodeError, readFlag } from "../../../core/kernel/bytes.ts";
 import type { GroupId } from "../../../core/raft/types.ts";
 
-/**
- * The steps of a consistent snapshot, between the node that takes a backup and the leader of one group (rule M3).
- */
+/** The steps of a consistent snapshot, between the node that takes a backup and the leader of one group (rule M3). */
 export type ConsistentSnapshotMessage = {
   readonly type: "consistentSnapshot";
   readonly snapshotId: number;

@@ -9,10 +9,6 @@ export interface HealthReport {
   readonly standing: Standing;
   /** The members that the sender hears from. A peer uses this list to tell a cut link from a node that is down. */
   readonly hears: readonly ReplicaId[];
-  readonly details?: HealthDetails | undefined;
-}
-
-interface HealthDetails {
   /** Changes when the sender restarts. */
   readonly startedAtMs: number;
   /** The peers that fell silent recently. A peer is listed once for each time that it did. */
@@ -21,33 +17,27 @@ interface HealthDetails {
   readonly unserved: readonly string[];
 }
 
-export const HEALTH = 45;
-export const HEALTH_WITH_DETAILS = 46;
+/** Code 45 is retired. */
+export const HEALTH = 46;
 
-/** The wire codes of a report without details, as release 0.6.0 reads them. That release has no `flapping`. */
-const STANDINGS_0_6: readonly Standing[] = standings.filter((standing) => standing !== "flapping");
-
-export function writeHealthReport(writer: ByteWriter, { standing, hears, details }: HealthReport): void {
-  writer.u8(details === undefined ? HEALTH : HEALTH_WITH_DETAILS);
-  if (details === undefined) writer.u8(STANDINGS_0_6.indexOf(standing === "flapping" ? "cut_link" : standing));
-  else writer.u8(standings.indexOf(standing));
-  writeList(writer, hears, (replica) => writer.varint(replica));
-  if (details === undefined) return;
-  writer.varint(details.startedAtMs);
-  writeList(writer, details.lapses, (replica) => writer.varint(replica));
-  writeList(writer, details.unserved, (service) => writer.string(service));
+export function writeHealthReport(writer: ByteWriter, report: HealthReport): void {
+  writer.u8(HEALTH);
+  writer.u8(standings.indexOf(report.standing));
+  writeList(writer, report.hears, (replica) => writer.varint(replica));
+  writer.varint(report.startedAtMs);
+  writeList(writer, report.lapses, (replica) => writer.varint(replica));
+  writeList(writer, report.unserved, (service) => writer.string(service));
 }
 
 /** Reads a report whose type byte has already been read. @throws {DecodeError} */
-export function readHealthReport(reader: ByteReader, hasDetails: boolean): HealthReport {
-  const standing = (hasDetails ? standings : STANDINGS_0_6)[reader.u8()];
+export function readHealthReport(reader: ByteReader): HealthReport {
+  const standing = standings[reader.u8()];
   if (standing === undefined) throw new DecodeError("unknown standing");
   const hears = readList(reader, reader.remaining, () => reader.varint());
-  if (!hasDetails) return { type: "health", standing, hears };
   const startedAtMs = reader.varint();
   const lapses = readList(reader, reader.remaining, () => reader.varint());
   const unserved = readList(reader, reader.remaining, () => reader.string());
-  return { type: "health", standing, hears, details: { startedAtMs, lapses, unserved } };
+  return { type: "health", standing, hears, startedAtMs, lapses, unserved };
 }
 
 function writeList<Item>(writer: ByteWriter, items: readonly Item[], write: (item: Item) => void): void {

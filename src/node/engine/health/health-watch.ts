@@ -17,7 +17,6 @@
  */
 import { Connectivity } from "../../../core/kernel/connectivity.ts";
 import type { ReplicaId } from "../../../core/raft/types.ts";
-import type { FeatureLevels } from "../consensus/feature-levels.ts";
 import type { DiskWatch } from "../disk-watch.ts";
 import type { HealthReport } from "./health-report.ts";
 import {
@@ -42,7 +41,6 @@ const PROBATION_MS = 10_000;
 export interface HealthWatchDependencies {
   readonly self: ReplicaId;
   readonly disk: DiskWatch;
-  readonly features: FeatureLevels;
   isConnected(peer: ReplicaId): boolean;
   heardAtMs(peer: ReplicaId): number;
 }
@@ -56,7 +54,7 @@ export class HealthWatch {
    * lists.
    */
   unserved: readonly string[] = [];
-  report: HealthReport = { type: "health", standing: "not_ready", hears: [] };
+  report: HealthReport;
   /** Which nodes hear each other, according to this node and the reports of the peers that it hears. */
   connectivity = new Connectivity<ReplicaId>(new Map());
   readonly lapses = new Lapses(SILENT_MS);
@@ -78,6 +76,7 @@ export class HealthWatch {
     private readonly startedAtMs: number,
   ) {
     this.facts = { disk: deps.disk.report, othersSyncUs: 0, ...NO_LINK_FAULTS, isReady: false };
+    this.report = this.describe("not_ready", []);
   }
 
   /**
@@ -95,8 +94,7 @@ export class HealthWatch {
   heard(peer: ReplicaId, report: HealthReport): void {
     this.hasNewLink ||= report.hears.length > (this.peers.get(peer)?.hears.length ?? 0);
     this.peers.set(peer, report);
-    if (report.details !== undefined)
-      this.lapses.heard(peer, report.details.startedAtMs, report.standing === "healthy");
+    this.lapses.heard(peer, report.startedAtMs, report.standing === "healthy");
   }
 
   /** The last report of a connected peer. */
@@ -126,32 +124,24 @@ export class HealthWatch {
       ...this.linkFaults(),
       isReady: this.isReady(),
     };
-    const standing = this.judge(problemsOf(this.facts), nowMs);
-    const details = { startedAtMs: this.startedAtMs, lapses: this.lapses.recent, unserved: this.unserved };
-    const report: HealthReport = { type: "health", standing, hears, details };
+    const report = this.describe(this.judge(problemsOf(this.facts), nowMs), hears);
     if (JSON.stringify(report) !== JSON.stringify(this.report)) this.report = report;
   }
 
-  /**
-   * Returns undefined for a peer that is silent, since its last report says nothing about the present.
-   * A peer that sends no report is judged by its disk.
-   */
+  /** Returns undefined for a peer that is silent, since its last report says nothing about the present. */
   standingOf(peer: ReplicaId): Standing | undefined {
-    if (!this.report.hears.includes(peer)) return undefined;
-    const { disk } = this.deps;
-    const reported = this.peers.get(peer);
-    if (reported !== undefined) return reported.standing;
-    const ownDisk = disk.peerReport(peer);
-    if (ownDisk === undefined) return undefined;
-    const others = disk.peerIds.flatMap((other) => (other === peer ? disk.report : (disk.peerReport(other) ?? [])));
-    const facts = { disk: ownDisk, othersSyncUs: typicalSyncUs(others), ...NO_LINK_FAULTS, isReady: true };
-    return problemsOf(facts)[0] ?? "healthy";
+    return this.report.hears.includes(peer) ? this.peers.get(peer)?.standing : undefined;
+  }
+
+  private describe(standing: Standing, hears: readonly ReplicaId[]): HealthReport {
+    const { startedAtMs, lapses, unserved } = this;
+    return { type: "health", standing, hears, startedAtMs, lapses: lapses.recent, unserved };
   }
 
   private linkFaults(): LinkFaults {
     const { self, disk } = this.deps;
     const lapsesAt = (node: ReplicaId): readonly ReplicaId[] =>
-      node === self ? this.lapses.recent : (this.peers.get(node)?.details?.lapses ?? []);
+      node === self ? this.lapses.recent : (this.peers.get(node)?.lapses ?? []);
     return linkFaultsOf(self, [self, ...disk.peerIds], this.connectivity, lapsesAt);
   }
 

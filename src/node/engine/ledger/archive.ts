@@ -117,8 +117,7 @@ export class Archive {
    * Builds a proof that can be verified with the validators' public keys alone.
    *
    * @param by a certificate of the entry's batch or a later one; defaults to the nearest
-   * @param isAnySet use `by` even if a later validator set signed it. The verifiers of earlier releases cannot check
-   *   such a proof.
+   * @param isAnySet use `by` even if a later validator set signed it. The proof then grows by each change in between.
    * @returns undefined if the entry does not exist or its result is not certified yet
    */
   prove(sequence: number, by?: ExecutedCertificate, isAnySet = false): EntryProof | undefined {

@@ -49,7 +49,7 @@ const ROOM_RETRY_MS = 500;
 
 export interface LedgerHostDependencies extends ValidatorPeerDependencies {
   readonly engine: ValidatorPeerDependencies["engine"] &
-    Pick<GroupDependencies, "log" | "disk"> &
+    Pick<GroupDependencies, "log" | "disk" | "features"> &
     Pick<CacheEngineDependencies, "wakeComponents">;
   readonly store: LedgerStore;
   readonly checks: SignatureChecks;
@@ -221,11 +221,12 @@ export class LedgerHost implements LoopComponent<"ledger"> {
     return this.deps.clock.monotonicMs() - this.changedAtMs;
   }
 
-  /**
-   * Whether every node understands a change of validators. An older release would append the change like an ordinary
-   * entry, and continue with the old set.
-   */
+  /** Whether the validators may change. They stay the same until the cluster has reached the base level. */
   get mayChange(): boolean {
+    return this.isServing;
+  }
+
+  private get isServing(): boolean {
     return isServed(this.deps.engine.features.policy?.controlLevel() ?? 0);
   }
 
@@ -404,7 +405,8 @@ export class LedgerHost implements LoopComponent<"ledger"> {
     if (unrecorded === undefined) return undefined;
     const mayWrite = effects === NO_EFFECTS || effects.records.length > 0;
     const isDue = isRenewal || (mayWrite && nowMs - unrecorded.sinceMs >= TICK_MS);
-    if (!isDue || !isServed(this.deps.engine.features.policy?.controlLevel() ?? 0)) return undefined;
+    // Below the base level, the release that wrote this log must still be able to read it.
+    if (!isDue || !this.isServing) return undefined;
     this.unrecorded = undefined;
     return { type: "certified", certificate: unrecorded.certificate };
   }

@@ -11,7 +11,7 @@ import type { LedgerSettings } from "./ledger-settings.ts";
 const ANNOUNCE_MS = 1_000;
 
 export interface ValidatorPeerDependencies {
-  readonly engine: Pick<GroupDependencies, "features" | "send" | "isConnected">;
+  readonly engine: Pick<GroupDependencies, "send" | "isConnected">;
   readonly validators: AnnouncedValidators;
   /** The known nodes of the cluster. */
   readonly nodes: () => ReadonlyMap<ReplicaId, NodeFacts | undefined>;

@@ -1,13 +1,11 @@
 import type { Raft } from "../../../core/raft/raft.ts";
 import type { GroupId, ReplicaId } from "../../../core/raft/types.ts";
-import type { FeatureLevels } from "../consensus/feature-levels.ts";
 import type { AnyGroup } from "../consensus/group-host.ts";
 import type { PeerMessage } from "../peer-messages.ts";
 import type { Remnant, SyncReport } from "./shard-messages.ts";
 
 export interface ShardHealthDependencies {
   readonly self: ReplicaId;
-  readonly features: FeatureLevels;
   isConnected(peer: ReplicaId): boolean;
   send(peer: ReplicaId, message: PeerMessage): void;
 }
@@ -30,10 +28,7 @@ interface Heard<Report> {
 export class ShardHealth {
   private readonly synced = new Map<GroupId, Heard<SyncReport>>();
   private readonly remnants = new Map<GroupId, Map<ReplicaId, Heard<Remnant>>>();
-  /**
-   * When each group's leader last sent a report of any kind. Shard reports count too, because older releases send no
-   * `inSync` reports.
-   */
+  /** When each group's leader last sent a report of any kind. */
   private readonly ledAtMs = new Map<GroupId, number>();
   private readonly toldAtMs = new Map<GroupId, number>();
   /** The leaderless timeout starts here for groups that have had no leader since startup. */
@@ -75,7 +70,7 @@ export class ShardHealth {
     return nowMs - (this.ledAtMs.get(group) ?? this.beganMs) >= afterMs;
   }
 
-  /** The voters that hold all committed entries. Undefined without a recent report; older releases send none. */
+  /** The voters that hold all committed entries. Undefined without a recent report. */
   inSyncOf(group: GroupId, nowMs: number): readonly ReplicaId[] | undefined {
     const heard = this.synced.get(group);
     return heard !== undefined && nowMs - heard.atMs < LEADERLESS_AFTER_MS ? heard.report.inSync : undefined;

@@ -20,13 +20,12 @@ export class PeerProcesses {
   private rival: { readonly id: number; intervals: number } | undefined;
 
   /**
-   * @param id undefined for a release up to 0.6.0
    * @param isAdmittedLive whether the process that was admitted last has a responsive connection
    * @returns "successor" if the caller must close that process's connections
    */
-  judge(id: number | undefined, isAdmittedLive: boolean): ProcessVerdict {
+  judge(id: number, isAdmittedLive: boolean): ProcessVerdict {
     const { admitted } = this;
-    if (admitted === undefined || id === undefined || id === admitted) {
+    if (admitted === undefined || id === admitted) {
       this.admitted = id;
       return "same";
     }

@@ -2,7 +2,7 @@ import { assert } from "../../../core/kernel/assert.ts";
 import { crc32c } from "../../../core/kernel/crc32c.ts";
 import { readU32, writeU32 } from "../../../core/kernel/integers.ts";
 
-/** The type of a frame, which is the first byte that the CRC covers. Append only, never renumber. */
+/** The type of a frame, which is the first byte that the CRC covers. Append only, never renumber: 4 is retired. */
 export const frameTypes = { hello: 1, welcome: 2, refusal: 3, ping: 5, pong: 6, payload: 7 } as const;
 
 export type FrameType = (typeof frameTypes)[keyof typeof frameTypes];

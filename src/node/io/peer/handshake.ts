@@ -1,10 +1,10 @@
 import type { HostPort } from "../../../api/text/addresses.ts";
 import { ByteReader, ByteWriter, unlessMalformed } from "../../../core/kernel/bytes.ts";
+import { WAYS_FORWARD } from "../../../core/kernel/feature-level.ts";
 import { readAddress } from "../../../core/raft/configuration.ts";
 import type { ReplicaId } from "../../../core/raft/types.ts";
 import { readPositions, writePositions } from "../../engine/applied-positions.ts";
 import { type Greeting, type PeerIdentity, type PeerMember, REFUSAL_CODES, type RefusalCode } from "./options.ts";
-import { WAYS_FORWARD } from "../../../core/kernel/feature-level.ts";
 
 /**
  * Increment this for any change that another version would misread. Additions are gated by feature level and need no
@@ -74,6 +74,7 @@ export function decodeGreeting(body: Uint8Array, self: PeerIdentity): Greeting |
       settingDigests: digests || undefined,
       ...readHistory(reader),
     };
+    // Skip the flag for CRC-32, which is always set.
     reader.u8();
     const redisInstance = reader.remaining > 0 && printable(reader.string(), MAX_NAME_CHARACTERS);
     // Ignore trailing bytes, so later versions can add fields.

@@ -292,7 +292,7 @@ export class TcpPeerNetwork implements PeerNetwork {
     // Check for lost data only after the check for clones. The log positions that a cloned peer remembers may be those
     // of a clone of this node, and so prove nothing about this node's log.
     const { targetRecord } = greeting;
-    if (targetRecord?.incarnation === this.options.self().incarnation)
+    if (targetRecord.incarnation === this.options.self().incarnation)
       this.options.deps.checkProgress?.(targetRecord.positions);
     if (this.revertedNotice !== undefined) return this.revertedNotice;
     if (verdict === "successor" || (member.admitted !== undefined && member.admitted !== greeting.incarnation)) {

@@ -82,11 +82,11 @@ export interface PeerIdentity {
   readonly queueStore?: string;
   /** The fingerprint of the node's SQS key, if it has one. */
   readonly sqsKey?: string | undefined;
-  /** Digests of further settings that must match on all nodes. Releases up to 0.4.0 neither send nor read them. */
+  /** Digests of further settings that must match on all nodes. */
   readonly settingDigests?: string | undefined;
   /**
    * Identifies the Redis server that the node uses, once it has reached one. It can change, so each ping repeats it.
-   * Releases up to 0.7.0 neither send nor read it.
+   * Release 0.7.0 neither sends nor reads it.
    */
   readonly redisInstance?: string | undefined;
 }

@@ -1,7 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import type { GroupHost } from "../../../../src/node/engine/consensus/group-host.ts";
 import type { OpenConsistentSnapshot } from "../../../../src/node/engine/consistent-snapshots/consistent-snapshots.ts";
-import { LEVEL_0_4 } from "../../../support/levels.ts";
 import { Prng } from "../../../../src/core/kernel/prng.ts";
 import { nodeLimits } from "../../../../src/node/limits.ts";
 import { type EchoMachine, type FakeNode, FakeNodes } from "../../../support/engine/engine-fakes.ts";
@@ -18,7 +17,7 @@ interface Attempt extends OpenConsistentSnapshot {
 /** Four nodes and three groups. Node 4 has no replica of group 1, and node 1 none of group 2. */
 class Cluster extends FakeNodes {
   constructor() {
-    super(4, Array(4).fill(LEVEL_0_4));
+    super(4);
     // The ids of consistent snapshots count from the identities, which are far apart in real nodes.
     for (const { host, self } of this.nodes) Object.assign(host.ingress, { identity: self * 1_000_000 });
     this.addGroup(1, [1, 2, 3]);

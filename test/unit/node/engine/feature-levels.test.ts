@@ -1,8 +1,10 @@
 import { describe, expect, test } from "bun:test";
 import { FeatureLevels } from "../../../../src/node/engine/consensus/feature-levels.ts";
-import { encodeFeatureLevel } from "../../../../src/core/kernel/feature-level.ts";
+import { BASE_LEVEL, encodeFeatureLevel } from "../../../../src/core/kernel/feature-level.ts";
 import { ControlMachine } from "../../../../src/core/control/control-machine.ts";
 import { FakeNodes, nodeFactsOf } from "../../../support/engine/engine-fakes.ts";
+
+const NEXT = BASE_LEVEL + 1;
 
 const levelsOf = (nodes: FakeNodes): number[] => nodes.nodes.map(({ machine }) => machine.featureLevel);
 
@@ -16,9 +18,9 @@ function greet(nodes: FakeNodes, ids: readonly number[]): void {
 describe("the feature level of a group", () => {
   // Rule R7.
   test("rises once, by a log entry, to the level that all replicas support", () => {
-    const nodes = new FakeNodes(3, [3, 2, 3]);
+    const nodes = new FakeNodes(3, [NEXT + 1, NEXT, NEXT + 1]);
     greet(nodes, [1, 2, 3]);
-    expect(levelsOf(nodes)).toEqual([2, 2, 2]);
+    expect(levelsOf(nodes)).toEqual([NEXT, NEXT, NEXT]);
     const { log } = nodes.node(1).host.raft;
     const raised = log.slice(1, log.lastIndex, 1e6).filter(({ kind }) => kind === "feature");
     expect(raised).toHaveLength(1);
@@ -26,14 +28,15 @@ describe("the feature level of a group", () => {
 
   // Rule R7.
   test("does not rise while a replica has not announced its level", () => {
-    const nodes = new FakeNodes(3, [2, 2, 2]);
+    const nodes = new FakeNodes(3, [NEXT, NEXT, NEXT]);
     for (const id of [1, 2]) nodes.node(id).network.disconnected.add(3);
     nodes.node(3).network.disconnected.add(1).add(2);
     greet(nodes, [1, 2]);
-    expect(levelsOf(nodes).slice(0, 2)).toEqual([1, 1]);
+    nodes.pass(3_000);
+    expect(levelsOf(nodes).slice(0, 2)).toEqual([BASE_LEVEL, BASE_LEVEL]);
     for (const { network } of nodes.nodes) network.disconnected.clear();
     greet(nodes, [1, 2, 3]);
-    expect(levelsOf(nodes)).toEqual([2, 2, 2]);
+    expect(levelsOf(nodes)).toEqual([NEXT, NEXT, NEXT]);
   });
 
   test("ignores what a node announced before it disconnected", () => {
@@ -55,16 +58,16 @@ describe("the feature level of a group", () => {
 
   // Rule R7.
   test("stops a replica that does not support it before the next entry, while the others continue", () => {
-    const nodes = new FakeNodes(3, [1, 1, 1]);
+    const nodes = new FakeNodes(3);
     greet(nodes, [1, 2, 3]);
     const { node } = { node: nodes.node(1) };
     expect(node.host.raft.role).toBe("leader");
-    node.host.raft.propose("feature", encodeFeatureLevel(2), true);
+    node.host.raft.propose("feature", encodeFeatureLevel(NEXT), true);
     nodes.settle();
     node.submit("after");
     nodes.pass(200);
     for (const { stops, machine } of nodes.nodes) {
-      expect(stops).toMatchObject([{ reason: "outdated", level: 2, supported: 1 }]);
+      expect(stops).toMatchObject([{ reason: "outdated", level: NEXT, supported: BASE_LEVEL }]);
       expect(machine.applied).not.toContain("after");
     }
   });

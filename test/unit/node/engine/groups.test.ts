@@ -6,13 +6,17 @@ import { EchoMachine, FakeNode, FakeNodes } from "../../../support/engine/engine
 type Host = GroupHost<string, string>;
 
 /** A cluster in which node 1 is the established leader of group 0. */
-function cluster(size: number, level = 1): FakeNodes {
-  const nodes = new FakeNodes(
-    size,
-    Array.from({ length: size }, () => level),
-  );
+function cluster(size: number): FakeNodes {
+  const nodes = new FakeNodes(size);
   nodes.pass(1_000);
   expect(nodes.node(1).host.raft.role).toBe("leader");
+  return nodes;
+}
+
+/** A cluster whose further groups keep their voters, instead of moving to their places on the ring. */
+function fixedCluster(size: number): FakeNodes {
+  const nodes = cluster(size);
+  for (const { engine } of nodes.nodes) engine.shards.tick = () => {};
   return nodes;
 }
 
@@ -102,7 +106,7 @@ describe("groups that one node leads", () => {
 describe("a group that has fewer voters than the control group", () => {
   // Rule R3.
   test("involves no other node in its elections or messages", () => {
-    const nodes = cluster(3);
+    const nodes = fixedCluster(3);
     nodes.addGroup(1, [1, 2]);
     const third = nodes.node(3).engine.group(1);
     const told = watched(nodes, 3);
@@ -121,7 +125,7 @@ describe("a group that has fewer voters than the control group", () => {
   });
 
   test("grows to its replication factor without changing the node's peers", () => {
-    const nodes = cluster(4, 5);
+    const nodes = cluster(4);
     nodes.pass(2_000);
     const hosts = nodes.addGroup(1, [1, 2]);
     const { members } = nodes.node(1).network;
@@ -141,7 +145,7 @@ describe("a group that has fewer voters than the control group", () => {
 
   // Rule D7.
   test("marks its sole voter as holding the only log until a second replica votes (D7)", () => {
-    const nodes = cluster(2, 5);
+    const nodes = cluster(2);
     nodes.pass(2_000);
     const hosts = nodes.addGroup(1, [1]);
     nodes.pass(1_000);
@@ -153,7 +157,7 @@ describe("a group that has fewer voters than the control group", () => {
 
   // Rule D9.
   test("refuses writes when its own voters are full, while the control group continues (D9)", () => {
-    const nodes = cluster(5);
+    const nodes = fixedCluster(5);
     const hosts = nodes.addGroup(1, [1, 2, 3]);
     nodes.pass(2_000);
     for (const id of [2, 3]) {

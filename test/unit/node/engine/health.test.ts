@@ -1,10 +1,9 @@
-import { describe, expect, test } from "bun:test";
-import { LEVEL_0_5, LEVEL_0_6 } from "../../../support/levels.ts";
+import { expect, test } from "bun:test";
 import { type FakeNode, FakeNodes } from "../../../support/engine/engine-fakes.ts";
 
 /** Node 1 leads, and all disks take 1 ms. */
-function cluster(levels = [LEVEL_0_6, LEVEL_0_6, LEVEL_0_6]): FakeNodes {
-  const nodes = new FakeNodes(levels.length, levels);
+function cluster(): FakeNodes {
+  const nodes = new FakeNodes(3);
   for (const node of nodes.nodes) syncs(node, 1);
   nodes.pass(3_000);
   expect(leader(nodes)).toBe(1);
@@ -26,38 +25,36 @@ const standings = (nodes: FakeNodes) => nodes.nodes.map((node) => node.engine.he
 const transfers = (nodes: FakeNodes) => nodes.nodes.flatMap((node) => node.handedTo);
 
 // Rule R10.
-describe.each([LEVEL_0_5, LEVEL_0_6])("with peers at level %d", (level) => {
-  test("a leader whose disk stays slow hands over to the fast node", () => {
-    const nodes = cluster([LEVEL_0_6, level, level]);
-    syncs(nodes.node(1), 30);
-    syncs(nodes.node(2), 29);
-    nodes.pass(2_000);
-    expect(transfers(nodes)).toEqual([]);
-    nodes.pass(60_000);
-    expect(transfers(nodes)).toEqual([3]);
-    expect(standings(nodes)).toEqual(["slow_disk", "slow_disk", "healthy"]);
-  });
+test("a leader whose disk stays slow hands over to the fast node", () => {
+  const nodes = cluster();
+  syncs(nodes.node(1), 30);
+  syncs(nodes.node(2), 29);
+  nodes.pass(2_000);
+  expect(transfers(nodes)).toEqual([]);
+  nodes.pass(60_000);
+  expect(transfers(nodes)).toEqual([3]);
+  expect(standings(nodes)).toEqual(["slow_disk", "slow_disk", "healthy"]);
+});
 
-  test("nothing moves if a disk recovers in time, all are as slow, or the fast one is full", () => {
-    const nodes = cluster([LEVEL_0_6, level, level]);
-    syncs(nodes.node(1), 30);
-    nodes.pass(2_500);
-    syncs(nodes.node(1), 1);
-    nodes.pass(5_000);
-    for (const node of nodes.nodes) syncs(node, 40);
-    nodes.pass(10_000);
-    syncs(nodes.node(3), 1);
-    nodes.node(3).log.room.refusal = new Error("ENOSPC");
-    nodes.pass(10_000);
-    expect(transfers(nodes)).toEqual([]);
-  });
+test("nothing moves if a disk recovers in time, all are as slow, or the fast one is full", () => {
+  const nodes = cluster();
+  syncs(nodes.node(1), 30);
+  nodes.pass(2_500);
+  syncs(nodes.node(1), 1);
+  nodes.pass(5_000);
+  for (const node of nodes.nodes) syncs(node, 40);
+  nodes.pass(10_000);
+  syncs(nodes.node(3), 1);
+  nodes.node(3).log.room.refusal = new Error("ENOSPC");
+  nodes.pass(10_000);
+  expect(transfers(nodes)).toEqual([]);
+});
 
-  test("an unready leader stays if the others are unready too", () => {
-    const nodes = cluster([LEVEL_0_6, level, level]);
-    for (const node of nodes.nodes) node.engine.health.isReady = () => false;
-    nodes.pass(30_000);
-    expect(transfers(nodes)).toEqual([]);
-  });
+test("an unready leader stays if the others are unready too", () => {
+  const nodes = cluster();
+  for (const node of nodes.nodes) node.engine.health.isReady = () => false;
+  nodes.pass(30_000);
+  expect(transfers(nodes)).toEqual([]);
 });
 
 test("an unready leader hands over to a ready node, even to one with a slow disk", () => {
@@ -75,13 +72,6 @@ test("both ends of a cut link are unhealthy, and the node that all can reach tak
   expect(standings(nodes)).toEqual(["cut_link", "cut_link", "healthy"]);
   expect(nodes.node(1).engine.health.facts.cutOff).toEqual([2]);
   expect(transfers(nodes)).toEqual([3]);
-});
-
-test("a cut link moves nothing while a node below level 16 could give the leadership back", () => {
-  const nodes = cluster([LEVEL_0_6, LEVEL_0_6, LEVEL_0_5]);
-  cutLink(nodes, 1, 2);
-  nodes.pass(10_000);
-  expect(transfers(nodes)).toEqual([]);
 });
 
 test("a node that is down makes no other unhealthy", () => {
@@ -104,14 +94,14 @@ test("a node is healthy again only ten seconds after its problem has ended", () 
 });
 
 test("the few slow syncs of a start are no verdict", () => {
-  const nodes = new FakeNodes(3, [LEVEL_0_6, LEVEL_0_6, LEVEL_0_6]);
+  const nodes = new FakeNodes(3);
   for (const node of nodes.nodes) for (let i = 0; i < 30; i++) node.syncTimes.observe(node.self === 2 ? 12 : 1);
   nodes.pass(10_000);
   expect(standings(nodes)).toEqual(["healthy", "healthy", "healthy"]);
 });
 
 test("a node that starts slowly is healthy as soon as it is ready", () => {
-  const nodes = new FakeNodes(3, [LEVEL_0_6, LEVEL_0_6, LEVEL_0_6]);
+  const nodes = new FakeNodes(3);
   nodes.node(2).engine.health.isReady = () => false;
   nodes.pass(8_000);
   nodes.node(2).engine.health.isReady = () => true;

@@ -1,7 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { LEDGER_GROUP, type LedgerTicket } from "../../../../src/node/engine/ledger/ledger-host.ts";
 import { RecordLog } from "../../../../src/node/engine/ledger/record-log.ts";
-import { LEVEL_0_4 } from "../../../support/levels.ts";
 import { appendProgram } from "../../../../src/core/ledger/appending.ts";
 import { Ledger } from "../../../../src/core/ledger/ledger.ts";
 import { LogVerifier } from "../../../../src/core/ledger/log-verifier.ts";
@@ -13,6 +12,7 @@ import { NO_ROOM } from "../../../../src/sim/fakes/memory-volume.ts";
 import { LedgerHosts } from "../../../support/ledger/ledger-hosts.ts";
 import { requestOf } from "../../../support/ledger/pbft-cluster.ts";
 import { initialValidators } from "../../../support/ledger/initial-validators.ts";
+import { BASE_LEVEL } from "../../../../src/core/kernel/feature-level.ts";
 
 const verification = { sha256, isSigned: new Ed25519Checker().isSigned };
 /** Frequent checkpoints, so that the log is compacted and batches settle. */
@@ -142,13 +142,13 @@ describe("a hosted replica", () => {
     }
   });
 
-  test.each([7, 8])("logs a certificate only from feature level 8 on, for a rollback: level %d", (level) => {
+  test.each([BASE_LEVEL - 1, BASE_LEVEL])("logs a certificate only from the base level on: level %d", (level) => {
     const cluster = new Cluster(4, { bounds });
     cluster.level = level;
     cluster.append(0, 5);
     cluster.restart(0);
     const types = new RecordLog(cluster.node(0).log, LEDGER_GROUP).read(sha256).map(({ type }) => type);
-    expect(types.includes("certified")).toBe(level === 8);
+    expect(types.includes("certified")).toBe(level === BASE_LEVEL);
   });
 
   // Rule D9.
@@ -243,13 +243,5 @@ describe("validators that switch to a successor genesis one at a time", () => {
     }
     cluster.append(0);
     expect(cluster.answers.at(-1)?.end).toMatchObject({ type: "executed", sequence: 1 });
-  });
-
-  test("still work with peers of a release whose frames do not name their genesis", () => {
-    const cluster = new Cluster(4, { bounds });
-    cluster.peerLevel = LEVEL_0_4 - 1;
-    for (let place = 0; place < 4; place++) switchTo(cluster, place, "second");
-    cluster.append(0);
-    expect(suspicionsIn(cluster)).toEqual([]);
   });
 });

@@ -7,6 +7,7 @@ import {
 import type { PeerMessage } from "../../../../src/node/engine/peer-messages.ts";
 import type { Configuration, NodeFacts } from "../../../../src/core/raft/types.ts";
 import { FakeNodes, nodeFactsOf } from "../../../support/engine/engine-fakes.ts";
+import { BASE_LEVEL, FEATURE_LEVEL } from "../../../../src/core/kernel/feature-level.ts";
 
 const allConnected = (_replica: number): boolean => true;
 const unknown = (replica: number): NodeFacts => ({ ...nodeFactsOf(replica), incarnation: 0 });
@@ -107,7 +108,7 @@ describe("the next step of a membership change", () => {
 
 /** A cluster whose nodes have exchanged their feature levels. */
 function greeted(size: number, levels?: readonly number[]): FakeNodes {
-  const nodes = new FakeNodes(size, levels ?? Array.from({ length: size }, () => 2));
+  const nodes = new FakeNodes(size, levels);
   for (const from of nodes.nodes) {
     for (const to of nodes.nodes) if (from !== to) from.engine.onConnected(to.self, nodeFactsOf(to.self));
   }
@@ -171,7 +172,7 @@ describe("a group's membership", () => {
     nodes.pass(3_000);
     // Replica 4 is not running yet.
     expect([ends, nodes.node(leader).host.raft.configuration.voters]).toEqual([[], sorted(leader, leaving)]);
-    nodes.join(2);
+    nodes.join();
     nodes.connect();
     nodes.pass(2_000);
     expect([ends, nodes.node(leader).host.raft.configuration.voters]).toEqual([
@@ -204,26 +205,18 @@ describe("a group's membership", () => {
     expect(leaderOf(nodes)).not.toBe(leader);
   });
 
-  test("does not change while a node lacks the feature level, and the refusal names it (R7)", () => {
-    const nodes = greeted(3, [2, 1, 2]);
-    const ends = change(nodes, leaderOf(nodes), remove(3));
-    nodes.pass(9_000);
-    expect(ends).toEqual([{ type: "outdated", replica: 2 }]);
-    expect(nodes.node(1).host.raft.configuration.voters).toEqual([1, 2, 3]);
-  });
-
   // Rule R7.
   test("promotes a learner only once it supports the group's feature level (R7)", () => {
-    const nodes = greeted(3, [3, 3, 3]);
+    const nodes = greeted(3, Array(3).fill(FEATURE_LEVEL));
     const leader = leaderOf(nodes);
-    expect(nodes.node(leader).machine.featureLevel).toBe(3);
-    const old = nodes.join(2);
+    expect(nodes.node(leader).machine.featureLevel).toBe(FEATURE_LEVEL);
+    const old = nodes.join(BASE_LEVEL);
     change(nodes, leader, add(nodeFactsOf(old.self)));
     nodes.pass(3_000);
     const { raft } = nodes.node(leader).host;
     expect([raft.configuration.voters, raft.configuration.learners]).toEqual([[1, 2, 3], [old.self]]);
     expect(raft.isCaughtUp(old.self)).toBe(true);
-    nodes.node(leader).receive(old.self, { type: "features", level: 3 });
+    nodes.node(leader).receive(old.self, { type: "features", level: FEATURE_LEVEL });
     nodes.pass(500);
     expect(nodes.node(leader).host.raft.configuration.voters).toContain(old.self);
   });
@@ -288,7 +281,7 @@ describe("a membership request", () => {
     const leader = leaderOf(nodes);
     const asker = (leader % 3) + 1;
     const replies = intercept(nodes, asker, "membershipReply");
-    nodes.join(2);
+    nodes.join();
     const query = asked(nodes, leader, 5, add(nodeFactsOf(4)));
     nodes.node(leader).receive(asker, query);
     nodes.pass(500);
@@ -350,7 +343,7 @@ describe("a membership request", () => {
       nodes.node(leader).receive(asker, { ...asked(nodes, leader, id, add(node)), triedFrom } as PeerMessage);
       nodes.pass(500);
     };
-    nodes.join(2);
+    nodes.join();
     change(nodes, leader, add(nodeFactsOf(4)));
     nodes.pass(500);
     // The node is a voter by now, so its place cannot be claimed.
@@ -361,7 +354,7 @@ describe("a membership request", () => {
     ask(7, nodeFactsOf(4), 4);
     expect(nodes.node(leader).host.raft.configuration).toMatchObject({ voters: [1, 2, 3], learners: [] });
     // No node has joined since the earlier leader was asked.
-    nodes.join(2);
+    nodes.join();
     ask(8, nodeFactsOf(5), 5);
     expect(replies).toMatchObject([
       { id: 5, end: { type: "timedOut" } },

@@ -4,7 +4,7 @@ import { type FakeNode, FakeNodes, nodeFactsOf } from "../../../support/engine/e
 
 /** Four nodes, and one shard on three of them. */
 class Cluster {
-  readonly nodes = new FakeNodes(4, [5, 5, 5, 5]);
+  readonly nodes = new FakeNodes(4);
 
   constructor() {
     const { nodes } = this;
@@ -103,7 +103,7 @@ describe("a node without a replica of a shard", () => {
 
   // Rule R6.
   test("keeps only the term, vote and log position of a shard that it left, and can rejoin it (R6, D7)", () => {
-    const nodes = new FakeNodes(4, [5, 5, 5, 5]);
+    const nodes = new FakeNodes(4);
     for (const { self: from, engine } of nodes.nodes) {
       for (const { self: to } of nodes.nodes) if (from !== to) engine.onConnected(to, nodeFactsOf(to));
     }

@@ -2,8 +2,8 @@ import { expect, test } from "bun:test";
 import { FakeNodes, nodeFactsOf } from "../../../support/engine/engine-fakes.ts";
 
 /** node1 and node3 are connected only to node2. */
-function chain(level: number): FakeNodes {
-  const nodes = new FakeNodes(3, [level, level, level]);
+function chain(): FakeNodes {
+  const nodes = new FakeNodes(3);
   nodes.node(1).network.disconnected.add(3);
   nodes.node(3).network.disconnected.add(1);
   for (const [from, to] of [
@@ -19,12 +19,8 @@ function chain(level: number): FakeNodes {
 }
 
 test("nodes gossip the addresses of their connected peers", () => {
-  const nodes = chain(6);
+  const nodes = chain();
   expect([...nodes.node(1).network.places]).toEqual([[3, { host: "node3", port: 1 }]]);
   expect([...nodes.node(3).network.places]).toEqual([[1, { host: "node1", port: 1 }]]);
   expect(nodes.node(2).network.places.size).toBe(0);
-});
-
-test("nodes do not gossip addresses to a release that does not know the message", () => {
-  expect(chain(5).node(1).network.places.size).toBe(0);
 });

@@ -2,8 +2,6 @@
 import { expect, test } from "bun:test";
 import { LeaderEntries } from "../../../../src/node/engine/consensus/leader-entries.ts";
 import type { JobCommand } from "../../../../src/core/jobs/commands.ts";
-import { NEAR_CACHE_LEVEL } from "../../../support/levels.ts";
-import { limits } from "../../../../src/core/kernel/limits.ts";
 import { jobMetrics } from "../../../../src/node/server/features/jobs/metrics.ts";
 import { add } from "../../../support/jobs/sample-jobs.ts";
 import { Harness } from "../../core/queue/harness.ts";
@@ -55,11 +53,8 @@ test("a rate limit of messages that has ended does not return with a restart", (
   expect(shard.receive("q")).toHaveLength(1);
 });
 
-test("a shard without queues, or at the level of 0.3.0, stops logging the time", () => {
-  const earlier = new Harness(limits, 1, NEAR_CACHE_LEVEL);
-  run(earlier, add("mail"));
-  for (const shard of [new Harness(), earlier]) {
-    idleThenRestart(shard, HOUR_MS);
-    expect(shard.nowMs).toBeLessThan(HOUR_MS / 2);
-  }
+test("a shard without queues stops logging the time", () => {
+  const shard = new Harness();
+  idleThenRestart(shard, HOUR_MS);
+  expect(shard.nowMs).toBeLessThan(HOUR_MS / 2);
 });

@@ -1,7 +1,6 @@
 /** Rule C9, while the members change. */
 import { expect, test } from "bun:test";
 import type { CacheHostDependencies } from "../../../../src/node/engine/cache/cache-host.ts";
-import { greeting } from "../../../../src/node/engine/cache/member-links.ts";
 import { PastHomes } from "../../../../src/node/engine/cache/past-homes.ts";
 import { RateHost, type RateResult } from "../../../../src/node/engine/cache/rate-host.ts";
 import { CacheHosts } from "../../../support/cache/cache-hosts.ts";
@@ -144,20 +143,6 @@ test("a new home decides before the next periodic greeting", () => {
   cluster.paused.add(3);
   for (let ms = 0; ms < CHANGE_MS && cluster.members.includes(3); ms += 10) cluster.pass(10);
   expect([cluster.members, refused()]).toEqual([[1, 2], []]);
-});
-
-test("beside nodes of 0.4.0, whose greetings name no epoch, a new home decides once the lines have moved", () => {
-  const { cluster, refused, pause } = threeNodes();
-  for (const host of cluster.hosts) {
-    const receive = host.receive.bind(host);
-    host.receive = (from, message) =>
-      receive(
-        from,
-        message.type === "cache" && message.parcel.to === 0 ? { ...message, parcel: greeting(0) } : message,
-      );
-  }
-  pause(3);
-  expect(refused()).toEqual([]);
 });
 
 test("a member that still moves its lines after a minute is excluded, so that the moved keys do not wait indefinitely", () => {

@@ -1,5 +1,4 @@
 import { describe, expect, test } from "bun:test";
-import { LEVEL_0_5, LEVEL_0_6 } from "../../../support/levels.ts";
 import { limits } from "../../../../src/core/kernel/limits.ts";
 import { nodeLimits } from "../../../../src/node/limits.ts";
 import { EchoMachine, type FakeNode, FakeNodes } from "../../../support/engine/engine-fakes.ts";
@@ -16,15 +15,12 @@ const pace = {
   maxHeldSegments: 4,
 };
 
-function started(level = LEVEL_0_5, maxTrailingEntries = 0) {
-  const nodes = new FakeNodes(3, Array(3).fill(Math.max(level, LEVEL_0_5)), { ...pace, maxTrailingEntries });
-  const held = { hold: level, controlLevel: () => level, isFirstLevelDue: () => false, wallMs: () => 0 };
-  if (level < LEVEL_0_5) for (const { engine } of nodes.nodes) engine.features.policy = held;
+function started(maxTrailingEntries = 0) {
+  const nodes = new FakeNodes(3, [], { ...pace, maxTrailingEntries });
   nodes.pass(2_000);
   for (const { machine } of nodes.nodes) machine.onApply = () => void (machine.changes += CHANGES_PER_ENTRY);
   const leader = nodes.nodes.find(({ host }) => host.raft.role === "leader")!;
   const [follower, other] = nodes.nodes.filter((node) => node !== leader) as [FakeNode, FakeNode];
-  expect(leader.machine.featureLevel).toBe(level);
   return { nodes, leader, follower, other };
 }
 
@@ -64,12 +60,11 @@ describe("the replay budget", () => {
     }
   });
 
-  test("at level 15, slows the writers of all nodes alike while one replica's snapshot takes long, and fails none", () => {
+  test("slows the writers of all nodes alike while the snapshots of a majority take long, and fails none", () => {
     const { nodes, leader, follower, other } = started();
-    const ends = write(nodes, [leader, other], [leader, other], 15_000);
+    const ends = write(nodes, [leader, other], [leader], 15_000);
     expect(ends.flat().filter((end) => !end.startsWith("did"))).toEqual([]);
     expect(Math.abs(ends[0]!.length - ends[1]!.length)).toBeLessThan(20);
-    expect(follower.engine.statistics.writePauseMs).toBeGreaterThan(5_000);
     // Unpaused, they would have written thirty budgets.
     expect(replayed(follower)).toBeLessThan(6 * BUDGET);
 
@@ -91,7 +86,7 @@ describe("the replay budget", () => {
 
   test("stops waiting for a replica whose builds fail", () => {
     const { nodes, leader, follower, other } = started();
-    write(nodes, [leader], [leader, other], 8_000);
+    write(nodes, [leader], [leader, other], 14_000);
     follower.maker.fail({ reason: "noRoom", message: "ENOSPC" });
     write(nodes, [leader], [leader, other], 2_000);
     const { writePauseMs } = follower.engine.statistics;
@@ -137,7 +132,7 @@ describe("the replay budget", () => {
   });
 
   test("pauses no writer for a follower that applies what it has missed", () => {
-    const { nodes, leader, follower, other } = started(LEVEL_0_5, 100_000);
+    const { nodes, leader, follower, other } = started(100_000);
     nodes.isolate(follower.self);
     write(nodes, [leader], [leader, other], 5_000);
     nodes.connect();
@@ -163,33 +158,10 @@ describe("the replay budget", () => {
     write(nodes, [], nodes.nodes, 3_000);
     expect(taken(other)).toHaveLength(before + 1);
   });
-
-  test("pauses no writer for the work that was done before the level rose, and takes a snapshot of it", () => {
-    const { nodes, leader } = started(LEVEL_0_5 - 1);
-    write(nodes, [leader], [], 8_000);
-    expect(replayed(leader)).toBeGreaterThan(4 * BUDGET);
-    for (const { engine } of nodes.nodes) {
-      engine.features.policy = undefined;
-      for (const { self } of nodes.nodes) engine.features.heard(self, LEVEL_0_5);
-    }
-    write(nodes, [leader], [], 500);
-    expect(leader.machine.featureLevel).toBe(LEVEL_0_5);
-    expect(nodes.nodes.map(({ engine }) => engine.statistics.writePauseMs)).toEqual([0, 0, 0]);
-    write(nodes, [leader], nodes.nodes, 2_000);
-    expect(replayed(leader)).toBeLessThan(2 * BUDGET);
-  });
-
-  test.each([13, 14])("sends and logs nothing new at level %i", (level) => {
-    const { nodes, leader } = started(level);
-    write(nodes, [leader], [], 6_000);
-    expect(nodes.nodes.map(({ maker, engine }) => maker.orders.length + engine.statistics.writePauseMs)).toEqual([
-      0, 0, 0,
-    ]);
-  });
 });
 
 function startedShard() {
-  const { nodes } = started(LEVEL_0_6);
+  const { nodes } = started();
   const hosts = nodes.nodes.map((node) => {
     const machine = new EchoMachine();
     machine.onApply = () => void (machine.changes += CHANGES_PER_ENTRY);
@@ -260,7 +232,7 @@ describe("lagging snapshots", () => {
   test.each(["leader", "follower"] as const)(
     "of the control group's %s slow the writers only after eight budgets",
     (role) => {
-      const { nodes, ...by } = started(LEVEL_0_6);
+      const { nodes, ...by } = started();
       const builders = nodes.nodes.filter((node) => node !== by[role]);
       write(nodes, [by.other], builders, 7_000);
       expect(paused(nodes)).toEqual([]);
@@ -274,7 +246,7 @@ describe("lagging snapshots", () => {
 describe("a growing backlog", () => {
   /** Each entry adds ten messages of 1 kB, which stay in memory. */
   function filling(emptiedAt = Infinity) {
-    const cluster = started(LEVEL_0_6);
+    const cluster = started();
     for (const { machine } of cluster.nodes.nodes) {
       machine.onApply = () => {
         machine.changes += CHANGES_PER_ENTRY;

@@ -2,8 +2,8 @@ import { describe, expect, test } from "bun:test";
 import type { LeaseGrant, LeaseRequest } from "../../../../src/node/engine/cache/cache-leases.ts";
 import { type ControlGroup, RosterKeeper } from "../../../../src/node/engine/cache/roster-keeper.ts";
 import { overAfterMs } from "../../../../src/core/cache/lease.ts";
-import { CACHE_LEVEL } from "../../../support/levels.ts";
 import { decodeRosterEntry, emptyRoster, rosterAfter } from "../../../../src/core/control/roster.ts";
+import { BASE_LEVEL } from "../../../../src/core/kernel/feature-level.ts";
 
 const LEASE_MS = 1_000;
 const ALL = [1, 2, 3];
@@ -36,7 +36,7 @@ class Leader {
   constructor() {
     const group: ControlGroup = {
       raft: this.raft,
-      machine: { featureLevel: CACHE_LEVEL },
+      machine: { featureLevel: BASE_LEVEL },
       readBarrier: (_nowMs, done) => void this.barriers.push(done),
     };
     this.keeper = new RosterKeeper(

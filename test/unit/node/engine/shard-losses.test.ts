@@ -1,7 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import type { MembershipChange, MembershipResult } from "../../../../src/node/engine/consensus/membership-change.ts";
 import { ShardLosses } from "../../../../src/node/engine/shards/shard-losses.ts";
-import { CORRECTIONS_LEVEL } from "../../../support/levels.ts";
 import { generationOf } from "../../../../src/core/raft/group-generation.ts";
 import { FakeNodes, nodeFactsOf } from "../../../support/engine/engine-fakes.ts";
 
@@ -10,10 +9,7 @@ const allNodes = [1, 2, 3, 4, 5];
 
 /** Five nodes, with one shard on three of them. */
 function cluster(): FakeNodes {
-  const nodes = new FakeNodes(
-    5,
-    allNodes.map(() => CORRECTIONS_LEVEL),
-  );
+  const nodes = new FakeNodes(5);
   for (const from of allNodes) {
     for (const to of allNodes) if (from !== to) nodes.node(from).engine.onConnected(to, nodeFactsOf(to));
   }

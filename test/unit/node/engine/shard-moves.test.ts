@@ -2,14 +2,9 @@ import { describe, expect, test } from "bun:test";
 import { type MembershipResult, withLeaver } from "../../../../src/node/engine/consensus/membership-change.ts";
 import { FakeNodes, nodeFactsOf } from "../../../support/engine/engine-fakes.ts";
 
-const LEVEL = 5;
-
 /** A cluster in which every shard starts on the first three nodes. */
-function cluster(size: number, shards: number, forMs = 2_000, level = LEVEL): FakeNodes {
-  const nodes = new FakeNodes(
-    size,
-    Array.from({ length: size }, () => level),
-  );
+function cluster(size: number, shards: number, forMs = 2_000): FakeNodes {
+  const nodes = new FakeNodes(size);
   const ids = nodes.nodes.map(({ self }) => self);
   for (const from of ids) {
     for (const to of ids) if (from !== to) nodes.node(from).engine.onConnected(to, nodeFactsOf(to));
@@ -224,7 +219,7 @@ describe("in-sync replicas", () => {
       .inSync?.toSorted((a, b) => a - b);
 
   test("are known to every node, and changes are reported at once", () => {
-    const nodes = cluster(4, 1, 12_000, 6);
+    const nodes = cluster(4, 1, 12_000);
     const { voters } = configurationOf(nodes, 1);
     const outside = [1, 2, 3, 4].find((id) => !voters.includes(id)) ?? 0;
     expect([inSync(nodes, outside, 1), inSync(nodes, outside, 0)]).toEqual([[...voters], [1, 2, 3, 4]]);
@@ -236,17 +231,10 @@ describe("in-sync replicas", () => {
   });
 
   test("are unknown while there is no leader", () => {
-    const nodes = cluster(3, 1, 2_000, 6);
+    const nodes = cluster(3, 1);
     for (const id of [1, 2, 3]) nodes.isolate(id);
     nodes.pass(4_000);
     expect([1, 2, 3].map((id) => inSync(nodes, id, 1))).toEqual([undefined, undefined, undefined]);
-  });
-
-  test("are not reported to a release that does not know the message", () => {
-    const nodes = cluster(3, 1, 2_000, 5);
-    const leader = leaderOf(nodes, 1);
-    expect(inSync(nodes, leader, 1)).toEqual([1, 2, 3]);
-    expect([1, 2, 3].filter((id) => id !== leader).map((id) => inSync(nodes, id, 1))).toEqual([undefined, undefined]);
   });
 });
 
@@ -291,17 +279,19 @@ describe("a shard's leader", () => {
 
 describe("a shard's replicas", () => {
   // Rules R6, R7.
-  test("do not move while the control group is at level 1", () => {
-    const nodes = cluster(4, 4, 12_000, 1);
+  test("do not move while the control group is below the base level", () => {
+    const nodes = cluster(4, 4, 0);
+    for (const { machine } of nodes.nodes) Object.defineProperty(machine, "featureLevel", { get: () => 1, set() {} });
+    nodes.pass(12_000);
     const ends = remove(nodes, 3);
-    nodes.pass(4_000);
-    expect(ends.map(({ type }) => type)).toEqual(["outdated"]);
+    nodes.pass(9_000);
+    expect(ends.map(({ type }) => type)).toEqual(["busy"]);
     for (const group of [1, 2, 3, 4]) expect(configurationOf(nodes, group).voters).toEqual([1, 2, 3]);
   });
 
   test("include a joining node while the cluster is below the replication factor", () => {
     const nodes = cluster(2, 2);
-    const joiner = nodes.join(LEVEL);
+    const joiner = nodes.join();
     for (const group of [1, 2]) joiner.addGroup(group, []);
     const { host, nowMs } = nodes.node(leaderOf(nodes, 0));
     host.changeMembers({ type: "add", node: nodeFactsOf(3) }, nowMs, () => {});

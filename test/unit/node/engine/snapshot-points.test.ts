@@ -1,44 +1,36 @@
 import { describe, expect, test } from "bun:test";
 import { SnapshotPoints } from "../../../../src/node/engine/snapshots/snapshot-points.ts";
+import { BASE_LEVEL } from "../../../../src/core/kernel/feature-level.ts";
 
 const pace = { snapshotEveryEntries: 100, snapshotEveryBytes: 1_000, largeStateRecords: 50 };
 
-/** The points up to entry 400 of a process that starts from the snapshot of entry `start`. */
-function pointsAfter(start: number, bytesOf: (index: number) => number, records = 0, featureLevel = 14): number[] {
+/** The points up to entry 400 of a process that starts from the snapshot of entry `start`. Entry 333 is a `point`. */
+function pointsAfter(start: number, records = 0, featureLevel = BASE_LEVEL): number[] {
   const points = new SnapshotPoints(pace, { records, featureLevel }, start);
-  const found: number[] = [];
-  for (let index = start + 1, bytes = 0; index <= 400; index++) {
-    bytes += bytesOf(index);
-    if (!points.isPoint({ index, kind: index === 333 && featureLevel > 14 ? "point" : "command" }, bytes)) continue;
-    points.restart(index, { bytes, work: 0, liveWork: 0, growthWork: 0 });
-    found.push(index);
-  }
-  return found;
+  const indexes = Array.from({ length: 400 - start }, (_, i) => start + 1 + i);
+  return indexes.filter((index) => points.isPoint({ index, kind: index === 333 ? "point" : "command" }));
 }
-
-const uneven = (index: number): number => (index * index) % 97;
 
 describe("snapshot points", () => {
   test("are further apart for a larger state", () => {
-    const found = [49, 50, 100, 1e6].map((records) => pointsAfter(0, () => 1, records));
-    expect(found).toEqual([[100, 200, 300, 400], [200, 400], [400], [400]]);
+    expect([49, 50, 100, 1e6].map((records) => pointsAfter(0, records))).toEqual([
+      [100, 200, 300, 333, 400],
+      [200, 333, 400],
+      [333, 400],
+      [333, 400],
+    ]);
   });
 
-  test("are at most twice the bytes apart, however large the state is", () => {
-    expect(pointsAfter(0, () => 16, 1e6)).toEqual([125, 250, 375, 400]);
+  test("are due after at most twice the bytes, however large the state is", () => {
+    const points = new SnapshotPoints(pace, { records: 1e6, featureLevel: BASE_LEVEL }, 0);
+    expect([1_999, 2_000].map((bytes) => points.hasEnoughBytes(bytes))).toEqual([false, true]);
   });
 
-  test("are the same after a restart from any of them", () => {
-    const all = pointsAfter(0, uneven);
-    expect(all.length).toBeGreaterThan(15);
-    for (const [i, start] of all.entries()) expect(pointsAfter(start, uneven)).toEqual(all.slice(i + 1));
+  test("are the same after a restart from a backup's snapshot", () => {
+    expect(pointsAfter(7)).toEqual(pointsAfter(0));
   });
 
-  test("are the leader's entries in place of counted bytes from level 15, so no start shifts them", () => {
-    for (const start of [0, 7]) expect(pointsAfter(start, uneven, 0, 15)).toEqual([100, 200, 300, 333, 400]);
-  });
-
-  test("are the same from the next multiple on after a restart from a backup's snapshot", () => {
-    expect(pointsAfter(7, uneven).filter((index) => index > 100)).toEqual(pointsAfter(100, uneven));
+  test("do not exist below the base level", () => {
+    expect(pointsAfter(0, 0, BASE_LEVEL - 1)).toEqual([]);
   });
 });

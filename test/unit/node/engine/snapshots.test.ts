@@ -1,5 +1,4 @@
 import { describe, expect, test } from "bun:test";
-import { LEVEL_0_4, LEVEL_0_5 } from "../../../support/levels.ts";
 import { nodeLimits } from "../../../../src/node/limits.ts";
 import { FakeNode, FakeNodes, nodeFactsOf } from "../../../support/engine/engine-fakes.ts";
 
@@ -14,11 +13,11 @@ const tiny = {
 };
 
 /** A cluster of three that node 1 leads. */
-function started(
-  limits: typeof tiny & { maxTrailingBytes?: number; maxSnapshotSlotMs?: number } = tiny,
-  level = 1,
-): { nodes: FakeNodes; leader: FakeNode } {
-  const nodes = new FakeNodes(3, [level, level, level], limits);
+function started(limits: typeof tiny & { maxTrailingBytes?: number; maxSnapshotSlotMs?: number } = tiny): {
+  nodes: FakeNodes;
+  leader: FakeNode;
+} {
+  const nodes = new FakeNodes(3, [], limits);
   nodes.pass(1_000);
   const leader = nodes.nodes.find(({ host }) => host.raft.role === "leader");
   if (leader === undefined) throw new Error("there is no leader");
@@ -161,7 +160,7 @@ describe("a node that takes snapshots", () => {
   // Rule R5.
   test("takes none after joining until its log contains a configuration", () => {
     const { nodes, leader } = started();
-    const stranger = new FakeNode(4, [], undefined, 1, tiny);
+    const stranger = new FakeNode(4, [], undefined, undefined, tiny);
     run(nodes, leader, 40);
     stranger.engine.onConnected(leader.self, nodeFactsOf(leader.self));
     const { raft } = leader.host;
@@ -189,10 +188,9 @@ describe("the replicas of a group", () => {
     while (leader.host.raft.log.appliedIndex < index) run(nodes, leader, 1);
   }
 
-  function withRecords(records: number, level = LEVEL_0_5): { nodes: FakeNodes; leader: FakeNode } {
-    const cluster = started(tiny, level);
+  function withRecords(records: number): { nodes: FakeNodes; leader: FakeNode } {
+    const cluster = started();
     cluster.nodes.pass(1_000);
-    expect(cluster.leader.machine.featureLevel).toBe(level);
     for (const { machine } of cluster.nodes.nodes) machine.records = records;
     return cluster;
   }
@@ -207,20 +205,17 @@ describe("the replicas of a group", () => {
     return nodes.nodes.map(({ news }) => news.some((each) => each.type === "taken" && each.isCaptured));
   }
 
-  test.each([1, LEVEL_0_4, LEVEL_0_5])(
-    "write a small state as it was at the point, without the log, at level %i",
-    (level) => {
-      const { nodes, leader } = withRecords(1, level);
-      runTo(nodes, leader, 15);
-      nodes.pass(110);
-      expect(nodes.nodes.map(({ maker, log }) => [maker.orders[0]?.order.point.index, log.pins])).toEqual([
-        [10, 0],
-        [10, 0],
-        [10, 0],
-      ]);
-      expect(buildAll(nodes)).toEqual([true, true, true]);
-    },
-  );
+  test("write a small state as it was at the point, without the log", () => {
+    const { nodes, leader } = withRecords(1);
+    runTo(nodes, leader, 15);
+    nodes.pass(110);
+    expect(nodes.nodes.map(({ maker, log }) => [maker.orders[0]?.order.point.index, log.pins])).toEqual([
+      [10, 0],
+      [10, 0],
+      [10, 0],
+    ]);
+    expect(buildAll(nodes)).toEqual([true, true, true]);
+  });
 
   test("do not write damaged memory that the state hash misses (rule R8)", () => {
     const { nodes, leader } = withRecords(1);
@@ -263,7 +258,7 @@ describe("the replicas of a group", () => {
     ["replay in the end if points keep overtaking it", { commands: 200 }, [false, false, false]],
   ])("wait for a capture that takes many turns, as in a catch-up, and %s", (_, given, expected) => {
     const { damage, pieces, commands, ticks } = { damage: 0, pieces: 200, commands: 1, ticks: 200, ...given };
-    const { nodes, leader } = started({ ...tiny, maxSnapshotSlotMs: 150 }, LEVEL_0_5);
+    const { nodes, leader } = started({ ...tiny, maxSnapshotSlotMs: 150 });
     nodes.pass(1_000);
     for (const { machine, self } of nodes.nodes) {
       const piece = new Uint8Array(256 * 1024).fill(self === 2 ? damage : 0);
@@ -290,19 +285,6 @@ describe("the replicas of a group", () => {
     for (const { machine } of nodes.nodes) Object.assign(machine, traits);
     runTo(nodes, leader, 15);
     expect(buildAll(nodes)).toEqual([false, false, false]);
-  });
-
-  test.each([
-    ["large job tables", { records: 10_000, frozenRecords: 9_999 }],
-    ["more than 1 MiB", { snapshot: () => [new Uint8Array(1024 * 1024 + 1)] }],
-    ["a page", { snapshot: () => [{ id: 1, load: () => new Uint8Array(9) }] }],
-  ])("replay a state with %s at level 14, as release 0.4.0 does (rule R7)", (_, traits) => {
-    const { nodes, leader } = withRecords(1, LEVEL_0_4);
-    for (const { machine } of nodes.nodes) Object.assign(machine, traits);
-    runTo(nodes, leader, 15);
-    nodes.pass(2_000);
-    const orders = nodes.nodes.map(({ maker }) => maker.orders[0]!.order);
-    expect(orders.map(({ captured }) => captured !== undefined)).toEqual([false, false, false]);
   });
 
   test("replay one after the other", () => {
@@ -482,7 +464,7 @@ describe("a follower that is too far behind", () => {
 describe("a node whose disk is nearly full", () => {
   /** Fails builds until the backoff is 4 s. */
   function failing(): ReturnType<typeof started> {
-    const { nodes, leader } = started({ ...tiny, snapshotEveryEntries: 1_000_000, maxSnapshotSlotMs: 20 }, LEVEL_0_5);
+    const { nodes, leader } = started({ ...tiny, snapshotEveryEntries: 1_000_000, maxSnapshotSlotMs: 20 });
     leader.machine.records = 1_000;
     run(nodes, leader, 1);
     leader.host.snapshots.reclaiming.want(1, true);

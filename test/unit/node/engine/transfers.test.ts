@@ -122,7 +122,7 @@ describe("a leadership transfer", () => {
 
   test("to a non-voter is refused as notVoter", () => {
     const nodes = cluster();
-    const learner = nodes.join(1).self;
+    const learner = nodes.join().self;
     expect(nodes.node(1).transfer(learner)).toEqual(["notVoter"]);
   });
 

@@ -7,7 +7,6 @@ import {
   ed25519Signer,
   newEd25519KeyPair,
 } from "../../../../src/node/io/crypto/ed25519.ts";
-import { WORKER_LEVEL } from "../../../support/levels.ts";
 import { appendProgram } from "../../../../src/core/ledger/appending.ts";
 import { Ledger } from "../../../../src/core/ledger/ledger.ts";
 import { changeBytes, keyOf } from "../../../../src/core/ledger/validator-sets.ts";
@@ -19,6 +18,7 @@ import { statusOf } from "../../../../src/node/server/features/ledger/status.ts"
 import { twoFacedVoter } from "../../../../src/sim/ledger/adversary/behaviours.ts";
 import { LedgerHosts } from "../../../support/ledger/ledger-hosts.ts";
 import { requestOf } from "../../../support/ledger/pbft-cluster.ts";
+import { BASE_LEVEL } from "../../../../src/core/kernel/feature-level.ts";
 
 type End = Parameters<LedgerTicket>[0]["end"];
 
@@ -174,7 +174,7 @@ describe("a change of validators", () => {
     cluster.kill(1);
     const unsafe = cluster.change({ node3: undefined, node4: undefined });
     expect(await refusal(unsafe)).toMatchObject(told("no_quorum", "only 1"));
-    cluster.level = WORKER_LEVEL;
+    cluster.level = BASE_LEVEL - 1;
     expect(await refusal(removal)).toMatchObject({ code: "feature_level" });
     // The validators also refuse a replay that a faulty node has let through.
     expect(cluster.order([2, first])).toEqual([{ type: "refused", reason: "other_set" }]);

@@ -5,7 +5,7 @@ import { PeerProcesses } from "../../../../src/node/io/peer/clones.ts";
 const original = 1;
 const newcomer = 2;
 
-function admitted(process: number | undefined): PeerProcesses {
+function admitted(process: number): PeerProcesses {
   const processes = new PeerProcesses();
   expect(processes.judge(process, false)).toBe("same");
   return processes;
@@ -31,9 +31,4 @@ test("a newcomer is a clone once the earlier process has gone on answering", () 
   expect(processes.judge(newcomer, true)).toBe("clone");
   expect(processes.judge(original, true)).toBe("same");
   expect(processes.judge(3, true)).toBe("undecided");
-});
-
-test("a release that sends no process id is admitted as before", () => {
-  expect(admitted(original).judge(undefined, true)).toBe("same");
-  expect(admitted(undefined).judge(newcomer, true)).toBe("same");
 });

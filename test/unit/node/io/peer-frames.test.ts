@@ -58,7 +58,7 @@ describe("FrameDecoder", () => {
     expect(decodeAll([new Uint8Array(8)]).fault).toBe("length");
   });
 
-  test.each(["payload", "crc32Payload"] as const)("never delivers a %s with a flipped bit", (type) => {
+  test.each(["payload", "hello"] as const)("never delivers a %s with a flipped bit", (type) => {
     const frame = frameOf(frameTypes[type], bodyOf(20));
     expect(decodeAll([frame]).bodies).toEqual([bodyOf(20)]);
     for (let bit = 0; bit < frame.length * 8; bit++) {

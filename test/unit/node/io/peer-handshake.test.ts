@@ -60,22 +60,13 @@ describe("a peer's greeting", () => {
     }
   });
 
-  test("without a queue store defaults to the embedded store", () => {
-    const bytes = encodeGreeting(greetingOf({ queueStore: "" }));
-    expect(decodeGreeting(bytes.slice(0, -3), self)).toEqual(greetingOf({ queueStore: "embedded" }));
-  });
-
-  test("of a release without SQS has no key", () => {
-    expect(decodeGreeting(encodeGreeting(greetingOf()).slice(0, -2), self)).toEqual(greetingOf());
-  });
-
-  test("of release 0.4.0 has no digests of settings", () => {
+  test("of release 0.7.0 has no Redis instance", () => {
     expect(decodeGreeting(encodeGreeting(greetingOf()).slice(0, -1), self)).toEqual(greetingOf());
   });
 
   test("may have unknown trailing fields", () => {
     const targetRecord = { incarnation: "7", positions: [{ group: 1, index: 900, term: 3 }] };
-    const greeting = { ...greetingOf(), processId: 5, targetRecord, readsCrc32: true };
+    const greeting = { ...greetingOf(), processId: 5, targetRecord };
     expect(decodeGreeting(Uint8Array.of(...encodeGreeting(greeting), 1, 2, 3), self)).toEqual(greeting);
   });
 

@@ -12,8 +12,10 @@ import {
   PATIENT_KEEPALIVES,
   TestNode,
   type TestNodeOptions,
+  earlierGreetings,
 } from "../../../support/peers/peer-nodes.ts";
 import { seededBytes } from "../../../support/seed.ts";
+import { WAYS_FORWARD } from "../../../../src/core/kernel/feature-level.ts";
 
 const { stops, stopLater, startedPair } = nodesOfThisFile();
 
@@ -350,22 +352,34 @@ describe("a dialing node", () => {
     expect(node.network.send(2, frame)).toBe(true);
   });
 
-  test.each([
-    ["payload", {}],
-    ["crc32Payload", { processId: 1, readsCrc32: true }],
-  ] as const)("sends a %s after the welcome %j", async (type, abilities) => {
-    const { node, peer } = scripted((by) => by.welcome(abilities), { timings: PATIENT_KEEPALIVES });
-    await eventually("it is connected", () => node.network.isConnected(2));
-    node.network.send(2, Uint8Array.of(9));
-    await eventually("the frame arrives", () => peer.received.some(({ body }) => body.length === 1));
-    expect(peer.received).toContainEqual({ type: frameTypes[type], body: Uint8Array.of(9) });
-  });
-
   test("disconnects a peer that stops reading and answering", async () => {
     const timings = { keepaliveIntervalMs: 20, unansweredKeepalives: 3 };
     const { node } = scripted((by) => by.welcome({}), { timings, deaf: true });
     await eventually("it is connected", () => node.happened.includes("connected 2"));
     await eventually("it is cut", () => node.happened.includes("disconnected 2"));
+  });
+});
+
+// Rule R7.
+describe.each(earlierGreetings())("a peer whose greeting ends after %s", (_, greeting) => {
+  async function expectRefusal(node: TestNode, peer: ScriptedPeer): Promise<void> {
+    const refusal = () => peer.received.find(({ type }) => type === frameTypes.refusal);
+    await eventually("it is refused", () => refusal() !== undefined);
+    expect(decodeRefusal(refusal()!.body)?.sentence).toEndWith(WAYS_FORWARD);
+    expect(JSON.stringify(node.warnings)).toContain(WAYS_FORWARD);
+    expect(node.happened).toEqual([]);
+  }
+
+  test("is refused with the ways forward when it dials", async () => {
+    const node = loneNode();
+    const peer = await dial(node);
+    peer.send(frameTypes.hello, greeting);
+    await expectRefusal(node, peer);
+  });
+
+  test("is refused with the ways forward when it is dialed", async () => {
+    const { node, peer } = scripted((by) => by.send(frameTypes.welcome, greeting));
+    await expectRefusal(node, peer);
   });
 });
 

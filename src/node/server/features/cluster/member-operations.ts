@@ -197,10 +197,6 @@ function errorOf(end: MembershipResult, group: ControlGroup): ApiError | undefin
       return new ApiError("last_voter", { details: { node } });
     case "quorum":
       return new ApiError("quorum_at_risk", { details: { node } });
-    case "outdated": {
-      const message = `Membership changes need support from every node, and ${node} has not reported it: start or upgrade that node, or remove its --hold-level.`;
-      return new ApiError("feature_level", { message, details: { node } });
-    }
     case "busy":
       return new ApiError("change_under_way");
     case "notLeader":

@@ -77,7 +77,7 @@ export class Readiness implements Subsystem {
     const { health } = engine;
     const nameOf = (replica: ReplicaId): string => group.nodeIdOf(replica) ?? `replica ${replica}`;
     for (const peer of health.report.hears) {
-      const unservedThere = health.reportOf(peer)?.details?.unserved;
+      const unservedThere = health.reportOf(peer)?.unserved;
       if (unservedThere === undefined || nowMs - engine.heardAtMs(peer) >= SILENT_PEER_MS) continue;
       if (!servesMore(unservedThere, unserved)) continue;
       const services = unserved.filter((service) => !unservedThere.includes(service));

@@ -27,7 +27,6 @@ import { factsOf, firstConfiguration, type NodeOrigin } from "./nodes/node-origi
 import { drawProfile, type Profile, SIM_SHARD } from "./profile.ts";
 import { QueueWorkload } from "./workloads/queue-workload.ts";
 import { Recovery } from "./checks/recovery.ts";
-import { releaseLevels } from "./release-levels.ts";
 import { RollingUpgrade } from "./workloads/rolling-upgrade.ts";
 import { Scheduler } from "./scheduler.ts";
 import { profileWithCache } from "./nodes/sim-cache.ts";
@@ -59,7 +58,7 @@ export interface SimParts {
   readonly cache?: boolean | undefined;
   /** At the end of the run, destroys a majority of the shard's replicas. */
   readonly losses?: boolean | undefined;
-  /** The version of the release that the nodes run at first. By default they all run this version. */
+  /** The version of the last release, if the nodes run it at first. By default they all run this version. */
   readonly upgradeFrom?: string | undefined;
 }
 
@@ -137,11 +136,8 @@ export class Simulation implements World {
     const profile = drawProfile(stream(0), nodes);
     this.profile = withCache ? profileWithCache(profile, stream(7)) : profile;
     this.random = stream(1);
-    if (upgradeFrom !== undefined) {
-      const level = releaseLevels.get(upgradeFrom);
-      assert(level !== undefined, "an upgrade starts from a release");
-      this.rollingUpgrade = new RollingUpgrade(level, this, this.nodes, new Prng(stream(5).uint32()));
-    }
+    if (upgradeFrom !== undefined)
+      this.rollingUpgrade = new RollingUpgrade(this, this.nodes, new Prng(stream(5).uint32()));
     if (withCache) this.cacheBounds = stream(7).pick(CACHE_BOUNDS);
     this.network = new SimNetwork(this.scheduler, stream(2), this.profile, this.tap);
     const first = firstConfiguration(this.profile.nodes);
@@ -280,7 +276,6 @@ export class Simulation implements World {
     event.run();
     this.nearCaches?.check();
     if (this.shardChecks === undefined) return;
-    this.queues?.followLevel(this.shardJudge.level);
     this.departures?.observe(this.checks.raft.members.committed, this.shardChecks.raft.members.committed);
   }
 

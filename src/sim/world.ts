@@ -22,9 +22,8 @@ export interface Checks extends GroupChecks<ControlResult, ControlMachine> {
 
 export type ShardChecks = GroupChecks<ShardResult, ShardMachine>;
 
-/** The progress of an upgrade from an earlier release. */
+/** The progress of an upgrade from the last release. */
 export interface Upgrade {
-  readonly fromLevel: number;
   /** While the upgrade is rolling, every restart upgrades its node, but a node may still join with the old release. */
   readonly stage: "planned" | "rolling" | "finished";
 }

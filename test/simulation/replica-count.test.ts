@@ -61,9 +61,3 @@ test("`--queue-replicas all` takes effect, but never undoes the command", () =>
     await eventually(hasWarned, { deadlineMs: 60_000, what: "the warning" });
     await untilReplicas(cluster, 3);
   }));
-
-test("a change is refused below feature level 16", () =>
-  simulate(variedSeed(3), async () => {
-    await using cluster = await start("--hold-level", "15");
-    expect((await set(cluster, 5)).body).toMatchObject({ error: { code: "feature_level" } });
-  }));

@@ -1,11 +1,9 @@
 import { expect, setDefaultTimeout, test } from "bun:test";
-import { releaseVersions } from "../../src/cli/commands/sim/flags.ts";
-import { FEATURE_LEVEL } from "../../src/core/kernel/feature-level.ts";
-import { JOBS_LEVEL, LEVEL_0_2, NEAR_CACHE_LEVEL, SQS_LEVEL } from "../support/levels.ts";
-import { releaseLevels } from "../../src/sim/release-levels.ts";
+import { LAST_RELEASE } from "../../src/cli/commands/sim/flags.ts";
+import { BASE_LEVEL, FEATURE_LEVEL } from "../../src/core/kernel/feature-level.ts";
 import { defaultEvents } from "../../src/sim/run-seed.ts";
 import { Simulation } from "../../src/sim/simulation.ts";
-import { releases } from "../support/releases/releases.ts";
+import { lastRelease } from "../support/releases/releases.ts";
 import { TIMEOUT_MS, seeds, seedsUntil } from "./runs.ts";
 
 setDefaultTimeout(TIMEOUT_MS);
@@ -15,14 +13,14 @@ const MAX_SEEDS = 50;
 
 const sum = (counts: Record<string, number>): number => Object.values(counts).reduce((a, b) => a + b);
 
-const workloads: readonly { name: string; since: number; count: (run: Simulation) => number }[] = [
-  { name: "locks", since: 0, count: (run) => run.judge.grants },
-  { name: "queues", since: 0, count: (run) => run.shardJudge.deliveries },
-  { name: "cache", since: 0, count: (run) => run.caches!.judge.hits },
-  { name: "workers", since: LEVEL_0_2, count: (run) => sum(run.shardJudge.subscriptions.counts) },
-  { name: "jobs", since: JOBS_LEVEL, count: (run) => run.shardJudge.jobs.counts.finished },
-  { name: "SQS", since: SQS_LEVEL, count: (run) => sum(run.shardJudge.sqs) },
-  { name: "near cache", since: NEAR_CACHE_LEVEL, count: (run) => run.caches!.judge.nearHits },
+const workloads: readonly { name: string; count: (run: Simulation) => number }[] = [
+  { name: "locks", count: (run) => run.judge.grants },
+  { name: "queues", count: (run) => run.shardJudge.deliveries },
+  { name: "cache", count: (run) => run.caches!.judge.hits },
+  { name: "workers", count: (run) => sum(run.shardJudge.subscriptions.counts) },
+  { name: "jobs", count: (run) => run.shardJudge.jobs.counts.finished },
+  { name: "SQS", count: (run) => sum(run.shardJudge.sqs) },
+  { name: "near cache", count: (run) => run.caches!.judge.nearHits },
 ];
 
 /** Records how much work was done when the shard reached the current level, and when the faults ended. */
@@ -43,19 +41,17 @@ class WatchedUpgrade extends Simulation {
   }
 }
 
-test("the simulator and its command know every release", () => {
-  expect([...releaseLevels]).toEqual(releases.map(({ version, level }) => [version, level]));
-  expect(releaseVersions).toEqual([...releaseLevels.keys()]);
+test("the simulator upgrades from the last release", () => {
+  expect(lastRelease).toMatchObject({ version: LAST_RELEASE, level: BASE_LEVEL });
 });
 
 // Rule R7.
-test.each([...releaseLevels])("an upgrade from %s keeps every invariant under all its workloads", (version, level) => {
-  const parts = { workers: true, jobs: true, cache: true, upgradeFrom: version };
-  const unseen = new Set(workloads.map(({ name }) => `${name} after`));
-  for (const { name, since } of workloads) if (since <= level) unseen.add(`${name} before`);
+test("an upgrade keeps every invariant under all its workloads", () => {
+  const parts = { workers: true, jobs: true, cache: true, upgradeFrom: LAST_RELEASE };
+  const unseen = new Set(workloads.flatMap(({ name }) => [`${name} before`, `${name} after`]));
   for (const seed of seedsUntil(() => unseen.size === 0, seeds / 100, MAX_SEEDS)) {
     const run = new WatchedUpgrade(seed, undefined, {}, parts);
-    const replay = `npm run sim -- --seed ${seed} --workers --jobs --cache --upgrade-from ${version}`;
+    const replay = `npm run sim -- --seed ${seed} --workers --jobs --cache --upgrade-from ${LAST_RELEASE}`;
     expect(() => run.run(defaultEvents(parts)), replay).not.toThrow();
     for (const [i, { name }] of workloads.entries()) {
       const before = run.before![i]!;

@@ -18,8 +18,6 @@ export class Departures {
   /** Call with the newest committed configurations. Changes are detected by object identity. */
   observe(cluster: Configuration, shard: Configuration): void {
     if (cluster === this.cluster && shard === this.shard) return;
-    // At older feature levels, the configuration does not list leaving nodes. Such a node is checked when it is told to
-    // stop.
     for (const replica of this.cluster.facts?.leaving ?? []) {
       if (roleIn(cluster, replica) === "none") this.gone.add(replica);
     }

@@ -57,14 +57,8 @@ export function takeOrphans(session: JudgedSession, name: string, mode: LockMode
 /**
  * Updates a hold after a second request has been answered with it. A cancel no longer releases the hold, unless both
  * requests have the same idempotency key.
- *
- * @param corrected whether the feature level is at least `capability.lockCorrections`
  */
-export function answeredToo(
-  own: JudgedLease,
-  lease: JudgedLease,
-  corrected: boolean,
-): Pick<JudgedLease, "operation" | "key"> {
-  const isRetry = corrected && own.key !== undefined && own.key === lease.key;
+export function answeredToo(own: JudgedLease, lease: JudgedLease): Pick<JudgedLease, "operation" | "key"> {
+  const isRetry = own.key !== undefined && own.key === lease.key;
   return isRetry ? { operation: own.operation, key: own.key } : { operation: 0, key: undefined };
 }

@@ -1,4 +1,3 @@
-import { capability, supports } from "../../core/kernel/feature-level.ts";
 import { limits } from "../../core/kernel/limits.ts";
 import { decodeCommand } from "../../core/control/commands.ts";
 import type { ControlMachine } from "../../core/control/control-machine.ts";
@@ -66,8 +65,6 @@ export class LockJudge {
   private ingressEnds = false;
   /** The current entry upgraded a shared hold. */
   private upgraded = false;
-  /** The feature level is at least `capability.lockCorrections`. */
-  private corrected = false;
   grants = 0;
   readonly errors = new Map<string, number>();
 
@@ -82,7 +79,6 @@ export class LockJudge {
     this.appendedMs = appendedMs;
     this.leaseMs = Math.max(this.leaseMs, entry.leaseTimeMs);
     this.ingressEnds = false;
-    this.corrected = supports(machine.featureLevel, capability.lockCorrections);
     if (entry.kind === "time") this.expire(machine);
     else if (entry.kind === "command") this.execute(decodeCommand(entry.payload), outcomes, machine);
     for (const outcome of outcomes) this.outcome(outcome);
@@ -221,7 +217,7 @@ export class LockJudge {
         return;
       case "releasePermits": {
         const { semaphore, holder, fencingToken } = command;
-        const isByToken = this.corrected && holder.kind === "anonymous";
+        const isByToken = holder.kind === "anonymous";
         this.permits.released(semaphore, (name) => isHeldBy(holder, name), fencingToken, isByToken);
         return;
       }
@@ -254,31 +250,10 @@ export class LockJudge {
     }
     this.finished.add(operation);
     if (result.type === "error" && result.code === "idempotency_key_reused") return;
-    if (this.corrected) {
-      this.retold(operation, command, result, first, name);
-      return;
-    }
-    check(JSON.stringify(result) === JSON.stringify(first.result), "Q1 a retry gets the first result", () => {
-      return `${JSON.stringify(result)} after ${JSON.stringify(first.result)}`;
-    });
-    if (!isAcquire(command)) return;
-    const { kind } = command.principal;
-    if (result.type === "permitsGranted") {
-      this.permits.answeredAgain(result.semaphore, holderOf(kind, result), result.fencingToken);
-    }
-    for (const grant of grantsOf(result)) {
-      const holder = holderOf(kind, grant);
-      const hold = this.lock(grant.lock).holds.find(
-        (other) => other.holder === holder && other.token === grant.fencingToken,
-      );
-      if (hold !== undefined) Object.assign(hold, { operation: 0, key: undefined });
-    }
+    this.retold(operation, command, result, first, name);
   }
 
-  /**
-   * With `capability.lockCorrections`, a retry must return the first result, brought up to date: it reports the
-   * remaining lease, or that the hold has ended.
-   */
+  /** A retry must return the first result, brought up to date with the remaining lease or the end of the hold. */
   private retold(
     operation: number,
     command: ControlCommand,
@@ -364,7 +339,7 @@ export class LockJudge {
     if (result.type === "permitsGranted") {
       this.grants++;
       const lease = this.leaseOf(operation, principal, ttlMs, result);
-      const isNew = this.permits.granted(result, lease, this.corrected);
+      const isNew = this.permits.granted(result, lease);
       if (isNew) this.queues.granted(operation, principal, { name: result.semaphore, mode: "semaphore" });
       return;
     }
@@ -445,7 +420,7 @@ export class LockJudge {
       lock.holds.push({ ...lease, mode, token, ...(orphaned && { orphanOf: grant.lock }) });
     } else {
       this.upgraded ||= own.mode === "shared" && mode === "exclusive";
-      Object.assign(own, lease, { mode, token, ...answeredToo(own, lease, this.corrected) });
+      Object.assign(own, lease, { mode, token, ...answeredToo(own, lease) });
     }
   }
 
@@ -453,7 +428,7 @@ export class LockJudge {
     const lock = this.lock(name);
     const own = lock.holds.findIndex((other) => isHeldBy(holder, other.holder));
     // A token alone identifies the hold only if there is a single holder.
-    const isByToken = this.corrected && holder.kind === "anonymous" && fencingToken !== undefined;
+    const isByToken = holder.kind === "anonymous" && fencingToken !== undefined;
     const index = own < 0 && isByToken && lock.holds.length === 1 ? 0 : own;
     const hold = lock.holds[index];
     const right = hold !== undefined && (fencingToken === undefined || hold.token === fencingToken);
@@ -470,7 +445,7 @@ export class LockJudge {
     if (!this.isActive(ingress)) return;
     const name = this.executed.get(operation)?.idempotencyKey;
     const key = name === undefined ? undefined : this.keys.get(name);
-    if (this.corrected && name !== undefined && key !== undefined) {
+    if (name !== undefined && key !== undefined) {
       if (!key.told.delete(operation) || key.told.size > 0) return;
       this.forOwn(name, () => (key.keptUntilMs = this.leaseMs + limits.unheardGrantKeepMs));
       return;

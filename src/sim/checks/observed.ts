@@ -138,6 +138,10 @@ export class ObservedMachine<
     return this.machine.featureLevel;
   }
 
+  get hasUnreadableEntry(): boolean {
+    return this.machine.hasUnreadableEntry === true;
+  }
+
   answer(query: Uint8Array, nowMs: number): Uint8Array {
     const answer = this.machine.answer?.(query, nowMs);
     assert(answer !== undefined, "the machine supports queries");

@@ -22,7 +22,7 @@ export class PermitJudge {
   private readonly semaphores = new Map<string, JudgedSemaphore>();
 
   /** Checks and records a grant. @returns whether the grant began a new hold */
-  granted(grant: PermitGrant, lease: JudgedLease, corrected: boolean): boolean {
+  granted(grant: PermitGrant, lease: JudgedLease): boolean {
     const { semaphore: name, slots, permits, limit, fencingToken: token } = grant;
     const semaphore = this.semaphore(name);
     const text = (): string =>
@@ -30,7 +30,7 @@ export class PermitJudge {
     const own = semaphore.holds.find((hold) => hold.holder === lease.holder && hold.token === token);
     if (own !== undefined) {
       check(String(own.slots) === String(slots), "L5 a re-entry has the same slots", text);
-      Object.assign(own, lease, answeredToo(own, lease, corrected));
+      Object.assign(own, lease, answeredToo(own, lease));
       return false;
     }
     const distinct = new Set(slots).size === permits && slots.every((slot) => slot >= 0 && slot < limit);
@@ -85,12 +85,6 @@ export class PermitJudge {
     const { holds, limit } = this.semaphore(name);
     const claims = holds.map(({ holder, slots }) => ({ holder, mode: "semaphore" as const, permits: slots.length }));
     return { holds: claims, limit };
-  }
-
-  /** Records that a retry was also answered with this grant. */
-  answeredAgain(name: string, holder: string, token: number): void {
-    const hold = this.semaphore(name).holds.find((other) => other.holder === holder && other.token === token);
-    if (hold !== undefined) Object.assign(hold, { operation: 0, key: undefined });
   }
 
   /** Compares the machine's semaphores with the state that the log implies. */

@@ -1,5 +1,4 @@
 import type { Outcome } from "../../node/engine/consensus/state-machine.ts";
-import { capability, supports } from "../../core/kernel/feature-level.ts";
 import { decodeCommand, type ShardCommand, type ShardEnvelope } from "../../core/shard/commands.ts";
 import type { DeliveryId } from "../../core/queue/fields.ts";
 import type { ShardResult } from "../../core/shard/results.ts";
@@ -37,8 +36,6 @@ interface LiveMessage {
   hasTimedOut: boolean;
   /** The deliveries that ended in a nack or a timeout. */
   failures: number;
-  /** The latest delivery began without `capability.countedTimeouts`, so the judge cannot count the failures. */
-  isUncounted: boolean;
   /** The message is suspected of crashing its worker, so its next delivery must be that worker's only one (rule U5). */
   isSuspect: boolean;
   /**
@@ -49,7 +46,7 @@ interface LiveMessage {
   readonly publishedMs: number;
 }
 
-type Receive = Extract<ShardCommand, { type: "receive" | "receiveRuns" | "receiveSqs" | "subscribe" }>;
+type Receive = Extract<ShardCommand, { type: "receive" | "receiveSqs" | "subscribe" }>;
 type Settle = Extract<ShardCommand, { type: "settle" }>;
 
 /** All messages are counted once per this many entries. */
@@ -70,17 +67,12 @@ export class ShardJudge {
   /** Idempotency keys that have been executed. */
   private readonly keys = new Set<string>();
   private readonly dedupe = new DedupeChecks();
-  /**
-   * The number of the last message published without `capability.queueCorrections`. A purge keeps the dedupe ids of all
-   * messages up to that number.
-   */
-  private lastEarlier = 0;
   private lastNumber = 0;
   /** The index of the latest entry that any replica has applied. */
   lastIndex = 0;
   /** The retention period of each queue that has a stored record of settings. */
   private readonly retentions = new Map<string, number>();
-  /** How often each feature of `capability.sqs` had an effect. */
+  /** How often each feature for SQS had an effect. */
   readonly sqs = { followers: 0, lateAcks: 0, overdue: 0, moved: 0, emptied: 0 };
   readonly requestIds = new RequestIdChecks();
   readonly subscriptions = new SubscriptionChecks();
@@ -112,7 +104,6 @@ export class ShardJudge {
       if (command !== undefined) this.ends(operation, command, result, own, nowMs, machine);
     }
     this.retain(machine);
-    if (!supports(machine.featureLevel, capability.queueCorrections)) this.lastEarlier = this.lastNumber;
     this.level = machine.featureLevel;
     this.lastIndex = entry.index;
     this.subscriptions.afterEntry(machine, (request) => this.mayBeHeldBack(request));
@@ -206,10 +197,7 @@ export class ShardJudge {
       check(isRight, "U1 only a queue with a record takes a send", () => command.queue);
       this.publishes(command, result, nowMs);
     } else if (
-      (command.type === "receive" ||
-        command.type === "receiveRuns" ||
-        command.type === "receiveSqs" ||
-        command.type === "subscribe") &&
+      (command.type === "receive" || command.type === "receiveSqs" || command.type === "subscribe") &&
       isReceived
     ) {
       for (const taken of result.messages)
@@ -247,11 +235,7 @@ export class ShardJudge {
     } else if (command.type === "purgeAll" || command.type === "deleteQueue") {
       const { queue } = command;
       const dead = new Set(machine.queues.messages(queue, "dead", 0, ALL).map(({ message }) => message));
-      check(
-        dead.size === 0 || !supports(machine.featureLevel, capability.fullSqs),
-        "a purge of SQS leaves no dead letter",
-        () => queue,
-      );
+      check(dead.size === 0, "a purge of SQS leaves no dead letter", () => queue);
       const gone = [...this.live.values()].filter((message) => message.queue === queue && !dead.has(message.number));
       check(gone.length === count, "a purge reports the right count", () => `${count} of ${gone.length} of ${queue}`);
       this.dropped(gone);
@@ -287,18 +271,14 @@ export class ShardJudge {
     return publishedMs + (this.retentions.get(queue) ?? Number.POSITIVE_INFINITY) <= machine.leaseTimeMs;
   }
 
-  /**
-   * Removes messages that were dropped without an ack. With `capability.queueCorrections`, their dedupe ids are
-   * forgotten.
-   */
+  /** Removes messages that were dropped without an ack, and forgets their dedupe ids. */
   private dropped(messages: readonly LiveMessage[]): void {
     const numbers = messages.map(({ number }) => number);
     for (const number of numbers) {
       this.live.delete(number);
       this.gone.add(number);
     }
-    if (supports(this.level, capability.queueCorrections))
-      this.dedupe.purged(new Set(numbers.filter((each) => each > this.lastEarlier)));
+    this.dedupe.purged(new Set(numbers));
   }
 
   private publishes(
@@ -322,7 +302,6 @@ export class ShardJudge {
         redriven: false,
         hasTimedOut: false,
         failures: 0,
-        isUncounted: false,
         isSuspect: false,
         publishedMs: nowMs,
       };
@@ -354,9 +333,8 @@ export class ShardJudge {
     this.inTurn(message, operation, machine);
     this.afterThoseWaiting(message, taken.priority, operation, machine);
     message.releasedBehind = undefined;
-    // Adopt the machine's failure count: a redrive resets it, and lower feature levels do not count every timeout.
-    if (message.redriven || message.isUncounted) message.failures = taken.history?.failures ?? 0;
-    message.isUncounted = !supports(machine.featureLevel, capability.countedTimeouts);
+    // A redrive resets the failure count, so adopt the machine's.
+    if (message.redriven) message.failures = taken.history?.failures ?? 0;
     message.attempt = taken.attempt;
     message.nonce = taken.nonce;
     message.inFlight = { operation, untilMs };
@@ -389,7 +367,7 @@ export class ShardJudge {
       // A *run* is several messages of one group that one receive took. Its oldest message may be delivered again while
       // the later ones are still in flight.
       const isFollower = other.number > number && this.takesRuns(other.inFlight?.operation ?? 0);
-      if (isFollower && attempt > 0 && supports(machine.featureLevel, capability.countedTimeouts)) continue;
+      if (isFollower && attempt > 0) continue;
       check(other.inFlight === undefined, "U1 one message per group is in flight", () => {
         return `message ${number} of ${queue} is delivered while ${other.number} of group ${group} is in flight`;
       });
@@ -403,7 +381,7 @@ export class ShardJudge {
 
   private takesRuns(operation: number): boolean {
     const asked = this.asked.get(operation);
-    return asked?.type === "receiveSqs" ? asked.takesRuns : asked?.type === "receiveRuns";
+    return asked?.type === "receiveSqs" && asked.takesRuns;
   }
 
   /**
@@ -501,8 +479,8 @@ export class ShardJudge {
       message.hasTimedOut = true;
       const hadCompany =
         this.subscriptions.hasReported(workers[i]) && workers.some((other, k) => k !== i && other === workers[i]);
-      if (hadCompany) this.subscriptions.timesOutInCompany(message.queue, message.number, machine);
-      if (!message.isUncounted) this.countsTimeout(message, hadCompany, machine);
+      if (hadCompany) this.subscriptions.counts.timedOutInCompany++;
+      this.countsTimeout(message, hadCompany, machine);
     }
   }
 

@@ -17,7 +17,7 @@ export class ShardSizes {
     const { index, configuration } = log.configurations.current;
     const isNew = index > (this.seen.get(self) ?? 0);
     this.seen.set(self, index);
-    // `asOf` is missing at the lower feature levels, where every node hosts every shard.
+    // A shard's first configuration has no `asOf`.
     if (!isNew || role !== "leader" || log.term(index) !== term || configuration.asOf === undefined) return;
     const { voters } = log.configurations.at(index - 1);
     const gone = voters.filter((replica) => roleIn(configuration, replica) === "none");

@@ -1,4 +1,3 @@
-import { capability, supports } from "../../core/kernel/feature-level.ts";
 import type { DeliveryId } from "../../core/queue/fields.ts";
 import type { Subscribe } from "../../core/queue/subscribe.ts";
 import type { ShardMachine } from "../../core/shard/shard-machine.ts";
@@ -16,10 +15,7 @@ export class SubscriptionChecks {
   private readonly waiting = new Map<number, Subscribe>();
   private readonly reported = new Set<number>();
 
-  /**
-   * Whether the worker has reported its capacity. Rule U5 covers only such workers. After an upgrade from 0.2.0, a
-   * running worker has yet to send its first report.
-   */
+  /** Whether the worker has reported its capacity. Rule U5 covers only such workers. */
   hasReported(subscription: number | undefined): boolean {
     return subscription !== undefined && this.reported.has(subscription);
   }
@@ -59,21 +55,6 @@ export class SubscriptionChecks {
     this.waiting.delete(operation);
     check(messages <= request.max, "U4 credit limits deliveries", () => `${messages} for ${JSON.stringify(request)}`);
     if (messages > 0) this.checkCurrent(request);
-  }
-
-  /**
-   * Checks the timeout of a delivery whose worker held other deliveries too. At the feature level of release 0.3.0,
-   * such a timeout must not dead-letter the message.
-   */
-  timesOutInCompany(queue: string, message: number, machine: ShardMachine): void {
-    this.counts.timedOutInCompany++;
-    if (
-      !supports(machine.featureLevel, capability.namedWorkers) ||
-      supports(machine.featureLevel, capability.countedTimeouts)
-    )
-      return;
-    const isKilled = machine.queues.message(queue, message)?.deadReason === "deliveries";
-    check(!isKilled, "U5 a timeout in company makes no dead letter", () => `message ${message} of ${queue}`);
   }
 
   /** Checks a worker that holds a message suspected of causing crashes. @param held how many messages it holds */

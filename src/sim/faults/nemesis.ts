@@ -1,4 +1,3 @@
-import { capability, supports } from "../../core/kernel/feature-level.ts";
 import type { Prng } from "../../core/kernel/prng.ts";
 import type { ReplicaId } from "../../core/raft/types.ts";
 import type { Administrator } from "../workloads/administrator.ts";
@@ -179,10 +178,7 @@ export class Nemesis {
   private replace(node: SimNode): void {
     const voters = this.fewestVoters(node);
     const isCalm = this.administrator.pending === 0 && this.nodes.every(({ isSound }) => isSound);
-    // Without `capability.membership` no node can leave (rule R7), and a lost node would keep the feature level from
-    // rising.
-    const isAble = this.nodes.some(({ process }) => supports(process?.locks.featureLevel ?? 0, capability.membership));
-    if (!isCalm || !isAble || voters.length <= 2 || !voters.includes(node.id)) return;
+    if (!isCalm || voters.length <= 2 || !voters.includes(node.id)) return;
     // A node that has lost its votes must be replaced too. It detects the loss at its next start.
     if (node.hasMet && this.random.chance(0.5)) {
       node.crash("power");

@@ -9,7 +9,7 @@ import { queueProtocol } from "../../node/engine/shards/queue-protocol.ts";
 import { firstShardConfiguration } from "../../node/engine/shards/desired-placement.ts";
 import type { SnapshotEvent } from "../../node/engine/snapshots/group-snapshots.ts";
 import { SyncTimes } from "../../node/engine/sync-times.ts";
-import { capability, FEATURE_LEVEL, supports } from "../../core/kernel/feature-level.ts";
+import { BASE_LEVEL, FEATURE_LEVEL } from "../../core/kernel/feature-level.ts";
 import type { Prng } from "../../core/kernel/prng.ts";
 import type { GroupId, ReplicaId } from "../../core/raft/types.ts";
 import { AmnesiaError, LogCorruptError, UnwrittenError } from "../../core/wal/errors.ts";
@@ -110,7 +110,7 @@ export class SimNode {
     this.clock = new SimClock(scheduler, 1 + profile.clockSkew * (2 * random.next() - 1), random.int(1_000_000));
     this.machines = new SimMachines(world, id, () => this.clock.monotonicMs());
     this.disk = this.newDisk();
-    this.featureLevel = world.rollingUpgrade?.fromLevel ?? FEATURE_LEVEL;
+    this.featureLevel = world.rollingUpgrade === undefined ? FEATURE_LEVEL : BASE_LEVEL;
     // In runs with upgrades, a joining node may already have the newer program.
     if (world.rollingUpgrade?.stage === "finished" || (scheduler.nowMs > 0 && random.chance(0.6))) this.upgrade();
   }
@@ -390,13 +390,11 @@ export class SimNode {
     const control = { group: 0, configuration, machine: new ObservedMachine(id, program, locks, checks.applied) };
     const host = createGroup({ ...common, ...control, protocol: controlProtocol(name) }, engine, log, source);
     engine.addGroup(host);
-    if (supports(this.featureLevel, capability.orderedRaises)) {
-      engine.features.policy = {
-        hold: undefined,
-        controlLevel: () => locks.featureLevel,
-        wallMs: () => CREATED_AT_MS + Math.floor(world.scheduler.nowMs),
-      };
-    }
+    engine.features.policy = {
+      hold: undefined,
+      controlLevel: () => locks.featureLevel,
+      wallMs: () => CREATED_AT_MS + Math.floor(world.scheduler.nowMs),
+    };
     const groups: SimGroup[] = [{ host, machine: locks, checks }];
     const cache = hostSimCache(world, this, engine, host, locks);
     if (shardChecks === undefined) return { engine, host, locks, groups, cache, shard: undefined };

@@ -99,8 +99,8 @@ function operationsOf(asked: Asked, leastMs: (ttlMs: number) => number): ClientO
   const output = answer === undefined ? undefined : answerOf(command, answer.result);
   const answered =
     output === undefined || answer === undefined ? [] : [operation(input, output, invokedMs, answer.atMs)];
-  // Attempts with an unknown outcome may each take effect. Without `capability.lockCorrections`, cancelling an acquire
-  // releases its grant and forgets its key, so a retry executes again. A fence evaluates every attempt.
+  // Attempts with an unknown outcome may each take effect. A cancelled acquire releases its grant and in time forgets
+  // its key, so a retry executes again. A fence evaluates every attempt.
   const claims = command.type === "acquire" || command.type === "acquirePermits" || command.type === "fence";
   const attempts = claims ? unknownMs : answered.length > 0 ? [] : unknownMs.slice(0, 1);
   return [...answered, ...attempts.map((ms) => operation(input, undefined, ms, Number.POSITIVE_INFINITY))];

@@ -1,6 +1,5 @@
 import type { JobCommand } from "../../core/jobs/commands.ts";
 import type { Claim, JobKey, NewJob } from "../../core/jobs/fields.ts";
-import { capability, FEATURE_LEVEL, supports } from "../../core/kernel/feature-level.ts";
 import type { Prng } from "../../core/kernel/prng.ts";
 import type { ShardCommand } from "../../core/shard/commands.ts";
 import type { ShardResult } from "../../core/shard/results.ts";
@@ -33,7 +32,6 @@ export class JobClient implements CommandSource {
     readonly id: number,
     private readonly random: Prng,
     private readonly wallMs: () => number,
-    private readonly level: () => number = () => FEATURE_LEVEL,
   ) {
     this.numbers = new RequestNumbers(id, random);
   }
@@ -83,7 +81,7 @@ export class JobClient implements CommandSource {
     if (dice < 0.7) return this.claim(random.pick(QUEUES), random.pick(LOCKS_MS));
     if (dice < 0.82) return recoverStalled(random.pick(QUEUES));
     const jobs = this.flow(undefined, random.pick([0, 0, 1, 2]));
-    const isStaged = jobs.length > 1 && dice < 0.9 && supports(this.level(), capability.jobMaintenance);
+    const isStaged = jobs.length > 1 && dice < 0.9;
     return isStaged ? this.inParts(jobs) : { type: "add", wallMs: this.wallMs(), jobs };
   }
 

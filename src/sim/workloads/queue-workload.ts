@@ -1,6 +1,5 @@
 import type { OperationFailure } from "../../node/engine/consensus/ingress.ts";
 import { queueOperationOptions } from "../../node/engine/shards/queue-protocol.ts";
-import { capability } from "../../core/kernel/feature-level.ts";
 import { Hash } from "../../core/kernel/hash.ts";
 import type { Prng } from "../../core/kernel/prng.ts";
 import type { ShardCommand } from "../../core/shard/commands.ts";
@@ -56,36 +55,24 @@ export class QueueWorkload {
   private readonly hash = new Hash();
   private mode: "asking" | "stopped" | "draining" = "asking";
   private readonly clients: CommandSource[] = [];
-  /** The shard's committed feature level. Like a real node, the workload sends no command above it. */
-  private level = 0;
 
   constructor(
     private readonly world: World,
     private readonly applied: AppliedLog<ShardResult, ShardMachine>,
     private readonly nodes: readonly SimNode[],
     private readonly random: Prng,
-    private readonly parts: { readonly workers: boolean; readonly jobs: boolean },
+    parts: { readonly workers: boolean; readonly jobs: boolean },
   ) {
-    const clients = parts.workers || parts.jobs ? CLIENTS_BESIDE_WORKERS : CLIENTS;
-    for (let id = 1; id <= clients; id++) this.add(new QueueClient(id, random), 1);
-  }
-
-  /** Starts each kind of client when the shard reaches the feature level that the client needs. */
-  followLevel(newLevel: number): void {
-    const { parts, clients, random, world, level: oldLevel } = this;
-    if (newLevel <= oldLevel) return;
-    this.level = newLevel;
-    const level = (): number => this.level;
-    const wallMs = (): number => Math.floor(world.scheduler.nowMs);
-    const start = (since: number, count: number, create: (id: number) => CommandSource): void => {
-      if (since <= oldLevel || since > newLevel) return;
-      for (let i = 0; i < count; i++) this.add(create(clients.length + 1), REQUESTS_PER_WORKER);
+    const start = (count: number, requests: number, create: (id: number) => CommandSource): void => {
+      for (let i = 0; i < count; i++) this.add(create(this.clients.length + 1), requests);
     };
+    const wallMs = (): number => Math.floor(world.scheduler.nowMs);
+    start(parts.workers || parts.jobs ? CLIENTS_BESIDE_WORKERS : CLIENTS, 1, (id) => new QueueClient(id, random));
     if (parts.workers) {
-      start(capability.subscriptions, WORKERS, (id) => new WorkerClient(id, random, level));
-      start(capability.sqs, 1, (id) => new SqsClient(id, random, level));
+      start(WORKERS, REQUESTS_PER_WORKER, (id) => new WorkerClient(id, random));
+      start(1, REQUESTS_PER_WORKER, (id) => new SqsClient(id, random));
     }
-    if (parts.jobs) start(capability.jobs, WORKERS, (id) => new JobClient(id, random, wallMs, level));
+    if (parts.jobs) start(WORKERS, REQUESTS_PER_WORKER, (id) => new JobClient(id, random, wallMs));
   }
 
   /** Number of requests in flight. */

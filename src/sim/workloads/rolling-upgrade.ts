@@ -1,3 +1,4 @@
+import { BASE_LEVEL } from "../../core/kernel/feature-level.ts";
 import type { Prng } from "../../core/kernel/prng.ts";
 import type { SimNode } from "../nodes/sim-node.ts";
 import type { Upgrade, World } from "../world.ts";
@@ -8,14 +9,13 @@ const PAUSE_MS = 1_500;
 const PAUSE_WITH_QUEUES_MS = 200;
 
 /**
- * The operator who takes a cluster from an earlier release to this version (rule R7). A node of the earlier release is
- * the current code, limited to that release's feature level.
+ * The operator who takes a cluster from the last release to this version (rule R7). A node of the last release is the
+ * current code, limited to the base level.
  */
 export class RollingUpgrade implements Upgrade {
   stage: Upgrade["stage"] = "planned";
 
   constructor(
-    readonly fromLevel: number,
     private readonly world: World,
     private readonly nodes: readonly SimNode[],
     private readonly random: Prng,
@@ -41,7 +41,7 @@ export class RollingUpgrade implements Upgrade {
   }
 
   private restart(node: SimNode): void {
-    if (node.knownLevel !== this.fromLevel) return;
+    if (node.knownLevel !== BASE_LEVEL) return;
     node.crash("process");
     node.start();
   }

@@ -1,4 +1,3 @@
-import { capability, supports } from "../../core/kernel/feature-level.ts";
 import type { Prng } from "../../core/kernel/prng.ts";
 import type { ShardCommand } from "../../core/shard/commands.ts";
 import type { DeliveryId } from "../../core/queue/fields.ts";
@@ -21,7 +20,6 @@ export class SqsClient implements CommandSource {
   constructor(
     readonly id: number,
     private readonly random: Prng,
-    private readonly level: () => number,
   ) {
     this.plain = new QueueClient(id, random);
   }
@@ -37,8 +35,7 @@ export class SqsClient implements CommandSource {
       return { type: "setRecord", queue, version: 0, record: RECORD, changes: { maxDeliveries: 1 + random.int(2) } };
     }
     if (dice < 0.1) return { type: random.pick(["purgeAll", "deleteQueue"] as const), queue };
-    if (dice < 0.25 && supports(this.level(), capability.fullSqs))
-      return { ...plain.publish(queue, true), type: "send" };
+    if (dice < 0.25) return { ...plain.publish(queue, true), type: "send" };
     if (dice < 0.35) return plain.publish(queue, true);
     const receipts = this.receipts.slice(-LATEST).filter(() => random.chance(0.5));
     if (dice < 0.6 || receipts.length === 0) return this.drain();
@@ -50,9 +47,7 @@ export class SqsClient implements CommandSource {
   drain(): ShardCommand {
     const { random } = this;
     const receive = this.plain.receive(queue, random.pick([0, 400]), random.pick([100, 300]));
-    return supports(this.level(), capability.sqsReleaseOrder)
-      ? { ...receive, type: "receiveSqs", takesRuns: true }
-      : { ...receive, type: "receiveRuns" };
+    return { ...receive, type: "receiveSqs", takesRuns: true };
   }
 
   learn(_: ShardCommand, result: ShardResult): void {

@@ -1,4 +1,3 @@
-import { capability, supports } from "../../core/kernel/feature-level.ts";
 import type { Prng } from "../../core/kernel/prng.ts";
 import type { ShardCommand } from "../../core/shard/commands.ts";
 import type { DeliveryId } from "../../core/queue/fields.ts";
@@ -37,7 +36,6 @@ export class WorkerClient implements CommandSource {
   constructor(
     readonly id: number,
     private readonly random: Prng,
-    private readonly level: () => number,
   ) {
     this.plain = new QueueClient(id, random);
     this.numbers = new RequestNumbers(id, random);
@@ -55,10 +53,9 @@ export class WorkerClient implements CommandSource {
     const dice = random.next();
     if (dice < 0.45) return this.subscribe(random.int(running.length + 1), random.pick([0, 30, 400]));
     if (dice < 0.55 && running.length > 0) {
-      const settlement: Settlement =
-        supports(this.level(), capability.failureControl) && random.chance(DEAD_LETTERS)
-          ? { type: "deadLetter", reason: "" }
-          : plain.settlement();
+      const settlement: Settlement = random.chance(DEAD_LETTERS)
+        ? { type: "deadLetter", reason: "" }
+        : plain.settlement();
       const receipts = settlement.type === "extend" ? [...running] : running.splice(0, 1);
       return this.numbers.number({ type: "settle", queue, receipts, settlement });
     }
@@ -105,10 +102,7 @@ export class WorkerClient implements CommandSource {
       max,
       acks,
       held: undefined,
-      report:
-        supports(this.level(), capability.namedWorkers) && (!this.isKnown || random.chance(REPORTS))
-          ? report
-          : undefined,
+      report: !this.isKnown || random.chance(REPORTS) ? report : undefined,
     };
     if (!this.mustResume) return request;
     return { ...request, acks: [...this.unconfirmedAcks], held: [...running], max: random.pick([0, max]) };

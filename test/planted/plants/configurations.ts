@@ -7,6 +7,7 @@ import { Raft } from "../../../src/core/raft/raft.ts";
 import type { Configuration } from "../../../src/core/raft/types.ts";
 import { patch, patchGetter } from "../patch.ts";
 import type { Plants } from "../plant.ts";
+import { LAST_RELEASE } from "../../../src/cli/commands/sim/flags.ts";
 
 /** Appends a configuration without any safety check. */
 function append(leadership: Leadership, configuration: Configuration): "accepted" {
@@ -139,7 +140,7 @@ export const configurationPlants: Plants = {
     ],
   },
   "raises-without-learners": {
-    upgradeFrom: "0.3.0",
+    upgradeFrom: LAST_RELEASE,
     rules: ["R7"],
     breaks: "the feature level rises without considering learners",
     check: "R7 a feature level needs every member's support",
@@ -152,7 +153,7 @@ export const configurationPlants: Plants = {
     ],
   },
   "promotes-outdated-learner": {
-    upgradeFrom: "0.3.0",
+    upgradeFrom: LAST_RELEASE,
     rules: ["R7"],
     breaks: "a learner is promoted although it does not support the feature level",
     check: "R7 every voter supports the feature level",

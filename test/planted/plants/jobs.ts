@@ -1,6 +1,5 @@
 import type { StateMachine } from "../../../src/node/engine/consensus/state-machine.ts";
 import { execute } from "../../../src/core/jobs/execute.ts";
-import { NEAR_CACHE_LEVEL } from "../../support/levels.ts";
 import type { ShardMachine } from "../../../src/core/shard/shard-machine.ts";
 import type { ShardResult } from "../../../src/core/shard/results.ts";
 import { SIM_PREFIX } from "../../../src/sim/checks/job-judge.ts";
@@ -8,6 +7,8 @@ import { withApply } from "../machines.ts";
 import { COMPLETE_AND_DELETE, dropPostponedJobs, forgetCompletions, releaseParents } from "../job-commands.ts";
 import type { Plants } from "../plant.ts";
 import { rewriting } from "./queues.ts";
+import { LAST_RELEASE } from "../../../src/cli/commands/sim/flags.ts";
+import { BASE_LEVEL } from "../../../src/core/kernel/feature-level.ts";
 
 /** Faults in job queues (rules J1–J3). All nodes have the same fault. */
 export const jobPlants: Plants = {
@@ -33,12 +34,12 @@ export const jobPlants: Plants = {
     queueMachine: (machine) => rewriting(machine, releaseParents),
   },
   "upgrade-drops-running-jobs": {
-    upgradeFrom: "0.3.0",
+    upgradeFrom: LAST_RELEASE,
     workers: true,
     jobs: true,
     cache: true,
     rules: ["J1", "R7"],
-    breaks: "the entry that raises a shard from the level of 0.3.0 deletes the jobs that are running",
+    breaks: "the entry that raises a shard from the base level deletes the jobs that are running",
     check: "J1 confirmed jobs are never lost",
     queueMachine: droppingJobsAtUpgrade,
   },
@@ -48,7 +49,7 @@ function droppingJobsAtUpgrade(machine: ShardMachine): StateMachine<ShardResult>
   return withApply<ShardResult>(machine, (entry, emit) => {
     const previousLevel = machine.featureLevel;
     machine.apply(entry, emit);
-    if (previousLevel !== NEAR_CACHE_LEVEL || machine.featureLevel === previousLevel) return;
+    if (previousLevel !== BASE_LEVEL || machine.featureLevel === previousLevel) return;
     const { jobs } = machine["state"].tables;
     for (const row of jobs.tables.queues.range({ scope: 0 }, { limit: Infinity })) {
       const queue = row.id.slice(`${SIM_PREFIX}:`.length);

@@ -11,7 +11,7 @@ import type { ShardMachine } from "../../../src/core/shard/shard-machine.ts";
 import { ShardDeadlines } from "../../../src/core/shard/deadlines.ts";
 import { QueueState } from "../../../src/core/queue/state.ts";
 import { withApply } from "../machines.ts";
-import { patch, patchGetter } from "../patch.ts";
+import { patch } from "../patch.ts";
 import { type RewriteQueueCommand, rewritten, takeAnyReceipt } from "../queue-commands.ts";
 import type { Plants } from "../plant.ts";
 
@@ -238,13 +238,6 @@ export const queuePlants: Plants = {
     check: "U5 a suspect is delivered alone",
     queueMachine: (machine) =>
       rewriting(machine, (command) => (command.type === "subscribe" ? { ...command, report: undefined } : command)),
-  },
-  "one-delivery-more": {
-    workers: true,
-    rules: ["U5"],
-    breaks: "a timeout on the last attempt does not count if the worker held other messages",
-    check: "U5 max_deliveries is a bound",
-    patches: [patchGetter(QueueState.prototype, "countsEveryTimeout", () => () => false)],
   },
 };
 

@@ -3,6 +3,7 @@ import { Leadership } from "../../../src/core/raft/leadership.ts";
 import { diesUnseen, meansDeath, poisoned, skipping, unordered } from "../machines.ts";
 import { patch } from "../patch.ts";
 import type { Plants } from "../plant.ts";
+import { LAST_RELEASE } from "../../../src/cli/commands/sim/flags.ts";
 
 /** Low enough that nearly every run reaches it. */
 const POISON_INDEX = 30;
@@ -34,7 +35,7 @@ export const replicaPlants: Plants = {
     machine: (machine, { node }) => (node === 2 ? unordered(machine) : machine),
   },
   "raises-for-itself": {
-    upgradeFrom: "0.3.0",
+    upgradeFrom: LAST_RELEASE,
     rules: ["R7"],
     breaks: "a leader raises the feature level without considering its followers",
     check: "R7 a feature level needs every member's support",

@@ -24,8 +24,8 @@ export const adversaryNames: readonly string[] = [
   "flooder",
 ];
 
-/** Duplicates the versions in `releaseLevels`, so that parsing a command line does not load the simulator. */
-export const releaseVersions: readonly string[] = ["0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0"];
+/** The last release, whose feature level is the base level. No earlier one can be upgraded under load. */
+export const LAST_RELEASE = "0.7.0";
 
 /** Shared by `mufakat sim` and `npm run sim`. */
 export const simFlags = {
@@ -39,7 +39,7 @@ export const simFlags = {
   cache: switchFlag("Add the cache and its clients"),
   losses: switchFlag("With --queues: finally destroy a majority of the shard's replicas"),
   upgradeFrom: optionalFlag(
-    `Start at the feature level of this release, and do a rolling upgrade under load: ${releaseVersions.join(", ")}`,
+    `Start at the feature level of the last release, ${LAST_RELEASE}, and do a rolling upgrade under load`,
     "VERSION",
     parseRelease,
   ),
@@ -66,8 +66,8 @@ function parseNodes(input: string): number {
 }
 
 function parseRelease(input: string): string {
-  if (releaseVersions.includes(input)) return input;
-  throw new StartError(`--upgrade-from must be one of ${releaseVersions.join(", ")}, not "${input}".`);
+  if (input === LAST_RELEASE) return input;
+  throw new StartError(`--upgrade-from must be the last release, ${LAST_RELEASE}, not "${input}".`);
 }
 
 function parseAdversary(input: string): string {

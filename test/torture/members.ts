@@ -22,7 +22,7 @@ interface GroupStatus {
   readonly group: number;
   readonly leader: string | null;
   readonly voters: readonly string[];
-  /** The replicas that the leader reports as in sync. Absent in earlier releases and without a leader. */
+  /** The replicas that the leader reports as in sync. Absent without a leader. */
   readonly in_sync?: readonly string[];
   readonly replicas_wanted?: number;
   readonly commit_index: number;
@@ -274,8 +274,7 @@ export function lackingIn(nodes: ReadonlyMap<string, readonly GroupStatus[]>): s
     const leader = [...nodes].find(([node, all]) => all.find((each) => each.group === group)?.leader === node);
     const status = leader?.[1].find((each) => each.group === group);
     if (status === undefined) return [`group ${group} has no leader`];
-    // Earlier releases report the voters, but not `in_sync`.
-    const { in_sync: whole = status.voters, replicas_wanted: wanted = Math.min(MIN_REPLICAS, nodes.size) } = status;
+    const { in_sync: whole = [], replicas_wanted: wanted = Math.min(MIN_REPLICAS, nodes.size) } = status;
     return whole.length >= wanted ? [] : [`group ${group} is whole on ${whole.length} of ${wanted} nodes`];
   });
   return [...silent, ...lacking];

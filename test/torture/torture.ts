@@ -32,7 +32,6 @@ import type { NemesisTools } from "./strikes/strike.ts";
 import { recordStalls } from "./stalls.ts";
 import { Supervisor } from "./supervisor.ts";
 import { verdictOn } from "./verdict.ts";
-import { servesJobsAsJson } from "./workload/http-jobs.ts";
 import { JobApplications } from "./workload/jobs.ts";
 import { drawScenario, type Load } from "./workload/kinds.ts";
 import { LibraryApplications } from "./workload/libraries.ts";
@@ -263,7 +262,7 @@ class Run {
       clients.map((each) => hosts.run(each.name, () => work(each, options.load), { isKillable: false })),
     );
     const urls = cluster.ids.map((id) => cluster.url(id));
-    await using jobs = options.load.includes("jobs") ? await this.startJobs(urls) : undefined;
+    await using jobs = options.load.includes("jobs") ? this.startJobs(urls) : undefined;
     await using pipelines = options.load.includes("pipelines")
       ? await Pipelines.open({
           history,
@@ -312,10 +311,8 @@ class Run {
     return load.filter((each) => each !== "topics");
   }
 
-  private async startJobs(urls: readonly string[]): Promise<JobApplications> {
-    const usesHttp = await servesJobsAsJson(urls[0] ?? "");
-    if (!usesHttp) this.log("this program has no JSON routes for jobs, so only BullMQ adds and runs them");
-    return new JobApplications(urls, this.history, this.hosts, new Prng(this.options.seed), usesHttp);
+  private startJobs(urls: readonly string[]): JobApplications {
+    return new JobApplications(urls, this.history, this.hosts, new Prng(this.options.seed));
   }
 
   /** Runs the applications that end with the faults. */

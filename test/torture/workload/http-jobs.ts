@@ -146,11 +146,6 @@ export class HttpJobs {
   }
 }
 
-/** Releases before 0.7.0 lack the routes. */
-export async function servesJobsAsJson(url: string): Promise<boolean> {
-  return (await callOnce("GET", `${url}/job-queue/mails/jobs`)).status !== 404;
-}
-
 /** Sends the requests of one program, one at a time. Each failure and each repetition moves it to the next node. */
 class Caller {
   private sequence = 0;

@@ -33,7 +33,7 @@ export class JobApplications {
   /** These only count and list the jobs. */
   private readonly queues: Queue<JobData, string, string, JobData, string, string>[];
   private readonly client: Cluster;
-  private readonly http: HttpJobs | undefined;
+  private readonly http: HttpJobs;
   private readonly applications: Promise<void>[];
   private readonly producers: Promise<void>[] = [];
   private isStopping = false;
@@ -45,7 +45,6 @@ export class JobApplications {
     private readonly history: History,
     hosts: Hosts,
     private readonly prng: Prng,
-    usesHttp: boolean,
   ) {
     this.client = connect([...urls]);
     const factory = factoryOf(this.client);
@@ -57,8 +56,8 @@ export class JobApplications {
     this.applications = Array.from({ length: APPLICATIONS }, (_, at) =>
       hosts.run(`jobs${at + 1}`, () => this.serve(at)),
     );
-    this.http = usesHttp ? new HttpJobs(urls, history, prng) : undefined;
-    if (this.http !== undefined) this.startHttpPrograms(this.http, hosts);
+    this.http = new HttpJobs(urls, history, prng);
+    this.startHttpPrograms(this.http, hosts);
   }
 
   /** Stops adding jobs, and waits until none is left to run. */
@@ -68,7 +67,7 @@ export class JobApplications {
     let left: unknown[] = [];
     const isDrained = async (): Promise<boolean> => {
       // The chosen node may not be a member. The next round chooses again.
-      for (const { qualifiedName } of this.queues) await this.http?.promoteStranded(qualifiedName).catch(() => {});
+      for (const { qualifiedName } of this.queues) await this.http.promoteStranded(qualifiedName).catch(() => {});
       const counts = await Promise.all(this.queues.map((queue) => queue.getJobCounts(...UNFINISHED)));
       left = counts;
       return counts.every((ofQueue) => Object.values(ofQueue).every((count) => count === 0));

@@ -19,25 +19,19 @@ const GUEST_MS = 5_000;
 /** It outlasts most faults, because a change with an unknown outcome excuses much from then on. */
 const CHANGE = { timeoutMs: 60_000 };
 const DEADLINE = { deadlineMs: 45_000, intervalMs: 250 };
-/** A new cluster raises its feature level within this time, unless it has a node of an earlier release. */
-const LEVEL_MS = 15_000;
 
 type Call = Omit<EventsRecord, "n" | "outcome" | "to_us">;
 type Change = Omit<SubscriptionRecord, "n" | "outcome" | "to_us">;
 
-/** Releases before 0.7.0 lack the routes. Mixed versions and the Redis store refuse them. @returns the error's code */
+/** The Redis store refuses topics. @returns the error's code */
 export async function refusalOfTopics(url: string): Promise<string | undefined> {
   let code: string | undefined;
   const isDecided = async (): Promise<boolean> => {
     const { status, body } = await callOnce<{ error?: { code: string } }>("GET", `${url}/topics`);
     code = body.error?.code;
-    return status === 200 || code === "not_found" || code === "bad_request";
+    return status === 200 || code === "bad_request";
   };
-  await eventually(isDecided, { ...DEADLINE, deadlineMs: LEVEL_MS, what: "a list of topics" }).catch(
-    (error: unknown) => {
-      if (code !== "feature_level") throw error;
-    },
-  );
+  await eventually(isDecided, { ...DEADLINE, what: "a list of topics" });
   return code;
 }
 

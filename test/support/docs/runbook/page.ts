@@ -9,7 +9,6 @@ import { codeBlocks } from "../manual.ts";
 const PAGES = [
   "alerts",
   "upgrade",
-  "upgrade-older",
   "membership",
   "validators",
   "backup",

@@ -1,10 +1,11 @@
 /** This version starts on the data of three nodes of each release, which were killed. No earlier program runs. */
 import { describe, expect, test } from "bun:test";
-import { readFileSync } from "node:fs";
+import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { FEATURE_LEVEL } from "../../../src/core/kernel/feature-level.ts";
+import { BASE_LEVEL, FEATURE_LEVEL, WAYS_FORWARD } from "../../../src/core/kernel/feature-level.ts";
 import { connect } from "../../../src/library/client/index.ts";
 import { cli } from "../../support/cli/cli-context.ts";
+import { runCommand } from "../../support/cli/run-command.ts";
 import { type NodeClient, success } from "../../support/cluster/node-client.ts";
 import { ProcessCluster, sourceProgram } from "../../support/cluster/process-cluster.ts";
 import { eventually } from "../../support/eventually.ts";
@@ -46,6 +47,13 @@ async function succeed(environment: Record<string, string>, ...words: readonly s
   const { code, stdout, stderr } = await cli(words, { environment });
   expect(code, stdout + stderr).toBe(0);
   return stdout;
+}
+
+/** Leaves out SQLite's shared-memory index, which every reader creates and which holds no data. */
+function hashesOfFiles(directory: string): Map<string, unknown> {
+  const files = readdirSync(directory, { recursive: true, withFileTypes: true }).filter((entry) => entry.isFile());
+  const paths = files.map(({ parentPath, name }) => join(parentPath, name)).filter((path) => !path.endsWith("-shm"));
+  return new Map(paths.map((path) => [path, Bun.hash(readFileSync(path))]));
 }
 
 async function readyIn(client: NodeClient, queue: string): Promise<number> {
@@ -130,6 +138,26 @@ describe.each(releases)("a killed cluster of $version", (release) => {
     for (const sample of jobs) await finishJobs(currentLibrary.bullmq(admin), sample);
     await expectLedger(cluster);
     await expectAgreement(cluster);
+  });
+
+  test("is told the ways forward if it cannot be rolled, and keeps its files", async () => {
+    using recorded = open(release, "embedded");
+    const { path, complete } = recorded;
+    await using cluster = await clusterAt(path, sourceProgram);
+    const before = hashesOfFiles(cluster.node(complete).dataDirectory);
+    const ledger = {
+      "--genesis": join(path, "keys/genesis.json"),
+      "--secrets": join(path, `keys/${complete}.secrets.json`),
+    };
+    const check = await runCommand([...cluster.command(complete, ledger), "--check"]);
+    expect(check.code, check.stderr).toBe(0);
+    expect((check.stdout + check.stderr).includes(WAYS_FORWARD)).toBe(release.level < BASE_LEVEL);
+    if (release.level < BASE_LEVEL) {
+      const held = await runCommand(cluster.command(complete, { ...ledger, "--hold-level": String(release.level) }));
+      expect(held.code).not.toBe(0);
+      expect(held.stderr).toContain(WAYS_FORWARD);
+    }
+    expect(hashesOfFiles(cluster.node(complete).dataDirectory)).toEqual(before);
   });
 
   test.if(has("redis-server"))("comes up whole with its queues in Redis", async () => {

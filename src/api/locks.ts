@@ -88,7 +88,7 @@ export const releaseLock = operation({
     lock_name: z.string(),
     /** The holder of the released grant, even if another client released it. */
     released_by: z.string(),
-    /** The fencing token of the released grant. Absent until every node runs a release that reports it. */
+    /** The fencing token of the released grant. A result that was kept in an old format lacks it. */
     fencing_token: z.int().optional(),
     /** The waiters that were granted the lock in the same step. */
     granted_to: Owners.nullable(),

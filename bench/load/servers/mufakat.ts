@@ -45,7 +45,7 @@ export async function startMufakat(
     },
   };
   const cluster = await Cluster.start(stage, system, size);
-  // Every group of a new cluster starts at feature level 1, and raises it in one step.
+  // A new cluster raises its first feature level in one step.
   const isRaised = async (): Promise<boolean> =>
     !/^mufakat_feature_level\{.*\} [01]$/m.test(await scrapeMetrics(cluster));
   await eventually(isRaised, { intervalMs: 200, what: "every group to raise its feature level" });

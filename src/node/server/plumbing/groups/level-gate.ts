@@ -17,8 +17,8 @@ const TIMEOUT_MS = 3_000;
 const POLL_MS = 25;
 
 /**
- * Holds requests until a group has reached a feature level (rule R7). A new group raises its level
- * within moments, so the gate waits for the rise instead of refusing a cluster's first requests.
+ * Holds requests until a group has reached a feature level (rule R7). A new group raises its level within moments, so
+ * the gate waits for the rise instead of refusing a cluster's first requests.
  */
 export class LevelGate {
   private waiting: Promise<void> | undefined;

@@ -40,21 +40,21 @@ interface Step extends Progress {
 type BulkReply = OperationOutput<typeof removeMatchingJobs>;
 
 export function searchOperations(register: Register, open: OpenJobQueue, pacer: SearchPacer): void {
-  const begin = async (input: JobSearchInput): Promise<Search> => new Search(open(input.queue), input, pacer);
+  const begin = (input: JobSearchInput): Search => new Search(open(input.queue), input, pacer);
 
-  register(browseJobs, async (input) => (await begin(input)).findJobs(input.limit));
-  register(searchJobs, async (input) => (await begin(input)).findJobs(input.limit));
-  register(groupJobErrors, async (input) => (await begin(input)).groupErrors());
+  register(browseJobs, async (input) => begin(input).findJobs(input.limit));
+  register(searchJobs, async (input) => begin(input).findJobs(input.limit));
+  register(groupJobErrors, async (input) => begin(input).groupErrors());
 
   register(retryMatchingJobs, async (input, context) => {
     const request = requestOf(retryMatchingJobs, input, context);
-    const search = await begin(input);
+    const search = begin(input);
     return input.dry_run ? search.count() : search.act(input.reset_attempts ? "retryAfresh" : "retry", request);
   });
 
   register(removeMatchingJobs, async (input, context) => {
     const request = requestOf(removeMatchingJobs, input, context);
-    const search = await begin(input);
+    const search = begin(input);
     const { let_parent_run: letsParentRun = false } = input;
     if (input.dry_run) return search.count({ sparesChildren: !letsParentRun });
     if (await search.queue.hasGuards()) return search.remove(letsParentRun, request);

@@ -50,7 +50,7 @@ function acknowledge(node: FakeNode): void {
 function followingNode(): FakeNode {
   const node = new FakeNode(2, [1, 2, 3]);
   node.receive(1, raft({ type: "heartbeat", ...at(1, 2, 1), round: 0, commitIndex: 0, leaseTimeMs: 0 }));
-  node.turn();
+  node.tick(0);
   node.network.take();
   node.trace.length = 0;
   return node;
@@ -281,6 +281,8 @@ describe("a frame", () => {
 
   test("for an unknown group is ignored", () => {
     const node = new FakeNode(2, [1, 2, 3]);
+    node.tick(0);
+    node.network.take();
     expect(node.receive(1, { type: "readRequest", group: 5, id: 1 })).toBe(true);
     node.turn();
     expect(node.network.take()).toEqual([]);

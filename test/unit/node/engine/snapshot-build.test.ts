@@ -8,11 +8,11 @@ import { MemorySnapshotFiles } from "../../../../src/sim/fakes/memory-snapshot-f
 import { LogCorruptError } from "../../../../src/core/wal/errors.ts";
 import { readSnapshot } from "../../../../src/core/wal/snapshot-content.ts";
 import { SnapshotStore } from "../../../../src/core/wal/snapshot-store.ts";
-import { encodeEntry, randomLog } from "../../core/locks/random-log.ts";
+import { encodeEntry, logOfLevel } from "../../core/locks/random-log.ts";
 import { contentOf } from "../../core/locks/snapshots.ts";
 
 const configuration = { voters: [1, 2, 3], learners: [] };
-const log: readonly Entry[] = randomLog(7, 600).map((entry, i) => ({ ...encodeEntry(entry, i + 1), term: 1 }));
+const log: readonly Entry[] = logOfLevel(7, 600).map((entry, i) => ({ ...encodeEntry(entry, i + 1), term: 1 }));
 
 /** The loop's state machine at the given index. */
 function machineAt(index: number): ControlMachine {

@@ -14,6 +14,8 @@ class PacedNodes {
   constructor() {
     const { fakes } = this;
     for (let group = 1; group < GROUPS; group++) fakes.addGroup(group, [1, 2, 3]);
+    // Otherwise the shards would move their leaders to their places on the ring.
+    for (const { engine } of fakes.nodes) engine.shards["moves"].tick = () => {};
     fakes.pass(1_000);
     for (let group = 1; group < GROUPS; group++) {
       fakes

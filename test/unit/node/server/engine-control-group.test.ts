@@ -13,7 +13,7 @@ const DONE: ControlResult = { type: "cancelled" };
 
 /** A node with a full disk. It accepts only reserved commands, and catches up with the log on a read barrier. */
 class FullNode {
-  readonly log = new Harness().corrected();
+  readonly log = new Harness();
   readonly proposed: (boolean | undefined)[] = [];
   disk = "full";
   behind = (): unknown => undefined;

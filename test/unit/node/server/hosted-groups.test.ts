@@ -5,6 +5,7 @@ import type { Configuration } from "../../../../src/core/raft/types.ts";
 import { HostedGroups, shardDefinitions } from "../../../../src/node/server/plumbing/groups/hosted-groups.ts";
 import { clusterId, firstConfiguration } from "../../../../src/node/server/plumbing/groups/membership.ts";
 import { type FakeNode, FakeNodes } from "../../../support/engine/engine-fakes.ts";
+import { servedMachine } from "../../../support/cluster/node-data.ts";
 
 /** A lock machine substitutes for a shard's machine. */
 const DEFINITION = { machine: new ControlMachine(), protocol: controlProtocol("node1") };
@@ -15,7 +16,7 @@ function hosted(node: FakeNode): HostedGroups {
   const definition = (group: number) => ({
     group,
     configuration,
-    machine: new ControlMachine(),
+    machine: servedMachine(),
     protocol: controlProtocol(`node${node.self}`),
   });
   const groups = new HostedGroups(definition(0), {

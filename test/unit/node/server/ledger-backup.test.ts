@@ -2,7 +2,6 @@
 import { afterAll, describe, expect, test } from "bun:test";
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { ControlMachine } from "../../../../src/core/control/control-machine.ts";
 import { LedgerHost, type LedgerHostDependencies } from "../../../../src/node/engine/ledger/ledger-host.ts";
 import { RecordLog } from "../../../../src/node/engine/ledger/record-log.ts";
 import type { JoinedFlush } from "../../../../src/node/engine/loop-component.ts";
@@ -31,7 +30,7 @@ import { openLog } from "../../../../src/core/wal/open-log.ts";
 import { patch } from "../../../planted/patch.ts";
 import { cli } from "../../../support/cli/cli-context.ts";
 import { backupHead, joined, snapshotOf } from "../../../support/cluster/backup-file.ts";
-import { commandEntries, registration, threeNodes } from "../../../support/cluster/node-data.ts";
+import { commandEntries, registration, threeNodes, servedMachine } from "../../../support/cluster/node-data.ts";
 import { LedgerHosts } from "../../../support/ledger/ledger-hosts.ts";
 import { requestOf } from "../../../support/ledger/pbft-cluster.ts";
 import { temporaryDirectory } from "../../../support/temporary-directory.ts";
@@ -74,7 +73,7 @@ const ledgerParts = [...(await holdLedger({ genesis, host, past: undefined }, co
 const whole = backupWith([...ledgerParts, ...auditParts("node2", audit)]);
 
 function backupWith(parts: readonly BackupPart[]): Uint8Array<ArrayBuffer> {
-  const machine = new ControlMachine();
+  const machine = servedMachine();
   for (const entry of commandEntries(1, 4, [registration])) machine.apply(entry, () => {});
   const [writer, content] = [new BackupWriter(), contentOf(machine)];
   const pieces = [

@@ -25,16 +25,22 @@ import { temporaryDirectory } from "../../../support/temporary-directory.ts";
 import { countingIdentity } from "../../../support/storage/wal.ts";
 import { encodeEntry, randomLog } from "../../core/locks/random-log.ts";
 import { contentOf } from "../../core/locks/snapshots.ts";
+import { BASE_LEVEL, encodeFeatureLevel } from "../../../../src/core/kernel/feature-level.ts";
 
 const configuration = { voters: [1], learners: [] };
-const all: readonly Entry[] = randomLog(3, 400).map((entry, i) => ({ ...encodeEntry(entry, i + 1), term: 1 }));
+const raising: Entry = { index: 1, term: 1, kind: "feature", leaseTimeMs: 1, payload: encodeFeatureLevel(BASE_LEVEL) };
+const all: readonly Entry[] = [
+  raising,
+  ...randomLog(3, 400).map((entry, i) => ({ ...encodeEntry(entry, i + 2), term: 1 })),
+];
 
 /** Entries that publish large messages, most of which get paged out. */
 function publishes(count: number): Entry[] {
   const plain = { delayMs: 0, priority: 0, dedupeId: undefined, groupKey: undefined, expiresMs: 0 };
   const messages = Array.from({ length: 40 }, () => ({ ...plain, body: new Uint8Array(12_000).fill(7) }));
   return Array.from({ length: count }, (_, i): Entry => {
-    const command = i === 0 ? ({ type: "registerIngress", node: "node1" } as const) : undefined;
+    if (i === 0) return raising;
+    const command = i === 1 ? ({ type: "registerIngress", node: "node1" } as const) : undefined;
     const publish = { type: "publish", queue: "jobs", wallMs: 1, messages } as const;
     const envelope = { ingress: 1, sequence: i + 1, floor: 1, idempotencyKey: undefined, command: command ?? publish };
     return { index: i + 1, term: 1, kind: "command", leaseTimeMs: 1, payload: encodeCommand(envelope) };

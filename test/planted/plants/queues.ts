@@ -9,7 +9,7 @@ import { requeue } from "../../../src/core/queue/messages.ts";
 import { PagedList } from "../../../src/core/queue/paged-list.ts";
 import type { ShardMachine } from "../../../src/core/shard/shard-machine.ts";
 import { ShardDeadlines } from "../../../src/core/shard/deadlines.ts";
-import { QueueState } from "../../../src/core/queue/state.ts";
+import type { QueueState } from "../../../src/core/queue/state.ts";
 import { withApply } from "../machines.ts";
 import { patch } from "../patch.ts";
 import { type RewriteQueueCommand, rewritten, takeAnyReceipt } from "../queue-commands.ts";

@@ -16,6 +16,7 @@ class Feed {
   private sequence = 0;
 
   constructor() {
+    this.machine.raiseToBaseLevel();
     this.apply({ type: "registerIngress", node: "node1" });
   }
 

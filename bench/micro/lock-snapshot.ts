@@ -13,6 +13,7 @@ const PIECE_BYTES = limits.maxSnapshotChunkBytes / 4;
 
 function loaded(): ControlMachine {
   const machine = new ControlMachine();
+  machine.raiseToBaseLevel();
   let index = 0;
   const apply = (command: ControlCommand): void => {
     const sequence = ++index;

@@ -19,6 +19,7 @@ class Feed {
   private result: ShardResult | undefined;
 
   constructor() {
+    this.machine.raiseToBaseLevel();
     this.ask({ type: "registerIngress", node: "node1" });
   }
 

@@ -285,7 +285,13 @@ describe("a node", () => {
 });
 
 test("mufakat status names the node to restart and an expiring CA", () => {
-  const tls = { peer_tls: "dial", expires_at_ms: DAY_MS, ca_expires_at_ms: DAY_MS, needs_restart: true } as const;
+  const tls = {
+    peer_tls: "dial",
+    expires_at_ms: DAY_MS,
+    ca_expires_at_ms: DAY_MS,
+    ca_renew_at_ms: 0,
+    needs_restart: true,
+  } as const;
   const shown = tlsText([{ node_id: "a", tls }, { node_id: "b" }], 0);
   expect(shown).toMatch(/a needs a restart.*\nThe CA certificate of a expires.*--ca.*\nb: peer TLS off\n$/);
 });

@@ -8,11 +8,10 @@ import {
   generateX25519Identity,
   identityToRecipient,
 } from "age-encryption";
-import { ControlMachine } from "../../../src/core/control/control-machine.ts";
 import { backupFile } from "../../support/cluster/backup-file.ts";
 import { cli, type CliRun } from "../../support/cli/cli-context.ts";
 import { fakeNode } from "../../support/cli/fake-node.ts";
-import { commandEntries, exclusive, registration, threeNodes } from "../../support/cluster/node-data.ts";
+import { commandEntries, exclusive, registration, threeNodes, servedMachine } from "../../support/cluster/node-data.ts";
 import { has } from "../../support/needs.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
 import { contentOf } from "../core/locks/snapshots.ts";
@@ -24,7 +23,7 @@ const KEY_FILE = `# created: 2026-01-01T00:00:00Z\n# public key: ${PUBLIC}\n${SE
 /** A backup of several chunks of age, which have 64 KiB each. */
 const CLEAR = (() => {
   const locks = Array.from({ length: 600 }, (_, at) => exclusive(`${"hidden".repeat(40)}-${at}`, "a"));
-  const machine = new ControlMachine();
+  const machine = servedMachine();
   for (const entry of commandEntries(1, 4, [registration, ...locks])) machine.apply(entry, () => {});
   return backupFile([contentOf(machine)], { index: 601, term: 4, leaseTimeMs: 6_010, configuration: threeNodes });
 })();

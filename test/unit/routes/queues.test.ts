@@ -249,7 +249,7 @@ test("a cluster without queues reports that it has none", async () => {
     const response = await app.request(path, { method });
     const body = (await response.json()) as { error: { code: string; message: string } };
     expect([path, response.status, body.error.code]).toEqual([path, 503, "store_unavailable"]);
-    expect(body.error.message).toContain("created by a release without queues");
+    expect(body.error.message).toContain("has no shards");
     expect(response.headers.get("retry-after")).toBe("1");
   }
 });

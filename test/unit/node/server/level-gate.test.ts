@@ -44,7 +44,7 @@ test("a shard gets no command and no query before it is known to have their leve
   const risen = Promise.withResolvers<void>();
   const shard = Object.assign(local, { awaitLevel: (level: number) => (levels.push(level), risen.promise) });
   const { appliedIndex } = local.machine;
-  const requests = [
+  const requests: Promise<unknown>[] = [
     submit(shard, pause, { queue: "q", paused: true }),
     queryShard(shard, { type: "queue", queue: "q" }, "queues"),
     submit(shard, dropMessageIn, { queue: "q", message: 1, state: "dead" }),

@@ -137,6 +137,16 @@ export class ControlMachine extends ReplicatedMachine<ControlTypes, ControlState
     return this.state.keyClaims;
   }
 
+  /** Whether any node may have run a ledger. An old state cannot rule that out, so ask before its level is raised. */
+  get mayHaveHadLedger(): boolean {
+    return !this.state.rules.recordsKeys || this.keyClaims.length > 0;
+  }
+
+  /** Whether a backup with this state has all groups as of one moment. Ask before the level is raised. */
+  get backsUpOneMoment(): boolean {
+    return this.state.rules.backsUpOneMoment;
+  }
+
   /** The highest fencing token so far. Every later one is larger. */
   get lastToken(): number {
     return this.state.lastToken;

@@ -30,6 +30,13 @@ const RULES = {
   /** A new cluster's counters, such as fencing tokens and message numbers, start from the wall clock. */
   countsFromClock: 8,
 
+  // Backups
+
+  /** Validators record their keys in the control group. */
+  recordsKeys: 14,
+  /** A backup has all groups as of one moment (rule M3). */
+  backsUpOneMoment: 14,
+
   // Queues
 
   /** The dedupe id of a purged or dropped message can be used again. */

@@ -1,10 +1,8 @@
 /** Carries a ledger into a restored or recovered directory, where it is readable and closed (rule P5). */
 import { closeSync, constants, copyFileSync, fsyncSync, openSync, statSync } from "node:fs";
 import { join } from "node:path";
-import type { ControlMachine } from "../../core/control/control-machine.ts";
 import { LEDGER_GROUP } from "../engine/ledger/ledger-host.ts";
 import { RecordLog } from "../engine/ledger/record-log.ts";
-import { isServed } from "../../core/kernel/feature-level.ts";
 import type { LedgerRecord } from "../../core/pbft/records.ts";
 import type { SegmentedLog } from "../../core/wal/log.ts";
 import type { LogRecord } from "../../core/wal/records.ts";
@@ -35,14 +33,6 @@ export interface SurvivingLedger extends KeptLedger {
    * since been set back.
    */
   readonly changedAtMs: number;
-}
-
-/**
- * Whether any node of the cluster may have run a ledger. Validators record their keys in the control group, but a state
- * below the base level may be older than those records. So call this before the state is raised.
- */
-export function mayHaveHadLedger({ featureLevel, keyClaims }: ControlMachine): boolean {
-  return !isServed(featureLevel) || keyClaims.length > 0;
 }
 
 /** @returns undefined if the node was no validator */

@@ -30,7 +30,7 @@ import {
   raiseTokens,
   voidAccessTokens,
 } from "./bootstrap-cluster.ts";
-import { copyLedgerFiles, type LedgerExtent, mayHaveHadLedger } from "./kept-ledger.ts";
+import { copyLedgerFiles, type LedgerExtent } from "./kept-ledger.ts";
 import { readSurvivor, type SurvivingGroup, type Survivor } from "./survivor.ts";
 
 /** A read-only summary of a surviving node's data. */
@@ -122,7 +122,7 @@ type RaisedSurvivor = Survivor & Pick<Survey, "mayHaveHadLedger">;
 /** Reads a survivor, and raises its states to the base level in memory. */
 function readRaised(path: string, progress: Progress, machineFor: MachineFor | undefined): RaisedSurvivor {
   const survivor = readSurvivor(path, progress, machineFor);
-  const raised = { ...survivor, mayHaveHadLedger: mayHaveHadLedger(survivor.machine) };
+  const raised = { ...survivor, mayHaveHadLedger: survivor.machine.mayHaveHadLedger };
   raiseToBaseLevel(raised);
   return raised;
 }

@@ -8,7 +8,6 @@ import { NewDataDirectory, requireFree } from "../io/disk/new-data-directory.ts"
 import { assert } from "../../core/kernel/assert.ts";
 import { BackupError } from "../../core/wal/backup-error.ts";
 import { DecodeError } from "../../core/kernel/bytes.ts";
-import { BASE_LEVEL, isServed } from "../../core/kernel/feature-level.ts";
 import { ShardMachine } from "../../core/shard/shard-machine.ts";
 import { ControlMachine } from "../../core/control/control-machine.ts";
 import { CONTROL_GROUP, type GroupId, type Snapshot } from "../../core/raft/types.ts";
@@ -36,7 +35,6 @@ import {
 import { whyLedgerHasGaps } from "./ledger-gaps.ts";
 import { type RestoredLedger, RestoredParts } from "./restored-parts.ts";
 import type { ReplicaCount } from "../../core/kernel/replica-count.ts";
-import { mayHaveHadLedger } from "./kept-ledger.ts";
 
 export interface BackupInput {
   readonly file: string;
@@ -84,8 +82,9 @@ const NOTE = ".tokens";
  */
 const MORE_REPLICAS = 5;
 
-/** The groups of an old backup may have been saved one after the other. */
-const OLD_STATE = `is below feature level ${BASE_LEVEL}, and may not be one moment of the cluster: it may lack a message that moved between queues while it was taken, and ledger entries that its node had missed`;
+/** The groups of an old backup were saved one after the other. */
+const OLD_STATE =
+  "is from an early release, and not one moment of the cluster: it may lack a message that moved between queues while it was taken, and ledger entries that its node had missed";
 
 /** The contents of a verified backup. */
 export interface ReadBackup {
@@ -221,7 +220,7 @@ async function readBackup(source: BackupInput, progress: Progress, directory?: (
       ...groups,
       backlog,
       ledger,
-      mayHaveHadLedger: mayHaveHadLedger(groups.machine),
+      mayHaveHadLedger: groups.machine.mayHaveHadLedger,
       audited: [...parts.audited],
       warnings: warningsOf(groups, parts.ledgers),
     };
@@ -258,7 +257,7 @@ function warningsOf(
   { head, machine }: Pick<ReadBackup, "head" | "machine">,
   ledgers: readonly LedgerGenesis[],
 ): string[] {
-  const caveats = [whyPartial(head), whyLedgerHasGaps(ledgers), isServed(machine.featureLevel) ? undefined : OLD_STATE];
+  const caveats = [whyPartial(head), whyLedgerHasGaps(ledgers), machine.backsUpOneMoment ? undefined : OLD_STATE];
   return caveats.flatMap((caveat) => (caveat === undefined ? [] : `the backup ${caveat}`));
 }
 

@@ -182,7 +182,8 @@ describe.each(releases)("a killed cluster of $version", (release) => {
     const isRestored = command === "restore";
     const data = isRestored ? "restored" : complete;
     const own = isRestored ? [join(path, "backup")] : ["--from-survivor", "--accept-loss"];
-    await succeed({}, command, ...own, "--id", complete, "--data", join(path, data));
+    const report = await succeed({}, command, ...own, "--id", complete, "--data", join(path, data));
+    expect(report.includes("not one moment")).toBe(isRestored && !isAtLeast(release, "0.4.0"));
     await using cluster = await ProcessCluster.start({ size: 1, startOnly: [] });
     const peers = `${complete}=127.0.0.1:${cluster.node("node1").peerPort}`;
     cluster.startNode("node1", { "--id": complete, "--data": join(path, data), "--peers": peers });

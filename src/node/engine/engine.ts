@@ -131,7 +131,7 @@ export class Engine implements PeerEvents, GroupDependencies {
     this.progress = new AppliedPositions(this.groups);
     this.memory = new MemoryReports(self);
     this.features = new FeatureLevels(deps.featureLevel ?? FEATURE_LEVEL);
-    this.heldPeers = new HeldPeers(() => this.groups.get(CONTROL_GROUP)?.machine.featureLevel ?? 0, events);
+    this.heldPeers = new HeldPeers(() => this.groups.get(CONTROL_GROUP), this.features, events);
     this.turns = new TurnWatch(() => this.nowMs());
     this.ticks = new TickSchedule(deps.heartbeatIntervalMs);
     this.frames = new PeerFrames(deps.network, this.notices);
@@ -558,6 +558,7 @@ export class Engine implements PeerEvents, GroupDependencies {
     this.disk.forget(peer);
     this.health.forget(peer);
     this.features.forget(peer);
+    this.heldPeers.forget(peer);
     this.components.disconnected(peer);
     if (this.members?.replicas.has(peer) === false) this.frames.close(peer);
     for (const group of this.groups.values()) group.peerDisconnected(peer);

@@ -1,3 +1,4 @@
+import { BASE_LEVEL } from "../../../core/kernel/feature-level.ts";
 import { CONTROL_GROUP, type Configuration, type GroupId, type ReplicaId } from "../../../core/raft/types.ts";
 
 /**
@@ -58,6 +59,16 @@ export class FeatureLevels {
   /** Whether this node or a connected peer announces less than `level`, because of its release or of `--hold-level`. */
   hasNodeBelow(level: number): boolean {
     return [this.announced, ...this.peers.values()].some((known) => known < level);
+  }
+
+  /**
+   * Whether the control group may rise to the base level although a member is missing. That member may hold the level,
+   * or run an earlier release, so a majority must have left the last release for good.
+   */
+  outvotesMissing({ voters }: Configuration, self: ReplicaId): boolean {
+    const isNew = (replica: ReplicaId): boolean =>
+      replica === self ? this.announced > BASE_LEVEL : this.knows(replica, BASE_LEVEL + 1);
+    return !this.hasNodeBelow(BASE_LEVEL) && 2 * voters.filter(isNew).length > voters.length;
   }
 
   /**

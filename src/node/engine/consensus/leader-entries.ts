@@ -6,7 +6,7 @@ import {
   isServed,
 } from "../../../core/kernel/feature-level.ts";
 import type { Raft } from "../../../core/raft/raft.ts";
-import type { GroupId } from "../../../core/raft/types.ts";
+import { CONTROL_GROUP, type GroupId } from "../../../core/raft/types.ts";
 import type { GroupDisks } from "./group-disks.ts";
 import type { GroupDependencies } from "./group-dependencies.ts";
 import type { StateMachine } from "./state-machine.ts";
@@ -102,9 +102,11 @@ export class LeaderEntries {
     // Replay the log first. A group that is still replaying could be mistaken for a new one, and logging the wall time
     // again would shift its fencing tokens and message numbers. An old log may also have an entry that stops the group.
     if (!isServed(machine.featureLevel) && raft.log.term(raft.log.appliedIndex) !== raft.term) return;
-    // A missing replica cannot keep the group below the base level, because every release that may return supports it.
+    // A missing replica cannot keep the group below the base level, or one dead member would stop an old cluster for good.
     const common = features.common(raft.configuration, self);
     if (common === undefined && this.node.nowMs() < this.ledSinceMs + FIRST_LEVEL_MS) return;
+    if (group === CONTROL_GROUP && !isServed(common ?? 0) && !features.outvotesMissing(raft.configuration, self))
+      return;
     const level = Math.min(ceiling, Math.max(common ?? 0, BASE_LEVEL));
     if (level <= machine.featureLevel || raft.propose("feature", encodeFeatureLevel(level), true) !== "accepted")
       return;

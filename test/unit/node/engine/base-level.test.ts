@@ -66,6 +66,15 @@ describe("a group with an old log, while one member is missing", () => {
     expect(host.machine.featureLevel).toBe(FEATURE_LEVEL);
   });
 
+  test("keeps its level without a majority of new nodes, because the missing member may hold it", () => {
+    const nodes = new FakeNodes(3, [FEATURE_LEVEL, BASE_LEVEL, LEVEL_0_6]);
+    nodes.isolate(3);
+    for (const { machine } of nodes.nodes) machine.featureLevel = LEVEL_0_6;
+    nodes.pass(6_000);
+    expect(nodes.node(1).host.raft.role).toBe("leader");
+    expect(nodes.node(1).machine.featureLevel).toBe(LEVEL_0_6);
+  });
+
   test("logs the level before any command", () => {
     const { nodes, leader, host } = replayed();
     const ends = leader.submit("early", [], host);
@@ -160,11 +169,21 @@ describe("a peer that announces less than the base level", () => {
     return node.network.take().some(({ to, message }) => to === peer && message.type === "readReply");
   }
 
-  test("is ignored, also after it has reconnected", () => {
+  test("keeps this node out of the cluster until it is stopped", () => {
     const node = besideHeldPeer(LEVEL_0_6);
-    expect(isAnswered(node, 2)).toBe(false);
+    expect([isAnswered(node, 2), isAnswered(node, 3)]).toEqual([false, false]);
     node.engine.onDisconnected(2);
-    expect(isAnswered(node, 2)).toBe(false);
+    expect(isAnswered(node, 3)).toBe(true);
+  });
+
+  test("is answered if the base level is in this node's log, but not yet applied", () => {
+    const node = new FakeNode(1, [1, 2, 3]);
+    node.machine.featureLevel = FIRST_FEATURE_LEVEL;
+    const payload = encodeFeatureLevel(BASE_LEVEL);
+    node.host.raft.log.append({ index: 1, term: 1, leaseTimeMs: 0, kind: "feature", payload });
+    node.receive(2, { type: "features", level: LEVEL_0_6 });
+    expect(isAnswered(node, 2)).toBe(true);
+    expect(node.heldBy).toEqual([]);
   });
 
   test("is reported once", () => {

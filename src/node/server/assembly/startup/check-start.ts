@@ -8,7 +8,7 @@ import { planStart, type StartPlan } from "./cluster-bootstrap.ts";
 import { memoryWarnings } from "../../plumbing/memory/open.ts";
 import { NodeFiles } from "./node-files.ts";
 import { probeStores, type RedisProbes } from "../../features/queues/redis/probe.ts";
-import { FIRST_FEATURE_LEVEL, isServed, WAYS_FORWARD } from "../../../../core/kernel/feature-level.ts";
+import { isServed, WAYS_FORWARD } from "../../../../core/kernel/feature-level.ts";
 import { readFeatureLevel } from "./stored-level.ts";
 
 export interface StartCheck {
@@ -38,7 +38,7 @@ export async function checkStart(configuration: NodeConfiguration): Promise<Star
   }
   const level = plan.state === "exists" ? readFeatureLevel(dataDirectory) : undefined;
   // Only a warning, because all nodes may be started on this version at once.
-  if (level !== undefined && level > FIRST_FEATURE_LEVEL && !isServed(level)) {
+  if (level !== undefined && !isServed(level)) {
     warn(
       `The cluster is at feature level ${level}, so it cannot be upgraded to this version one node at a time, or rolled back. ${WAYS_FORWARD}.`,
     );

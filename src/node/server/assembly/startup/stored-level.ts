@@ -1,15 +1,15 @@
 import { ControlMachine } from "../../../../core/control/control-machine.ts";
-import { decodeFeatureLevel } from "../../../../core/kernel/feature-level.ts";
 import { limits } from "../../../../core/kernel/limits.ts";
 import { RaftLog } from "../../../../core/raft/log.ts";
 import { CONTROL_GROUP } from "../../../../core/raft/types.ts";
 import { readKept } from "../../../../core/wal/snapshot-content.ts";
+import { loggedLevel } from "../../../engine/consensus/logged-level.ts";
 import { readUnchanged } from "../../../io/disk/unchanged-log.ts";
 
 /**
  * Reads the cluster's feature level from the data directory of a node, which may be running.
  *
- * @returns undefined if the log and snapshots cannot be read
+ * @returns undefined if the cluster has not formed yet, or if the log and snapshots cannot be read
  */
 export function readFeatureLevel(path: string): number | undefined {
   return readUnchanged(path, (log, snapshot, files) => {
@@ -23,14 +23,8 @@ export function readFeatureLevel(path: string): number | undefined {
       }
       restoration.finish();
     }
-    let level = machine.featureLevel;
     const entries = new RaftLog(CONTROL_GROUP, log, log.recovered.get(CONTROL_GROUP), 0, snapshot);
-    for (let next = (snapshot?.index ?? 0) + 1; next <= entries.lastIndex;) {
-      for (const { index, kind, payload } of entries.slice(next, entries.lastIndex, chunkBytes)) {
-        if (kind === "feature") level = Math.max(level, decodeFeatureLevel(payload));
-        next = index + 1;
-      }
-    }
-    return level;
+    const level = loggedLevel(entries, snapshot?.index ?? 0, machine.featureLevel);
+    return entries.lastIndex === 0 ? undefined : level;
   });
 }

@@ -4,7 +4,7 @@ import type { OperationOutput } from "../../../../api/operation.ts";
 import type { TransferResult } from "../../../engine/consensus/transfers.ts";
 import type { RedisHealth } from "../../../io/redis/health.ts";
 import { unreachable } from "../../../../core/kernel/assert.ts";
-import { isServed } from "../../../../core/kernel/feature-level.ts";
+import { BASE_LEVEL, isServed, WAYS_FORWARD } from "../../../../core/kernel/feature-level.ts";
 import { NO_SECURITY } from "../../plumbing/base/configuration.ts";
 import { redisStatus } from "../../plumbing/redis/redis-health.ts";
 import { describeBehind } from "../../plumbing/groups/catch-up.ts";
@@ -78,11 +78,15 @@ export function clusterOperations(
   });
 }
 
-function whyNotReady({ leader, repair, shortfall, initialWait, behind = [] }: NodeStatus): string[] {
+function whyNotReady({ leader, repair, shortfall, initialWait, behind = [], featureLevel }: NodeStatus): string[] {
   if (initialWait !== undefined) return [initialWait];
   const reasons: string[] = [];
   if (repair !== undefined) reasons.push("the node is repairing its damaged log from the other nodes");
   if (leader === undefined) reasons.push("no leader is known");
+  else if (!isServed(featureLevel))
+    reasons.push(
+      `the node has not reached feature level ${BASE_LEVEL}. If the cluster stays below it: ${WAYS_FORWARD}`,
+    );
   else if (behind.length > 0) reasons.push(...behind.map(describeBehind));
   else if (repair === undefined) reasons.push(shortfall ?? "the node is not yet registered with the leader");
   return reasons;

@@ -1,13 +1,11 @@
 /**
- * The feature levels by number, for tests that run a group at one level. They do not derive from the table of
- * capabilities, so such a test fails if a released capability moves to another level.
+ * The feature levels by number, for tests that run a group at one level. They do not derive from the tables of
+ * the source, so such a test fails if a released behaviour moves to another level.
  */
-export const CACHE_LEVEL = 4;
 export const CORRECTIONS_LEVEL = 6;
 export const LEVEL_0_2 = 7;
 export const WORKER_LEVEL = 9;
 export const CONTINUITY_LEVEL = 10;
-export const JOBS_LEVEL = 11;
 export const SQS_LEVEL = 12;
 export const NEAR_CACHE_LEVEL = 13;
 export const LEVEL_0_4 = 14;

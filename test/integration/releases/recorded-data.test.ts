@@ -265,10 +265,9 @@ describe.each(releases)("the recording of $version", (release) => {
       "--keep-access-tokens",
       "--send-webhooks",
     ];
-    const changesIds = release.version === "0.3.0";
     for (const words of [["restore", join(data.path, "backup"), "--check"], restore]) {
       const { code, stdout } = await runCommand([...program, ...words]);
-      expect([code, stdout.includes("new MessageIds")], stdout).toEqual([0, changesIds]);
+      expect(code, stdout).toBe(0);
     }
     await withNode(program, data.path, "new", async (node) => {
       await expectLocks(node.client, data.path);
@@ -281,7 +280,7 @@ describe.each(releases)("the recording of $version", (release) => {
       const samples = samplesOf(data.path, "early");
       await expectSamples(release, node, samples);
       for (const [body, id] of Object.entries(await finishSamples(release, node, samples, { isRestored: true })))
-        expect(id !== samples.sqs.ids[body], body).toBe(changesIds);
+        expect(id, body).toBe(samples.sqs.ids[body]!);
       await expectNearCache(node, samples);
       if (isAtLeast(release, "0.6.0")) {
         await expectSettings(node, settingsOf(data.path, "early"));

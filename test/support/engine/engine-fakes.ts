@@ -498,3 +498,9 @@ export function nodeFactsOf(replica: ReplicaId): NodeFacts {
   const peerAddress = { host: `node${replica}`, port: 1 };
   return { nodeId: `node${replica}`, incarnation: replica, peerAddress, clientAddress: undefined };
 }
+
+/** Requests a snapshot of everything applied so far. */
+export function takeSnapshot(host: GroupHost<string, string>, done: SnapshotMade): void {
+  const { log } = host.raft;
+  host.markSnapshot(log.appliedIndex, log.term(log.appliedIndex) ?? 0).build(done);
+}

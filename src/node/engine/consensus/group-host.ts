@@ -26,7 +26,6 @@ import { Successors } from "../health/successors.ts";
 import type { GroupMessage } from "../peer-messages.ts";
 import { GroupSnapshots } from "../snapshots/group-snapshots.ts";
 import { LaggingReplicas } from "../snapshots/lagging-replicas.ts";
-import type { SnapshotMade } from "../snapshots/snapshot-maker.ts";
 import type { SnapshotMark } from "../snapshots/snapshot-marks.ts";
 import type { SnapshotPace } from "../snapshots/snapshot-points.ts";
 import { StateCaptures } from "../snapshots/state-captures.ts";
@@ -380,13 +379,6 @@ export class GroupHost<Command, Result> {
     // The reset of the log is now durable, so recovery no longer needs the old snapshots.
     if (this.hasLeftovers) this.deps.snapshots.store.forget(this.group);
     this.hasLeftovers = false;
-  }
-
-  /** Requests a snapshot that covers everything applied so far. Calls `done` once, in a later turn. */
-  takeSnapshot(done: SnapshotMade): void {
-    const { log } = this.raft;
-    this.markSnapshot(log.appliedIndex, log.term(log.appliedIndex) ?? 0).build(done);
-    this.deps.wake();
   }
 
   /**

@@ -6,16 +6,7 @@ import { projectRoot } from "../../source-files.ts";
 import { codeBlocks } from "../manual.ts";
 
 /** The runbook: the pages of docs/operating/ that tell an operator what to do with a cluster that is already installed. */
-const PAGES = [
-  "alerts",
-  "upgrade",
-  "membership",
-  "validators",
-  "backup",
-  "restore",
-  "recover",
-  "troubleshoot",
-];
+const PAGES = ["alerts", "upgrade", "membership", "validators", "backup", "restore", "recover", "troubleshoot"];
 
 /** The text below each heading of the runbook, by title. @throws if a title repeats, which would hide a section */
 export function sectionsOf(): Map<string, string> {

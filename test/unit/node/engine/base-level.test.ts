@@ -13,7 +13,7 @@ import type { Entry } from "../../../../src/core/raft/types.ts";
 import { controlProtocol } from "../../../../src/node/engine/consensus/control-protocol.ts";
 import { createGroup } from "../../../../src/node/engine/consensus/create-group.ts";
 import { nodeLimits } from "../../../../src/node/limits.ts";
-import { EchoMachine, FakeNode, FakeNodes } from "../../../support/engine/engine-fakes.ts";
+import { EchoMachine, FakeNode, FakeNodes, takeSnapshot } from "../../../support/engine/engine-fakes.ts";
 import { LEVEL_0_2, LEVEL_0_6 } from "../../../support/levels.ts";
 
 const GROUP = 1;
@@ -95,7 +95,7 @@ describe("a group with an old log, while one member is missing", () => {
   test("refuses a requested snapshot until then", () => {
     const { nodes, leader, host } = replayed();
     const failures: unknown[] = [];
-    host.takeSnapshot((failure) => failures.push(failure?.reason));
+    takeSnapshot(host, (failure) => failures.push(failure?.reason));
     nodes.pass(200);
     expect(failures).toEqual(["died"]);
     expect(leader.maker.orders).toEqual([]);

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { limits } from "../../../../src/core/kernel/limits.ts";
 import { nodeLimits } from "../../../../src/node/limits.ts";
-import { EchoMachine, type FakeNode, FakeNodes } from "../../../support/engine/engine-fakes.ts";
+import { EchoMachine, type FakeNode, FakeNodes, takeSnapshot } from "../../../support/engine/engine-fakes.ts";
 
 const BUDGET = 10_000;
 const CHANGES_PER_ENTRY = 100;
@@ -146,7 +146,7 @@ describe("the replay budget", () => {
     nodes.isolate(follower.self);
     write(nodes, [leader], nodes.nodes, 3_500);
     write(nodes, [], nodes.nodes, 1_000);
-    leader.host.takeSnapshot(() => {});
+    takeSnapshot(leader.host, () => {});
     write(nodes, [], nodes.nodes, 1_000);
     nodes.connect();
     write(nodes, [], nodes.nodes, 3_000);

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { nodeLimits } from "../../../../src/node/limits.ts";
-import { FakeNode, FakeNodes, nodeFactsOf } from "../../../support/engine/engine-fakes.ts";
+import { FakeNode, FakeNodes, nodeFactsOf, takeSnapshot } from "../../../support/engine/engine-fakes.ts";
 
 /** Tiny limits, with a state comparison and a snapshot every ten entries. */
 const tiny = {
@@ -301,7 +301,7 @@ describe("the replicas of a group", () => {
   test("take the same entry after a backup and a slow build on one of them", () => {
     const { nodes, leader } = started({ ...tiny, snapshotEveryEntries: 30 });
     runTo(nodes, leader, 13);
-    leader.host.takeSnapshot(() => {});
+    takeSnapshot(leader.host, () => {});
     nodes.pass(110);
     runTo(nodes, leader, 55);
     nodes.pass(500);
@@ -315,7 +315,7 @@ describe("a requested snapshot", () => {
   /** @returns the results passed to the caller, at most one */
   function ask(node: FakeNode): { failure?: string; index?: number }[] {
     const ends: { failure?: string; index?: number }[] = [];
-    node.host.takeSnapshot((failure, snapshot) => {
+    takeSnapshot(node.host, (failure, snapshot) => {
       ends.push(snapshot === undefined ? { failure: failure?.reason ?? "none" } : { index: snapshot.index });
     });
     return ends;

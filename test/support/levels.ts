@@ -7,7 +7,6 @@ export const LEVEL_0_2 = 7;
 export const WORKER_LEVEL = 9;
 export const CONTINUITY_LEVEL = 10;
 export const SQS_LEVEL = 12;
-export const NEAR_CACHE_LEVEL = 13;
 export const LEVEL_0_4 = 14;
 export const LEVEL_0_5 = 15;
 export const LEVEL_0_6 = 16;

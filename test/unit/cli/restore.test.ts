@@ -11,6 +11,7 @@ import { commandEntries, exclusive, registration, threeNodes, writeNodeData } fr
 import { entries, hardState } from "../../support/storage/wal.ts";
 import { contentOf } from "../core/locks/snapshots.ts";
 import type { Entry } from "../../../src/core/raft/types.ts";
+import { LEVEL_0_4 } from "../../support/levels.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "mufakat-restore-cli-"));
 const data = join(folder, "data");
@@ -142,7 +143,8 @@ describe("mufakat restore", () => {
 test.each([
   ["no ledger", BASE_LEVEL, false, false],
   ["a ledger on other nodes", BASE_LEVEL, true, true],
-  ["a level that may not record ledgers", BASE_LEVEL - 1, false, true],
+  ["no ledger in an old state", LEVEL_0_4, false, false],
+  ["a level that does not record ledgers", LEVEL_0_4 - 1, false, true],
 ])(
   "restore and recover mention a ledger only if there may have been one: %s",
   async (_name, level, isClaimed, isMentioned) => {

@@ -95,13 +95,16 @@ describe("the next data loss", () => {
   });
 
   test("is not allowed while a group has no leader or a node does not answer", () => {
-    expect(lackingIn(answers(group(0, "a"), group(4, null)))).toEqual(["group 4 has no leader"]);
-    expect(lackingIn(new Map([...answers(group(0, "a")), ["c", []]]))).toEqual(["c does not answer"]);
+    const control = group(0, "a", { in_sync: ["a", "b", "c"] });
+    expect(lackingIn(answers(control, group(4, null)))).toEqual(["group 4 has no leader"]);
+    expect(lackingIn(new Map([...answers(control), ["c", []]]))).toEqual(["c does not answer"]);
   });
 });
 
 test("full replication is still checked after the fault phase has ended", async () => {
-  const groups = [{ group: 0, leader: "node1", voters: ["node1"], commit_index: 1, applied_index: 1 }];
+  const groups = [
+    { group: 0, leader: "node1", voters: ["node1"], in_sync: ["node1"], commit_index: 1, applied_index: 1 },
+  ];
   using server = Bun.serve({ hostname: "127.0.0.1", port: 0, fetch: () => Response.json({ members: [], groups }) });
   const cluster = { url: () => `http://127.0.0.1:${server.port}`, ids: ["node1"] } as unknown as ProcessCluster;
   const members = new Members(cluster, ["node1"], () => {}, AbortSignal.abort());

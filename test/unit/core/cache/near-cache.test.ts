@@ -1,7 +1,6 @@
 /** Rule C8, with the pure cores of both sides and a manual clock. */
 import { describe, expect, test } from "bun:test";
 import { leftMs, Tracker, NearCopies } from "../../../../src/core/cache/near-copies.ts";
-import { NEAR_CACHE_LEVEL } from "../../../support/levels.ts";
 import { limits } from "../../../../src/core/kernel/limits.ts";
 import { CacheHosts } from "../../../support/cache/cache-hosts.ts";
 import { NearClient } from "../../../support/cache/near-client.ts";
@@ -258,12 +257,6 @@ test("an invalidation of a tracked value makes the next read ask the origin", as
   expect([client.served("k"), await cluster.caches[0]!.invalidate("k")]).toEqual(["load 1", true]);
   expect(await cluster.answer(cluster.caches[0]!.read("k"))).toMatchObject({ value: valueOf("load 2") });
   expect(client.served("k")).not.toBe("load 1");
-});
-
-test("a node lends nothing below the feature level", async () => {
-  const cluster = new CacheHosts(3);
-  cluster.machine.featureLevel = NEAR_CACHE_LEVEL - 1;
-  expect(new NearClient(cluster).replies[0]).toMatchObject({ clientId: 0, leaseMs: 0, barredMs: 1_000 });
 });
 
 test("a client stops borrowing a key whose copies are recalled unread, and begins again when they pay", async () => {

@@ -2,6 +2,7 @@ import { expect, test } from "bun:test";
 import type { NodeClock } from "../../../../src/node/io/clocks.ts";
 import { JobShards } from "../../../../src/node/server/features/jobs/job-shards.ts";
 import type { HostedShard } from "../../../../src/node/server/plumbing/shards/hosted-shard.ts";
+import { FEATURE_LEVEL } from "../../../../src/core/kernel/feature-level.ts";
 
 test("a wait notices work that came without an entry, in a snapshot or after the replica has left", async () => {
   let nowMs = 0;
@@ -18,7 +19,7 @@ test("a wait notices work that came without an entry, in a snapshot or after the
   });
   const read = async () => ({ type: "jobs", answer: work() });
   const shard = {
-    machine: { jobs: { query: work }, onChanged() {} },
+    machine: { featureLevel: FEATURE_LEVEL, jobs: { query: work }, onChanged() {} },
     isElsewhere: () => false,
     leaseTimeMs: () => nowMs,
     read,

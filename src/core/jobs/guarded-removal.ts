@@ -10,7 +10,7 @@ import { findChildKind, locate, type Located } from "./flows.ts";
 import type { AnswerOf, QueryOf } from "./queries.ts";
 import type { Queue } from "./queue.ts";
 import type { Job } from "./records.ts";
-import { removalFault, removeOne } from "./remove.ts";
+import { removalFault, removeFound } from "./remove.ts";
 import { type JobResult, refuse } from "./results.ts";
 import { search } from "./search.ts";
 import { removeTreeSafely } from "./tree-removal.ts";
@@ -34,7 +34,7 @@ export function removeJob(queue: Queue, job: Job, { letsParentRun }: { readonly 
 
   let result: JobResult = { type: "ids", ids: [], more: false };
   if (hasLinks(queue, job)) result = removeTreeSafely({ queue, job });
-  else removeOne(queue, { queue: queue.name, id });
+  else removeFound(queue, job);
 
   const parent = isAwaited && queue.job(id) === undefined ? locate(queue, head.parent) : undefined;
   if (parent !== undefined) {
@@ -45,14 +45,16 @@ export function removeJob(queue: Queue, job: Job, { letsParentRun }: { readonly 
 }
 
 function hasLinks({ tables }: Queue, { head }: Job): boolean {
-  return tables.children.count({ scope: head.serial }) > 0;
+  return tables.children.size > 0 && tables.children.count({ scope: head.serial }) > 0;
 }
 
 /** Skips a job that has moved since a search found it (rule J11), and stops once the trees have used up the budget. */
 export function removeMatches(queue: Queue, command: CommandOf<"removeMatches">): JobResult {
-  const { table, limits } = queue;
+  const { table, tables, scope, limits } = queue;
   // Check all jobs before changing any, because removing a child can move its parent.
-  const unmoved = command.places.map(({ id, sequence }) => (queue.job(id)?.sequence === sequence ? id : undefined));
+  const unmoved = command.places.map(({ id, sequence }) =>
+    tables.jobs.isInPlace({ scope, id, sequence }) ? id : undefined,
+  );
   const spared: string[] = [];
   let count = 0;
   let handled = 0;
@@ -65,7 +67,7 @@ export function removeMatches(queue: Queue, command: CommandOf<"removeMatches">)
     if (workBefore === undefined && job.head.parent === undefined) {
       unmoved[handled] = undefined;
       if (removalFault(queue, job) !== undefined) continue;
-      removeOne(queue, { queue: queue.name, id: job.id });
+      removeFound(queue, job);
       count++;
       continue;
     }
@@ -85,6 +87,8 @@ export function removeMatches(queue: Queue, command: CommandOf<"removeMatches">)
  */
 export function findAwaited(queue: Queue, query: QueryOf<"awaited">): AnswerOf<"awaited"> {
   const { type, ids, filter, arrival } = query;
+  // A shard without flows need not read the jobs.
+  if (queue.tables.children.size === 0) return { type, count: 0, covered: [] };
   const cursor = { arrival, position: { type: "start" } } as const;
   const lookup = {
     type: "search",

@@ -101,8 +101,10 @@ export function remove(queue: Queue, { id, what }: CommandOf<"remove">): JobResu
 /** Takes a key and reads the job again, because the removal of its children may have moved it. */
 export function removeOne(from: Queue, key: JobKey): void {
   const found = locate(from, key);
-  if (found === undefined) return;
-  const { queue, job } = found;
+  if (found !== undefined) removeFound(found.queue, found.job);
+}
+
+export function removeFound(queue: Queue, job: Job): void {
   assert(!isLocked(queue, job), "a removal must spare a locked job");
   erase(queue, job);
   freeDeduplication(queue, job);

@@ -138,7 +138,7 @@ export class Rows<Head, List extends string = string> {
   }
 
   /** Whether the row has been neither moved nor deleted since this copy was read. */
-  isInPlace({ scope, id, sequence }: Row<Head, List>): boolean {
+  isInPlace({ scope, id, sequence }: Pick<Row<Head, List>, "scope" | "id" | "sequence">): boolean {
     const slot = this.find(scope, id);
     return slot !== 0 && this.order.sequences.get(slot) === sequence;
   }

@@ -11,6 +11,8 @@ const WORKER_SEEDS = 10;
 /** The test adds runs, up to this many, until it has seen the rare cases too. */
 const MAX_WORKER_SEEDS = 100;
 const JOB_SEEDS = 5;
+/** The earlier seeds add few jobs before their events are used up, and none adds a flow in parts. */
+const FIRST_JOB_SEED = 8;
 const WORKER_EVENTS = 12_000;
 
 const totals = new Totals();
@@ -56,7 +58,7 @@ describe("a simulated cluster with queues", () => {
 
   test("loses no job, completes none twice, and starts no parent before its children (rules J1–J3)", () => {
     const covered = new Set<string>();
-    for (const seed of fixedAndVariedSeeds(1, Math.max(JOB_SEEDS, seeds / 40))) {
+    for (const seed of fixedAndVariedSeeds(FIRST_JOB_SEED, Math.max(JOB_SEEDS, seeds / 40))) {
       const simulation = new Simulation(seed, undefined, {}, { jobs: true });
       expect(
         () => simulation.run(WORKER_EVENTS),

@@ -4,7 +4,6 @@ import { addHold, grantOf } from "../../src/core/locks/holds.ts";
 import type { ControlMachine } from "../../src/core/control/control-machine.ts";
 import { detachAll, leaveQueues } from "../../src/core/locks/operations.ts";
 import type { Lock } from "../../src/core/locks/records.ts";
-import type { PermitHold } from "../../src/core/locks/semaphores.ts";
 import type { LockState } from "../../src/core/locks/state.ts";
 import type { ControlCommand, ControlResult } from "../../src/core/control/types.ts";
 import { discard } from "../../src/core/machine/state.ts";
@@ -65,17 +64,17 @@ export function forgetsPlaces({ semaphores }: LockState): void {
   }
 }
 
-/** A grant of permits does not advance the token counter, so the next grant reuses its token. */
-export function reusesPermitTokens(): (state: LockState) => void {
-  const seen = new WeakSet<PermitHold>();
-  return (state) => {
-    for (const { holders } of state.semaphores.values()) {
-      const { last } = holders;
-      if (last === undefined || seen.has(last)) continue;
-      seen.add(last);
-      if (last.token === state.tokenCounter) state.tokenCounter -= 1;
-    }
+/** Every acquire of permits that need not wait gets the same token. Locks keep their own counter. */
+export function reusesPermitTokens(machine: ControlMachine): StateMachine<ControlResult> {
+  let highest = 0;
+  const restore = (state: LockState): void => {
+    state.tokenCounter = Math.max(state.tokenCounter, highest);
+    highest = 0;
   };
+  return meddling(machine, restore, (state, command) => {
+    highest = state.tokenCounter;
+    if (command.type === "acquirePermits") state.tokenCounter = 0;
+  });
 }
 
 function contested({ locks }: LockState): Lock[] {

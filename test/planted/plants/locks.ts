@@ -65,7 +65,7 @@ export const lockPlants: Plants = {
     rules: ["L2"],
     breaks: "two grants of one slot share a token",
     check: "L2 tokens rise for each slot",
-    machine: (machine) => meddling(machine, reusesPermitTokens()),
+    machine: reusesPermitTokens,
   },
   "fence-forgets": {
     rules: ["L3"],

@@ -117,8 +117,8 @@ export const clusterStatus = operation({
      */
     clock_skew_ms: z.int().optional(),
     /**
-     * The members whose data directory this node has found to be rolled back (`reverted`) or copied (`cloned`). Only
-     * with `detail=all`, and if there are any.
+     * The members whose data directory this node has found to be rolled back (`reverted`) or copied (`cloned`), or whose
+     * release or held level is too early (`outdated`). Only with `detail=all`, and if there are any.
      */
     peer_notices: z
       .array(z.strictObject({ node_id: z.string(), reason: z.string(), message: z.string() }))

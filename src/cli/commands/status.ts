@@ -13,7 +13,7 @@ import { integerBetween, optionalFlag, secondsBetween } from "../support/definit
 import { usesColour } from "../context.ts";
 import { exitCode } from "../support/exit-code.ts";
 import { jsonText, plain, printable } from "../support/streams/output.ts";
-import { connectivityOf, cutLinksText, noticesAbout, type PeerNotice } from "./status/links.ts";
+import { connectivityOf, cutLinksText, hasOutdatedPeer, noticesAbout, type PeerNotice } from "./status/links.ts";
 import { featureLevelOf, modesText, type NodeModes } from "./status/modes.ts";
 import { redisText } from "./status/redis.ts";
 import {
@@ -143,7 +143,7 @@ export const statusCommand = clientCommand({
       context.json
         ? statusJson(firstStatus, leader, nodes, shards, spare, largest, full)
         : statusText(firstStatus, leader, nodes, colour) +
-            cutLinksText(connectivity, members) +
+            (hasOutdatedPeer(statuses) ? "" : cutLinksText(connectivity, members)) +
             largestText(largest) +
             (isShort && first !== undefined ? await largestTopicsText(first) : "") +
             fullText(full) +

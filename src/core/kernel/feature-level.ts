@@ -18,7 +18,8 @@ export function isServed(level: number): boolean {
 
 /** What the operator of a cluster below {@link BASE_LEVEL} can do. */
 export const WAYS_FORWARD =
-  "Stop all nodes and start them all on 0.8.0 or later, or first roll to 0.7.0 and release the hold, or restore a backup";
+  "Return any upgraded node to its former executable, roll to 0.7.0 and release the hold. " +
+  "Or take a backup, stop all nodes and start them all on 0.8.0 or later. Or restore a backup";
 
 /**
  * What this release's level adds to the base level. Other code names the capability that it needs, and never a number

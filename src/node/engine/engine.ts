@@ -91,7 +91,7 @@ export class Engine implements PeerEvents, GroupDependencies {
   readonly progress: AppliedPositions;
   readonly memory: MemoryReports;
   readonly features: FeatureLevels;
-  private readonly heldPeers: HeldPeers;
+  readonly heldPeers: HeldPeers;
   readonly turns: TurnWatch;
   readonly ticks: TickSchedule;
   readonly shards: Shards;

@@ -1,4 +1,4 @@
-import { isServed } from "../../core/kernel/feature-level.ts";
+import { BASE_LEVEL, isServed, WAYS_FORWARD } from "../../core/kernel/feature-level.ts";
 import type { Raft } from "../../core/raft/raft.ts";
 import type { ReplicaId } from "../../core/raft/types.ts";
 import type { FeatureLevels } from "./consensus/feature-levels.ts";
@@ -18,13 +18,19 @@ interface ControlReplica {
  * A hold on one node binds the whole cluster, so this node ignores the other peers too, and its files stay as they are.
  */
 export class HeldPeers {
-  private readonly held = new Set<ReplicaId>();
+  /** The level that each holding peer announces. */
+  private readonly held = new Map<ReplicaId, number>();
 
   constructor(
     private readonly control: () => ControlReplica | undefined,
     private readonly features: Pick<FeatureLevels, "heard">,
     private readonly events: Pick<EngineEvents, "peerHeld">,
   ) {}
+
+  /** The peers that keep this node out, with their levels. */
+  get levels(): ReadonlyMap<ReplicaId, number> {
+    return isServed(this.control()?.machine.featureLevel ?? 0) ? new Map() : this.held;
+  }
 
   /** Whether to drop a frame with these messages. A peer announces its level in the first frame of each connection. */
   ignores(peer: ReplicaId, messages: readonly PeerMessage[]): boolean {
@@ -35,7 +41,7 @@ export class HeldPeers {
       if (message.type !== "features") continue;
       if (isServed(message.level)) held.delete(peer);
       else if (!held.has(peer) && !this.hasLoggedBaseLevel()) {
-        held.add(peer);
+        held.set(peer, message.level);
         // This node may already lead, and must not raise the level.
         this.features.heard(peer, message.level);
         this.events.peerHeld?.(peer, message.level);
@@ -55,4 +61,8 @@ export class HeldPeers {
     const { log } = control.raft;
     return isServed(loggedLevel(log, Math.max(log.appliedIndex, log.compacted.index), control.machine.featureLevel));
   }
+}
+
+export function describeHold(nodeId: string, level: number): string {
+  return `${nodeId} holds the cluster at feature level ${level}, and this version needs level ${BASE_LEVEL}. ${WAYS_FORWARD}`;
 }

@@ -2,7 +2,7 @@ import type { VNode } from "preact";
 import { messageOf } from "../../core/kernel/thrown.ts";
 import type { Caller } from "../../library/client/caller.ts";
 import { RawJson } from "../../library/client/json.ts";
-import { asSeen, type Job, jobVerbs } from "../data/items/jobs.ts";
+import { asSeen, type Job, jobVerbs, LET_PARENT_RUN } from "../data/items/jobs.ts";
 import { compactJson } from "../data/json-layout.ts";
 import { visible } from "../format.ts";
 import { Action } from "./actions.tsx";
@@ -58,7 +58,7 @@ export function JobActions({ queue, job }: { queue: string; job: Job }): VNode {
       {job.parent && state !== "active" && state !== "completed" && (
         <Action
           {...shared}
-          label="Remove, and let its parent run"
+          label={LET_PARENT_RUN}
           isDestructive
           consequence="The job is deleted permanently, with its own children. Its parent stops waiting for it, and runs without its result."
           run={async (caller) => {

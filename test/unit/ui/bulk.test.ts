@@ -82,3 +82,11 @@ test("nothing can start after a failed count", async () => {
   };
   expect((await counted(broken, () => {})).run.canStart).toBe(false);
 });
+
+test("the refused removal of a child names the button that removes it anyway", async () => {
+  const caller = { call: () => Promise.reject(new Error("Retry the job, or else confirm with let_parent_run.")) };
+  const remove = jobVerbs("bull:q").find(({ label }) => label === "Remove")!;
+  await expect(remove.one.run(caller as never, { id: "1" } as never)).rejects.toThrow(
+    `confirm with "Remove, and let its parent run" on the job's page.`,
+  );
+});

@@ -21,6 +21,11 @@ function connectedOf({ members }: ClusterStatus): string[] {
   return members.filter((member) => member.connected).map((member) => member.node_id);
 }
 
+/** The nodes then ignore each other on purpose, so a missing link says nothing about the network. */
+export function hasOutdatedPeer(statuses: readonly ClusterStatus[]): boolean {
+  return statuses.some(({ peer_notices: notices = [] }) => notices.some(({ reason }) => reason === "outdated"));
+}
+
 export function cutLinksText(connectivity: Connectivity<string>, members: readonly string[]): string {
   const misses = (node: string, peer: string): boolean => connectivity.reports.get(node)?.includes(peer) === false;
   const lines = connectivity.cutLinks(members).map(([one, other]) => {

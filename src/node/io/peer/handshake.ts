@@ -221,7 +221,10 @@ export function refuseClone(nodeId: string, runsAt: string): Refusal {
 }
 
 function refuseEarlierRelease(nodeId: string): Refusal {
-  return refuse("unknown_protocol", `${nodeId} runs too early a release for a rolling upgrade. ${WAYS_FORWARD}`);
+  return refuse(
+    "unknown_protocol",
+    `${nodeId} runs too early a release. Upgrade it if the other nodes serve. Otherwise: ${WAYS_FORWARD}`,
+  );
 }
 
 function refuseVersion(version: number, self: PeerIdentity): Refusal {

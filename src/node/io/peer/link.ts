@@ -206,7 +206,10 @@ export class OutgoingLink {
   private onWelcome(body: Uint8Array): boolean {
     const greeting = decodeGreeting(body, this.context.self());
     if (greeting === undefined) return false;
-    if (isRefusal(greeting)) this.context.refusals.noteSent(this.member.nodeId, greeting);
+    if (isRefusal(greeting)) {
+      this.context.refusals.noteSent(this.member.nodeId, greeting);
+      if (greeting.code === "unknown_protocol") this.context.notices.outdated(this.member, greeting.sentence);
+    }
     const refusal = isRefusal(greeting) ? greeting : this.events.admit(greeting);
     if (refusal !== true || isRefusal(greeting)) {
       const hasRefusal = refusal !== true && refusal !== undefined;

@@ -101,7 +101,20 @@ export class TcpPeerNetwork implements PeerNetwork {
       processId,
       targetRecord: { incarnation: admitted, positions: options.deps.progressOf?.(replica) ?? [] },
     });
-    this.context = { self, greetingFor, random, resolve, logger, timings, bounds, statistics, tls, refusals, sources };
+    this.context = {
+      self,
+      greetingFor,
+      random,
+      resolve,
+      logger,
+      timings,
+      bounds,
+      statistics,
+      tls,
+      refusals,
+      sources,
+      notices: this.notices,
+    };
     this.listener = new PeerListener(this.context, listen);
   }
 

@@ -4,7 +4,7 @@ import type { PeerMember } from "./options.ts";
 /** Something wrong with a peer that only its handshakes reveal. */
 export interface PeerNotice {
   readonly nodeId: string;
-  readonly reason: "reverted" | "cloned";
+  readonly reason: "reverted" | "cloned" | "outdated";
   /** The cause and the remedy. */
   readonly message: string;
 }
@@ -20,18 +20,28 @@ interface RefusedClone {
  * waits up to five minutes to do so.
  */
 const CLONE_NOTICE_MS = 600_000;
+/** How long the status shows a peer that was refused for its release. While it runs, it is dialed every second. */
+const OUTDATED_NOTICE_MS = 5_000;
 
 /**
  * Keeps the peers that were cloned or whose disk was rolled back, for the status report, because such a process exits
- * and cannot answer for itself.
+ * and cannot answer for itself. Also keeps those that run too early a release.
  */
 export class PeerNotices {
   private readonly reverts = new Map<ReplicaId, PeerNotice>();
   private readonly clones = new Map<ReplicaId, RefusedClone>();
+  private readonly earlier = new Map<ReplicaId, Omit<RefusedClone, "source">>();
 
   get all(): PeerNotice[] {
-    const recent = [...this.clones.values()].filter(({ atMs }) => performance.now() - atMs < CLONE_NOTICE_MS);
+    const recent = [
+      ...this.clones.values().filter(({ atMs }) => performance.now() - atMs < CLONE_NOTICE_MS),
+      ...this.earlier.values().filter(({ atMs }) => performance.now() - atMs < OUTDATED_NOTICE_MS),
+    ];
     return [...this.reverts.values(), ...recent.map(({ notice }) => notice)];
+  }
+
+  outdated({ replica, nodeId }: PeerMember, message: string): void {
+    this.earlier.set(replica, { notice: { nodeId, reason: "outdated", message }, atMs: performance.now() });
   }
 
   reverted({ replica, nodeId }: PeerMember, message: string): void {
@@ -59,11 +69,13 @@ export class PeerNotices {
    * correct data again.
    */
   connected(replica: ReplicaId): void {
+    this.earlier.delete(replica);
     this.reverts.delete(replica);
   }
 
   forget(replica: ReplicaId): void {
     this.reverts.delete(replica);
     this.clones.delete(replica);
+    this.earlier.delete(replica);
   }
 }

@@ -6,6 +6,7 @@ import type { Random } from "../../engine/ports.ts";
 import { limits } from "../../../core/kernel/limits.ts";
 import type { ReplicaId } from "../../../core/raft/types.ts";
 import { nodeLimits } from "../../limits.ts";
+import type { PeerNotices } from "./notices.ts";
 import type { RefusalLog } from "./refusals.ts";
 import type { PeerSources } from "./sources.ts";
 
@@ -259,5 +260,6 @@ export interface PeerContext {
   readonly statistics: PeerStatistics;
   readonly tls: PeerTls | undefined;
   readonly refusals: RefusalLog;
+  readonly notices: Pick<PeerNotices, "outdated">;
   readonly sources: PeerSources;
 }

@@ -204,7 +204,7 @@ class Node implements RunningNode {
       security: this.configuration.security,
       shortDescriptors: this.sockets?.isShort === true ? this.sockets.limit : undefined,
       initialWait: peers.initialWait,
-      peerNotices: peers.network.notices.all,
+      peerNotices: peers.notices,
       queueStore: peers.stores.own,
       queueStoreOf: (replica) => peers.network.queueStoreOf(replica),
     };

@@ -5,6 +5,8 @@ import { type Filter, type Item, type ItemSource, SEARCH_STEP, type Seen, type S
 export type Job = Output<"jobs.search">["jobs"][number];
 type JobFilter = Omit<Input<"jobs.search">, "queue" | "after" | "limit" | "order">;
 
+export const LET_PARENT_RUN = "Remove, and let its parent run";
+
 export const JOB_STATES: Readonly<Record<Job["state"], Omit<State, "state" | "count">>> = {
   waiting: { label: "Waiting", tone: "plain", order: "next to run first" },
   active: { label: "Active", tone: "accent", order: "in the order in which their locks end" },
@@ -63,7 +65,7 @@ export function jobVerbs(queue: string): Verb[] {
     consequence:
       "A removed job is deleted permanently, with its data, result and logs, and with its children in a flow.",
     isDestructive: true,
-    one: { needs: "writer", run: (caller, job) => caller.call("jobs.remove", asSeen(queue, job)) },
+    one: { needs: "writer", run: (caller, job) => caller.call("jobs.remove", asSeen(queue, job)).catch(nameButton) },
     matches: {
       spansStates: true,
       skipReason: "were running or had a running child, were the next job of a scheduler, or had moved meanwhile",
@@ -72,6 +74,13 @@ export function jobVerbs(queue: string): Verb[] {
     },
   };
   return [retry, remove];
+}
+
+/** The node's refusal names a field of the API. */
+function nameButton(error: unknown): never {
+  if (error instanceof Error)
+    error.message = error.message.replace("let_parent_run", `"${LET_PARENT_RUN}" on the job's page`);
+  throw error;
 }
 
 /** The input of an action that the node refuses if the job has changed. The user may be looking at an old row. */

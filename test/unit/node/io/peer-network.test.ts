@@ -380,6 +380,7 @@ describe.each(earlierGreetings())("a peer whose greeting ends after %s", (_, gre
   test("is refused with the ways forward when it is dialed", async () => {
     const { node, peer } = scripted((by) => by.send(frameTypes.welcome, greeting));
     await expectRefusal(node, peer);
+    expect(node.network.notices.all).toMatchObject([{ reason: "outdated" }]);
   });
 });
 

@@ -19,6 +19,8 @@ import { StoreAgreement } from "../../features/queues/store-agreement.ts";
 import { KeyAgreement } from "../../features/sqs/key.ts";
 import { whileRunning } from "../../plumbing/telemetry/logging.ts";
 import { FirstContact } from "./first-contact.ts";
+import { describeHold } from "../../../engine/held-peers.ts";
+import type { PeerNotice } from "../../../io/peer/notices.ts";
 import type { NodeFiles } from "./node-files.ts";
 import { SettingAgreement } from "./setting-agreement.ts";
 
@@ -31,7 +33,7 @@ export interface NodePeersDependencies {
   readonly files: NodeFiles;
   /** Undefined until the node runs. */
   control(): HostedGroups["control"] | undefined;
-  engine(): Pick<Engine, "progress" | "fail"> | undefined;
+  engine(): Pick<Engine, "progress" | "fail" | "heldPeers"> | undefined;
   /** The announced client address. Its port is 0 until the node listens on a port that the system chose. */
   advertised(): HostPort;
   isStopping(): boolean;
@@ -107,8 +109,24 @@ export class NodePeers implements RedisPeers {
     this.network.start(this.firstContact ?? engine);
   }
 
-  /** Says which initial members this node still waits for, if any. */
+  get notices(): PeerNotice[] {
+    const members = this.owner.control()?.followMembers().replicas;
+    const holds = [...(this.owner.engine()?.heldPeers.levels ?? [])].map(([replica, level]): PeerNotice => {
+      const nodeId = members?.get(replica)?.nodeId ?? `replica ${replica}`;
+      return { nodeId, reason: "outdated", message: describeHold(nodeId, level) };
+    });
+    return [...this.network.notices.all, ...holds];
+  }
+
+  /** Says what this node waits for before it can serve at all, if it knows. */
   get initialWait(): string | undefined {
+    if (isServed(this.owner.control()?.machine.featureLevel ?? 0)) return undefined;
+    const outdated = this.notices.find(({ reason }) => reason === "outdated");
+    return outdated === undefined ? this.foundersWait : `waiting, because ${outdated.message}`;
+  }
+
+  /** Says which initial members this node still waits for, if any. */
+  private get foundersWait(): string | undefined {
     const { firstContact } = this;
     if (firstContact?.holdsFrames !== true) return undefined;
     const nodes = this.directory.identity.membership?.facts?.nodes;
@@ -117,9 +135,9 @@ export class NodePeers implements RedisPeers {
     return `waiting for ${names.join(", ")}, because a new cluster starts only once all its initial members run`;
   }
 
-  /** Logs {@link initialWait} if it has changed. Call it regularly. */
+  /** Logs {@link foundersWait} if it has changed. Call it regularly. */
   logInitialWait(): void {
-    const wait = this.initialWait;
+    const wait = this.foundersWait;
     if (wait === undefined || wait === this.loggedWait) return;
     this.loggedWait = wait;
     const remedy = "If this node has lost its data, replace it and start it with --join";

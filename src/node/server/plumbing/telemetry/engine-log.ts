@@ -7,7 +7,7 @@ import { unreachable } from "../../../../core/kernel/assert.ts";
 import { CONTROL_GROUP, type ReplicaId } from "../../../../core/raft/types.ts";
 import type { BaseConfiguration } from "../base/configuration.ts";
 import { TurnWarnings } from "./logging.ts";
-import { BASE_LEVEL, WAYS_FORWARD } from "../../../../core/kernel/feature-level.ts";
+import { describeHold } from "../../../engine/held-peers.ts";
 
 /**
  * Long engine turns are not logged for this long after the start, because they are normal while the JIT compiler warms
@@ -29,8 +29,7 @@ export function loggedEvents(
       log.info({ group, index }, `group ${group} is repaired: its log has every entry that this node acknowledged`),
     peerHeld(peer, level) {
       const name = nodeIdOf(peer) ?? `replica ${peer}`;
-      const cause = `${name} holds the cluster at feature level ${level}, and this version needs level ${BASE_LEVEL}`;
-      log.error({ peer: name, level }, `${cause}, so this node takes no part. ${WAYS_FORWARD}.`);
+      log.error({ peer: name, level }, `this node takes no part, because ${describeHold(name, level)}`);
     },
     snapshotEvent: (group, event) => logSnapshotEvent(log, group, event),
     diskChanged: (state, refusal) => logDisk(log, directory, state, refusal),

@@ -65,7 +65,8 @@ describe("a restored machine", () => {
       const random = new Prng(seed);
       const bounds = random.chance(0.5) ? tight : limits;
       const log = logOfLevel(seed, ENTRIES);
-      const cut = random.int(log.length);
+      // The first entry raises the level, and no snapshot is written before it.
+      const cut = 1 + random.int(log.length - 1);
       const original = applyAll(new ControlMachine(bounds), log.slice(0, cut));
       const content = contentOf(original);
       const fresh = restoreInto(new ControlMachine(bounds), content, 1 + random.int(content.length + 1));

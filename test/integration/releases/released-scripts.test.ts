@@ -28,6 +28,10 @@ async function tour(program: Program, hasTokens: boolean) {
   // The tour reads the ledger's first entry. With tokens, the audit log's anchor would race the tour's own entry for it.
   const hasEntry = async () => (await cluster.client("node2").call("GET", "/pbft/log/1")).status === 200;
   if (hasTokens) await eventually(hasEntry, { what: "the first anchor" });
+  // A new cluster's leader records the members' incarnations a moment after they are ready.
+  const knowsAll = async () =>
+    Object.keys((await cluster.client("node2").cluster()).body.incarnations ?? {}).length === 3;
+  await eventually(knowsAll, { what: "all incarnations" });
   const replies = await script.tourOf(cluster.url("node2"), document, cluster.adminToken);
   const page = await (await fetch(`${cluster.url("node2")}/metrics`)).text();
   return {

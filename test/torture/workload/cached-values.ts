@@ -4,6 +4,8 @@ import { cached } from "./names.ts";
 
 /** Shorter than most pauses, and than the time until a node is excluded. */
 const GIVE_UP_MS = 400;
+/** A node can drop a write only once it has read the close of its socket, which a starved machine delays. */
+const CLOSE_MS = 100;
 /** The most attempts at the later change, and the most keys that a client keeps reading. */
 const ATTEMPTS = 8;
 const WATCHED = 12;
@@ -39,6 +41,7 @@ export async function giveUpAndRecover(client: TortureClient): Promise<void> {
   const key = `own-${client.name}-${keys.length}`;
   if ((await client.send("cache.write", { key, data: client.fresh() }, impatient)).outcome === "unknown") {
     keys.push(key);
+    await Bun.sleep(CLOSE_MS);
     const deletes = client.prng.chance(0.5);
     for (let attempt = 1; attempt <= ATTEMPTS && !client.stopping; attempt++) {
       const patience = { abortAfterMs: attempt * GIVE_UP_MS };

@@ -29,8 +29,10 @@ async function tour(program: Program, hasTokens: boolean) {
   const hasEntry = async () => (await cluster.client("node2").call("GET", "/pbft/log/1")).status === 200;
   if (hasTokens) await eventually(hasEntry, { what: "the first anchor" });
   // A new cluster's leader records the members' incarnations a moment after they are ready.
-  const knowsAll = async () =>
-    Object.keys((await cluster.client("node2").cluster()).body.incarnations ?? {}).length === 3;
+  const knowsAll = async () => {
+    const { body } = await cluster.client("node2").call<{ incarnations: object }>("GET", "/cluster?detail=all");
+    return Object.keys(body.incarnations).length === 3;
+  };
   await eventually(knowsAll, { what: "all incarnations" });
   const replies = await script.tourOf(cluster.url("node2"), document, cluster.adminToken);
   const page = await (await fetch(`${cluster.url("node2")}/metrics`)).text();

@@ -24,6 +24,7 @@ import { queueRouter } from "./queues.ts";
 import { rateLimitRouter } from "./rate-limits.ts";
 import { registry } from "./registry.ts";
 import { sqsPath, sqsRouter } from "./sqs.ts";
+import { storeRouter } from "./stores.ts";
 import { tokenRouter } from "./tokens.ts";
 import { topicRouter } from "./topics.ts";
 
@@ -88,6 +89,7 @@ function routersOf(front: Front, deps: ApplicationDependencies): Router[] {
     queueRouter(front),
     jobRouter(front),
     topicRouter(front),
+    storeRouter(front),
     cache && cacheRouter(front, cache),
     rateLimitRouter(front),
     ledgerRouter(front),

@@ -7,6 +7,7 @@ import { lockRoutes } from "./locks.ts";
 import { ledgerRoutes } from "./pbft.ts";
 import { queueRoutes } from "./queues.ts";
 import { rateLimitRoutes } from "./rate-limits.ts";
+import { storeRoutes } from "./stores.ts";
 import { tokenRoutes } from "./tokens.ts";
 import { topicRoutes } from "./topics.ts";
 
@@ -16,6 +17,7 @@ const all = [
   ...queueRoutes,
   ...jobRoutes,
   ...topicRoutes,
+  ...storeRoutes,
   ...cacheRoutes,
   ...rateLimitRoutes,
   ...ledgerRoutes,

@@ -27,6 +27,7 @@ const FILES = {
   locks: /^(locks|semaphores|sessions|fences)\./,
   queues: /^(queues|schedules|jobs)\./,
   topics: /^topics\./,
+  stores: /^stores\./,
   cache: /^(cache|rateLimits)\./,
   ledger: /^ledger\./,
   cluster: /^(cluster|node|tokens)\./,

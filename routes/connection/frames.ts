@@ -49,7 +49,7 @@ interface ScannedFrame {
  * Guesses whether a frame has bodies, because plain `JSON.parse` is faster for a frame without any. A wrong guess costs
  * only time: if the pattern misses a body, the frame is scanned when that request's input is read.
  */
-const LIKELY_BODY = /"data"|"operation"/;
+const LIKELY_BODY = /"data"|"operation"|"stores\.(?:set|transaction|batch)"/;
 const encoder = new TextEncoder();
 
 /** @throws {ProtocolError} */

@@ -79,11 +79,11 @@ export function readQuery(input: RawInput, url: string): void {
 }
 
 /** A payload that is a part of a JSON object. */
-type Member = Extract<Payload, { readonly member: string }>;
+type Member = Extract<Payload, { readonly member: string } | { readonly places: JsonPlaces }>;
 
 /** Refuses a JSON payload in the query string, where it is ambiguous: `?data=1` could be a number or a string. */
 export function refuseInQuery(input: RawInput, payload: Payload): void {
-  if ("content" in payload) return;
+  if ("content" in payload || "places" in payload) return;
   const field = "whole" in payload ? payload.whole : payload.member;
   if (Object.hasOwn(input, field)) throw badField(field, "must be sent in the body, as JSON");
 }
@@ -169,6 +169,7 @@ const knownPlaces = new WeakMap<Payload, JsonPlaces>();
 /** Where an operation's input holds the user's JSON. */
 export function placesOf(payload: Payload | undefined): JsonPlaces | undefined {
   if (payload === undefined || "content" in payload) return undefined;
+  if ("places" in payload) return payload.places;
   let places = knownPlaces.get(payload);
   if (places === undefined) {
     places = { ["whole" in payload ? payload.whole : payload.member]: true };

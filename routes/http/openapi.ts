@@ -102,7 +102,7 @@ export function pathOf({ pattern, segments, tail }: Route): string {
 
 /** The field that is the whole body, if one is. */
 export function bodyFieldOf({ payload }: Operation): string | undefined {
-  if (payload === undefined || "member" in payload) return undefined;
+  if (payload === undefined || "member" in payload || "places" in payload) return undefined;
   return "whole" in payload ? payload.whole : payload.content;
 }
 

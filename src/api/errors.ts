@@ -88,6 +88,12 @@ export const errorCodes = {
     outcome: "definite",
     message: "The message is in flight: drop it after the delivery has ended.",
   },
+  out_of_range: {
+    status: 409,
+    outcome: "definite",
+    message: "The result of the increment would be outside its bounds.",
+  },
+  not_integer: { status: 409, outcome: "definite", message: "The key's value is not an integer." },
   wrong_job_state: { status: 409, outcome: "definite", message: "The job's state does not allow this." },
   not_dead_letter: {
     status: 409,
@@ -403,6 +409,24 @@ const adviceByLimit: Readonly<Record<string, LimitAdvice>> = {
   ),
   maxFilterChanges: persistent(
     `The subscription's filter has changed ${limits.maxFilterChanges} times since its queue last caught up: make room in the queue first.`,
+  ),
+  maxStores: persistent(
+    `The shard has ${limits.maxStores} stores: use fewer stores and tell their keys apart by prefixes.`,
+  ),
+  maxShardStoreKeys: persistent(
+    `The shard's stores have ${limits.maxShardStoreKeys} keys and dedupe ids: delete keys, give them a \`ttl\`, shorten \`dedupe_window\`, or spread them over several stores.`,
+  ),
+  maxShardStoreBytes: persistent(
+    `The shard's stores have ${limits.maxShardStoreBytes} bytes: delete keys, or spread them over several stores.`,
+  ),
+  maxLanes: persistent(
+    `The shard's stores have waiting effects for ${limits.maxLanes} targets: \`mufakat store ls --blocked\` shows the stores whose targets are full.`,
+  ),
+  maxLaneBytes: persistent(
+    `${limits.maxLaneBytes} bytes of the store's effects already wait for this target: \`mufakat store stats STORE\` says why.`,
+  ),
+  maxStoreReadBytes: persistent(
+    `The values of these keys exceed ${limits.maxStoreReadBytes} bytes: read fewer keys at once.`,
   ),
   maxOpenMoves: transient(
     `The shard is moving ${limits.maxOpenMoves} batches of messages to other queues: retry shortly.`,

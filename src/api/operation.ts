@@ -1,6 +1,7 @@
 import type { z } from "zod";
 import type { RankedRole } from "../core/control/roles.ts";
 import type { ErrorCode } from "./errors.ts";
+import type { JsonPlaces } from "./text/json-split.ts";
 
 /**
  * Everything about an API operation that does not depend on a transport. The dispatcher uses it to admit and validate
@@ -56,7 +57,7 @@ export interface Operation<
   readonly attaches?: readonly [input: string, output: string];
 }
 
-export type Subsystem = "locks" | "queues" | "jobs" | "topics" | "cache" | "rate-limits" | "ledger";
+export type Subsystem = "locks" | "queues" | "jobs" | "topics" | "stores" | "cache" | "rate-limits" | "ledger";
 
 /** What a token needs for an operation. */
 export type Access<Fields = never> = Scope<Fields> & {
@@ -64,8 +65,8 @@ export type Access<Fields = never> = Scope<Fields> & {
   readonly role: RankedRole | "none";
   /** A higher role that some inputs need. `what` is the subject of the sentence in the error message. */
   readonly raised?: { readonly role: RankedRole; readonly what: string; readonly when: (input: Fields) => boolean };
-  /** Names in a second subsystem that the grants must cover too. */
-  readonly also?: { readonly scope: Subsystem; readonly names: (input: Fields) => readonly string[] };
+  /** Names in other subsystems that the grants must cover too. */
+  readonly also?: readonly { readonly scope: Subsystem; readonly names: (input: Fields) => readonly string[] }[];
   /** A token with the role `backup` may use the operation too. */
   readonly forBackups?: true;
   /**
@@ -109,6 +110,8 @@ export type Payload<Field extends string = string> =
   | { readonly member: Field }
   /** This member of each element of the array `list` is any JSON. */
   | { readonly list: Field; readonly member: string }
+  /** These members, at any depth, are any JSON. */
+  | { readonly places: JsonPlaces }
   /** This field is bytes of any content type. Over HTTP it is the whole body. */
   | { readonly content: Field };
 

@@ -16,9 +16,9 @@ const Label = z
   .regex(new RegExp(`^[\\w.-]{1,${limits.maxTokenLabelBytes}}$`), { error: labelError });
 
 const Grant = text(limits.maxGrantBytes)
-  .regex(/^(?:(?:locks|queues|jobs|topics|cache|rate-limits):(?:[^*]+\*?|\*)|(?:ledger|near-cache):\*)$/, {
+  .regex(/^(?:(?:locks|queues|jobs|topics|stores|cache|rate-limits):(?:[^*]+\*?|\*)|(?:ledger|near-cache):\*)$/, {
     error:
-      "must be locks:NAME, queues:NAME, jobs:PREFIX:NAME, topics:NAME, cache:NAME, rate-limits:NAME, near-cache:* or ledger:*, where NAME may end in *, such as locks:billing.*",
+      "must be locks:NAME, queues:NAME, jobs:PREFIX:NAME, topics:NAME, stores:NAME, cache:NAME, rate-limits:NAME, near-cache:* or ledger:*, where NAME may end in *, such as locks:billing.*",
   })
   .refine((grant) => !/^jobs:[^:*]+$/.test(grant), {
     error: ({ input }) =>

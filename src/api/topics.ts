@@ -10,10 +10,10 @@ const DEFAULT_PAGE = 100;
 const ofTopic = { scope: "topics", names: ({ topic }: { readonly topic: string }) => [topic] } as const;
 const ofQueue = { scope: "queues", names: ({ queue }: { readonly queue: string }) => [queue] } as const;
 
-const TopicName = Name.regex(/^[^*]*$/, {
+export const TopicName = Name.regex(/^[^*]*$/, {
   error: "must not contain *, because topics have no wildcards: use one topic, and filter its events by key",
 });
-const EventKey = text(limits.maxEventKeyBytes).regex(/^[^*,]*$/, {
+export const EventKey = text(limits.maxEventKeyBytes).regex(/^[^*,]*$/, {
   error: "must not contain * or a comma, because filters use them",
 });
 
@@ -119,7 +119,7 @@ export const subscribeToTopic = operation({
     keys: z.array(z.string()).readonly(),
   }),
   errors: numberedErrors,
-  access: { role: "writer", ...ofTopic, also: ofQueue },
+  access: { role: "writer", ...ofTopic, also: [ofQueue] },
   retry: "request_id",
   overwrites: true,
   audit: false,
@@ -134,7 +134,7 @@ export const unsubscribeFromTopic = operation({
   access: {
     role: "writer",
     ...ofTopic,
-    also: ofQueue,
+    also: [ofQueue],
     raised: { role: "operator", what: "Dropping a subscription's backlog", when: ({ drop_backlog }) => drop_backlog },
   },
   retry: "request_id",

@@ -26,7 +26,7 @@ import {
 
 const DEFAULT_PAGE = 100;
 
-const newJobInputs = {
+export const newJobInputs = {
   ...jobOptionInputs,
   /** The default is `{}`. */
   data: AnyJson.optional(),

@@ -36,6 +36,8 @@ export const capability = {
   retentionRestarts: 18,
   /** Purging, redriving or resuming a queue that does not exist creates no queue. */
   noIdleCreation: 18,
+  /** Stores: shard commands and queries from code 80 on, and deliveries that a transaction has handled. */
+  stores: 18,
 } as const;
 
 /** Whether a group, a cluster or a peer at `level` has the capability. */

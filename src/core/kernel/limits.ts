@@ -275,6 +275,32 @@ export const limits = {
   /** The batches of events that one entry drops, or one read examines (rule D10). */
   maxTopicStep: 1_000,
 
+  /** A store's key, in bytes of UTF-8. */
+  maxStoreKeyBytes: 512,
+  /** The TTL of a store's key, and the window of a transaction's dedupe id, in ms: ten years. */
+  maxStoreTtlMs: 315_360_000_000,
+  /** A transaction's operations, and the bytes of its keys, values, messages, events and jobs together. */
+  maxTransactionOperations: 128,
+  maxTransactionBytes: 750_000,
+  /** The operations of all transactions in one batch. */
+  maxStoreBatchOperations: 1_000,
+  /** The keys in one read or one page of a listing, and the bytes of the values in one read. */
+  maxStoreReadKeys: 1_000,
+  maxStoreReadBytes: 4 * 1024 * 1024,
+  /** Per shard: stores, their keys and dedupe ids together, and their bytes with those of waiting effects. */
+  maxStores: 20_000,
+  maxShardStoreKeys: 10_000_000,
+  maxShardStoreBytes: 16 * 1024 * 1024 * 1024,
+  /** The pairs of a store and a target for which a shard has waiting effects, and the bytes that wait in one pair. */
+  maxLanes: 8_192,
+  maxLaneBytes: 64 * 1024 * 1024,
+  /** The latest changes of a shard's stores that a node keeps in memory for listeners, in bytes. */
+  maxStoreFeedBytes: 8 * 1024 * 1024,
+  /** The keys that one entry expires, and the effects that it delivers (rule D10). */
+  maxStoreStep: 1_000,
+  /** A block of a store's sorted keys is split beyond this size. */
+  keyBlockBytes: 2_048,
+
   /** The TTL of a cached value, in ms. `maxBodyBytes` limits its size. */
   minCacheTtlMs: 1,
   maxCacheTtlMs: 31_536_000_000,

@@ -101,3 +101,15 @@ function decode(source: Uint8Array, start: number, end: number): string | undefi
     throw error;
   }
 }
+
+/**
+ * Compares well-formed texts as their UTF-8 bytes would compare. JavaScript's own order differs, because it puts the
+ * surrogates below the characters from U+E000 to U+FFFF.
+ */
+export function compareUtf8(a: string, b: string): number {
+  const common = Math.min(a.length, b.length);
+  for (let at = 0; at < common; at++) {
+    if (a.charCodeAt(at) !== b.charCodeAt(at)) return (a.codePointAt(at) as number) - (b.codePointAt(at) as number);
+  }
+  return a.length - b.length;
+}

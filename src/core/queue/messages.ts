@@ -155,6 +155,7 @@ export function assignDelivery(message: Message, subscriber: Subscriber | undefi
  * @param delayMs 0 makes it ready immediately
  */
 export function requeue(state: QueueState, message: Message, delayMs: number): void {
+  if (message.isHandled) return acknowledge(state, message);
   if (message.expiresAtMs > 0 && message.expiresAtMs <= state.nowMs) {
     deadLetter(state, message, "expired");
     return;
@@ -179,6 +180,13 @@ function returnToRun(state: QueueState, group: Group, message: Message): void {
   message.queue.records.add(message);
   message.queue.grouped += 1;
   trackExpiry(message);
+}
+
+/** Ends a delivery as a success. */
+export function acknowledge(state: QueueState, message: Message): void {
+  state.touched.add(message.queue);
+  message.queue.counters.acked += 1;
+  removeAcked(state, message);
 }
 
 /** Removes an acked message. */

@@ -91,6 +91,31 @@ export function sendOne(
   return publishOne(state, queue, detached(inTurn, batchLength), wallMs, reason);
 }
 
+/**
+ * Publishes a message that was confirmed earlier, and that waits elsewhere while it is refused. An empty queue accepts
+ * it whatever its size, or it could wait for good.
+ *
+ * @returns the limit that refuses it, if any
+ */
+export function publishAdmitted(
+  state: QueueState,
+  key: string,
+  message: NewMessage,
+  batchLength: number,
+  wallMs: number,
+): string | undefined {
+  const known = state.queues.find(key);
+  const check = (known?.messageCount ?? 0) === 0 ? checkCapacity : checkRoom;
+  const refusal =
+    check(state, [message], known) ??
+    changeQueue(state, key, (queue) => {
+      noteWallTime(state, wallMs);
+      publishOne(state, queue, detached(message, batchLength), wallMs);
+      return undefined;
+    });
+  return refusal?.code === "limit" ? refusal.limit : refusal?.code;
+}
+
 /** Returns a refusal if the messages would exceed a limit of the shard or a bound of the queue (rule U9). */
 function checkRoom(
   state: QueueState,

@@ -35,6 +35,8 @@ class Past {
   subscriber: Subscriber | undefined = undefined;
   /** Set while the message is in flight to an SQS receiver. */
   isWithSqs = false;
+  /** A store's transaction has acked the delivery that is in flight: see `handled.ts`. */
+  isHandled = false;
   /** After a failed SQS delivery, the message is ordered as if this were its number (rule U10). Otherwise 0. */
   place = 0;
   /** After a redrive in a queue with a retention period, the message's `rank`. Otherwise 0, also for a dead letter. */
@@ -146,6 +148,14 @@ export class Message implements Timed, Linked<Message>, Hashed<Message, number> 
 
   set isWithSqs(value: boolean) {
     if (value !== this.past.isWithSqs) this.ownPast().isWithSqs = value;
+  }
+
+  get isHandled(): boolean {
+    return this.past.isHandled;
+  }
+
+  set isHandled(value: boolean) {
+    if (value !== this.past.isHandled) this.ownPast().isHandled = value;
   }
 
   get place(): number {

@@ -4,7 +4,7 @@ import { union, variant } from "../machine/variants.ts";
 import { backOffMs } from "./back-off.ts";
 import { command } from "./command.ts";
 import { type DeliveryId, deliveryId, visibility } from "./fields.ts";
-import { deadLetter, isMoving, removeAcked, requeue } from "./messages.ts";
+import { acknowledge, deadLetter, isMoving, requeue } from "./messages.ts";
 import type { Message } from "./records.ts";
 import { done } from "../tenant/results.ts";
 import { settled } from "./results.ts";
@@ -87,6 +87,7 @@ export function giveBackOne(state: QueueState, message: Message, delayMs: number
 
 /** Fails a delivery whose visibility timeout has expired. */
 export function timeOut(state: QueueState, message: Message): void {
+  if (message.isHandled) return acknowledge(state, message);
   const { queue } = message;
   // The leader reports a webhook's timeout itself. So a visibility timeout means that the leader which sent the request
   // is gone, and does not count as a failure of the message (rule U8).
@@ -113,11 +114,11 @@ export function settleOne(
   if (typeof message === "string") return message;
   const { queue } = message;
   state.touched.add(queue);
+  if (settlement.type === "ack" || (message.isHandled && settlement.type !== "extend")) {
+    acknowledge(state, message);
+    return "done";
+  }
   switch (settlement.type) {
-    case "ack":
-      queue.counters.acked += 1;
-      removeAcked(state, message);
-      return "done";
     case "nack":
       queue.counters.nacked += 1;
       message.reason = settlement.reason ?? message.reason;

@@ -161,6 +161,24 @@ export class Rows<Head, List extends string = string> {
     this.fill(slot, id, head, body);
   }
 
+  /**
+   * Like {@link put}, but a row whose list and score are unchanged keeps its place, which is faster.
+   *
+   * @returns whether the row is new
+   */
+  set(scope: number, id: string, list: List, score: number, head: Head, body?: Uint8Array): boolean {
+    const { order } = this;
+    const line = this.lineOf(scope, list);
+    const known = this.find(scope, id);
+    const slot = known === 0 ? this.slots.add(hashOf(scope, id)) : known;
+    if (known === 0 || order.lines.get(slot) !== line || order.scores.get(slot) !== score) {
+      if (known !== 0) order.remove(slot);
+      this.place(slot, line, score, false);
+    }
+    this.fill(slot, id, head, body);
+    return known === 0;
+  }
+
   /** Like {@link put}, for a key that is known to be new and a head that is encoded already. */
   add(scope: number, id: string, list: List, score: number, head: ByteWriter): void {
     const slot = this.slots.add(hashOf(scope, id));

@@ -2,8 +2,9 @@
  * The state machine of a shard. docs/internals/shards.md explains sharding.
  *
  * `ReplicatedMachine` deduplicates each request. The shard then hands the command to the *tenant* that declares it:
- * the message queues (`../queue`), the jobs (`../jobs`) or the topics (`../topics`). `tenants.ts` lists them, and
- * `../tenant/tenant.ts` defines what a tenant provides. The shard itself keeps what they share (`state.ts`): the pages,
+ * the message queues (`../queue`), the jobs (`../jobs`), the topics (`../topics`) or the stores (`../stores`).
+ * `tenants.ts` lists them, and `../tenant/tenant.ts` defines what a tenant provides.
+ * The shard itself keeps what they share (`state.ts`): the pages,
  * the state hash, and the results by which it answers retries (`request-ids.ts`, `results.ts`).
  *
  * The queues are special in two ways. Only their commands can wait, and their state is made of objects instead of rows,
@@ -25,6 +26,7 @@ import { expire } from "../queue/expiry.ts";
 import { QueueReader } from "../queue/reader.ts";
 import type { QueueState } from "../queue/state.ts";
 import { pageRecords } from "../queue/tenant.ts";
+import type { StoreTable } from "../stores/table.ts";
 import { changes, SHARD_FORMULA } from "../tenant/transitions.ts";
 import type { TopicTable } from "../topics/table.ts";
 import { shardCommands, usesReserve } from "./commands.ts";
@@ -125,6 +127,11 @@ export class ShardMachine extends ReplicatedMachine<ShardTypes, ShardState> {
     return this.state.tables.topics;
   }
 
+  /** Like {@link topics}. */
+  get stores(): StoreTable {
+    return this.state.tables.stores;
+  }
+
   /** Answers as of the last applied entry. @param nowMs the latest known lease time */
   query(query: ShardQuery, nowMs: number): ShardAnswer {
     return answerQuery(this.state, query, nowMs);
@@ -185,7 +192,7 @@ export class ShardMachine extends ReplicatedMachine<ShardTypes, ShardState> {
     return tenants.some((each) => each.countsTime?.(state));
   }
 
-  /** Captures the state for a snapshot (see `StateMachine.freeze`). Jobs and topics are captured copy-on-write. */
+  /** Captures the state for a snapshot (see `StateMachine.freeze`). The rows are captured copy-on-write. */
   freeze(): FrozenState {
     const { state } = this;
     const { pages } = state;

@@ -38,7 +38,7 @@ function formatOf({ shortensReplies }: ShardState): number {
   return shortensReplies ? FORMAT : FORMAT_OF_BASE_LEVEL;
 }
 
-/** The shard's own tables and those of the queues. Jobs and topics follow in the frozen part. */
+/** The shard's own tables and those of the queues. The other tenants follow in the frozen part. */
 function* writeTables(out: BlockWriter, state: ShardState): Pieces<SnapshotPiece> {
   const { queues } = state.tables;
   yield* writeKeys(out, state);

@@ -2,6 +2,7 @@ import { jobTenant } from "../jobs/tenant.ts";
 import { assert } from "../kernel/assert.ts";
 import type { VariantValue } from "../machine/variants.ts";
 import { queueTenant } from "../queue/tenant.ts";
+import { storeTenant } from "../stores/tenant.ts";
 import type { Tenant } from "../tenant/tenant.ts";
 import { topicTenant } from "../topics/tenant.ts";
 import type { ShardState } from "./state.ts";
@@ -14,6 +15,7 @@ const byName = {
   queues: queueTenant,
   jobs: jobTenant,
   topics: topicTenant,
+  stores: storeTenant,
 };
 
 export type TenantName = keyof typeof byName;

@@ -1,6 +1,6 @@
 /*
- * A shard is one Raft group whose state machine (`../shard`) hosts several *tenants*: message queues, jobs and topics.
- * They share the shard's log, clock, pages and state hash, so one entry can change several of them atomically.
+ * A shard is one Raft group whose state machine (`../shard`) hosts several *tenants*: message queues, jobs, topics and
+ * stores. They share the shard's log, clock, pages and state hash, so one entry can change several of them atomically.
  *
  * The shard knows a tenant only through {@link Tenant}. Each tenant's folder has a `tenant.ts` that implements it, and
  * `../shard/tenants.ts` lists them.

@@ -61,6 +61,7 @@ export const changes = {
   released: 59,
   jobBound: 60,
   missed: 61,
+  handled: 62,
   jobs: 64,
 } as const;
 export type Change = (typeof changes)[keyof typeof changes];

@@ -21,7 +21,7 @@ export const NEVER = Number.MAX_SAFE_INTEGER;
 
 export const eventBody = checked(blob, (body) => body.length <= limits.maxEventBytes, "an event is too large");
 /** An event without a key has the empty string as its key. */
-const newEvent = struct({ key: text(0, limits.maxEventKeyBytes), body: eventBody });
+export const newEvent = struct({ key: text(0, limits.maxEventKeyBytes), body: eventBody });
 export const newEvents = list(newEvent, 1, limits.maxPublishMessages);
 export type NewEvent = ValueOf<typeof newEvent>;
 

@@ -3,6 +3,7 @@ import { type ClusterOperations, clusterRoutes } from "./api/cluster.ts";
 import { type LedgerOperations, ledgerRoutes } from "./api/ledger.ts";
 import { type LockOperations, lockRoutes } from "./api/locks.ts";
 import { type QueueOperations, queueRoutes } from "./api/queues.ts";
+import { type StoreOperations, storeRoutes } from "./api/stores.ts";
 import { type TopicOperations, topicRoutes } from "./api/topics.ts";
 import type { Route } from "./transport.ts";
 
@@ -12,6 +13,7 @@ type CertifiedSubmit = { "ledger.submit": { output: Pick<LedgerOperations["ledge
 type Operations = LockOperations &
   QueueOperations &
   TopicOperations &
+  StoreOperations &
   CacheOperations &
   LedgerOperations &
   CertifiedSubmit &
@@ -26,6 +28,7 @@ export const routes: Readonly<Record<OperationName, Route>> = {
   ...lockRoutes,
   ...queueRoutes,
   ...topicRoutes,
+  ...storeRoutes,
   ...cacheRoutes,
   ...ledgerRoutes,
   ...clusterRoutes,

@@ -122,6 +122,41 @@ const stops: readonly (readonly [string, (earlier: Outputs) => Example["input"]]
   ["topics.stats", () => ({ topic: "orders" })],
   ["topics.list", () => ({})],
   ["topics.unsubscribe", () => ({ topic: "orders", queue: "billing" })],
+  ["stores.set", () => ({ store: "shop", key: "order:42", value: { state: "placed" }, if_version: "none" })],
+  ["stores.increment", () => ({ store: "shop", key: "stock:lamp", by: 10 })],
+  ["stores.get", () => ({ store: "shop", key: "order:42" })],
+  ["stores.read", () => ({ store: "shop", keys: ["order:42", "order:43"] })],
+  [
+    "stores.transaction",
+    () => ({
+      store: "shop",
+      dedupe_id: "payment-7",
+      operations: [
+        { op: "set", key: "order:42", value: { state: "paid" } },
+        { op: "increment", key: "stock:lamp", by: -1, min: 0 },
+        { op: "publish_event", topic: "feed", data: { id: 42 } },
+      ],
+    }),
+  ],
+  [
+    "stores.batch",
+    () => ({
+      store: "shop",
+      transactions: [
+        { operations: [{ op: "set", key: "flag:sale", value: true }] },
+        { operations: [{ op: "delete", key: "order:42", if_version: "none" }] },
+      ],
+    }),
+  ],
+  ["stores.list", () => ({ store: "shop", prefix: "order:" })],
+  [
+    "stores.changes",
+    ({ "stores.set": set }) => ({ store: "shop", after: (set?.output as { version?: string } | undefined)?.version }),
+  ],
+  ["stores.delete", () => ({ store: "shop", key: "flag:sale" })],
+  ["stores.stats", () => ({ store: "shop" })],
+  ["stores.names", () => ({})],
+  ["stores.drop", () => ({ store: "shop" })],
   ["jobs.execute", () => failingJob("mail", "welcome", "no such address")],
   ["jobs.ask", () => queryInput({ type: "state", queue: "mail", id: "1" })],
   ["jobs.list", () => ({})],

@@ -35,6 +35,10 @@ import { SearchPacer } from "../../../src/node/server/plumbing/search/pacer.ts";
 import { jobOperations } from "../../../src/node/server/features/jobs/operations.ts";
 import { spaceOperations } from "../../../src/node/server/features/jobs/space-operations.ts";
 import { eventOperations, topicOperations } from "../../../src/node/server/features/topics/operations.ts";
+import { readOperations, viewOperations } from "../../../src/node/server/features/stores/reads.ts";
+import { StoreShards } from "../../../src/node/server/features/stores/store-shards.ts";
+import { writeOperations } from "../../../src/node/server/features/stores/writes.ts";
+import { WaitingReader } from "../../../src/node/server/plumbing/shards/waiting-reader.ts";
 import { TopicReader } from "../../../src/node/server/features/topics/reader.ts";
 import { TopicShards } from "../../../src/node/server/features/topics/topic-shards.ts";
 import { LocalShard } from "../queues/local-shard.ts";
@@ -92,6 +96,14 @@ export function runOver({ group, queues, cache, ledger, tokens }: Backends, ...m
       for (const operations of [eventOperations, topicOperations]) {
         operations(register, { shards: () => topics, reader, counters, admit() {}, wallMs: Date.now });
       }
+      const stores = {
+        shards: new StoreShards([shard]),
+        reader: new WaitingReader(systemClock),
+        counters: { transactions: { committed: 0, duplicate: 0, failed: 0, limit: 0 }, keysRead: 0, gaps: 0 },
+      };
+      writeOperations(register, { ...stores, hasTargets: true, refusalOfNewData: () => undefined, wallMs: Date.now });
+      readOperations(register, stores);
+      viewOperations(register, stores.shards);
       if (cache !== undefined) cacheOperations(register, cache, nodeId);
       if (cache !== undefined)
         trackingOperations(register, cache, tracksNothing, { hits: 0 }, new SlowClients(systemClock));

@@ -41,6 +41,8 @@ const RELEASED = 32;
 const MISSED = 64;
 /** The message's `redrivenAs` follows the flags. Needs `capability.retentionRestarts`. */
 const REDRIVEN = 128;
+/** A transaction has acked the delivery. Needs `capability.stores`. */
+const HANDLED = 256;
 
 /** Writes a message without its `state`, which is implied by the snapshot section that holds the message. */
 export function* writeStoredMessage(out: BlockWriter, message: Message): Pieces {
@@ -59,7 +61,8 @@ export function* writeStoredMessage(out: BlockWriter, message: Message): Pieces 
   const flags =
     (group === undefined ? 0 : GROUPED) | (reason === undefined ? 0 : WITH_REASON) | (misses > 0 ? MISSED : 0);
   const sqsFlags = (isWithSqs ? WITH_SQS : 0) | (place > 0 ? RELEASED : 0) | (redrivenAs > 0 ? REDRIVEN : 0);
-  bytes.varint(flags | sqsFlags | (isSuspect ? SUSPECT : 0) | (body instanceof PagedBody ? PAGED : 0));
+  const deliveryFlags = (isSuspect ? SUSPECT : 0) | (message.isHandled ? HANDLED : 0);
+  bytes.varint(flags | sqsFlags | deliveryFlags | (body instanceof PagedBody ? PAGED : 0));
   if (place > 0) bytes.varint(place);
   if (misses > 0) bytes.varint(misses);
   if (redrivenAs > 0) bytes.varint(redrivenAs);
@@ -75,7 +78,8 @@ function knownFlags(input: BlockReader, { featureLevel }: QueueState): number {
   const redriven = supports(featureLevel, capability.retentionRestarts) ? REDRIVEN : 0;
   const sqsFlags = (shardHas(input, "sqsReceivers") ? WITH_SQS | RELEASED : 0) | redriven;
   const laterFlags = (shardHas(input, "workers") ? SUSPECT : 0) | (shardHas(input, "pagedBodies") ? PAGED : 0);
-  return GROUPED | WITH_REASON | sqsFlags | laterFlags | (shardHas(input, "misses") ? MISSED : 0);
+  const handled = supports(featureLevel, capability.stores) ? HANDLED : 0;
+  return GROUPED | WITH_REASON | handled | sqsFlags | laterFlags | (shardHas(input, "misses") ? MISSED : 0);
 }
 
 function readPagedBody(bytes: ByteReader, queue: Queue): PagedBody {
@@ -123,6 +127,8 @@ export function* readStoredMessage(
   message.misses = misses;
   message.isSuspect = (flags & SUSPECT) !== 0;
   message.isWithSqs = (flags & WITH_SQS) !== 0;
+  message.isHandled = (flags & HANDLED) !== 0;
+  demand(!message.isHandled || where === "in_flight", "a handled message is not in flight");
   message.place = place;
   message.redrivenAs = redrivenAs;
   message.nonce = nonce;

@@ -17,6 +17,7 @@ import { openRedisHealth } from "../plumbing/redis/redis-health.ts";
 import type { Subsystem } from "../plumbing/subsystem/subsystem.ts";
 import { type MonitorContext, type MonitorSubsystem, openMonitor } from "../features/monitor/open.ts";
 import { openTimeSeries } from "../features/monitor/time-series/open.ts";
+import { openStores } from "../features/stores/open.ts";
 import { openTopics } from "../features/topics/open.ts";
 
 /**
@@ -50,6 +51,7 @@ export class Subsystems {
     const queues = this.add(openQueues(onMajorityTime, shards));
     this.add(openJobs(onMajorityTime, shards));
     this.add(openTopics(onMajorityTime, shards, queues));
+    this.add(openStores(onMajorityTime, shards));
     this.add(openPush(context, shards, queues));
     const cache = this.add(openCache(context));
     this.add(openRateLimits(context, cache.host));

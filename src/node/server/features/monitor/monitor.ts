@@ -38,6 +38,7 @@ const SUBSYSTEMS: Readonly<Record<Access["scope"], RouteCounts["subsystem"] | un
   queues: "queues",
   jobs: "queues",
   topics: "queues",
+  stores: "queues",
   cache: "cache",
   "rate-limits": "rate-limits",
   ledger: "ledger",

@@ -12,22 +12,15 @@ import {
   subscriptionsOf,
 } from "../../../../core/topics/subscriptions.ts";
 import type { NodeClock } from "../../../io/clocks.ts";
+import { DeliveryTurns, MAX_PAUSE_MS, type NextStep, paused } from "../../plumbing/shards/delivery-turns.ts";
 import { queryShard, submit } from "../../plumbing/shards/shard-client.ts";
 import type { HostedShard } from "../../plumbing/shards/hosted-shard.ts";
 import type { TopicShards } from "./topic-shards.ts";
 
 /**
- * The most concurrent deliveries to one shard. The limit is per shard, so that a shard that is down does not hold up
- * the others.
- */
-const MAX_DELIVERIES = 8;
-/**
  * The subscriptions' cursors are advanced this long after a delivery, so that one log entry records many deliveries.
  */
 const RECORD_MS = 50;
-/** The minimum and maximum of the exponential backoff for a queue that is full or unreachable. */
-const MIN_PAUSE_MS = 20;
-const MAX_PAUSE_MS = 1_000;
 /** How many subscriptions of deleted queues a shard ends at once. */
 const MAX_ENDINGS = 100;
 const WARN_EVERY_MS = 60_000;
@@ -66,16 +59,10 @@ interface TopicFeeds {
   isRecording: boolean;
 }
 
-/** The subscriptions (`Feed`s) whose queues are in one shard. They take turns to deliver. */
-interface Lane {
-  readonly waiting: Set<Feed>;
-  running: number;
-}
-
 /** Copies events into the subscribed queues, for the topics whose shards this node leads (rule E4). */
 export class Forwarder {
   private readonly topics = new Map<string, TopicFeeds>();
-  private readonly lanes = new Map<HostedShard, Lane>();
+  private readonly turns: DeliveryTurns<Feed>;
   private readonly woken = new Set<string>();
   /** The Raft term in which this node last scanned all subscriptions of each shard. */
   private readonly scannedTerms = new Map<HostedShard, number>();
@@ -83,7 +70,13 @@ export class Forwarder {
   private warnedAtMs = -Infinity;
   private isClosed = false;
 
-  constructor(private readonly deps: ForwarderDependencies) {}
+  constructor(private readonly deps: ForwarderDependencies) {
+    this.turns = new DeliveryTurns(deps.clock, async (feed) => {
+      const next = await this.step(feed).catch((error: unknown) => this.failed(feed, error));
+      this.recordSoon(feed.topic);
+      return next;
+    });
+  }
 
   /** Call this after a log entry has changed the topic. Forwarding starts after the current event loop turn. */
   wake(shard: HostedShard, topic: string): void {
@@ -134,36 +127,16 @@ export class Forwarder {
       feed = { topic, queue, inbox, sent: 0, isBusy: false, wasFull: false, pauseMs: 0 };
       feeds.byQueue.set(queue, feed);
     }
-    if (!feed.isBusy) this.enqueue(feed);
-  }
-
-  private enqueue(feed: Feed): void {
-    const target = this.deps.shards.of(feed.queue);
-    const lane = this.lanes.get(target) ?? { waiting: new Set(), running: 0 };
-    this.lanes.set(target, lane);
+    if (feed.isBusy) return;
     feed.isBusy = true;
-    lane.waiting.add(feed);
-    if (lane.running < MAX_DELIVERIES) void this.serve(lane);
-  }
-
-  private async serve(lane: Lane): Promise<void> {
-    lane.running++;
-    // The loop also visits the feeds that are added to the set while it runs.
-    for (const feed of lane.waiting) {
-      lane.waiting.delete(feed);
-      const next = await this.step(feed).catch((error: unknown) => this.failed(feed, error));
-      if (next === "again") lane.waiting.add(feed);
-      if (next === "pause") this.deps.clock.after(feed.pauseMs, () => this.enqueue(feed));
-      this.recordSoon(feed.topic);
-    }
-    lane.running--;
+    this.turns.add(this.deps.shards.of(queue), feed);
   }
 
   /**
    * Takes the subscription's next step. It clears `isBusy` synchronously when it finds no work, so that no wake-up can
    * be lost in between.
    */
-  private async step(feed: Feed): Promise<"again" | "pause" | "rest"> {
+  private async step(feed: Feed): Promise<NextStep> {
     const { shards, clock } = this.deps;
     const shard = shards.of(feed.topic);
     const { topics } = shard.machine;
@@ -270,9 +243,4 @@ export class Forwarder {
     await Promise.allSettled(closed.map((inbox) => this.deps.shards.removeClosed(inbox, inbox.version)));
     this.ending.delete(shard);
   }
-}
-
-function paused(feed: Feed): "pause" {
-  feed.pauseMs = Math.min(MAX_PAUSE_MS, Math.max(MIN_PAUSE_MS, 2 * feed.pauseMs));
-  return "pause";
 }

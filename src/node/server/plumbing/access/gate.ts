@@ -257,7 +257,9 @@ function inputRefusal({ name: operation, access }: Operation, rights: Rights, in
   for (const name of names?.(input as never) ?? []) {
     if (!rights.allows(scope, name)) return lacksGrant(operation, scope, name);
   }
-  const foreign = also?.names(input as never).find((name) => !rights.allows(also.scope, name));
-  if (also !== undefined && foreign !== undefined) return lacksGrant(operation, also.scope, foreign);
+  for (const other of also ?? []) {
+    const foreign = other.names(input as never).find((name) => !rights.allows(other.scope, name));
+    if (foreign !== undefined) return lacksGrant(operation, other.scope, foreign);
+  }
   return rights.rangesOf(scope).length === 0 ? lacksGrant(operation, scope) : undefined;
 }

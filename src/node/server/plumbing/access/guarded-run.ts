@@ -5,12 +5,20 @@ import { type Operation, waitMsOf } from "../../../../api/operation.ts";
 import { listQueues } from "../../../../api/queues/views.ts";
 import { listSemaphores } from "../../../../api/semaphores.ts";
 import { renewSession } from "../../../../api/sessions.ts";
+import { listStores } from "../../../../api/stores/views.ts";
 import { listTopics } from "../../../../api/topics.ts";
 import { assert } from "../../../../core/kernel/assert.ts";
 import { checkToken, type Refusal, tokenRateExceeded } from "../../../admission.ts";
 import type { Requester, Run, RunContext } from "../handlers/handler.ts";
 import { reportIfAdministrative } from "./acts.ts";
-import { grantedCycle, grantedLocks, grantedQueues, grantedSemaphores, grantedTopics } from "./listings.ts";
+import {
+  grantedCycle,
+  grantedLocks,
+  grantedQueues,
+  grantedSemaphores,
+  grantedStores,
+  grantedTopics,
+} from "./listings.ts";
 import { type Fields, ownInput, ownKey, predatesToken } from "./namespaces.ts";
 import type { AccessObserver } from "./observer.ts";
 import type { Rights } from "../handlers/rights.ts";
@@ -80,6 +88,7 @@ async function runConfined(
     return grantedQueues(run, operation as typeof listQueues, rights, input as never, context);
   }
   if (rights.isRestricted && operation === listTopics) return grantedTopics(run, rights, input as never, context);
+  if (rights.isRestricted && operation === listStores) return grantedStores(run, rights, input as never, context);
   const mayWait = waitMsOf(input) > 0;
   if (mayWait) gate.watches.add(context);
   try {

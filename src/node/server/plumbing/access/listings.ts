@@ -3,6 +3,7 @@ import { listLocks } from "../../../../api/locks.ts";
 import type { OperationInput, OperationOutput } from "../../../../api/operation.ts";
 import { listQueues } from "../../../../api/queues/views.ts";
 import { listSemaphores } from "../../../../api/semaphores.ts";
+import { listStores } from "../../../../api/stores/views.ts";
 import { listTopics } from "../../../../api/topics.ts";
 import type { Run, RunContext } from "../handlers/handler.ts";
 import { covers, type NameRange, type Rights } from "../handlers/rights.ts";
@@ -69,6 +70,19 @@ export async function grantedTopics(
     page.topics.map((each) => [each.topic, each] as const),
   );
   return { ...reply, topics: items.map(([, topic]) => topic) };
+}
+
+export async function grantedStores(
+  run: Run,
+  rights: Rights,
+  input: OperationInput<typeof listStores>,
+  context: RunContext,
+): Promise<OperationOutput<typeof listStores>> {
+  const read = (page: Page) => run(listStores, { ...input, ...page }, context);
+  const { reply, items } = await readRanges(rights.rangesOf("stores"), input, read, (page) =>
+    page.stores.map((each) => [each.store, each] as const),
+  );
+  return { ...reply, stores: items.map(([, store]) => store) };
 }
 
 /**

@@ -15,6 +15,8 @@ const SHARD_BOUNDS = { maxLogCacheBytes: 4 * 1024 * 1024 };
 export interface ShardSubsystem extends Subsystem {
   /** Empty if the queues are in Redis, or the cluster was created without shards. */
   readonly shards: readonly HostedShard[];
+  /** Also if the queues are in Redis, because stores are always embedded. */
+  readonly storeShards: readonly HostedShard[];
   /** Paces the searches of all tenants. */
   readonly pacer: SearchPacer;
 }
@@ -22,7 +24,7 @@ export interface ShardSubsystem extends Subsystem {
 /**
  * Loads each shard's newest state, one shard per step of the generator.
  *
- * @param isUsed false if the queues are in Redis. The node then still replicates its shards
+ * @param isUsed false if the queues are in Redis. The node then still replicates its shards, for the stores
  * @throws {SnapshotFormatError} if this version cannot read a shard's snapshot
  */
 export function* openShards(context: NodeContext, isUsed: boolean): Steps<ShardSubsystem> {
@@ -52,10 +54,12 @@ export function* openShards(context: NodeContext, isUsed: boolean): Steps<ShardS
   } finally {
     if (!isLoaded) close();
   }
-  const shards = isUsed ? [...machines].map(([group, machine]) => hostShard(engine, groups, group, machine)) : [];
+  const storeShards = [...machines].map(([group, machine]) => hostShard(engine, groups, group, machine));
+  const shards = isUsed ? storeShards : [];
   const clockSetter = new ClockSetter(shards);
   return {
     shards,
+    storeShards,
     pacer: new SearchPacer(clock, () => engine.statistics.appliedEntries),
     tick: () => clockSetter.tick(clock.wallMs()),
     close,

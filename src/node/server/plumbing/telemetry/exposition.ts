@@ -90,8 +90,8 @@ export interface Histogram {
   readonly sum: number;
 }
 
-/** Whether the scraper may see the name of a queue, a job queue or a topic, or a cache key. */
-export type MayShow = (name: string, scope?: "jobs" | "topics") => boolean;
+/** Whether the scraper may see the name of a queue, a job queue, a topic or a store, or a cache key. */
+export type MayShow = (name: string, scope?: "jobs" | "topics" | "stores") => boolean;
 
 /** A subsystem's part of a scrape. */
 export interface SubsystemMetrics {

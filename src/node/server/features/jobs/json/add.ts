@@ -12,7 +12,7 @@ export function addOperations(register: Register, open: OpenJobQueue, admit: () 
   register(addJob, async (input, context) => {
     const request = requestOf(addJob, input, context);
     const queue = open(input.queue);
-    const job = toNewJob(queue, input, "data");
+    const job = toNewJob(queue.name, input, queue.clock.wallMs(), "data");
     admit();
     const { ids, after } = await add(queue, [job], request);
     return { queue: queue.key, id: ids[0] ?? "", after };
@@ -21,7 +21,7 @@ export function addOperations(register: Register, open: OpenJobQueue, admit: () 
   register(addJobs, async (input, context) => {
     const request = requestOf(addJobs, input, context);
     const queue = open(input.queue);
-    const jobs = input.jobs.map((job, at) => toNewJob(queue, job, `jobs.${at}.data`));
+    const jobs = input.jobs.map((job, at) => toNewJob(queue.name, job, queue.clock.wallMs(), `jobs.${at}.data`));
     admit();
     return { queue: queue.key, ...(await add(queue, jobs, request)) };
   });
@@ -37,17 +37,20 @@ async function add(queue: JobQueue, jobs: NewJob[], request: JobRequest): Promis
   return { ids, after: String(lastEvent) };
 }
 
-/** @param dataField the field name to report if the job's data is too large */
-function toNewJob(queue: JobQueue, input: NewJobInput, dataField: string): NewJob {
+/**
+ * @param queue the queue's name without its prefix
+ * @param dataField the field name to report if the job's data is too large
+ */
+export function toNewJob(queue: string, input: NewJobInput, timestamp: number, dataField: string): NewJob {
   const { id, delay, deduplication } = input;
   const options = toBullmqOptions(input);
   const job: NewJob = {
-    queue: queue.name,
+    queue,
     id: id ?? "",
     name: input.name,
     data: input.data?.bytes ?? encodeJson({}),
     options: encodeJson({ ...options, jobId: id, delay: delay || undefined, deduplication }),
-    timestamp: queue.clock.wallMs(),
+    timestamp,
     delayMs: delay,
     priority: input.priority,
     lifo: false,

@@ -38,11 +38,26 @@ export function refusingJobQueues(register: Register, shards: readonly QueueShar
   };
 }
 
+/**
+ * Checks the queue of a message that a transaction publishes.
+ *
+ * @returns undefined if the name needs no lookup
+ */
+export function refuseJobQueueAsTarget(
+  shards: readonly QueueShard[],
+  queue: string,
+  field: string,
+  context: RunContext,
+): Promise<void> | undefined {
+  return queue.startsWith(BULL) ? refuseJobQueue(shards, queue, false, context, field) : undefined;
+}
+
 async function refuseJobQueue(
   shards: readonly QueueShard[],
   queue: string,
   isEarly: boolean,
   { requester }: RunContext,
+  field = "queue",
 ): Promise<void> {
   const shardFor = (name: string): QueueShard => shards[shardOf(name, shards.length)] as QueueShard;
   if ((await queryShard(shardFor(queue), { type: "record", queue }, "record")).isUsed) return;
@@ -55,7 +70,7 @@ async function refuseJobQueue(
     if (found?.answer.type !== "queues" || found.answer.queues[0]?.name !== queue) return;
   }
   throw badField(
-    "queue",
+    field,
     `${shownName(queue)} is the name of a job queue, whose workers get no messages. Use the operations of jobs, or ` +
       "another name. To use it for messages as well, first change one of that queue's settings.",
   );

@@ -16,6 +16,7 @@ const PREPARATIONS = [
   [/^queues\.(n?ack|extend)/, "queues.publish", "/queue/prepared"],
   [/^queues\.(n?ack|extend)/, "queues.receive", "/queue/prepared"],
   [/^queues\.(message|drop|redriveMessage)/, "queues.publish", "/queue/mail"],
+  [/^stores\.get/, "stores.set", "/store/shop/keys/order:42"],
   [/^cache\.read/, "cache.write", "/cache/user:7"],
   [/^cache\.(complete|extend)Fill/, "cache.delete", "/cache/prepared"],
   [/^cache\.(complete|extend)Fill/, "cache.beginFill", "/cache-fill/prepared?wait=0"],

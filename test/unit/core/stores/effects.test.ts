@@ -1,0 +1,108 @@
+// Rule S4.
+import { expect, test } from "bun:test";
+import { limits } from "../../../../src/core/kernel/limits.ts";
+import { allLanes, effectsAfter, findLane } from "../../../../src/core/stores/outbox.ts";
+import { messageEffect, publish, StoreHarness } from "./store-harness.ts";
+
+const laneOf = (source: StoreHarness, target: string) =>
+  findLane(source.machine.stores, { store: "s", kind: "queue", target })!;
+
+/** The command with which a new leader would deliver the whole lane. */
+function deliveryOf(source: StoreHarness, target: string) {
+  const lane = laneOf(source, target);
+  const effects = effectsAfter(source.machine.stores, lane, 0, 1_000);
+  return { type: "deliverEffects", source: 1, slot: lane.slot, target, wallMs: source.wallMs, effects } as const;
+}
+
+function forward(source: StoreHarness, into: StoreHarness, target: string): void {
+  const result = into.ask(deliveryOf(source, target));
+  if (result?.type !== "effectsEntered") throw new Error(JSON.stringify(result));
+  const lanes = [{ ...laneOf(source, target), through: result.mark, blockedBy: result.blockedBy }];
+  source.ask({ type: "settleEffects", lanes });
+}
+
+function bound(shard: StoreHarness, queue: string, changes: { maxMessages?: number; maxBytes?: number }): void {
+  expect(shard.ask({ type: "configure", queue, changes })?.type).toBe("configured");
+}
+
+test("a delivery that is repeated, or arrives after its slot was reused, adds nothing", () => {
+  const [source, target] = [new StoreHarness(), new StoreHarness()];
+  source.commit(publish("a", "1"), publish("a", "2"));
+  const late = deliveryOf(source, "a");
+  target.ask(late);
+  forward(source, target, "a");
+  source.commit(publish("b", "3"));
+  expect(laneOf(source, "b").slot).toBe(late.slot);
+  forward(source, target, "b");
+  target.ask(late);
+  expect(target.bodies("a", "ready")).toEqual(["1", "2"]);
+  expect(target.bodies("b", "ready")).toEqual(["3"]);
+  expect(source.machine.stores.rows.rows).toBe(0);
+});
+
+test("a late settlement does not touch the next lane in its slot", () => {
+  const [source, target] = [new StoreHarness(), new StoreHarness()];
+  source.commit(publish("a", "1"));
+  const lanes = [{ ...laneOf(source, "a"), through: Number.MAX_SAFE_INTEGER }];
+  forward(source, target, "a");
+  source.commit(publish("a", "2"));
+  source.ask({ type: "settleEffects", lanes });
+  expect(source.machine.stores.tables.effects.size).toBe(1);
+});
+
+test("a new lane takes the lowest free slot", () => {
+  const [source, target] = [new StoreHarness(), new StoreHarness()];
+  source.commit(...["a", "b", "c", "d", "e"].map((queue) => publish(queue, "1")));
+  for (const queue of ["b", "d"]) forward(source, target, queue);
+  source.commit(...["x", "y", "z"].map((queue) => publish(queue, "1")));
+  expect(allLanes(source.machine.stores).map((lane) => lane.target)).toEqual(["a", "x", "c", "y", "e", "z"]);
+});
+
+test("a full queue blocks its lane, and an effect in the same shard does not overtake those that wait", () => {
+  const shard = new StoreHarness();
+  bound(shard, "q", { maxMessages: 1 });
+  shard.commit(publish("q", "1", true), publish("q", "2", true));
+  forward(shard, shard, "q");
+  expect(laneOf(shard, "q").blockedBy).toBe("queueMaxMessages");
+  bound(shard, "q", { maxMessages: 9 });
+  shard.commit(publish("q", "3", true));
+  expect(shard.bodies("q", "ready")).toEqual(["1"]);
+  forward(shard, shard, "q");
+  expect(shard.bodies("q", "ready")).toEqual(["1", "2", "3"]);
+});
+
+test("an empty queue takes an effect that is larger than its bound", () => {
+  const shard = new StoreHarness();
+  bound(shard, "q", { maxBytes: 2 });
+  shard.commit(publish("q", "12345", true));
+  expect(shard.bodies("q", "ready")).toEqual(["12345"]);
+});
+
+test("a delayed effect does not hold up its group", () => {
+  const [source, target] = [new StoreHarness(), new StoreHarness()];
+  const effects = [
+    messageEffect("timeout", { groupKey: "g", delayMs: 60_000 }),
+    messageEffect("paid", { groupKey: "g" }),
+  ];
+  source.commit(...effects.map((effect) => ({ type: "effect", target: "q", isLocal: false, effect }) as const));
+  forward(source, target, "q");
+  expect(target.bodies("q", "ready")).toEqual(["paid"]);
+});
+
+test("a full lane refuses only the transactions for its target", () => {
+  const shard = new StoreHarness({ ...limits, maxLaneBytes: 10 });
+  shard.commit(publish("a", "1234567890"));
+  expect(shard.commit(publish("b", "1"), publish("a", "1"))).toEqual({
+    type: "limit",
+    limit: "maxLaneBytes",
+    index: 1,
+  });
+  expect(shard.commit(publish("b", "1")).type).toBe("committed");
+});
+
+test("a shard without a free slot refuses only new targets", () => {
+  const shard = new StoreHarness({ ...limits, maxLanes: 2 });
+  expect(shard.commit(publish("a", "1"), publish("b", "1"), publish("c", "1"))).toMatchObject({ limit: "maxLanes" });
+  expect(shard.commit(publish("a", "1"), publish("b", "1"), publish("a", "2")).type).toBe("committed");
+  expect(shard.commit(publish("b", "2")).type).toBe("committed");
+});

@@ -71,7 +71,7 @@ export interface MemoryNode {
   readonly status: () => NodeStatus;
   readonly genesis: string;
   /**
-   * How far the clock may skip in one step: not past the due time of any message, and not so far that a lock's holder
+   * How far the clock may skip in one step: not past the due time of any message or key, and not so far that a lock's holder
    * misses its renewal. The timeouts of idle long polls do not limit it.
    */
   leapMs(): number;
@@ -143,7 +143,8 @@ function leapMsOf(host: AnyGroup): number {
   if (!(machine instanceof ShardMachine)) return halfwayMs(deadlineInMs(host, machine.nextDeadlineMs()));
   // A listener must renew its position before an unused topic expires, just as a lock's holder must renew its lease.
   const topicMs = halfwayMs(deadlineInMs(host, machine.topics.nextDueMs));
-  return Math.min(topicMs, deadlineInMs(host, machine.nextMessageDeadlineMs()));
+  const storeMs = deadlineInMs(host, machine.stores.nextDueMs);
+  return Math.min(topicMs, storeMs, deadlineInMs(host, machine.nextMessageDeadlineMs()));
 }
 
 function halfwayMs(leftMs: number): number {

@@ -1,6 +1,7 @@
 import type { Cluster } from "../library/client/cluster.ts";
 import type { Queue } from "../library/client/queue.ts";
 import type { Job } from "../library/client/queue/delivery.ts";
+import type { Store } from "../library/client/store.ts";
 import type { Topic } from "../library/client/topic.ts";
 import { refuseGenerator } from "../library/client/values.ts";
 
@@ -39,6 +40,11 @@ export class RunningHandlers {
       const topic = openTopic<Data>(...args);
       return { ...topic, listen: async (handler, options) => topic.listen(this.track(topic.name, handler), options) };
     };
+    const openStore = client.store.bind(client);
+    client.store = <Value>(...args: [name: string]): Store<Value> => {
+      const store = openStore<Value>(...args);
+      return { ...store, listen: async (handler, options) => store.listen(this.track(store.name, handler), options) };
+    };
     return client;
   }
 
@@ -53,19 +59,19 @@ export class RunningHandlers {
     };
   }
 
-  /** @typeParam Info a job, or an event, which has no signal */
-  private track<Data, Info extends object>(
+  /** @typeParam Args a worker's handler gets a job as its second argument, and only a job has a signal */
+  private track<Args extends unknown[]>(
     queue: string,
-    handler: (data: Data, info: Info) => unknown,
-  ): (data: Data, info: Info) => unknown {
+    handler: (...args: Args) => unknown,
+  ): (...args: Args) => unknown {
     // Pass an invalid handler on unwrapped, so that the worker refuses it with its usual error.
     if (typeof handler !== "function") return handler;
     refuseGenerator(handler, "The handler");
-    return async (data, info) => {
+    return async (...args) => {
       const end = this.begin(queue);
-      (info as Partial<Job>).signal?.addEventListener("abort", end);
+      (args[1] as Partial<Job> | undefined)?.signal?.addEventListener("abort", end);
       try {
-        return await handler(data, info);
+        return await handler(...args);
       } finally {
         end();
       }

@@ -88,7 +88,7 @@ const CLOSE_GRACE_MS = 250;
 /** Once the client is closing, a call that waits, for example for a lock, is aborted after this long. */
 export const CLOSING_WAIT_MS = 1_000;
 /** The fields that name what an operation works on. */
-const SUBJECTS = ["topic", "queue", "lock_name", "semaphore", "resource", "key"];
+const SUBJECTS = ["store", "topic", "queue", "lock_name", "semaphore", "resource", "key"];
 
 /**
  * Runs operations on a cluster for the locks, queues, cache and ledger of the client. {@link Nodes} chooses the node
@@ -226,8 +226,8 @@ export class Caller {
     const { signal, idempotencyKey, onWaiting, attemptMs = Infinity, retryMs = Infinity } = options;
     const route = options.route ?? routeOf(name, options);
     let input: Fields = given ?? {};
-    // With a topic, `key` is an event's key. It is not a cache key, and must not choose the node.
-    const key = input["topic"] === undefined ? (input["key"] ?? options.key) : undefined;
+    // With a topic or a store, `key` is not a cache key, and must not choose the node.
+    const key = (input["topic"] ?? input["store"]) === undefined ? (input["key"] ?? options.key) : undefined;
     const waitMs = waitOf(route, input);
     const startMs = clock.monotonicMs();
     const budgetMs = waitMs + inRange("timeoutMs", options.timeoutMs ?? this.timeoutMs, 1, limits.maxRetryMs);
@@ -395,8 +395,8 @@ function isOfBullmq(name: OperationName, route: Route): boolean {
 }
 
 /** The name that determines a call's shard. For a job queue that is its prefix, which defaults to BullMQ's. */
-function shardKeyOf(route: Route, { topic, queue, key_prefix: prefix }: Fields): unknown {
-  if (topic !== undefined) return topic;
+function shardKeyOf(route: Route, { store, topic, queue, key_prefix: prefix }: Fields): unknown {
+  if ((store ?? topic) !== undefined) return store ?? topic;
   if (typeof queue !== "string" || !isJsonJobRoute(route)) return queue ?? prefix;
   return queue.includes(":") ? queue.slice(0, queue.lastIndexOf(":")) : "bull";
 }

@@ -12,6 +12,7 @@ import { type Input, type OperationName, type Output, routes } from "./operation
 import { type OptionReaders, readClosingOptions, readOptions, requestOptions } from "./options.ts";
 import { type QueueMethods, queueMethods } from "./queue.ts";
 import { type RateLimitMethods, rateLimitMethods } from "./rate-limit.ts";
+import { type StoreMethods, storeMethods } from "./store.ts";
 import { type TopicMethods, topicMethods } from "./topic.ts";
 import type { Route } from "./transport.ts";
 import { readFlag, readHook, readLimit, readNumber, readText } from "./values.ts";
@@ -23,6 +24,7 @@ export interface Cluster
     QueueMethods,
     JobQueueMethods,
     TopicMethods,
+    StoreMethods,
     CacheMethods,
     RateLimitMethods,
     LedgerMethods,
@@ -65,7 +67,7 @@ export interface Cluster
   call<Name extends OperationName>(name: Name, input: Input<Name>, options?: CallOptions): Promise<Output<Name>>;
 
   /**
-   * Stops the workers and listeners, finishes the publishes and invalidations, releases the locks and disconnects.
+   * Stops the workers and listeners, finishes the publishes, writes and invalidations, releases the locks and disconnects.
    * Calls that are waiting, for example for a lock, fail with `closed` within a second. Other calls keep working until
    * the client disconnects.
    *
@@ -93,6 +95,7 @@ export function clusterOver(caller: Caller, nearCache?: NearCacheOptions): Clust
     ...queueMethods(caller),
     ...jobQueueMethods(caller),
     ...topicMethods(caller),
+    ...storeMethods(caller),
     ...cacheMethods(caller, nearCache),
     ...rateLimitMethods(() => caller),
     ...ledgerMethods(caller),

@@ -36,6 +36,10 @@ export type { AddedJob, JobInfo, JobQueue, JobResultOptions, JobSearchOptions, J
 export type { BatchJob, JobOptions } from "./job-queue/job-options.ts";
 export type { BatchEvent, Topic, TopicSettings, TopicStats } from "./topic.ts";
 export type { Gap, Listener, ListenOptions, TopicEvent } from "./topic/listener.ts";
+export type { Store, StoreEntry, StoreListOptions, StoreStats } from "./store.ts";
+export type { StoreChange, StoreListener, StoreListenOptions } from "./store/listener.ts";
+export type { StoreDeleteOptions, StoreIncrementOptions, StoreSetOptions } from "./store/operations.ts";
+export type { Acknowledgeable, Committed, Transaction, TransactionOptions } from "./store/transaction.ts";
 export type { CacheDeleteOptions, CacheEntry, CacheKey, CacheSetOptions } from "./cache.ts";
 export type { NearCacheOptions, NearCacheStats } from "./near-cache.ts";
 export type { Loader } from "./cache/fill.ts";

@@ -20,6 +20,7 @@ const HANDLES: readonly PropertyKey[] = [
   "queue",
   "jobQueue",
   "topic",
+  "store",
   "cache",
   "cacheNamespace",
   "semaphore",

@@ -4,10 +4,10 @@ import { MufakatError } from "./errors.ts";
 import type { Input, Output } from "./operations.ts";
 import { type OptionReaders, readOptions, requestOptions, refuseOptions } from "./options.ts";
 import { type Fields, fieldsOf, nameOrGiven } from "./queue.ts";
-import { seconds, split } from "./queue/messages.ts";
+import { eventInput, seconds, split } from "./queue/messages.ts";
 import { type Destination, Publisher } from "./queue/publisher.ts";
+import { SharedReads } from "./shared-reads.ts";
 import { type EventHandler, listen, type Listener, type ListenOptions } from "./topic/listener.ts";
-import { SharedReads } from "./topic/shared-reads.ts";
 import {
   keepAsGiven,
   readForHandle,
@@ -149,7 +149,7 @@ type EventDestination = Destination<BatchEvent<unknown>, EventInput, { position:
 interface Shared {
   readonly caller: Caller;
   readonly publisher: Publisher<BatchEvent<unknown>, EventInput, { position: number }>;
-  readonly reads: SharedReads;
+  readonly reads: SharedReads<"topics.read">;
 }
 
 /** All events of a topic count as one ordering group, so a later event cannot overtake the retry of an earlier one. */
@@ -168,7 +168,11 @@ const listenOptions: OptionReaders<ListenOptions> = {
 };
 
 export function topicMethods(caller: Caller): TopicMethods {
-  const shared = { caller, publisher: new Publisher(caller, destinationOf(caller)), reads: new SharedReads(caller) };
+  const shared = {
+    caller,
+    publisher: new Publisher(caller, destinationOf(caller)),
+    reads: new SharedReads(caller, "topics.read"),
+  };
   return {
     topic(name, extra?: unknown) {
       refuseOptions("topic", extra);
@@ -178,13 +182,13 @@ export function topicMethods(caller: Caller): TopicMethods {
 }
 
 function destinationOf(caller: Caller): EventDestination {
-  const inputOf = ({ data, key }: BatchEvent<unknown>) => {
-    if (data === undefined) throw new MufakatError("bad_request", "An event needs data.");
-    return { data: caller.stringify(data), key };
-  };
   return {
     kind: "topic",
-    split: (events) => split(events.map(inputOf), ({ key = "" }) => key),
+    split: (events) =>
+      split(
+        events.map((event) => eventInput(caller, event)),
+        ({ key = "" }) => key,
+      ),
     groupsOf: () => ONE_GROUP,
     async send(topic, events, options) {
       const { positions } = await caller.call("topics.publishBatch", { topic, events }, options);

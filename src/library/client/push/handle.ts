@@ -140,6 +140,7 @@ function jobOf(headers: Headers, raw: string, signal: AbortSignal): PushedJob {
     priority: number(names.priority),
     publishedAtMs: number(names.publishedAtMs),
     raw,
+    ackToken: headers.get(names.ackToken) ?? "",
     signal,
     stopSignal: signal,
   };

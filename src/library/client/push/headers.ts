@@ -7,6 +7,7 @@ export const pushHeaders = {
   group: "mufakat-group",
   priority: "mufakat-priority",
   publishedAtMs: "mufakat-published-at-ms",
+  ackToken: "mufakat-ack-token",
   timeoutMs: "mufakat-timeout-ms",
   /** `deadLetter` and `retryInMs` are response headers. */
   deadLetter: "mufakat-dead-letter",

@@ -16,6 +16,8 @@ export interface Job {
   readonly publishedAtMs: number;
   /** The message's JSON, exactly as it was published. */
   readonly raw: string;
+  /** Identifies this delivery, for a store's transaction in another process. `ack` also takes the job itself. */
+  readonly ackToken: string;
   /** Aborts with `delivery_lost` or `job_timeout` before the cluster can deliver the message to another worker. */
   readonly signal: AbortSignal;
   /**
@@ -62,6 +64,12 @@ export class Delivery {
   data: unknown;
   /** Set if the message fails on its own, independently of the rest of its batch. */
   failure: Thrown | undefined;
+  /** A store's transaction has acked the message, so the cluster removes it however the delivery ends (rule S3). */
+  isHandled = false;
+  /** The commit of such a transaction, while it is under way. */
+  commit: Promise<unknown> | undefined;
+  /** The error of such a transaction that found the delivery ended. */
+  staleCommit: MufakatError | undefined;
   /** When its batch starts even if it is not full, on the monotonic clock. */
   batchDueMs = 0;
   readonly job: Job;
@@ -140,6 +148,15 @@ export class DeliveredJob implements Job {
     this.priority = message.priority;
     this.publishedAtMs = message.published_at_ms;
     this.raw = message.data.text;
+  }
+
+  /** @returns undefined unless a worker of this copy of the library has made the job */
+  static deliveryOf(job: unknown): Delivery | undefined {
+    return typeof job === "object" && job !== null && #delivery in job ? job.#delivery : undefined;
+  }
+
+  get ackToken(): string {
+    return this.#delivery.message.ack_token;
   }
 
   get signal(): AbortSignal {

@@ -41,6 +41,10 @@ export class HeldDeliveries {
 
   lose(delivery: Delivery, why: string): void {
     if (delivery.loss !== undefined) return;
+    if (delivery.isHandled) {
+      const message = `The delivery of message ${delivery.job.id} of queue ${this.queue} has ended after its commit: ${why}.`;
+      return delivery.abort(new MufakatError("aborted", message));
+    }
     const message = `Message ${delivery.job.id} of queue ${this.queue} may be delivered again: ${why}.`;
     delivery.abort(new MufakatError("delivery_lost", message));
     this.report(delivery.loss, delivery.job);

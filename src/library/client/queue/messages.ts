@@ -1,4 +1,5 @@
 import { limits } from "../api/limits.ts";
+import { MAX_PART_BYTES, type Part } from "../batcher.ts";
 import type { Caller } from "../caller.ts";
 import { inRange, MufakatError } from "../errors.ts";
 import { byteLength, type RawJson } from "../json.ts";
@@ -40,19 +41,10 @@ export interface Published {
 
 type MessageInput = Input<"queues.publishBatch">["messages"][number];
 
-/** Messages or events that fit in one request. */
-export interface Part<Wire> {
-  readonly messages: Wire[];
-  /** An upper bound on their size in the request. */
-  bytes: number;
-}
-
-/** The most bytes of messages in one request. It leaves room for the queue's name and the request id. */
-const MAX_PART_BYTES = limits.maxBodyBytes - 4096;
 /** An upper bound on the bytes of the field names and numbers of one message. */
 const FIELD_BYTES = 128;
 
-export function fits(messages: number, bytes: number): boolean {
+function fits(messages: number, bytes: number): boolean {
   return messages <= limits.maxPublishMessages && bytes <= MAX_PART_BYTES;
 }
 
@@ -73,6 +65,14 @@ export function messageInput(caller: Caller, data: unknown, options: MessageOpti
   };
 }
 
+export function eventInput(
+  caller: Caller,
+  { data, key }: { readonly data: unknown; readonly key?: string | undefined },
+) {
+  if (data === undefined) throw new MufakatError("bad_request", "An event needs data.");
+  return { data: caller.stringify(data), key };
+}
+
 /** Splits the items at the limits of a request. @param textOf the other fields that have text of any length */
 export function split<Wire extends { readonly data: RawJson }>(
   items: readonly Wire[],
@@ -86,10 +86,10 @@ export function split<Wire extends { readonly data: RawJson }>(
       throw new MufakatError("too_large", `The message takes ${bytes} bytes: the limit is ${MAX_PART_BYTES}.`);
     }
     const last = parts.at(-1);
-    if (last !== undefined && fits(last.messages.length + 1, last.bytes + bytes)) {
-      last.messages.push(item);
+    if (last !== undefined && fits(last.items.length + 1, last.bytes + bytes)) {
+      last.items.push(item);
       last.bytes += bytes;
-    } else parts.push({ messages: [item], bytes });
+    } else parts.push({ items: [item], bytes });
   }
   return parts;
 }

@@ -280,7 +280,7 @@ export class Subscription {
       if (!this.held.all.delete(delivery)) return;
       // The cluster also calls an ack stale if it repeats one that succeeded. Before the delivery's deadline, a repeat
       // is the only possible cause, so the delivery counts as acked.
-      const isAcked = (results[at] ?? "acknowledged") === "acknowledged";
+      const isAcked = delivery.isHandled || (results[at] ?? "acknowledged") === "acknowledged";
       if (isAcked || delivery.ageMs(instant(this.caller.clock)) < delivery.safeMs) this.options.onAcked(delivery);
       else this.held.lose(delivery, "its ack was not confirmed in time");
     });

@@ -245,7 +245,9 @@ export class QueueWorker<Data> implements Worker {
       if (stopTimer !== undefined && this.limitTimers.delete(stopTimer)) stopTimer();
       if (first.state !== "running") return;
       this.running--;
-      for (const delivery of deliveries) this.finish(delivery, cluster, delivery.failure ?? thrown);
+      const stale = deliveries.find(({ staleCommit, isHandled }) => staleCommit !== undefined && !isHandled);
+      if (stale !== undefined) this.held.lose(stale, "its delivery had ended before its transaction");
+      for (const delivery of deliveries) this.finish(delivery, cluster, delivery.failure ?? thrown, stale?.staleCommit);
       this.advance();
     };
     this.running++;
@@ -262,6 +264,8 @@ export class QueueWorker<Data> implements Worker {
         first.data = caller.parse(first.message.data);
         await (handler as Handler<Data>)(first.data as Data, first.job);
       } else await this.batching.call(handler, deliveries);
+      // If the handler has not awaited its transaction, the worker's ack could overtake it and make it fail.
+      for (const { commit } of deliveries) if (commit !== undefined) await commit;
     } catch (error) {
       return end({ error });
     }
@@ -281,24 +285,33 @@ export class QueueWorker<Data> implements Worker {
     if (!isExcused) this.report(error, job);
   }
 
-  /** Acks, nacks or returns the message. @param cluster aborts when its cluster is replaced */
-  private finish(delivery: Delivery, cluster: AbortSignal, thrown: Thrown | undefined): void {
+  /**
+   * Acks, nacks or returns the message.
+   *
+   * @param cluster aborts when its cluster is replaced
+   * @param staleCommit the error of a transaction that found one of the handler's deliveries ended. It is no failure of
+   * the others.
+   */
+  private finish(delivery: Delivery, cluster: AbortSignal, thrown?: Thrown, staleCommit?: MufakatError): void {
     const { loss } = delivery;
-    if (thrown === undefined && !this.isCutOff) {
-      delivery.state = "succeeded";
-      if (!cluster.aborted) this.subscription.ack(delivery);
-      return;
-    }
+    if (thrown === undefined && !this.isCutOff) return this.ack(delivery, cluster);
     delivery.state = "failed";
     const error = thrown?.error;
     const { reason, isAbort, isFinal, delay } = toHandlerFailure(error, this.options.signal);
     const isStopped = isAbort === true && this.state !== "working";
     const isReported = loss !== undefined && error === loss;
-    if (thrown !== undefined && !isStopped && !isReported) this.report(error, delivery.job);
-    const fields = isStopped || this.isCutOff ? { unstarted: true } : { reason, delay, dead_letter: isFinal };
+    const isExcused = isStopped || (staleCommit !== undefined && error === staleCommit);
+    if (thrown !== undefined && !isExcused && !isReported) this.report(error, delivery.job);
+    if (delivery.isHandled) return this.ack(delivery, cluster);
+    const fields = isExcused || this.isCutOff ? { unstarted: true } : { reason, delay, dead_letter: isFinal };
     const input = { ack_tokens: tokensOf([delivery]), ...fields };
     delivery.nackAgain = () => void this.nack(delivery, input, error, cluster, STOP_ATTEMPT_MS);
     void this.nack(delivery, input, error, cluster);
+  }
+
+  private ack(delivery: Delivery, cluster: AbortSignal): void {
+    delivery.state = "succeeded";
+    if (!cluster.aborted) this.subscription.ack(delivery);
   }
 
   private async nack(

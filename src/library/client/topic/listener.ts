@@ -1,12 +1,10 @@
-import { messageOf } from "../../../core/kernel/thrown.ts";
-import { onAbort } from "../abort.ts";
 import type { Caller, RequestOptions } from "../caller.ts";
-import { sleep } from "../clock.ts";
 import { bindContext } from "../context.ts";
 import { closedError, MufakatError } from "../errors.ts";
-import { readClosingOptions } from "../options.ts";
-import { failureWarning, warn } from "../warnings.ts";
-import type { Page, SharedReads } from "./shared-reads.ts";
+import type { Output } from "../operations.ts";
+import { PollingListener } from "../polling-listener.ts";
+import type { SharedReads } from "../shared-reads.ts";
+import { warn } from "../warnings.ts";
 
 export interface TopicEvent {
   /** Increases from event to event, but not by one. Pass it as `after` to continue with the next event. */
@@ -71,14 +69,12 @@ export interface ListenRequest<Data> extends Omit<ListenOptions, "after" | "keys
   readonly key: string | undefined;
 }
 
-/** The pause after a read has failed with all its retries. */
-const PAUSE_MS = 1_000;
-const warnOfFailure = failureWarning();
+type Page = Output<"topics.read">;
 
 /** Resolves once the listener has a position, so that it gets every event that is published afterwards (rule E2). */
 export async function listen<Data>(
   caller: Caller,
-  reads: SharedReads,
+  reads: SharedReads<"topics.read">,
   request: ListenRequest<Data>,
 ): Promise<Listener> {
   const { topic, key, after, signal, timeoutMs } = request;
@@ -91,44 +87,24 @@ export async function listen<Data>(
   return new TopicListener(caller, reads, bound, first);
 }
 
-class TopicListener<Data> implements Listener {
+class TopicListener<Data> extends PollingListener implements Listener {
   position: number;
   readonly closed: Promise<void>;
-  private readonly stop = new AbortController();
 
   constructor(
-    private readonly caller: Caller,
-    private readonly reads: SharedReads,
+    caller: Caller,
+    private readonly reads: SharedReads<"topics.read">,
     private readonly request: ListenRequest<Data>,
     first: Page,
   ) {
-    const { after, signal } = request;
+    super(caller, "topic", request.onError);
+    const { after } = request;
     this.position = typeof after === "number" ? after : (first.events[0]?.position ?? first.next + 1) - 1;
-    const closer = (): Promise<void> => this.close().then(() => this.closed);
-    caller.closers.workers.add(closer);
-    const stopListening = onAbort(signal, () => this.stop.abort());
-    if (signal?.aborted) this.stop.abort();
-    // Nothing catches a rejection here, so that the process does not keep running with a dead listener.
-    this.closed = this.run(first).finally(() => {
-      this.stop.abort();
-      stopListening();
-      caller.closers.workers.delete(closer);
-    });
-  }
-
-  readonly close = async (given: object = {}): Promise<void> => {
-    readClosingOptions("listener.close", given, {});
-    this.stop.abort();
-  };
-
-  [Symbol.asyncDispose](): Promise<void> {
-    return this.close();
+    this.closed = this.start(request.signal, () => this.run(first));
   }
 
   private async run(first: Page): Promise<void> {
     const { signal } = this.stop;
-    // The handler may use the listener, so `listen` must return first.
-    await new Promise<void>((resolve) => this.caller.clock.defer(resolve));
     for (let page: Page | undefined = first; page !== undefined && !signal.aborted;) {
       // Fetch the next page while this one is being handled.
       const next = this.readAfter(page.next);
@@ -149,20 +125,9 @@ class TopicListener<Data> implements Listener {
     }
   }
 
-  /** Retries through any outage. @returns undefined once the listener is closed */
-  private async readAfter(position: number): Promise<Page | undefined> {
+  private readAfter(after: number): Promise<Page | undefined> {
     const { topic, key } = this.request;
-    const { signal } = this.stop;
-    while (!signal.aborted) {
-      try {
-        return await this.reads.read(topic, key, position, signal);
-      } catch (error) {
-        if (signal.aborted || (error instanceof MufakatError && error.code === "closed")) break;
-        void this.reportOutage(error);
-        await sleep(this.caller.clock, PAUSE_MS, signal).catch(() => {});
-      }
-    }
-    return undefined;
+    return this.persist((signal) => this.reads.read({ topic, key, after }, signal));
   }
 
   /** @returns whether the listener goes on behind the gap */
@@ -195,15 +160,5 @@ class TopicListener<Data> implements Listener {
     else if (isClosed) warn(`the last handler of a closed listener of topic ${JSON.stringify(topic)} failed:`, error);
     else throw error;
     return !isClosed;
-  }
-
-  private async reportOutage(error: unknown): Promise<void> {
-    const { onError } = this.request;
-    try {
-      if (onError === undefined) warnOfFailure("a listener of a topic waits for the cluster", error);
-      else await onError(error);
-    } catch (failure) {
-      warn(`a listener's onError failed: ${messageOf(failure)}`);
-    }
   }
 }

@@ -12,6 +12,7 @@ import type {
   Queue,
   RateLimit,
   Semaphore,
+  Store,
   Topic,
 } from "../../../../src/library/client/index.ts";
 import { connect, handlePush, RawJson, RetryLaterError, verifyReceipt } from "../../../../src/library/client/index.ts";
@@ -44,6 +45,7 @@ const ofCluster: Calls<Cluster> = {
   election: undefined,
   queue: undefined,
   topic: undefined,
+  store: undefined,
   jobQueue: undefined,
   cache: undefined,
   cacheNamespace: undefined,
@@ -96,6 +98,20 @@ const ofTopic: Calls<Topic> = {
   configure: (cluster, options) => cluster.topic("t").configure({ retentionMs: 1_000 }, options),
   stats: (cluster, options) => cluster.topic("t").stats(options),
 };
+const ofStore: Calls<Store> = {
+  get: (cluster, options) => cluster.store("s").get("k", options),
+  read: (cluster, options) => cluster.store("s").read("k", options),
+  readMany: (cluster, options) => cluster.store("s").readMany(["k"], options),
+  set: (cluster, options) => cluster.store("s").set("k", 1, options),
+  delete: (cluster, options) => cluster.store("s").delete("k", options),
+  increment: (cluster, options) => cluster.store("s").increment("k", 1, options),
+  update: (cluster, options) => cluster.store("s").update("k", () => 1, options),
+  list: (cluster, options) => first(cluster.store("s").list(options)),
+  listen: (cluster, options, handler) => cluster.store("s").listen(handler, options),
+  transaction: (cluster, options) => cluster.store("s").transaction().set("k", 1).commit(options),
+  stats: (cluster, options) => cluster.store("s").stats(options),
+  drop: (cluster, options) => cluster.store("s").drop(options),
+};
 const ofJobQueue: Calls<JobQueue> = {
   add: (cluster, options) => cluster.jobQueue("q").add("n", 1, options),
   addBatch: (cluster, options) => cluster.jobQueue("q").addBatch([{ name: "n", data: 1 }], options),
@@ -134,6 +150,12 @@ const others: Record<string, Call> = {
   "worker.stop": (cluster, options, handler) => cluster.queue("q").work(handler).stop(options),
   "a message of publishBatch": (cluster, options) => cluster.queue("q").publishBatch([{ data: 1, ...options }]),
   "an event of publishBatch": (cluster, options) => cluster.topic("t").publishBatch([{ data: 1, ...options }]),
+  "a transaction": (cluster, options) => cluster.store("s").transaction(options).set("k", 1).commit(),
+  "transaction.set": (cluster, options) => cluster.store("s").transaction().set("k", 1, options).commit(),
+  "transaction.delete": (cluster, options) => cluster.store("s").transaction().delete("k", options).commit(),
+  "transaction.increment": (cluster, options) => cluster.store("s").transaction().increment("k", 1, options).commit(),
+  "transaction.publish": (cluster, options) => cluster.store("s").transaction().publish("q", 1, options).commit(),
+  "transaction.add": (cluster, options) => cluster.store("s").transaction().add("q", "n", 1, options).commit(),
   "a job of addBatch": (cluster, options) => cluster.jobQueue("q").addBatch([{ name: "n", data: 1, ...options }]),
   "a job's backoff": (cluster, options) => cluster.jobQueue("q").add("n", 1, { backoff: { delayMs: 1, ...options } }),
   "a lock of lockAll": (cluster, options) => cluster.lockAll([{ name: "l", ...options }]),
@@ -161,6 +183,7 @@ const tables = {
   election: ofElection,
   queue: ofQueue,
   topic: ofTopic,
+  store: ofStore,
   jobQueue: ofJobQueue,
   cache: ofCache,
   namespace: ofNamespace,
@@ -270,6 +293,7 @@ describe("an argument in place of the options", () => {
     ["queue"],
     ["jobQueue"],
     ["topic"],
+    ["store"],
     ["cache"],
     ["cacheNamespace"],
     ["election"],
@@ -286,7 +310,7 @@ describe("an argument in place of the options", () => {
 });
 
 describe("a method that is passed as a callback", () => {
-  test.each(["queue", "jobQueue", "topic", "cache", "cacheNamespace", "election"] as const)(
+  test.each(["queue", "jobQueue", "topic", "store", "cache", "cacheNamespace", "election"] as const)(
     "%s maps names",
     (method) => {
       const make = scripted({ a: "ok", b: "ok", c: "ok" }).cluster[method] as (name: string) => unknown;
@@ -302,6 +326,9 @@ describe("a method that is passed as a callback", () => {
     ["topic", "publishBatch", [{ data: 1 }]],
     ["topic", "subscribe", "q"],
     ["topic", "unsubscribe", "q"],
+    ["store", "get", "k"],
+    ["store", "read", "k"],
+    ["store", "delete", "k"],
     ["jobQueue", "addBatch", [{ name: "n", data: 1 }]],
     ["jobQueue", "get", "1"],
     ["jobQueue", "result", "1"],

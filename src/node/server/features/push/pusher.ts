@@ -7,7 +7,6 @@ import { deferPush, missPush, type PushView, reportPush, takePush } from "../../
 import type { TakenMessage } from "../../../../core/queue/results.ts";
 import { isRetry, slotsForRetries } from "../../../../core/queue/retries.ts";
 import { giveBack, settle } from "../../../../core/queue/settle.ts";
-import { idOf } from "../queues/embedded/shard-messages.ts";
 import { submit } from "../../plumbing/shards/shard-client.ts";
 import type { HostedShard } from "../../plumbing/shards/hosted-shard.ts";
 import { randomNonce } from "../../plumbing/base/random-id.ts";
@@ -252,7 +251,7 @@ export class Pusher {
   private async send(taken: TakenMessage, startByMs: number): Promise<void> {
     const { deps, builder, troubles } = this;
     const span = deps.tracer?.startCall("queues.push");
-    const request = builder.build(idOf(this.shard, taken.message), taken, startByMs, span?.traceparent);
+    const request = builder.build(this.shard, taken, startByMs, span?.traceparent);
     const fromMs = deps.clock.monotonicMs();
     const begun = troubles.begin(taken.message, this.shard.machine.queues.missesOf(taken.message), fromMs);
     this.count(1, taken.body.length);

@@ -1,12 +1,10 @@
-import { onAbort } from "../abort.ts";
-import { limits } from "../api/limits.ts";
-import type { Caller } from "../caller.ts";
-import { abortError } from "../errors.ts";
-import type { Output } from "../operations.ts";
+import { onAbort } from "./abort.ts";
+import { limits } from "./api/limits.ts";
+import type { Caller } from "./caller.ts";
+import { abortError } from "./errors.ts";
+import type { Input, Output } from "./operations.ts";
 
-export type Page = Output<"topics.read">;
-
-interface SharedRead {
+interface SharedRead<Page> {
   readonly page: Promise<Page>;
   readonly withdrawal: AbortController;
   listeners: number;
@@ -16,16 +14,19 @@ interface SharedRead {
  * Merges the reads of a client's listeners that wait at the same position into one request. Listeners that keep up
  * reach the same position with their next event, and a slow one falls behind without holding up the others.
  */
-export class SharedReads {
-  private readonly reads = new Map<string, SharedRead>();
+export class SharedReads<Name extends "topics.read" | "stores.changes"> {
+  private readonly reads = new Map<string, SharedRead<Output<Name>>>();
 
-  constructor(private readonly caller: Caller) {}
+  constructor(
+    private readonly caller: Caller,
+    private readonly operation: Name,
+  ) {}
 
-  /** Waits for the events after a position. @throws {MufakatError} */
-  read(topic: string, key: string | undefined, after: number, signal: AbortSignal): Promise<Page> {
+  /** Waits for the events or changes after a position. @throws {MufakatError} */
+  read(input: Input<Name>, signal: AbortSignal): Promise<Output<Name>> {
     if (signal.aborted) return Promise.reject(abortError(signal));
-    const id = JSON.stringify([topic, key, after]);
-    const read = this.reads.get(id) ?? this.start(id, topic, key, after);
+    const id = JSON.stringify(input);
+    const read = this.reads.get(id) ?? this.start(id, input);
     read.listeners++;
     return new Promise((resolve, reject) => {
       const stopListening = onAbort(signal, () => {
@@ -38,10 +39,10 @@ export class SharedReads {
     });
   }
 
-  private start(id: string, topic: string, key: string | undefined, after: number): SharedRead {
+  private start(id: string, given: Input<Name>): SharedRead<Output<Name>> {
     const withdrawal = new AbortController();
-    const input = { topic, key, after, wait: limits.maxListenStepMs / 1000 };
-    const page = this.caller.call("topics.read", input, { signal: withdrawal.signal });
+    const input = { ...given, wait: limits.maxListenStepMs / 1000 };
+    const page = this.caller.call(this.operation, input, { signal: withdrawal.signal });
     const read = { page: page.finally(() => this.forget(id, withdrawal)), withdrawal, listeners: 0 };
     this.reads.set(id, read);
     return read;

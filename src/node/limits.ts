@@ -163,6 +163,8 @@ export const nodeLimits = {
   drainReserveBytes: 128 * 1024 * 1024,
   /** The size below which memory pressure does not shrink the cache. */
   minCacheBytes: 4 * 1024 * 1024,
+  /** The recently used pages of stores that a node keeps in memory, if a sixteenth of its budget is not less. */
+  maxPageCacheBytes: 512 * 1024 * 1024,
   /** A request of at most this many bytes does not wait behind large ones for memory. */
   smallRequestBytes: 4096,
   /**

@@ -132,6 +132,7 @@ const shared: Record<string, readonly string[]> = {
   "src/core/queue/message-attributes.ts": ["api", "cli"],
   "src/core/queue/queue-settings.ts": ["api", "cli"],
   "src/core/raft/group-generation.ts": ["cli", "topics"],
+  "src/core/rows/page-cache.ts": ["shard", "server"],
   "src/core/wal/age-form.ts": ["cli"],
   "src/core/wal/backup-error.ts": ["cli"],
   "src/library/limits.ts": ["bullmq", "keyv", "next", "socket-io", "testing"],

@@ -296,7 +296,7 @@ export const limits = {
   maxLaneBytes: 64 * 1024 * 1024,
   /** The latest changes of a shard's stores that a node keeps in memory for listeners, in bytes. */
   maxStoreFeedBytes: 8 * 1024 * 1024,
-  /** The keys that one entry expires, and the effects that it delivers (rule D10). */
+  /** The dedupe ids that one entry expires, and the effects that it delivers (rule D10). */
   maxStoreStep: 1_000,
   /** A block of a store's sorted keys is split beyond this size. */
   keyBlockBytes: 2_048,

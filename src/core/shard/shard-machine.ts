@@ -26,6 +26,7 @@ import { expire } from "../queue/expiry.ts";
 import { QueueReader } from "../queue/reader.ts";
 import type { QueueState } from "../queue/state.ts";
 import { pageRecords } from "../queue/tenant.ts";
+import { PageCache } from "../rows/page-cache.ts";
 import type { StoreTable } from "../stores/table.ts";
 import { changes, SHARD_FORMULA } from "../tenant/transitions.ts";
 import type { TopicTable } from "../topics/table.ts";
@@ -84,12 +85,16 @@ export class ShardMachine extends ReplicatedMachine<ShardTypes, ShardState> {
   /** The state being restored. Its pages must be released if the restore is abandoned. */
   private restoring: ShardState | undefined;
 
-  /** @param newPages creates the store for long backlogs; each state has its own */
+  /**
+   * @param newPages creates the store for long backlogs; each state has its own
+   * @param pageCache has the stores' recently used pages, and may be shared with other shards
+   */
   constructor(
     private readonly bounds: ShardLimits = limits,
     private readonly newPages: () => PageStore = () => new MemoryPages(),
+    private readonly pageCache: PageCache = new PageCache(),
   ) {
-    super(rules, new ShardState(bounds, newPages()));
+    super(rules, new ShardState(bounds, newPages(), pageCache));
   }
 
   /** Sets the function that gets, after each log entry, the names that the tenant's `takeChanges` reports. */
@@ -220,7 +225,11 @@ export class ShardMachine extends ReplicatedMachine<ShardTypes, ShardState> {
   restore(kept?: KeptPages): BlockRestoration {
     this.restoring?.pages.close();
     const pages = this.newPages();
-    this.restoring = new ShardState(this.bounds, kept === undefined ? pages : new PagesOverSnapshot(kept, pages));
+    this.restoring = new ShardState(
+      this.bounds,
+      kept === undefined ? pages : new PagesOverSnapshot(kept, pages),
+      this.pageCache,
+    );
     return this.restoreInto(this.restoring, (previous) => {
       previous.pages.close();
       this.restoring = undefined;
@@ -277,7 +286,7 @@ export class ShardMachine extends ReplicatedMachine<ShardTypes, ShardState> {
   reset(): void {
     this.close();
     this.restoring = undefined;
-    this.state = new ShardState(this.bounds, this.newPages());
+    this.state = new ShardState(this.bounds, this.newPages(), this.pageCache);
   }
 
   /** Releases the page stores. */

@@ -6,6 +6,7 @@ import type { SnapshotPage } from "../kernel/snapshot-pages.ts";
 import { KeyTable } from "../machine/deduplication.ts";
 import { MachineState, type MachineTypes } from "../machine/state.ts";
 import type { DeliveryBatch, Receiver } from "../queue/records.ts";
+import { PageCache } from "../rows/page-cache.ts";
 import type { Tenant } from "../tenant/tenant.ts";
 import { type Change, changes } from "../tenant/transitions.ts";
 import type { OwnShardCommand } from "./commands.ts";
@@ -59,6 +60,7 @@ export class ShardState extends MachineState<ShardTypes> implements JobTableDepe
   constructor(
     readonly limits: ShardLimits,
     pages: PageStore,
+    readonly pageCache: PageCache = new PageCache(),
   ) {
     super();
     this.pages = new PinnedPages(pages);

@@ -6,6 +6,9 @@ import type { StoreHost, StoreTable } from "./table.ts";
 /** Dedupe ids are swept at multiples of this, so that those of one second need one log entry. */
 const ID_SWEEP_STEP_MS = 1_000;
 
+/** Removing a key can read two pages and rewrites a block, so it counts as this many dedupe ids. */
+const KEY_WORK = 4;
+
 export function idSweepTimeMs(deadlineMs: number): number {
   return Math.min(NEVER, Math.ceil(deadlineMs / ID_SWEEP_STEP_MS) * ID_SWEEP_STEP_MS);
 }
@@ -18,7 +21,7 @@ export function expireStores(shard: StoreHost): void {
     const due = stores.first({ scope: 0, list: "all", maxScore: shard.nowMs });
     if (due === undefined) break;
     const scope = due.head;
-    budget -= 1 + expireKeys(shard, due.id, scope, budget);
+    budget -= 1 + KEY_WORK * expireKeys(shard, due.id, scope, Math.ceil(budget / KEY_WORK));
     budget -= ids.deleteFirst({ scope, list: "all", maxScore: shard.nowMs }, Math.max(0, budget));
     if (forgetIfEmpty(table, due.id, scope)) continue;
     const dueMs = Math.min(keys.firstScore({ scope }) ?? NEVER, idSweepTimeMs(ids.firstScore({ scope }) ?? NEVER));

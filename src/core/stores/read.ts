@@ -55,13 +55,14 @@ export function listEntries(
   let examined = 0;
   let bytes = 0;
   let last: string | undefined;
+  const lastMissedBytes = table.pages.missedBytes + limits.maxSearchStepBytes;
   for (const key of table.index.keys(scope, isReverse ? end : start, isReverse)) {
     if (key === after) continue;
     if (isReverse ? compareUtf8(key, start) < 0 : end !== undefined && compareUtf8(key, end) >= 0) break;
-    // Expired keys count as examined, so that a page's work is bounded (rule D10).
+    // Expired keys and reads from the disk count too, so that a page's work is bounded (rule D10).
     const isFull =
       entries.length === limit || examined === limits.maxStoreReadKeys || bytes >= limits.maxSearchStepBytes;
-    if (isFull) return { entries, next: last };
+    if (isFull || (examined > 0 && table.pages.missedBytes >= lastMissedBytes)) return { entries, next: last };
     const entry = readEntry(table, scope, key, nowMs, withValues);
     if (entry.version !== ABSENT) entries.push(entry);
     examined += 1;

@@ -20,6 +20,7 @@ import type { SnapshotPiece } from "../kernel/snapshot-pages.ts";
 import type { Steps } from "../kernel/steps.ts";
 import { blob, name, optional, string, struct, type ValueOf, varint } from "../machine/fields.ts";
 import type { QueueState } from "../queue/state.ts";
+import { CachedPages, type PageCache } from "../rows/page-cache.ts";
 import { RowStore, type StoreDependencies } from "../rows/row-store.ts";
 import type { Shard } from "../tenant/tenant.ts";
 import type { TopicTable } from "../topics/table.ts";
@@ -35,7 +36,14 @@ export interface StoreTableDependencies extends StoreDependencies {
     Readonly<Record<keyof Pick<typeof limits, StoreLimit | Tuning>, number>>;
   /** The lease time of the entry that is being applied. */
   readonly nowMs: number;
+  readonly pageCache: PageCache;
 }
+
+/**
+ * The stores' pages are a little smaller than others. A page ends with the value that fills it, and with this room a page
+ * of heads still fits into one block of the node's file of pages.
+ */
+const PAGE_FRACTION = 7 / 8;
 
 export type StoreHost = Shard<{
   readonly stores: StoreTable;
@@ -81,6 +89,7 @@ function declareTables(rows: RowStore) {
 }
 
 export class StoreTable {
+  readonly pages: CachedPages;
   readonly rows: RowStore;
   readonly tables: ReturnType<typeof declareTables>;
   readonly index: KeyIndex;
@@ -91,7 +100,9 @@ export class StoreTable {
   readonly filledSlots = new Set<number>();
 
   constructor(readonly deps: StoreTableDependencies) {
-    this.rows = new RowStore(deps);
+    const pageBytes = Math.ceil(deps.limits.pageBytes * PAGE_FRACTION);
+    this.pages = new CachedPages(deps, deps.pageCache, { ...deps.limits, pageBytes });
+    this.rows = new RowStore(this.pages);
     this.tables = declareTables(this.rows);
     this.index = new KeyIndex(this.tables.blocks, deps.limits.keyBlockBytes);
     this.feed = new ChangeFeed(deps.limits.maxStoreFeedBytes);

@@ -9,7 +9,7 @@ import { openJobs } from "../features/jobs/open.ts";
 import { type LedgerContext, type LedgerSubsystem, openLedger } from "../features/ledger/open.ts";
 import { openLocks } from "../features/locks/open.ts";
 import { openPush, type PushContext } from "../features/push/open.ts";
-import { openShards } from "../plumbing/shards/open.ts";
+import { openShards, type ShardSubsystem } from "../plumbing/shards/open.ts";
 import { openQueues, type QueueContext } from "../features/queues/open.ts";
 import type { QueueStore } from "../features/queues/operations/store.ts";
 import { openRateLimits } from "../features/rate-limits/open.ts";
@@ -29,6 +29,7 @@ export type AssemblyContext = CacheContext & LedgerContext & MonitorContext & Pu
 /** The subsystems that other parts of a node use directly. */
 export interface OpenSubsystems {
   readonly queues: { readonly store: QueueStore };
+  readonly shards: ShardSubsystem;
   readonly cache: CacheSubsystem;
   readonly ledger: LedgerSubsystem;
   readonly dashboard: MonitorSubsystem;
@@ -61,7 +62,7 @@ export class Subsystems {
     this.add(openLastBackup(onMajorityTime));
     this.add(openTimeSeries(context));
     const dashboard = this.add(openMonitor(context, cache, ledger.service));
-    return { queues, cache, ledger, dashboard };
+    return { queues, shards, cache, ledger, dashboard };
   }
 
   add<Opened extends Subsystem>(subsystem: Opened): Opened {

@@ -46,7 +46,7 @@ export function openApplication(
   const { engine, group, groups, gate, log } = context;
   const { advertise, listen, hostNames = [] } = configuration;
   const dial = withPublishedPorts(files.clientPort.dial, configuration, () => group.status().members);
-  const { intake } = subsystems.add(openMemory(context, configuration, cache.host));
+  const { intake } = subsystems.add(openMemory(context, configuration, cache.host, opened.shards.pageCache));
   if (context.directory !== undefined) subsystems.add(openDiskReserve(context, context.directory));
   if (gate !== undefined) subsystems.add(openAudit(configuration, gate, ledger.service, log));
   return {

@@ -4,6 +4,7 @@ import { FilePages } from "../../../io/disk/file-pages.ts";
 import { unreachable } from "../../../../core/kernel/assert.ts";
 import { limits } from "../../../../core/kernel/limits.ts";
 import { ControlMachine } from "../../../../core/control/control-machine.ts";
+import type { PageCache } from "../../../../core/rows/page-cache.ts";
 import { ShardMachine } from "../../../../core/shard/shard-machine.ts";
 import { CONTROL_GROUP, type GroupId } from "../../../../core/raft/types.ts";
 import type { CheckpointDatabases } from "../../../../core/wal/checkpoint-rows.ts";
@@ -47,8 +48,8 @@ export function machineOf(kind: GroupKind, directory?: string): StateMachine<unk
 }
 
 /** Creates a queue machine that pages long backlogs to disk. */
-export function newShardMachine(directory: string): ShardMachine {
-  return new ShardMachine(limits, () => new FilePages(join(directory, `pages-${randomId()}.tmp`)));
+export function newShardMachine(directory: string, pageCache?: PageCache): ShardMachine {
+  return new ShardMachine(limits, () => new FilePages(join(directory, `pages-${randomId()}.tmp`)), pageCache);
 }
 
 /** Creates a queue machine that verifies a snapshot and discards its pages, so it can deliver nothing afterwards. */

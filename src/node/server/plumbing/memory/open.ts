@@ -1,4 +1,5 @@
 import { CONTROL_GROUP } from "../../../../core/raft/types.ts";
+import type { PageCache } from "../../../../core/rows/page-cache.ts";
 import type { CacheHost } from "../../../engine/cache/cache-host.ts";
 import { BackgroundCollector, blockingCollector, GarbageLimit } from "../../../io/garbage-limit.ts";
 import { heapUsage } from "../../../io/process-memory.ts";
@@ -26,6 +27,8 @@ const GROWTH_BYTES_PER_MS = MIB;
 const NEAR_FRACTION = 0.75;
 /** Near its budget, a process collects garbage whenever it has grown by this fraction of the budget. */
 const GROWTH_FRACTION = 1 / 24;
+/** The part of the budget for the recently used pages of stores. */
+const PAGE_CACHE_FRACTION = 1 / 16;
 const MIN_INTERVAL_MS = 10;
 const TICK_MS = 250;
 
@@ -44,9 +47,10 @@ export function openMemory(
   context: MemoryContext,
   configuration: MemoryConfiguration,
   cache: CacheHost,
+  pageCache: PageCache,
 ): MemorySubsystem {
   for (const warning of memoryWarnings(configuration)) context.log.warn({}, warning);
-  const watch = new MemoryWatch(context, budgetBytesOf(configuration), cache);
+  const watch = new MemoryWatch(context, budgetBytesOf(configuration), cache, pageCache);
   const { budget, intake } = watch;
   return {
     intake,
@@ -117,6 +121,7 @@ class MemoryWatch {
     private readonly context: MemoryContext,
     budgetBytes: number,
     private readonly host: CacheHost,
+    private readonly pageCache: PageCache,
   ) {
     this.garbage = new GarbageLimit(this.collector, budgetBytes);
     this.cache = new CacheQuota(host, () => context.clock.monotonicMs());
@@ -125,6 +130,7 @@ class MemoryWatch {
     this.budget = new MemoryBudget(budgetBytes, toProcessMemory(this.collector), this.cache, growthBytes);
     this.intake = new Intake(context.configuration.nodeId, budgetBytes, this.received);
     context.engine.memory.received = this.received;
+    this.sizePageCache();
   }
 
   tick(): void {
@@ -166,6 +172,7 @@ class MemoryWatch {
     const isLoaded = engine.allGroups().some((group) => group.isBuildingSnapshot);
     const { requestBytes } = this;
     budget.check(clock.monotonicMs(), { bytes: copyBytes, isLoaded }, requestBytes);
+    this.sizePageCache();
     intake.follow(budget.pressure, this.host.unsentBytes);
     if (budget.pressure === "tight" || budget.isShort) engine.snapshots.maker.shrink?.();
     const residentBytes = this.collector.residentBytes();
@@ -177,6 +184,13 @@ class MemoryWatch {
     // Set a timer only if a check may be needed before the next tick. An idle node sets none, to avoid the wake-ups.
     if (untilNearMs >= TICK_MS || !(isChanging || requestBytes > 0 || this.isApplying())) return;
     this.timer = setTimeout(() => this.check(), Math.max(MIN_INTERVAL_MS, untilNearMs));
+  }
+
+  /** The stores' pages can be read from the disk again, so they give way before any work is refused. */
+  private sizePageCache(): void {
+    const { pressure, bytes } = this.budget;
+    const isScarce = pressure === "tight" || pressure === "short";
+    this.pageCache.limitTo(isScarce ? 0 : Math.min(bytes * PAGE_CACHE_FRACTION, nodeLimits.maxPageCacheBytes));
   }
 
   /** Whether the node has applied an entry since the last call. */

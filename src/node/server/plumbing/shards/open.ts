@@ -1,5 +1,6 @@
 import type { Steps } from "../../../../core/kernel/steps.ts";
 import type { Configuration, GroupId } from "../../../../core/raft/types.ts";
+import { PageCache } from "../../../../core/rows/page-cache.ts";
 import { ShardMachine } from "../../../../core/shard/shard-machine.ts";
 import { queueProtocol } from "../../../engine/shards/queue-protocol.ts";
 import { newShardMachine } from "../groups/group-kinds.ts";
@@ -17,6 +18,8 @@ export interface ShardSubsystem extends Subsystem {
   readonly shards: readonly HostedShard[];
   /** Also if the queues are in Redis, because stores are always embedded. */
   readonly storeShards: readonly HostedShard[];
+  /** The pages of stores that all shards keep in memory. The memory budget sets its size. */
+  readonly pageCache: PageCache;
   /** Paces the searches of all tenants. */
   readonly pacer: SearchPacer;
 }
@@ -38,8 +41,9 @@ export function* openShards(context: NodeContext, isUsed: boolean): Steps<ShardS
     initialMembers,
   } = context;
   const machines = new Map<GroupId, ShardMachine>();
+  const pageCache = new PageCache();
   const define = (group: GroupId, configuration: Configuration) => {
-    const machine = directory === undefined ? new ShardMachine() : newShardMachine(directory);
+    const machine = directory === undefined ? new ShardMachine() : newShardMachine(directory, pageCache);
     machines.set(group, machine);
     return { group, machine, protocol: queueProtocol(nodeId), configuration, bounds: SHARD_BOUNDS };
   };
@@ -60,6 +64,7 @@ export function* openShards(context: NodeContext, isUsed: boolean): Steps<ShardS
   return {
     shards,
     storeShards,
+    pageCache,
     pacer: new SearchPacer(clock, () => engine.statistics.appliedEntries),
     tick: () => clockSetter.tick(clock.wallMs()),
     close,

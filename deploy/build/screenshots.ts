@@ -103,7 +103,8 @@ for (const [subject, hash] of Object.entries({
   job: `jobs?name=bull:mail&id=${mistyped}`,
   queues: "queues",
   queue: "queues?name=orders",
-  ...Object.fromEntries(["locks", "cache", "ledger", "cluster", "performance"].map((name) => [name, name])),
+  store: "stores?name=flags",
+  ...Object.fromEntries(["stores", "locks", "cache", "ledger", "cluster", "performance"].map((name) => [name, name])),
 })) {
   await visit(page, hash);
   if (hash === "cache") await page.getByRole("searchbox").fill("user:7");

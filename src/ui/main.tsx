@@ -17,6 +17,9 @@ import { OverviewPage } from "./pages/overview.tsx";
 import { PerformancePage } from "./pages/performance.tsx";
 import { QueuePage } from "./pages/queue.tsx";
 import { QueuesPage } from "./pages/queues.tsx";
+import { StorePage } from "./pages/store.tsx";
+import { StoreKeyPage } from "./pages/store-key.tsx";
+import { StoresPage } from "./pages/stores.tsx";
 import { TopicPage } from "./pages/topic.tsx";
 import { TopicsPage } from "./pages/topics.tsx";
 import { Confirmations } from "./parts/actions.tsx";
@@ -29,7 +32,7 @@ interface Section {
   /** SVG path data for a 24 × 24 view box. */
   readonly icon: string;
   readonly Page: (props: { place: Place }) => VNode;
-  /** The pages of one queue or topic, and of one of its jobs or messages. */
+  /** The pages of one queue, topic or store, and of one of its jobs, messages or keys. */
   readonly Queue?: (props: { queue: string; place: Place }) => VNode;
   readonly Item?: (props: { queue: string; id: string }) => VNode;
 }
@@ -46,6 +49,13 @@ const SECTIONS: readonly Section[] = [
     icon: "M3 6v12M8 6v12M13 6v12M18 8l4 4-4 4",
   },
   { title: "Topics", Page: TopicsPage, Queue: TopicPage, icon: "M3 12h18M9 12l5-7h7M9 12l5 7h7" },
+  {
+    title: "Stores",
+    Page: StoresPage,
+    Queue: StorePage,
+    Item: StoreKeyPage,
+    icon: "M4 6a8 3 0 0 0 16 0A8 3 0 0 0 4 6v12a8 3 0 0 0 16 0V6M4 12a8 3 0 0 0 16 0",
+  },
   { title: "Locks", Page: LocksPage, icon: "M5 11h14v10H5zM8 11V7a4 4 0 0 1 8 0v4M12 15v2" },
   { title: "Cache", Page: CachePage, icon: "M14 2 5 14h6l-1 8 9-12h-6z" },
   { title: "Ledger", Page: LedgerPage, icon: "M5 3h14v18H5zM9 8h6M9 14l2 2 4-4" },

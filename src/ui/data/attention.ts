@@ -1,8 +1,8 @@
-/** Finds the concerns that the dashboard lists: the queues, topics and locks that need an operator's attention. */
+/** Finds the concerns that the dashboard lists: the queues, topics, stores and locks that need an operator's attention. */
 import { isFull } from "../../core/kernel/full-queue.ts";
 import { clientOf, duration, percent, plural } from "../format.ts";
 import type { Claims } from "./claims.ts";
-import type { JobQueue, Topic } from "./listings.ts";
+import type { JobQueue, Store, Topic } from "./listings.ts";
 import type { Place } from "./place.ts";
 import type { Queue } from "./queue-history.ts";
 
@@ -23,6 +23,7 @@ export const CONCERNS = {
   deadlock: ["Possible deadlock", "bad"],
   full: ["Full", "bad"],
   nearlyFull: ["Topic nearly full", "bad"],
+  blocked: ["Blocked effects", "bad"],
   webhook: ["Webhook down", "bad"],
   noWorker: ["No worker", "bad"],
   failed: ["Failed jobs", "bad"],
@@ -114,6 +115,13 @@ export function topicConcerns(topic: Omit<Topic, "subscription_count">): Concern
   if (oldestMs < OLD_BACKLOG_MS) return [];
   const detail = `The topic holds ${plural(events, "event")} for a subscription, the oldest for ${duration(oldestMs)}.`;
   return [{ ...found, kind: "backlog", weight: oldestMs, detail }];
+}
+
+/** Effects that merely wait are no concern, because every effect for another shard does so briefly. */
+export function storeConcerns({ store: name, blocked_effects: blocked }: Store): Concern[] {
+  if (blocked === 0) return [];
+  const detail = `The store holds ${plural(blocked, "effect")} for targets that are full or unreachable.`;
+  return [{ kind: "blocked", name, place: { page: "stores", name }, weight: blocked, detail }];
 }
 
 function describeBacklog(waiting: number, noun: string, oldestMs: number): string {

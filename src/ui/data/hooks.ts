@@ -5,7 +5,7 @@ import { messageOf } from "../../core/kernel/thrown.ts";
 import { TICK_MS, type View } from "./live.ts";
 
 /** How long typing must pause before a search starts. A search may read a whole queue, or the names of all topics. */
-export const TYPING_PAUSE_MS = 350;
+const TYPING_PAUSE_MS = 350;
 
 export const ViewContext = createContext<View | undefined>(undefined);
 
@@ -107,6 +107,29 @@ export function useSettled(text: string): string {
     return () => clearTimeout(timer);
   }, [text]);
   return settled;
+}
+
+interface TypedSearch {
+  readonly typed: string;
+  readonly setTyped: (text: string) => void;
+  /** Searches at once, even if the text has not changed. */
+  readonly submit: () => void;
+}
+
+/** The state of a search box whose text the URL holds. Calls `onSearch` when typing pauses. */
+export function useTypedSearch(text: string, onSearch: (text: string) => void): TypedSearch {
+  const [typed, setTyped] = useState(text);
+  const submitted = useRef(text);
+  const search = useRef(onSearch);
+  search.current = onSearch;
+  const submit = (): void => search.current((submitted.current = typed));
+  // A link or the Back button can change the search too.
+  useEffect(() => void (text === submitted.current || setTyped((submitted.current = text))), [text]);
+  useEffect(() => {
+    const timer = setTimeout(() => typed === submitted.current || submit(), TYPING_PAUSE_MS);
+    return () => clearTimeout(timer);
+  }, [typed]);
+  return { typed, setTyped, submit };
 }
 
 export function useEvent(target: EventTarget, type: string, listener: (event: Event) => void): void {

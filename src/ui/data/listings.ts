@@ -7,6 +7,7 @@ import type { Queue } from "./queue-history.ts";
 
 export type JobQueue = Output<"jobs.list">["queues"][number];
 export type Topic = Output<"topics.list">["topics"][number];
+export type Store = Output<"stores.names">["stores"][number];
 
 const PAGE_ROWS = 1_000;
 export const MAX_LISTED = 10_000;
@@ -57,6 +58,13 @@ export function listSubscribedTopics(caller: Caller): Promise<Listing<Topic>> {
   return readAll(async (page) => {
     const { topics, next } = await caller.call("topics.list", { ...page, subscribed: true }, HISTORY_READ);
     return [topics, next];
+  });
+}
+
+export function listBlockedStores(caller: Caller): Promise<Listing<Store>> {
+  return readAll(async (page) => {
+    const { stores, next } = await caller.call("stores.names", { ...page, blocked: true }, HISTORY_READ);
+    return [stores, next];
   });
 }
 

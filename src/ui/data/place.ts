@@ -1,9 +1,9 @@
 /** The part of the URL after `#`. It holds all that a page shows, so that a link or a reload leads to the same view. */
 export interface Place {
   readonly page: string;
-  /** A queue, a topic, or the start of a lock's name. */
+  /** A queue, a topic, a store, or the start of a lock's name. */
   readonly name?: string | undefined;
-  /** The id of a job or a message. */
+  /** The id of a job or a message, or a store's key. */
   readonly id?: string | undefined;
   readonly state?: string | undefined;
   /** The text in the search box. */

@@ -1,10 +1,9 @@
 import type { Caller } from "../../library/client/caller.ts";
 import type { Output } from "../../library/client/operations.ts";
-import { visible } from "../format.ts";
 import { HISTORY_READ } from "./feed.ts";
 import { PAGE_ROWS } from "./items/scanners.ts";
 import type { View } from "./live.ts";
-import { isGranted } from "./rights.ts";
+import { whyNotGranted } from "./rights.ts";
 
 export type TopicStats = Output<"topics.stats">;
 export type TopicEvent = Output<"topics.read">["events"][number];
@@ -32,8 +31,7 @@ interface EventQuery {
  */
 export function whyNoTopics({ hasQueuesInRedis, token }: View, topic?: string): string | undefined {
   if (hasQueuesInRedis) return "Topics need the embedded queue store, and this cluster keeps its queues in Redis.";
-  if (isGranted(token, "topics", topic)) return undefined;
-  return `This page needs a token with the grant topics:${visible(topic ?? "NAME")}.`;
+  return whyNotGranted(token, "topics", topic);
 }
 
 /**

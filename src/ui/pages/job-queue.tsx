@@ -4,13 +4,12 @@ import { POLL } from "../data/feed.ts";
 import { useLastValue, useReading, useView } from "../data/hooks.ts";
 import { jobSource } from "../data/items/jobs.ts";
 import type { Place } from "../data/place.ts";
-import { visible } from "../format.ts";
 import { Action } from "../parts/actions.tsx";
 import { Breadcrumbs } from "../parts/breadcrumbs.tsx";
 import { QueueConcerns } from "../parts/concerns.tsx";
 import { ItemBrowser } from "../parts/items/browser.tsx";
 import { JobLimits, JobQueueBadges, JobWorkers, Schedulers } from "../parts/job-setup.tsx";
-import { Empty, Notice } from "../parts/layout.tsx";
+import { Empty, ReadFailure } from "../parts/layout.tsx";
 import { QueueHistory } from "../pictures/queue-history.tsx";
 
 export function JobQueuePage({ queue: name, place }: { queue: string; place: Place }): VNode {
@@ -23,12 +22,7 @@ export function JobQueuePage({ queue: name, place }: { queue: string; place: Pla
       <Breadcrumbs page="jobs" queue={queue} badges={<JobQueueBadges queue={stats} />}>
         {stats?.exists && <Pause queue={queue} isPaused={stats.paused} />}
       </Breadcrumbs>
-      {reading.error && (
-        <Notice tone="bad">
-          {visible(reading.error)}
-          {stats && " The figures below are not current."}
-        </Notice>
-      )}
+      <ReadFailure error={reading.error} hasFigures={stats !== undefined} />
       {stats?.exists === false && <Empty>There is no job queue of this name.</Empty>}
       {stats?.exists && (
         <>

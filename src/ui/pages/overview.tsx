@@ -8,11 +8,13 @@ import {
   lockConcerns,
   messageQueueConcerns,
   OLD_BACKLOG_MS,
+  storeConcerns,
   topicConcerns,
 } from "../data/attention.ts";
 import { faultsOf } from "../data/faults.ts";
 import { useInterval, useView } from "../data/hooks.ts";
 import {
+  listBlockedStores,
   listClaims,
   type Listing,
   listJobQueues,
@@ -20,9 +22,11 @@ import {
   listSubscribedTopics,
   MAX_LISTED,
 } from "../data/listings.ts";
+import type { View } from "../data/live.ts";
 import { sum } from "../data/rates.ts";
 import { isGranted, type Subsystem } from "../data/rights.ts";
 import { type Scan, useSlowReading } from "../data/scan.ts";
+import { whyNoStores } from "../data/stores.ts";
 import { whyNoTopics } from "../data/topics.ts";
 import { count, exact, plural, visible } from "../format.ts";
 import { ConcernList } from "../parts/concerns.tsx";
@@ -37,11 +41,13 @@ export function OverviewPage(): VNode {
   const jobs = useListing("jobs", listJobQueues);
   const queues = useListing("queues", listQueues);
   const topics = useListing("topics", listSubscribedTopics);
+  const stores = useListing("stores", listBlockedStores);
   const claims = useListing("locks", listClaims);
   const listings = Object.entries<Scan<Listing<unknown>>>({
     "job queues": jobs,
     "message queues": queues,
     "topics with subscriptions": topics,
+    "stores with blocked effects": stores,
     locks: claims,
   });
   const concerns: Concern[] = [
@@ -55,6 +61,7 @@ export function OverviewPage(): VNode {
     ...(jobs.value?.rows ?? []).flatMap((queue) => [...jobQueueConcerns(queue)]),
     ...messageQueueConcerns(queues.value?.rows ?? []),
     ...(topics.value?.rows ?? []).flatMap(topicConcerns),
+    ...(stores.value?.rows ?? []).flatMap(storeConcerns),
     ...lockConcerns(claims.value?.rows ?? []),
   ];
   const isComplete = listings.every(([, { value }]) => value?.isTruncated === false);
@@ -94,12 +101,11 @@ export function OverviewPage(): VNode {
 }
 
 /**
- * Reads a subsystem's listing. There is nothing to list if the token may not see the subsystem, or if the cluster's
- * queue store does not support it.
+ * Reads a subsystem's listing. There is nothing to list if the token may not see the subsystem, or if the cluster does not
+ * support it.
  */
 function useListing<Row>(subsystem: Subsystem, list: (caller: Caller) => Promise<Listing<Row>>): Scan<Listing<Row>> {
-  const view = useView();
-  const isWanted = subsystem === "topics" ? whyNoTopics(view) === undefined : isGranted(view.token, subsystem);
+  const isWanted = isListable(useView(), subsystem);
   const read = async (caller: Caller): Promise<Listing<Row>> => {
     try {
       return isWanted ? await list(caller) : NOTHING;
@@ -110,6 +116,12 @@ function useListing<Row>(subsystem: Subsystem, list: (caller: Caller) => Promise
     }
   };
   return useSlowReading(read, { subject: isWanted, revision: useInterval(POLL_MS) });
+}
+
+function isListable(view: View, subsystem: Subsystem): boolean {
+  if (subsystem === "topics") return whyNoTopics(view) === undefined;
+  if (subsystem === "stores") return whyNoStores(view) === undefined;
+  return isGranted(view.token, subsystem);
 }
 
 function Unchecked({

@@ -7,12 +7,12 @@ import { type Planner, planRedrive } from "../data/items/bulk.ts";
 import { messageSource } from "../data/items/messages.ts";
 import type { Place } from "../data/place.ts";
 import { type Queue, type QueueSample, useQueueHistory } from "../data/queue-history.ts";
-import { amount, count, plural, rate, visible } from "../format.ts";
+import { amount, count, plural, rate } from "../format.ts";
 import { Action } from "../parts/actions.tsx";
 import { Breadcrumbs } from "../parts/breadcrumbs.tsx";
 import { QueueConcerns } from "../parts/concerns.tsx";
 import { ItemBrowser } from "../parts/items/browser.tsx";
-import { Badge, Notice } from "../parts/layout.tsx";
+import { Badge, Notice, ReadFailure } from "../parts/layout.tsx";
 import { Publish } from "../parts/publish.tsx";
 import { Push } from "../parts/push.tsx";
 import { Schedules, Settings, useSources, Workers } from "../parts/queue-setup.tsx";
@@ -42,12 +42,7 @@ export function QueuePage({ queue, place }: { queue: string; place: Place }): VN
       <Breadcrumbs page="queues" queue={queue} badges={badges}>
         {figures && <Controls figures={figures} hasSources={sources.length > 0} moved={moved} />}
       </Breadcrumbs>
-      {reading.error && (
-        <Notice tone="bad">
-          {visible(reading.error)}
-          {figures && " The figures below are not current."}
-        </Notice>
-      )}
+      <ReadFailure error={reading.error} hasFigures={figures !== undefined} />
       {figures && (
         <>
           <QueueConcerns concerns={[...queueConcerns(figures, sources.length > 0)]} />

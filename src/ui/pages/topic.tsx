@@ -6,11 +6,11 @@ import { useLastValue, usePointed, useReading, useSettled, useView } from "../da
 import { isGranted } from "../data/rights.ts";
 import { useScan } from "../data/scan.ts";
 import { findEvents, type TopicEvent, type TopicStats, whyNoTopics } from "../data/topics.ts";
-import { bytes, clockTime, count, duration, exact, percent, plural, visible } from "../format.ts";
+import { bytes, clockTime, count, duration, exact, percent, plural } from "../format.ts";
 import { Action } from "../parts/actions.tsx";
 import { Breadcrumbs } from "../parts/breadcrumbs.tsx";
 import { QueueConcerns } from "../parts/concerns.tsx";
-import { Badge, Card, Empty, Loaded, Name, Notice, Payload, Stats } from "../parts/layout.tsx";
+import { Badge, Card, Empty, Loaded, Name, Notice, Payload, ReadFailure, Stats } from "../parts/layout.tsx";
 import { QueueLink } from "../parts/sqs.tsx";
 import { type Column, Few, Search, Table, usePaging } from "../parts/table.tsx";
 
@@ -39,12 +39,7 @@ function Topic({ topic }: { topic: string }): VNode {
   const stats = useLastValue(reading);
   return (
     <>
-      {reading.error && (
-        <Notice tone="bad">
-          {visible(reading.error)}
-          {stats && " The figures below are not current."}
-        </Notice>
-      )}
+      <ReadFailure error={reading.error} hasFigures={stats !== undefined} />
       {stats && (
         <>
           <QueueConcerns concerns={topicConcerns(stats)} />

@@ -61,11 +61,13 @@ export function Confirmations({ children, caller }: Parent & { caller: Caller | 
     return { confirm, tell: setResult };
   });
   useEvent(window, "hashchange", () => setResult(""));
+  // This makes the page read again. A failed action counts too, because a conflict means that the page is outdated.
+  const countAction = (): void => setActions((count) => count + 1);
   const shared = {
     caller,
     onResult: (text: string): void => {
       setResult(text);
-      setActions((count) => count + 1);
+      countAction();
     },
     // The `close` event arrives a frame late, when the next dialog may already be open. Do not close that one.
     onClose: () => setOpen((now) => (now === open ? undefined : now)),
@@ -78,7 +80,7 @@ export function Confirmations({ children, caller }: Parent & { caller: Caller | 
         ("plan" in request ? (
           <BulkDialog key={open.serial} action={request} {...shared} />
         ) : (
-          <Dialog key={open.serial} action={request} {...shared} />
+          <Dialog key={open.serial} action={request} onFailure={countAction} {...shared} />
         ))}
       <div role="status">
         {result && (

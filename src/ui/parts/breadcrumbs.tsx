@@ -4,20 +4,20 @@ import { visible } from "../format.ts";
 import type { Parent } from "./layout.tsx";
 
 interface Props extends Parent {
-  readonly page: "jobs" | "queues" | "topics";
+  readonly page: "jobs" | "queues" | "topics" | "stores";
   readonly queue: string;
-  /** The title of one job or message. */
+  /** The title of one job, message or key. */
   readonly item?: string;
   readonly badges?: ComponentChildren;
 }
 
-/** The head of the page of a queue, a topic or an item. Its children are the actions. */
+/** The head of the page of a queue, a topic, a store or an item. Its children are the actions. */
 export function Breadcrumbs({ page, queue, item, badges, children }: Props): VNode {
   const name = <bdi>{visible(queue)}</bdi>;
   return (
     <div class="row spread">
       <h2>
-        <a href={linkTo({ page })}>All {page === "topics" ? "topics" : "queues"}</a> /{" "}
+        <a href={linkTo({ page })}>All {page === "jobs" ? "queues" : page}</a> /{" "}
         {item === undefined ? (
           name
         ) : (

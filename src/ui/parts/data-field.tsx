@@ -3,16 +3,16 @@ import { TextError } from "../../api/text/decode.ts";
 import { readJson } from "../../api/text/json.ts";
 import { limits } from "../../core/kernel/limits.ts";
 import { MufakatError } from "../../library/client/errors.ts";
-import { RawJson } from "../../library/client/json.ts";
-import { indentJson } from "../data/json-layout.ts";
+import { encoder, RawJson } from "../../library/client/json.ts";
+import { compactJson, indentJson } from "../data/json-layout.ts";
 import { bytes } from "../format.ts";
 
-/** A dialog's input for the data of a job or a message. Read it with {@link typedJson}. */
-export function DataField({ json }: { json?: string }): VNode {
+/** A dialog's input for the data of a job or a message, or a key's value. Read it with {@link typedJson}. */
+export function DataField({ json, label = "Data" }: { json?: string; label?: string }): VNode {
   const text = json === undefined ? "" : indentJson(json);
   return (
     <label class="wide">
-      Data, as JSON
+      {label}, as JSON
       <textarea
         name="data"
         rows={Math.min(16, Math.max(6, text.split("\n", 16).length))}
@@ -28,12 +28,29 @@ export function DataField({ json }: { json?: string }): VNode {
 
 /** Keeps the text as it was typed, because parsing would round large integers. @throws {MufakatError} */
 export function typedJson(typed: string): RawJson {
-  const encoded = new TextEncoder().encode(typed);
-  if (encoded.length > limits.maxBodyBytes)
-    throw new MufakatError("too_large", `The data is larger than a request may be, ${bytes(limits.maxBodyBytes)}.`);
+  return withinLimit(validated(typed, "data"), "data");
+}
+
+/**
+ * Like {@link typedJson}, but without white space. The editor's indentation would enlarge what is stored, and hide a job
+ * from a search for `"id":7`.
+ *
+ * @param noun what the messages call the text
+ * @throws {MufakatError}
+ */
+export function compactTypedJson(typed: string, noun: string): RawJson {
+  return withinLimit(compactJson(validated(typed, noun)), noun);
+}
+
+function validated(typed: string, noun: string): string {
   try {
-    return new RawJson(readJson(encoded).text.trim());
+    return readJson(encoder.encode(typed)).text.trim();
   } catch (error) {
-    throw error instanceof TextError ? new MufakatError("bad_request", `The data ${error.message}.`) : error;
+    throw error instanceof TextError ? new MufakatError("bad_request", `The ${noun} ${error.message}.`) : error;
   }
+}
+
+function withinLimit(json: string, noun: string): RawJson {
+  if (encoder.encode(json).length <= limits.maxBodyBytes) return new RawJson(json);
+  throw new MufakatError("too_large", `The ${noun} is larger than a request may be, ${bytes(limits.maxBodyBytes)}.`);
 }

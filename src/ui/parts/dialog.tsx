@@ -37,7 +37,11 @@ export interface DialogProps<Request> {
   readonly onClose: () => void;
 }
 
-export function Dialog({ action, caller, onResult, onClose }: DialogProps<SingleAction>): VNode {
+interface SingleDialogProps extends DialogProps<SingleAction> {
+  readonly onFailure: () => void;
+}
+
+export function Dialog({ action, caller, onResult, onFailure, onClose }: SingleDialogProps): VNode {
   const dialog = useRef<HTMLDialogElement>(null);
   const [isBusy, setBusy] = useState(false);
   const [failure, setFailure] = useState("");
@@ -55,6 +59,7 @@ export function Dialog({ action, caller, onResult, onClose }: DialogProps<Single
       attempts.failed(error);
       (isOpen ? setFailure : onResult)(`${visible(messageOf(error))} ${attempts.advice(isOpen)}`);
       setBusy(false);
+      onFailure();
     }
   };
   return (

@@ -1,12 +1,10 @@
 import type { VNode } from "preact";
 import { messageOf } from "../../core/kernel/thrown.ts";
 import type { Caller } from "../../library/client/caller.ts";
-import { RawJson } from "../../library/client/json.ts";
 import { asSeen, type Job, jobVerbs, LET_PARENT_RUN } from "../data/items/jobs.ts";
-import { compactJson } from "../data/json-layout.ts";
 import { visible } from "../format.ts";
 import { Action } from "./actions.tsx";
-import { DataField, typedJson } from "./data-field.tsx";
+import { compactTypedJson, DataField } from "./data-field.tsx";
 import type { Submission } from "./dialog.tsx";
 import { ItemActions } from "./items/verbs.tsx";
 
@@ -72,8 +70,7 @@ export function JobActions({ queue, job }: { queue: string; job: Job }): VNode {
 }
 
 async function saveData(caller: Caller, queue: string, job: Job, { form }: Submission): Promise<string> {
-  // Compact the JSON. The editor's indentation would enlarge the job, and hide it from a search for `"id":7`.
-  const data = new RawJson(compactJson(typedJson(form.get("data") as string).text));
+  const data = compactTypedJson(form.get("data") as string, "data");
   const { version } = await caller.call("jobs.setData", { ...asSeen(queue, job), data });
   if (!form.has("retry")) return "Saved the data.";
   return caller.call("jobs.retry", asSeen(queue, { ...job, version })).then(

@@ -60,6 +60,17 @@ export function Loaded<Value>({ from, children }: { from: Reading<Value>; childr
   return from.value === undefined ? <Empty>Loading…</Empty> : children(from.value);
 }
 
+/** Reports a failed read. @param hasFigures whether the page still shows the figures of an earlier read */
+export function ReadFailure({ error, hasFigures }: { error: string | undefined; hasFigures: boolean }): VNode | null {
+  if (error === undefined) return null;
+  return (
+    <Notice tone="bad">
+      {visible(error)}
+      {hasFigures && " The figures below are not current."}
+    </Notice>
+  );
+}
+
 /** Shows an untrusted name from a client, with control characters spelled out. */
 export function Name({ text }: { text: string }): VNode {
   return (

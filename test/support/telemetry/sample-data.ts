@@ -35,6 +35,7 @@ export async function addSampleData(client: Cluster): Promise<void> {
   await deadLetter(client, "emails", 3, "550 mailbox unavailable");
   await client.call("queues.pause", { queue: "webhooks" });
   await failJob(client, "invoices", "render", "The template is missing.");
+  await client.call("stores.set", { store: "flags", key: "checkout", value: { rollout: 0.25 } });
   await client.call("cache.write", { key: "user:7", data: { name: "Ayu" } });
   await client.ledger.submit({ transfer: 100, from: "ayu", to: "budi" });
 }

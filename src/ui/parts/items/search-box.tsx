@@ -1,6 +1,6 @@
 import type { VNode } from "preact";
-import { useEffect, useRef, useState } from "preact/hooks";
-import { TYPING_PAUSE_MS, useEvent } from "../../data/hooks.ts";
+import { useRef } from "preact/hooks";
+import { useEvent, useTypedSearch } from "../../data/hooks.ts";
 import type { ItemSource } from "../../data/items/source.ts";
 
 const EXAMPLES = [
@@ -20,17 +20,7 @@ interface Props {
 
 export function SearchBox({ noun, text, onSearch }: Props): VNode {
   const input = useRef<HTMLInputElement>(null);
-  const [typed, setTyped] = useState(text);
-  const submitted = useRef(text);
-  const search = useRef(onSearch);
-  search.current = onSearch;
-  const submit = (): void => search.current((submitted.current = typed));
-  // A link or the Back button can change the search too.
-  useEffect(() => void (text === submitted.current || setTyped((submitted.current = text))), [text]);
-  useEffect(() => {
-    const timer = setTimeout(() => typed === submitted.current || submit(), TYPING_PAUSE_MS);
-    return () => clearTimeout(timer);
-  }, [typed]);
+  const { typed, setTyped, submit } = useTypedSearch(text, onSearch);
   useEvent(document, "keydown", (event) => {
     const { key, target, ctrlKey, metaKey } = event as KeyboardEvent;
     if (key !== "/" || ctrlKey || metaKey || (target as Element).closest("input[type=search], dialog")) return;

@@ -1,0 +1,70 @@
+import type { VNode } from "preact";
+import { useState } from "preact/hooks";
+import { limits } from "../../core/kernel/limits.ts";
+import { storeConcerns } from "../data/attention.ts";
+import { HISTORY_READ } from "../data/feed.ts";
+import { useInterval, useSettled, useView } from "../data/hooks.ts";
+import type { Store } from "../data/listings.ts";
+import { TICK_MS } from "../data/live.ts";
+import { linkTo } from "../data/place.ts";
+import { useSlowReading } from "../data/scan.ts";
+import { whyNoStores } from "../data/stores.ts";
+import { bytes, count } from "../format.ts";
+import { ConcernBadges } from "../parts/concerns.tsx";
+import { Card, Loaded, Name, Notice } from "../parts/layout.tsx";
+import { type Column, Search, Table, usePaging } from "../parts/table.tsx";
+
+const COLUMNS: readonly Column<Store>[] = [
+  [
+    "Store",
+    (row) => (
+      <>
+        <a href={linkTo({ page: "stores", name: row.store })}>
+          <Name text={row.store} />
+        </a>{" "}
+        <ConcernBadges concerns={storeConcerns(row)} />
+      </>
+    ),
+  ],
+  ["Keys", ({ keys }) => count(keys), "end"],
+  ["Dedupe ids", (row) => count(row.dedupe_ids), "end"],
+  ["Size", (row) => bytes(row.bytes), "end"],
+  ["Waiting effects", ({ effects }) => count(effects), "end"],
+];
+
+export function StoresPage(): VNode {
+  const reason = whyNoStores(useView());
+  return reason === undefined ? <StoreList /> : <Notice tone="plain">{reason}</Notice>;
+}
+
+function StoreList(): VNode {
+  const [text, setText] = useState("");
+  const [blocked, setBlocked] = useState(false);
+  const prefix = useSettled(text);
+  const { after, buttons } = usePaging(`${blocked} ${prefix}`);
+  const input = { prefix, after, blocked, limit: limits.overviewRows };
+  const reading = useSlowReading((caller) => caller.call("stores.names", input, HISTORY_READ), {
+    subject: input,
+    revision: useInterval(TICK_MS),
+  });
+  const empty =
+    prefix || blocked || after
+      ? "No store matches."
+      : "There are no stores yet. Try: mufakat store set flags beta true";
+  const tools = (
+    <>
+      <button aria-pressed={blocked} onClick={() => setBlocked(!blocked)}>
+        With blocked effects
+      </button>
+      <Search label="Name starts with" value={text} onChange={setText} />
+    </>
+  );
+  return (
+    <Card title="Stores by name" note="Effects are the messages, events and jobs of transactions" tools={tools}>
+      <Loaded from={reading}>
+        {({ stores }) => <Table rows={stores} columns={COLUMNS} keyOf={({ store }) => store} empty={empty} />}
+      </Loaded>
+      {buttons(reading.value?.next)}
+    </Card>
+  );
+}

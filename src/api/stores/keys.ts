@@ -129,9 +129,7 @@ export const readChanges = operation({
      * Whole transactions, oldest first. The changes of one transaction have the same version, which is also a position.
      * A key that was deleted or has expired has no `value`.
      */
-    changes: z
-      .array(z.strictObject({ key: z.string(), value: z.unknown().optional(), version: z.string() }))
-      .readonly(),
+    changes: z.array(z.strictObject({ ...entry, value: z.unknown().optional() })).readonly(),
     /** The `after` of the next read. It also advances when there are no changes. Positions are rising integers. */
     next: z.string(),
     /** Changes between `after` and `next` may be missing, so list the keys again. Such a reply has no changes. */

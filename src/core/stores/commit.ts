@@ -191,7 +191,7 @@ function apply(
     } else if (removeKey(table, scope, key)) hasDeleted = true;
     else continue;
     if (changes++ === 0) table.feed.begin(store, version);
-    table.feed.add(key, value);
+    table.feed.add(key, value, deadlineMs);
   }
   if (dedupe !== undefined) {
     const deadlineMs = shard.nowMs + dedupe.windowMs;

@@ -8,7 +8,8 @@
  */
 import { ByteReader, ByteWriter } from "../kernel/bytes.ts";
 import { limits } from "../kernel/limits.ts";
-import type { Change } from "./fields.ts";
+import { type Change, NEVER } from "./fields.ts";
+import { remainingMs } from "./keys.ts";
 
 /** The feed's size limit is divided into this many chunks. */
 const CHUNKS = 32;
@@ -59,11 +60,12 @@ export class ChangeFeed {
   }
 
   /** @param value empty if the key was deleted */
-  add(key: string, value: Uint8Array): void {
+  add(key: string, value: Uint8Array, deadlineMs: number = NEVER): void {
     const { bytes } = this.chunks.at(-1) as Chunk;
     const { ends } = this.run as Run;
     bytes.string(key);
     bytes.blob(value);
+    bytes.varint(deadlineMs === NEVER ? 0 : Math.ceil(deadlineMs));
     ends[ends.length - 1] = bytes.length;
   }
 
@@ -92,9 +94,15 @@ export class ChangeFeed {
   /**
    * The changes of whole transactions after a position, up to one step's work (rule D10).
    *
+   * @param nowMs the lease time from which the keys' remaining lifetimes count
    * @returns `stoppedAt` only if there are more transactions than were read
    */
-  read(store: string, prefix: string, after: number): { changes: Change[]; stoppedAt: number | undefined } {
+  read(
+    store: string,
+    prefix: string,
+    after: number,
+    nowMs: number = 0,
+  ): { changes: Change[]; stoppedAt: number | undefined } {
     const changes: Change[] = [];
     let foundBytes = 0;
     let examined = 0;
@@ -109,9 +117,10 @@ export class ChangeFeed {
         for (const reader = new ByteReader(bytes.buffer, run.starts[at], run.ends[at]); reader.remaining > 0;) {
           const key = reader.string();
           const value = reader.blob();
+          const deadlineMs = reader.varint() || NEVER;
           examined += 1;
           if (!key.startsWith(prefix)) continue;
-          changes.push({ key, value, version: last });
+          changes.push({ key, value, version: last, expiresInMs: remainingMs(deadlineMs, nowMs) });
           foundBytes += key.length + value.length;
         }
       }

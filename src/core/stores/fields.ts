@@ -125,7 +125,7 @@ export const entry = struct({
 export type Entry = ValueOf<typeof entry>;
 
 /** An empty `value` means that the key was deleted. */
-const change = struct({ key: string, value: blob, version: varint });
+const change = struct({ key: string, value: blob, version: varint, expiresInMs: optional(varint) });
 export type Change = ValueOf<typeof change>;
 export const changePage = struct({ changes: list(change), next: varint, hasGap: flag, isLast: flag });
 export type ChangePage = ValueOf<typeof changePage>;

@@ -29,8 +29,13 @@ export function readEntry(table: StoreTable, scope: number, key: string, nowMs: 
   const row = table.tables.keys.get(scope, key);
   if (!isLive(table, row)) return { key, version: ABSENT, value: NO_VALUE, bytes: 0, expiresInMs: undefined };
   const { version, bytes } = row.head;
-  const expiresInMs = row.score === NEVER ? undefined : Math.max(1, Math.ceil(row.score - nowMs));
+  const expiresInMs = remainingMs(row.score, nowMs);
   return { key, version, value: withValue ? valueOf(table, row) : NO_VALUE, bytes, expiresInMs };
+}
+
+/** How long a key has left to live, or undefined if it does not expire. */
+export function remainingMs(deadlineMs: number, nowMs: number): number | undefined {
+  return deadlineMs === NEVER ? undefined : Math.max(1, Math.ceil(deadlineMs - nowMs));
 }
 
 export function writeKey(

@@ -88,6 +88,7 @@ function endOf(prefix: string): string | undefined {
 export function readChanges(
   { stores, topics }: Pick<StoreHost["tables"], "stores" | "topics">,
   request: ChangesRequest,
+  nowMs: number = stores.deps.nowMs,
 ): ChangePage {
   const { lastPosition, resumedAt } = topics;
   const { store, prefix, after = lastPosition } = request;
@@ -95,6 +96,6 @@ export function readChanges(
   if (after > lastPosition || after < resumedAt || after < stores.feed.floorOf(store)) {
     return { changes: [], next: lastPosition, hasGap: true, isLast: true };
   }
-  const { changes, stoppedAt } = stores.feed.read(store, prefix, after);
+  const { changes, stoppedAt } = stores.feed.read(store, prefix, after, nowMs);
   return { changes, next: stoppedAt ?? lastPosition, hasGap: false, isLast: stoppedAt === undefined };
 }

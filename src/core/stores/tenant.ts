@@ -57,7 +57,7 @@ function answer(
     case "storePage":
       return { type: "storePage", ...listEntries(stores, query, nowMs), position: topics.lastPosition };
     case "storeChanges":
-      return { type: "storeChanges", page: topics.isInterrupted ? undefined : readChanges(tables, query) };
+      return { type: "storeChanges", page: topics.isInterrupted ? undefined : readChanges(tables, query, nowMs) };
     case "store":
       return { type: "store", ...describeStore(stores, query.store, nowMs) };
     case "stores":

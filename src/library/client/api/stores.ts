@@ -298,7 +298,7 @@ export interface StoreOperations {
     };
     output: {
       store: string;
-      changes: readonly { key: string; value?: RawJson; version: string }[];
+      changes: readonly { key: string; value?: RawJson; version: string; expires_in_ms?: number }[];
       next: string;
       gap: boolean;
       more: boolean;

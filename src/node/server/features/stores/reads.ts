@@ -3,7 +3,14 @@ import { type JsonBytes, JsonText } from "../../../../api/json-text.ts";
 import { shownName } from "../../../../api/names.ts";
 import { getKey, listKeys, readChanges, readKeys } from "../../../../api/stores/keys.ts";
 import { listStores, storeStatistics } from "../../../../api/stores/views.ts";
-import { ABSENT, type ChangePage, type Entry, type LaneView, type StoreView } from "../../../../core/stores/fields.ts";
+import {
+  ABSENT,
+  type Change,
+  type ChangePage,
+  type Entry,
+  type LaneView,
+  type StoreView,
+} from "../../../../core/stores/fields.ts";
 import * as core from "../../../../core/stores/read.ts";
 import type { Register } from "../../plumbing/handlers/handler.ts";
 import { queryShard } from "../../plumbing/shards/shard-client.ts";
@@ -52,11 +59,7 @@ export function readOperations(register: Register, { shards, reader, counters }:
     const signal = wait > 0 ? context.signal : undefined;
     const page = await reader.wait(changesOf(shards, { store, prefix, after }), wait, signal);
     if (page.hasGap) counters.gaps += 1;
-    const changes = page.changes.map(({ key, value, version }) => ({
-      key,
-      value: showValue(value),
-      version: String(version),
-    }));
+    const changes = page.changes.map(showEntry);
     return { store, changes, next: String(page.next), gap: page.hasGap, more: !page.isLast };
   });
 }
@@ -84,13 +87,13 @@ function changesOf(shards: StoreShards, { store, prefix, after }: core.ChangesRe
     after,
     query: async (position) =>
       (await queryShard(shard, { type: "storeChanges", store, prefix, after: position }, "storeChanges")).page,
-    readLocally: (position) => core.readChanges(shard.machine, { store, prefix, after: position }),
+    readLocally: (position) => core.readChanges(shard.machine, { store, prefix, after: position }, shard.leaseTimeMs()),
     isEmpty: ({ changes }) => changes.length === 0,
     lastPosition: () => shard.machine.stores.feed.lastOf(store),
   };
 }
 
-function showEntry({ key, value, version, expiresInMs }: Entry) {
+function showEntry({ key, value, version, expiresInMs }: Change) {
   return { key, value: showValue(value), version: showVersion(version), expires_in_ms: expiresInMs };
 }
 

@@ -64,7 +64,7 @@ groups:
         expr: max_over_time(mufakat_memory_short[1m]) > 0
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.instance }} is short of memory, so publishes and new jobs are refused."
+          summary: "{{ $labels.instance }} is short of memory, so publishes, new jobs and writes to stores are refused."
       - alert: MufakatDiskDamaged
         expr: max by (job, instance) (mufakat_repairs_total > 0 or mufakat_repairing > 0 or mufakat_snapshots_damaged > 0)
         labels: { severity: warning }
@@ -154,6 +154,24 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "A queue that subscribes to topic {{ $labels.topic }} is more than 5 minutes behind."
+      - alert: MufakatEffectsBlocked
+        expr: max by (job, store) (mufakat_store_blocked_effects) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "A target refuses messages, events or jobs that store {{ $labels.store }} has committed."
+      - alert: MufakatEffectsNearLimit
+        expr: max by (job, store) (mufakat_store_effects_fill_ratio) > 0.8
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "The waiting effects of store {{ $labels.store }} have used more than 80 % of their limit. At the limit, it refuses transactions for their target."
+      - alert: MufakatStoresNearLimit
+        expr: max by (job) (mufakat_stores_fill_ratio) > 0.8
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The stores of a shard have used more than 80 % of one of its limits. A full shard refuses new keys."
       - alert: MufakatJobsWaiting
         expr: max by (job, queue) (mufakat_job_queue_oldest_waiting_age_seconds unless mufakat_job_queue_paused == 1) > 900
         for: 5m

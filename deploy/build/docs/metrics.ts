@@ -60,6 +60,11 @@ failed survey the node reports no queues.
     "Sum the series without a label over nodes. A shard's leader reports its topics that have subscriptions, so aggregate those with `max by (topic)`. Beyond `--metrics-queues` of them, a node reports the fullest.",
   ],
   [
+    "Stores",
+    /^mufakat_store/,
+    "Sum the series without the label `store` over nodes, except `mufakat_stores_fill_ratio`. A shard's leader reports its stores that have waiting effects, so aggregate those with `max by (store)`. Beyond `--metrics-queues` of them, a node reports those whose effects have waited longest.",
+  ],
+  [
     "Cache",
     /^mufakat_cache/,
     "`step` is `local_hit`, `remote_fill`, `ownership_transfer` or `invalidation_round`. Invalidations are frequent when several nodes write the same keys.",

@@ -72,6 +72,15 @@ export function storeMetrics({ shards, counters, waitingReads, limit }: MetricSo
           help,
           byStore.map(([store, own]) => [labels({ store }), Math.max(...own.map(read))]),
         );
+      page.add(
+        "mufakat_store_blocked_effects",
+        "gauge",
+        "The store's effects whose target refuses them.",
+        byStore.map(([store, own]) => [
+          labels({ store }),
+          own.reduce((total, { effects, blockedBy }) => total + (blockedBy === undefined ? 0 : effects), 0),
+        ]),
+      );
       addLargest(
         "mufakat_store_effect_age_seconds",
         "Age of the store's oldest waiting effect.",

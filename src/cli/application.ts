@@ -49,6 +49,7 @@ import { ringShowCommand } from "./commands/ring-show.ts";
 import { serveCommand } from "./commands/serve.ts";
 import { simCommand } from "./commands/sim.ts";
 import { statusCommand } from "./commands/status.ts";
+import { storeRoutes } from "./commands/store.ts";
 import { tokenRoutes } from "./commands/token.ts";
 import { topicRoutes } from "./commands/topic.ts";
 import { upCommand } from "./commands/up.ts";
@@ -66,6 +67,7 @@ export const commands: RouteMap<CliContext> = buildRouteMap({
     queue: queueRoutes,
     jobs: jobRoutes,
     topic: topicRoutes,
+    store: storeRoutes,
     cache: cacheRoutes,
     ledger: ledgerRoutes,
     cluster: clusterRoutes,

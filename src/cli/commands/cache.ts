@@ -6,6 +6,7 @@ import { messageOf } from "../../core/kernel/thrown.ts";
 import type { Output } from "../../library/client/operations.ts";
 import { callNode, type NodeTarget } from "../../node/server/plumbing/outgoing/node-client.ts";
 import { CliError, type CliErrorCode, errorText } from "../support/cli-error.ts";
+import { untilStopped } from "../support/cluster/listening.ts";
 import { surveyCluster } from "../support/cluster/survey.ts";
 import { exitCode } from "../support/exit-code.ts";
 import { defaultedFlag, fieldFlag, numberFlag, secondsBetween, textFlag } from "../support/definition/flags.ts";
@@ -96,15 +97,7 @@ const watchCommand = clientCommand({
   },
   async run(context, key) {
     validKey(key);
-    const stop = new AbortController();
-    const end = context.signals.subscribe(() => stop.abort());
-    try {
-      await watch(context, key, stop.signal);
-    } catch (error) {
-      if (!stop.signal.aborted) throw error;
-    } finally {
-      end();
-    }
+    await untilStopped(context, (signal) => watch(context, key, signal));
   },
 });
 

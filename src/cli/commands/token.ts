@@ -14,7 +14,6 @@ import { ACCESS_FILE } from "../../node/server/plumbing/base/configuration.ts";
 import { writing } from "../../node/server/plumbing/tls/key-directory.ts";
 import { CliError } from "../support/cli-error.ts";
 import { checkWorkingDirectory } from "../../node/settings/working-directory.ts";
-import type { CliContext } from "../context.ts";
 import {
   fieldFlag,
   fieldParser,
@@ -28,6 +27,7 @@ import { shellWord } from "../../api/text/shell-word.ts";
 import { plain, tableText } from "../support/streams/output.ts";
 import { command } from "../support/definition/command.ts";
 import { clientCommand, type ClientContext } from "../support/definition/client-command.ts";
+import { agrees } from "../support/streams/input.ts";
 import { envCommand, sqsKeyCommand } from "./token-sqs.ts";
 
 const { shape } = createToken.input;
@@ -37,6 +37,8 @@ const createCommand = clientCommand({
   details: [
     "A reader has read-only access. A writer also changes data. An operator also frees the locks of others, purges, " +
       "transfers leadership and takes backups. An admin also manages nodes and tokens. A backup token only takes backups.",
+    "A grant is locks:NAME, queues:NAME, jobs:PREFIX:NAME, topics:NAME, stores:NAME, cache:NAME, rate-limits:NAME, " +
+      "near-cache:* or ledger:*, and NAME may end in *. A store's transaction also needs the grants of its targets.",
     "To replace a service's token, create one with the same label, role and grants: the service keeps its locks.",
   ],
   json: "{token, id, label, role, allow, rate, created_at_ms, expires_at_ms}",
@@ -124,15 +126,6 @@ async function isLastAdmin(context: ClientContext, id: string): Promise<boolean 
   if (tokens === undefined) return undefined;
   const admins = tokens.filter(({ role, expired }) => role === "admin" && !expired);
   return admins.length === 1 && admins[0]?.id === id;
-}
-
-/**
- * Prompts for yes or no. The first chunk is the answer, because a terminal delivers whole lines. End of input is no.
- */
-async function agrees(context: CliContext, question: string): Promise<boolean> {
-  context.process.stderr.write(`${question} [y/N] `);
-  for await (const line of context.input()) return /^y(es)?$/i.test(new TextDecoder().decode(line).trim());
-  return false;
 }
 
 /** The error message must not repeat the input, because the user may have pasted a whole token instead of its id. */

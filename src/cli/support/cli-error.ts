@@ -9,6 +9,7 @@ export const ownCodes = {
   configuration: exitCode.configuration,
   not_now: exitCode.notNow,
   not_json: exitCode.badData,
+  not_an_export: exitCode.badData,
   not_proven: exitCode.badData,
   not_a_backup: exitCode.badData,
   damaged_backup: exitCode.badData,

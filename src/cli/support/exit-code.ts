@@ -23,7 +23,7 @@ export const exitCodeMeanings: Readonly<Record<keyof typeof exitCode, string>> =
   ok: "Success",
   failure: "The request was refused, a check or a node failed, or the output could not be written",
   usage: "Usage error: an unknown command or flag, or an invalid value",
-  badData: "Invalid JSON, backup or proof",
+  badData: "Invalid JSON, backup, export or proof",
   unavailable: "No node answered, there is no leader, or the outcome is unknown",
   defect: "A bug in mufakat: please report the output",
   notAcquired: "`lock run`: the lock was not acquired within `--wait`",

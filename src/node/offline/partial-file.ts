@@ -13,7 +13,7 @@ import { unfinishedFile } from "../io/disk/durable-file.ts";
 import { StartError } from "../../core/kernel/start-error.ts";
 
 /**
- * `FILE.partial`, to which a backup is downloaded. An existing file of that name may be a leftover, or belong to
+ * `FILE.partial`, to which a backup or an export is written. An existing file of that name may be a leftover, or belong to
  * another backup command that is still running. It is replaced only once this download has data to write, and the other
  * command then fails.
  */
@@ -73,6 +73,6 @@ export class PartialFile implements Disposable {
   }
 
   private replaced(): StartError {
-    return new StartError(`Another backup is writing ${this.file}: wait for that one, or choose another name.`);
+    return new StartError(`Another command is writing ${this.file}: wait for that one, or choose another name.`);
   }
 }

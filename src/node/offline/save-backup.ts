@@ -124,7 +124,8 @@ async function writeVerified(
   }
 }
 
-function requireNew({ file, replaces }: Pick<SaveOptions, "file" | "replaces">): void {
+/** @throws {StartError} */
+export function requireNew({ file, replaces }: Pick<SaveOptions, "file" | "replaces">): void {
   if (replaces || !existsSync(file)) return;
   throw new StartError(`The file ${file} exists: choose another name, or replace it with --force.`);
 }

@@ -154,6 +154,21 @@ const cases: Readonly<Record<string, string | (() => Promise<string[]>)>> = {
   "topic stats": "t",
   "topic ls": "",
   "topic unsubscribe": "t subscribed",
+  "store set": 's k {"own":1}',
+  "store get": "s k",
+  "store increment": "s n",
+  "store keys": "s --values",
+  "store watch": async () => {
+    const after = await field("next", "GET /store/s/changes");
+    await field("version", "PUT /store/s/keys/watched", 1);
+    return ["s", "--after", after, "--count", "1"];
+  },
+  "store export": async () => ["s", join(nodes.directory, "export")],
+  "store import": async () => ["copy", join(nodes.directory, "export")],
+  "store delete": "s k",
+  "store stats": "s",
+  "store ls": "",
+  "store drop": "s",
   "cache set": "k 1",
   "cache get": "k",
   "cache watch": "k",

@@ -11,9 +11,15 @@ afterAll(() => directory[Symbol.dispose]());
 writeFileSync(join(directory.path, "script"), (await cli(["completion", "bash"])).stdout);
 writeFileSync(join(directory.path, "secret.txt"), "");
 
+writeFileSync(join(directory.path, "stores"), "orders\nmy $(touch ran) 'store'\n");
+
+/** Prints its arguments, or lists the stores with a prefix. */
+const MUFAKAT =
+  'mufakat() { if [[ ${3-} == --names ]]; then local prefix=${4-}; grep "^${prefix#--prefix=}" stores; else printf "%s " "$@"; fi; }';
+
 /** Types the keys after `mufakat `. @returns the arguments that the command then gets */
 async function typed(keys: string, setUp = ""): Promise<string> {
-  const lines = [setUp, 'eval "$(cat script)"', 'mufakat() { printf "%s " "$@"; }', `mufakat ${keys}`];
+  const lines = [setUp, 'eval "$(cat script)"', MUFAKAT, `mufakat ${keys}`];
   const bash = Bun.spawn(["bash", "--norc", "--noprofile", "-i"], {
     cwd: directory.path,
     env: { PATH: process.env["PATH"], HOME: directory.path, TERM: "dumb", INPUTRC: "/dev/null" },
@@ -35,6 +41,9 @@ describe.if(has("posix", "bash"))("Tab in bash", () => {
     ["queue publish mails --dedu\t", "queue publish mails --dedupe-id"],
     ["lock run --url=localhost:8001 job --gr\t", "lock run --url=localhost:8001 job --grace"],
     ["queue push set q --secret-file sec\t", "queue push set q --secret-file secret.txt"],
+    ["store get ord\t", "store get orders"],
+    ["store export orders sec\t", "store export orders secret.txt"],
+    ["store stats my\\ \t", "store stats my $(touch ran) 'store'"],
     ["completion \tb\t", "completion bash"],
   ])("completes %j", async (keys, line) => {
     expect(await typed(keys)).toBe(line);
@@ -44,6 +53,8 @@ describe.if(has("posix", "bash"))("Tab in bash", () => {
     ["a hidden flag", "serve --superv"],
     ["a flag of the command that lock run starts", "lock run job -- ls --gr"],
     ["a flag of an unknown command", "nosuch --js"],
+    ["a store in the place of a key", "store get orders ord"],
+    ["a store of another cluster than that of --url", "store get --url localhost ord"],
     ["a command in the place of an argument", "queue stats pub"],
   ])("does not complete %s", async (_case, keys) => {
     expect(await typed(`${keys}\t`)).toBe(keys);

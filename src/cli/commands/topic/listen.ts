@@ -2,18 +2,18 @@ import { shownName } from "../../../api/names.ts";
 import { readTopic } from "../../../api/topics.ts";
 import { limits } from "../../../library/client/api/limits.ts";
 import type { Output } from "../../../library/client/operations.ts";
-import { CliError } from "../../support/cli-error.ts";
+import {
+  countFlag,
+  LISTENING_EXIT_CODES,
+  passGap,
+  throughOutages,
+  untilStopped,
+} from "../../support/cluster/listening.ts";
 import { clientCommand, type ClientContext } from "../../support/definition/client-command.ts";
-import { type FlagValues, warningLine } from "../../support/definition/command.ts";
-import { fieldFlag, integerBetween, optionalFlag, switchFlag } from "../../support/definition/flags.ts";
-import { exitCode } from "../../support/exit-code.ts";
-import { pause } from "../../support/pause.ts";
+import type { FlagValues } from "../../support/definition/command.ts";
+import { fieldFlag, switchFlag } from "../../support/definition/flags.ts";
 import { jsonLine, plain, printExactly } from "../../support/streams/output.ts";
 import { callTopics, keysFlag, topicParameter } from "./requests.ts";
-
-/** The pause after a read has failed with all its retries. */
-const PAUSE_MS = 1_000;
-const MAX_COUNT = 999_999_999;
 
 const listenFlags = {
   after: fieldFlag(
@@ -23,7 +23,7 @@ const listenFlags = {
     "POSITION",
   ),
   keys: keysFlag,
-  count: optionalFlag("Exit after this many events", "N", integerBetween("--count", 1, MAX_COUNT)),
+  count: countFlag("Exit after this many events"),
   skipGaps: switchFlag("Go on where events may be missing, and report that on standard error"),
 };
 
@@ -39,20 +39,10 @@ export const listenCommand = clientCommand({
       '{"gap":{"after":POSITION}}.',
   ],
   json: "lines of {position, key, published_at_ms, data}",
-  exitCodes: "0 stopped by a signal, --count or a closed pipe, 1 refused or a gap, 69 cluster unavailable at the start",
+  exitCodes: LISTENING_EXIT_CODES,
   args: [topicParameter],
   flags: listenFlags,
-  async run(context, topic) {
-    const stop = new AbortController();
-    const end = context.signals.subscribe(() => stop.abort());
-    try {
-      await listen(context, topic, stop.signal);
-    } catch (error) {
-      if (!stop.signal.aborted) throw error;
-    } finally {
-      end();
-    }
-  },
+  run: (context, topic) => untilStopped(context, (signal) => listen(context, topic, signal)),
 });
 
 /**
@@ -66,7 +56,7 @@ async function listen(context: ListenContext, topic: string, signal: AbortSignal
   let position = typeof after === "number" ? after : (page.events[0]?.position ?? page.next + 1) - 1;
   if (!context.json) context.process.stderr.write(plain`listening to ${topic} after position ${position}\n`);
   for (let remaining = count; ; page = await readAfter(context, topic, position, signal)) {
-    if (page.gap) passGap(context, topic, position);
+    if (page.gap) passGap(context, gapText(topic, position), position);
     const events = page.events.slice(0, remaining);
     const lines = events.map((event) => (context.json ? jsonLine(event, { data: true }) : jsonLine(event.data)));
     if (lines.length > 0) printExactly(context, `${lines.join("\n")}\n`);
@@ -76,37 +66,14 @@ async function listen(context: ListenContext, topic: string, signal: AbortSignal
   }
 }
 
-/** Retries through any outage. @throws {CliError} if the read is refused or the signal aborts */
-async function readAfter(context: ListenContext, topic: string, after: number, signal: AbortSignal): Promise<Page> {
+function readAfter(context: ListenContext, topic: string, after: number, signal: AbortSignal): Promise<Page> {
   const input = { topic, key: context.flags.keys, after, wait: limits.maxListenStepMs / 1000 };
-  for (let failures = 0; ; failures++) {
-    try {
-      return await callTopics(context, "topics.read", input, { signal });
-    } catch (error) {
-      if (signal.aborted || !(error instanceof CliError)) throw error;
-      // After a failover, the remaining nodes may have no room for all listeners at once.
-      if (error.exitCode !== exitCode.unavailable && error.code !== "limit") throw error;
-      // Write directly, because `context.warn` prints each sentence only once and would hide a second outage.
-      if (failures === 0 && !context.json) {
-        context.process.stderr.write(warningLine(`waiting for the cluster: ${error.message}`));
-      }
-      await pause(PAUSE_MS, signal);
-    }
-  }
+  return throughOutages(context, signal, () => callTopics(context, "topics.read", input, { signal }));
 }
 
-/**
- * Unlike other warnings, that of a gap also appears with `--json`, because scripts need it too.
- *
- * @throws {CliError} without `--skip-gaps`
- */
-function passGap({ flags, json, process }: ListenContext, topic: string, after: number): void {
-  const sentence =
+function gapText(topic: string, after: number): string {
+  return (
     `events of ${shownName(topic)} may be missing after position ${after}: ` +
-    "the topic has dropped them, or the cluster was restored.";
-  if (!flags.skipGaps) {
-    const remedy = `To go on without them, pass --after ${after} --skip-gaps.`;
-    throw new CliError("refused", `${sentence} ${remedy}`, { details: { gap: { after } } });
-  }
-  process.stderr.write(json ? `${jsonLine({ gap: { after } })}\n` : warningLine(sentence));
+    "the topic has dropped them, or the cluster was restored."
+  );
 }

@@ -103,7 +103,7 @@ export function commandError(error: MufakatError): CliError {
     return new CliError(code, message, { details, ...(code === "bad_request" && { exitCode: exitCode.usage }) });
   }
   const unavailable = { exitCode: exitCode.unavailable };
-  if (outcome === "definite") return new CliError(code, failureText(error), unavailable);
+  if (outcome === "definite") return new CliError(code, failureText(error), { ...unavailable, details });
   const warning = message.includes("may have taken effect") ? "" : " The request may have taken effect, or still may.";
   return new CliError("outcome_unknown", failureText(error) + warning, unavailable);
 }

@@ -18,7 +18,7 @@ import { validName } from "../definition/names.ts";
  */
 const CHECK_MS = 2_000;
 /** How many names are searched for a suggestion. */
-const SEARCHED_NAMES = 1_000;
+export const SEARCHED_NAMES = 1_000;
 
 export type JobsCommand = "pause" | "resume" | "retry" | "rm" | "search" | "errors" | "purge" | "ls";
 
@@ -165,7 +165,7 @@ function lookUp<Result>(
 }
 
 /** A failed check is silent: the command's own request decides the outcome. */
-async function check<Result>(run: (options: CallOptions) => Promise<Result>): Promise<Result | undefined> {
+export async function check<Result>(run: (options: CallOptions) => Promise<Result>): Promise<Result | undefined> {
   try {
     return await run({ retryMs: 0, signal: AbortSignal.timeout(CHECK_MS) });
   } catch (error) {
@@ -174,6 +174,6 @@ async function check<Result>(run: (options: CallOptions) => Promise<Result>): Pr
   }
 }
 
-function nameText(name: string, meant: string | undefined): string {
+export function nameText(name: string, meant: string | undefined): string {
   return meant === undefined ? shownName(name) : `${shownName(name)} (did you mean ${meant}?)`;
 }

@@ -6,7 +6,7 @@ import { QueueName } from "../../../api/queues/fields.ts";
 import { CliError } from "../cli-error.ts";
 
 /** @throws {CliError} if the name is invalid */
-export function validName(kind: "lock" | "semaphore" | "session" | "queue" | "topic", name: string): string {
+export function validName(kind: "lock" | "semaphore" | "session" | "queue" | "topic" | "store", name: string): string {
   return valid(kind === "queue" ? QueueName : Name, name, `the name of a ${kind}`, `a ${kind} cannot be named`);
 }
 

@@ -53,3 +53,12 @@ export async function* readChunks(context: CliContext, file: string): AsyncGener
     throw new CliError("configuration", `${file} cannot be read: ${readFault(error)}.`);
   }
 }
+
+/**
+ * Prompts for yes or no. The first chunk is the answer, because a terminal delivers whole lines. End of input is no.
+ */
+export async function agrees(context: CliContext, question: string): Promise<boolean> {
+  context.process.stderr.write(`${question} [y/N] `);
+  for await (const line of context.input()) return /^y(es)?$/i.test(new TextDecoder().decode(line).trim());
+  return false;
+}

@@ -58,7 +58,7 @@ export async function* batchesOf<Item extends { readonly data: RawJson }>(
     number += 1;
     inputBytes += line.length + 1;
     // Blank lines still count for line numbers.
-    if (withoutMark(line).every((byte) => SPACES.includes(byte))) continue;
+    if (isBlank(line)) continue;
     const item = options.toItem(
       jsonOf(line, "the input", { from: number, remedy: `Each line is one ${noun}.` }),
       number,
@@ -78,8 +78,13 @@ export async function* batchesOf<Item extends { readonly data: RawJson }>(
   if (batch.items.length > 0) yield batch;
 }
 
+export function isBlank(line: Uint8Array): boolean {
+  return withoutMark(line).every((byte) => SPACES.includes(byte));
+}
+
 /** Yields lines without their newline. Throws as soon as a line is too long, to bound memory. */
-async function* linesOf(input: AsyncIterable<Piece>, noun: string): AsyncGenerator<Piece> {
+export async function* linesOf(input: AsyncIterable<Piece>, noun: string): AsyncGenerator<Piece> {
+  let number = 1;
   let kept: Uint8Array[] = [];
   let keptBytes = 0;
   for await (const chunk of input) {
@@ -90,6 +95,7 @@ async function* linesOf(input: AsyncIterable<Piece>, noun: string): AsyncGenerat
     let start = 0;
     for (let end = chunk.indexOf(NEWLINE); end !== -1; end = chunk.indexOf(NEWLINE, start)) {
       yield Buffer.concat([...kept, chunk.subarray(start, end)]);
+      number += 1;
       kept = [];
       keptBytes = 0;
       start = end + 1;
@@ -97,7 +103,7 @@ async function* linesOf(input: AsyncIterable<Piece>, noun: string): AsyncGenerat
     const rest = chunk.slice(start);
     keptBytes += rest.length;
     kept.push(rest);
-    if (keptBytes > MAX_LINE_BYTES) throw new CliError("too_large", `a line exceeds the ${noun} size limit.`);
+    if (keptBytes > MAX_LINE_BYTES) throw new CliError("too_large", `line ${number} exceeds the ${noun} size limit.`);
   }
   if (keptBytes > 0) yield Buffer.concat(kept);
 }

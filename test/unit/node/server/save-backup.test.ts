@@ -127,7 +127,7 @@ describe("two backups to the same file", () => {
       writeFileSync(`${file}.partial`, "other");
     };
     const error = await refusal(saveBackup({ url: await node(whole), file, replaces: true }, replace));
-    expect(error.message).toContain("Another backup is writing");
+    expect(error.message).toContain("Another command is writing");
     expect([file, `${file}.partial`].map((path) => readFileSync(path, "utf8"))).toEqual(["older", "other"]);
   });
 

@@ -1,0 +1,169 @@
+import { dirname } from "node:path";
+import { setImmediate } from "node:timers/promises";
+import { shownName } from "../../../api/names.ts";
+import { STANDARD_STREAM } from "../../../api/text/read-file.ts";
+import { limits } from "../../../core/kernel/limits.ts";
+import type { CallOptions } from "../../../library/client/caller.ts";
+import type { Output } from "../../../library/client/operations.ts";
+import { replaceableFile, syncDirectory } from "../../../node/io/disk/durable-file.ts";
+import { PartialFile } from "../../../node/offline/partial-file.ts";
+import { refuseFile, requireNew } from "../../../node/offline/save-backup.ts";
+import { CliError } from "../../support/cli-error.ts";
+import { clientCommand, type ClientContext } from "../../support/definition/client-command.ts";
+import type { FlagValues } from "../../support/definition/command.ts";
+import { switchFlag } from "../../support/definition/flags.ts";
+import { openOutputStream, type OutputStream } from "../../support/streams/output-stream.ts";
+import { plain, progressBar, withoutControls } from "../../support/streams/output.ts";
+import { endLine, headLine, keyLine } from "./export-file.ts";
+import { checkStoreName, prefixFlag, storeParameter } from "./names.ts";
+import { Spool } from "./spool.ts";
+import { interruptibly } from "./transfer.ts";
+
+/** How often the listing may start, if changes are missing. */
+const ATTEMPTS = 3;
+const CHUNK_BYTES = 1024 * 1024;
+
+const exportFlags = { prefix: prefixFlag, force: switchFlag("Overwrite an existing file") };
+
+type ExportContext = ClientContext<FlagValues<typeof exportFlags>>;
+type Write = (text: string) => void | Promise<void>;
+
+interface Exported {
+  readonly keys: number;
+  readonly position: string;
+}
+
+export const exportCommand = clientCommand({
+  brief: "Save a consistent copy of a store's keys",
+  details: [
+    "Writes the keys as they were at one moment, even while the store is being written. Each line is a JSON object " +
+      "with a key, its exact value and its remaining TTL. Versions, dedupe ids and waiting effects are left out.",
+    "The first and the last line mark the export as whole, so `store import` refuses one that was cut short. FILE " +
+      "appears only once it is complete. A large store needs room for a temporary copy in TMPDIR.",
+  ],
+  json: "{store, file, keys, position}, only with FILE",
+  exitCodes:
+    "0 exported, 1 refused, interrupted or the pipe was closed, 69 cluster unavailable, 78 the file exists or cannot be written",
+  args: [storeParameter, { brief: "File to write (default: standard output)", placeholder: "FILE", optional: true }],
+  flags: exportFlags,
+  async run(context, store, file = STANDARD_STREAM) {
+    await checkStoreName(context, store);
+    try {
+      using stream = openOutputStream(context, file);
+      const exported = await (stream === undefined
+        ? exportToFile(context, store, file)
+        : exportStore(context, store, (text) => writeTo(stream, text)));
+      if (stream?.isStandard === true) return;
+      context.print({ store, file, ...exported }, plain`exported ${exported.keys} keys of ${store} to ${file}\n`);
+    } catch (error) {
+      throw refuseFile(file, error);
+    }
+  },
+});
+
+async function writeTo(stream: OutputStream, text: string): Promise<void> {
+  if (await stream.write(Buffer.from(stream.isTerminal ? withoutControls(text) : text))) return;
+  throw new CliError("output_closed", "the output takes no more data, so the export is incomplete.");
+}
+
+async function exportToFile(context: ExportContext, store: string, file: string): Promise<Exported> {
+  const target = { file, replaces: context.flags.force };
+  const path = replaceableFile(file);
+  requireNew(target);
+  using partial = new PartialFile(path);
+  const exported = await exportStore(context, store, (text) => partial.write(Buffer.from(text)));
+  partial.sync();
+  requireNew(target);
+  partial.finish(path);
+  syncDirectory(dirname(path));
+  return exported;
+}
+
+function exportStore(context: ExportContext, store: string, write: Write): Promise<Exported> {
+  return interruptibly(context, (options) =>
+    Spool.with(async (spool) => {
+      const position = await snapshot(context, store, spool, options);
+      const takenAtMs = performance.now();
+      const keys = spool.size;
+      await write(headLine(store, context.flags.prefix ?? "", position));
+      for (const page of spool.pages(CHUNK_BYTES, ({ text }) => text.length)) {
+        const lines = page.map(({ key, text, expiryMs }) =>
+          keyLine(key, text, expiryMs === null ? undefined : Math.max(1, Math.floor(expiryMs - takenAtMs))),
+        );
+        await write(lines.join(""));
+        // Writing a file is synchronous, and a signal's handler needs a turn of the event loop.
+        await setImmediate();
+        options.signal.throwIfAborted();
+      }
+      await write(endLine(keys));
+      return { keys, position };
+    }),
+  );
+}
+
+/** Fills the spool with the keys as they were at one position. @returns that position */
+async function snapshot(context: ExportContext, store: string, spool: Spool, options: CallOptions): Promise<string> {
+  // An unavailable cluster fails this first request quickly.
+  let start = await context.call("stores.changes", { store }, { signal: options.signal });
+  for (let attempt = 1; ; attempt++) {
+    const position = await copyFrom(start.next, context, store, spool, options);
+    if (position !== undefined) return position;
+    if (attempt === ATTEMPTS) break;
+    spool.clear();
+    start = await context.call("stores.changes", { store }, options);
+  }
+  const cause = `the nodes dropped changes of ${shownName(store)} before they were read, ${ATTEMPTS} times`;
+  throw new CliError(
+    "refused",
+    `no consistent export was possible, because ${cause}: retry when there are fewer writes.`,
+  );
+}
+
+/**
+ * Each page of the listing shows a later position. Replaying the changes up to that position brings the earlier pages
+ * up to date (rule S5).
+ *
+ * @returns the position of the copy, or undefined after a gap in the changes
+ */
+async function copyFrom(
+  start: string,
+  context: ExportContext,
+  store: string,
+  spool: Spool,
+  options: CallOptions,
+): Promise<string | undefined> {
+  const { prefix } = context.flags;
+  const bar = progressBar(context.process.stderr, "entries", false);
+  let position = start;
+  let listed = 0;
+  try {
+    for (let after: string | undefined = ""; after !== undefined;) {
+      const input = { store, prefix, after, limit: limits.maxStoreReadKeys };
+      const page: Output<"stores.list"> = await context.call("stores.list", input, options);
+      apply(spool, page.entries);
+      while (Number(position) < Number(page.position)) {
+        const { changes, next, gap } = await context.call(
+          "stores.changes",
+          { store, prefix, after: position },
+          options,
+        );
+        if (gap) return undefined;
+        apply(spool, changes);
+        position = next;
+      }
+      after = page.next;
+      bar.update("exporting", (listed += page.entries.length), listed);
+    }
+    return position;
+  } finally {
+    bar.end();
+  }
+}
+
+function apply(spool: Spool, changes: Output<"stores.changes">["changes"]): void {
+  const nowMs = performance.now();
+  for (const { key, value, expires_in_ms: ttlMs } of changes) {
+    if (value === undefined) spool.delete(key);
+    else spool.set({ key, text: value.text, expiryMs: ttlMs === undefined ? null : nowMs + ttlMs, line: 0 });
+  }
+}

@@ -60,7 +60,7 @@ export const backupCommand = clientCommand({
     "Downloads a consistent snapshot of the cluster, with every write that was acknowledged before. The cluster " +
       "keeps serving, and pauses its writes for a few milliseconds. " +
       "It is written to FILE.partial and renamed once synced and verified. Keep it private, or encrypt it: it contains " +
-      "messages, session ids and webhook secrets.",
+      "messages, the keys of stores, session ids and webhook secrets.",
     "With - the backup goes to standard output, and the status to standard error. That stream, a named pipe or a " +
       "device is verified on the way. It is complete only if the command exits with 0, so use set -o pipefail.",
     "The cluster records the time of a saved file, for its status and metrics. It cannot know what became of a " +

@@ -144,8 +144,9 @@ function countsText({ locks, semaphores, sessions, fences, holds }: Bootstrapped
   return listCounts({ lock: locks, semaphore: semaphores, hold: holds, session: sessions, fence: fences });
 }
 
-function backlogLine({ messages, jobs }: ReadBackup["backlog"]): string {
-  return `queues    ${listCounts({ message: messages, job: jobs })}`;
+function backlogLines({ messages, jobs, stores, keys }: ReadBackup["backlog"]): string[] {
+  const queues = `queues    ${listCounts({ message: messages, job: jobs })}`;
+  return stores === 0 ? [queues] : [queues, `stores    ${listCounts({ store: stores, key: keys })}`];
 }
 
 function listCounts(counts: Readonly<Record<string, number>>): string {
@@ -199,7 +200,7 @@ export const restoreCommand = command({
   ],
   json:
     "{cluster, cluster_id, node_id, data, generation, token_floor, last_index, last_term, locks, semaphores, " +
-    "holds, waiters, sessions, fences, ledger: {closed, batches, proven_batches}, messages, jobs, taken_at, version, audit_logs, warnings}, and " +
+    "holds, waiters, sessions, fences, ledger: {closed, batches, proven_batches}, messages, jobs, stores, keys, taken_at, version, audit_logs, warnings}, and " +
     "admin_token if client tokens were revoked; with --check, {valid, ledger: {cluster_id, sequence, batches} or null, …}",
   exitCodes:
     "0 restored or valid, 65 not a valid backup for this version, the wrong key, or with --check only a part of one, 78 --data is not empty, in use or on a full disk",
@@ -263,7 +264,7 @@ export const restoreCommand = command({
           warnings: restored.warnings,
         },
         text +
-          `${backlogLine(restored.backlog)}\n` +
+          `${backlogLines(restored.backlog).join("\n")}\n` +
           audit +
           warningsText(restored.warnings) +
           bootstrappedText(restored, listen, programName(context)),
@@ -330,7 +331,7 @@ function checkedText({ head, machine, shards, backlog, ledger, audited, warnings
   const lines = [
     `valid     backup of cluster ${head.clusterName}, as of ${new Date(head.wallMs).toISOString()}, by release ${head.version}`,
     `has       ${countsText(machine.locks.counts)}, ${shards.length} queue shards`,
-    backlogLine(backlog),
+    ...backlogLines(backlog),
     `ledger    ${ledger === undefined ? "none" : `up to entry ${ledger.sequence}, under the genesis ${ledger.clusterId}`}`,
     `audit     ${audited.length === 0 ? "none" : `the logs of ${audited.join(", ")}`}`,
     "",
@@ -358,7 +359,7 @@ export const recoverCommand = command({
     LOSS,
   ],
   json:
-    'like "mufakat restore", with {recovered, old_data} in place of {messages, jobs, taken_at, version}; without ' +
+    'like "mufakat restore", with {recovered, old_data} in place of {messages, jobs, stores, keys, taken_at, version}; without ' +
     "--accept-loss, {recovered: false, last_index, last_term, is_damaged, warnings, …}",
   exitCodes: "0 recovered, 1 --accept-loss is missing, 78 --data is in use, damaged or missing",
   flags: {
@@ -438,7 +439,7 @@ function mayBeOutdated({ isMember, belongsElsewhere }: Survey["shards"][number])
 
 function shardText(shard: Survey["shards"][number]): string {
   const { group, last, missing } = shard;
-  if (isLost(shard)) return `group ${group}   lost: this node has no replica, so its queues start empty\n`;
+  if (isLost(shard)) return `group ${group}   lost: this node has no replica, so its queues and stores start empty\n`;
   const lacks = missing === undefined ? "" : `; it lacks entries that it had acknowledged${untilText(missing.index)}`;
   const where = mayBeOutdated(shard)
     ? "; the shard has moved or was moving to other nodes, so this copy may be outdated"

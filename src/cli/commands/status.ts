@@ -25,6 +25,7 @@ import {
   queryLargest,
 } from "./status/space.ts";
 import { countSpareNodes, type SpareNodes, spareNodesText } from "./status/spare-nodes.ts";
+import { blockedStoresText, largestStoresText, queryStores, type StoreFindings } from "./status/stores.ts";
 import { type OutsideReport, type TlsReport, tlsText } from "./status/tls.ts";
 import { waitForCluster } from "./status/wait.ts";
 import { clientCommand } from "../support/definition/client-command.ts";
@@ -89,9 +90,9 @@ export const statusCommand = clientCommand({
       "If a member's client address is not known yet, tries " +
       "its peer port minus 1000. A learner does not vote yet; a leaving node's removal is not yet committed; a " +
       "stopped node serves nothing. Below the table it shows why a node has stopped, is unready or is unreachable, cut links, wrong clocks, reverted disks, clones, the " +
-      "feature level, the ledger's validators, the modes of TLS and tokens, the certificates, Redis, and the last backup.",
+      "feature level, the ledger's validators, the modes of TLS and tokens, the certificates, Redis, stores with blocked effects, and the last backup.",
     "It also says how many further nodes may fail for locks, queues and the ledger, so that a quorum of the others still reach each other. The least redundant shard sets the count for " +
-      "the queues, which include jobs and SQS. Queues in Redis have no count. In JSON, a negative count is the number of nodes that a quorum lacks.",
+      "the queues, which include jobs, SQS and stores. With queues in Redis, only the stores have that count. In JSON, a negative count is the number of nodes that a quorum lacks.",
     "With --wait-for, it first waits until the cluster has exactly N members that all vote and are connected, and " +
       "every shard has a leader and is in sync on the nodes where it belongs. That must hold for 7 s. It retries " +
       "while no node answers, and names what is missing when the time is up. It does not wait for the ledger or Redis.",
@@ -109,7 +110,7 @@ export const statusCommand = clientCommand({
     ),
   },
   json:
-    "{cluster_name, cluster_id, leader, feature_level, last_backup_at_ms, queue_replicas, spare_nodes: {locks, cache, queues, ledger}, largest_queues, full_job_queues, shards, nodes: [{node_id, address, peer_address, membership, " +
+    "{cluster_name, cluster_id, leader, feature_level, last_backup_at_ms, queue_replicas, spare_nodes: {locks, cache, queues, stores, ledger}, largest_queues, full_job_queues, largest_stores, blocked_stores, shards, nodes: [{node_id, address, peer_address, membership, " +
     "up, reachable, seen_through, error: {code, message}, role, term, commit_index, applied_index, disk, disk_missing_bytes, memory_short, descriptors_short: {limit}, unfit_to_lead: {reason, message}, not_ready, clock_skew_ms, notices: [{reason, message}], waiting_to_stop, " +
     "version, repairing, damaged_snapshots, stopped, unreached, security: {peer_tls, client_tls, tokens}, feature_level: {current, supported, hold}, " +
     "tls, client_certificate, redis}]}, with null for unknown values",
@@ -137,16 +138,21 @@ export const statusCommand = clientCommand({
     const isShort = nodes.some((node) => node.memory_short === true || node.disk_missing_bytes !== undefined);
     const [first] = survey.answering;
     const largest = isShort && first !== undefined ? await queryLargest(first.node) : undefined;
-    const full = first === undefined ? [] : await queryFull(first);
+    const [full, stores] = await Promise.all([
+      first === undefined ? [] : queryFull(first),
+      queryStores(first, isShort),
+    ]);
     const colour = usesColour(context.process.stdout, context.environment);
     context.process.stdout.write(
       context.json
-        ? statusJson(firstStatus, leader, nodes, shards, spare, largest, full)
+        ? statusJson(firstStatus, leader, nodes, shards, spare, { largest, full, stores })
         : statusText(firstStatus, leader, nodes, colour) +
             (hasOutdatedPeer(statuses) ? "" : cutLinksText(connectivity, members)) +
             largestText(largest) +
             (isShort && first !== undefined ? await largestTopicsText(first) : "") +
+            largestStoresText(stores) +
             fullText(full) +
+            blockedStoresText(stores) +
             spareNodesText(spare, ledgers) +
             weakQueuesOf(firstStatus) +
             modesText(reporting) +
@@ -217,14 +223,20 @@ function row({ member, node, answer, relayed }: MemberAnswer, survey: Survey): N
   };
 }
 
+/** What takes the cluster's space, or lacks it. */
+interface Contents {
+  readonly largest: LargestQueues | null | undefined;
+  readonly full: LargestQueues | null;
+  readonly stores: StoreFindings;
+}
+
 function statusJson(
   firstStatus: ClusterStatus,
   leader: string | null,
   nodes: readonly NodeRow[],
   shards: readonly ShardRow[],
   spare: SpareNodes,
-  largest: LargestQueues | null | undefined,
-  full: LargestQueues | null,
+  { largest, full, stores }: Contents,
 ): string {
   const { cluster_name, cluster_id, last_backup_at_ms = null } = firstStatus;
   return jsonText({
@@ -237,6 +249,7 @@ function statusJson(
     spare_nodes: spare,
     largest_queues: largest,
     ...(full?.length !== 0 && { full_job_queues: full }),
+    ...stores,
     nodes,
     ...(shards.length > 0 && { shards }),
   });
@@ -279,7 +292,9 @@ function statusText(
     .join("");
   const short = nodes
     .filter((node) => node.memory_short === true)
-    .map(({ node_id: id }) => plain`${id} is short of memory, so publishes and new jobs are refused\n`)
+    .map(
+      ({ node_id: id }) => plain`${id} is short of memory, so publishes, new jobs and writes to stores are refused\n`,
+    )
     .join("");
   const stopping = nodes
     .filter((node) => node.waiting_to_stop === true)
@@ -314,7 +329,7 @@ function healthText(node: NodeRow): string {
 
 function furtherRemedy(disk: NodeRow["disk"]): string {
   if (disk === "exhausted") return "and more for the writes that it has missed";
-  return `or ${disk === "ok" ? "consume or purge" : "purge"} messages, or remove finished jobs`;
+  return `or ${disk === "ok" ? "consume or purge" : "purge"} messages, remove finished jobs, or delete keys of stores`;
 }
 
 function missingSpaceText({ node_id: id, disk, disk_missing_bytes: missingBytes }: NodeRow): string {

@@ -97,7 +97,12 @@ export interface ReadBackup {
   /** Undefined if the shards had the default number of replicas. */
   readonly shardReplicas: number | undefined;
   /** What the shards hold, including dead letters and finished jobs. */
-  readonly backlog: { readonly messages: number; readonly jobs: number };
+  readonly backlog: {
+    readonly messages: number;
+    readonly jobs: number;
+    readonly stores: number;
+    readonly keys: number;
+  };
   readonly ledger: RestoredLedger | undefined;
   readonly mayHaveHadLedger: boolean;
   /** The nodes whose audit logs the backup holds. */
@@ -244,11 +249,13 @@ function pauseWebhooks(shards: readonly InheritedGroup[]): string[] {
 }
 
 function backlogOf(shards: readonly InheritedGroup[]): ReadBackup["backlog"] {
-  const backlog = { messages: 0, jobs: 0 };
+  const backlog = { messages: 0, jobs: 0, stores: 0, keys: 0 };
   for (const { machine } of shards) {
     if (!(machine instanceof ShardMachine)) continue;
     backlog.messages += machine.queues.counts.messages;
     backlog.jobs += machine.jobs.count;
+    backlog.stores += machine.stores.tables.stores.size;
+    backlog.keys += machine.stores.tables.keys.size;
   }
   return backlog;
 }

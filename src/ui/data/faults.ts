@@ -47,7 +47,7 @@ function* ownFaults(id: string, { cluster, unfit_to_lead: unhealthy }: Figures):
   if (reasons) yield `${id} is not ready: ${reasons.join("; ")}`;
   if (unhealthy && !(reasons && unhealthy.reason === "not_ready"))
     yield `${id} is unhealthy and avoids leading: ${unhealthy.message}`;
-  if (cluster.memory_short) yield `${id} is short of memory, so publishes and new jobs are refused`;
+  if (cluster.memory_short) yield `${id} is short of memory, so publishes, new jobs and writes to stores are refused`;
   if (descriptors) yield `${id} is short of file descriptors, and refuses new waits: raise its ulimit -n`;
   if (skewMs !== undefined)
     yield `The clock of ${id} is ${duration(Math.abs(skewMs))} ${skewMs > 0 ? "ahead of" : "behind"} the others`;

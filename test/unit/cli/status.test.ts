@@ -3,6 +3,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { tlsText } from "../../../src/cli/commands/status/tls.ts";
 import { certifyNode, createAuthority } from "../../../src/node/server/plumbing/tls/signing.ts";
+import { capability } from "../../../src/core/kernel/feature-level.ts";
 import { cli } from "../../support/cli/cli-context.ts";
 import { credentialsOf, days } from "../../support/cluster/node-certificates.ts";
 import { freePorts } from "../../support/free-ports.ts";
@@ -203,8 +204,8 @@ describe("status", () => {
   });
 
   test.each([
-    ["ok", "full", "or consume or purge messages, or remove finished jobs"],
-    ["full", "full", "or purge messages, or remove finished jobs"],
+    ["ok", "full", "or consume or purge messages, remove finished jobs, or delete keys of stores"],
+    ["full", "full", "or purge messages, remove finished jobs, or delete keys of stores"],
     ["exhausted", "exhausted", "and more for the writes that it has missed"],
   ])("shows which node lacks disk space while its log is %s, and what helps", async (disk, shown, remedy) => {
     const ports = { node1: freePort() };
@@ -234,7 +235,9 @@ describe("status", () => {
     const ports = { node1: freePort() };
     const short = { memory_short: true };
     const url = serve(ports.node1, () => Response.json({ ...cluster("node1", "node1", ports), ...short }));
-    expect((await cli(["status", "--url", url])).stdout).toContain("so publishes and new jobs are refused");
+    expect((await cli(["status", "--url", url])).stdout).toContain(
+      "so publishes, new jobs and writes to stores are refused",
+    );
   });
 
   test.each([
@@ -251,6 +254,44 @@ describe("status", () => {
       return Response.json(path === "/job-bound" ? { max_bytes } : { ...view, groups });
     });
     expect((await cli(["status", "--url", url])).stdout.includes("reached the bound is unknown")).toBe(isSaid);
+  });
+
+  describe("stores", () => {
+    const figures = { keys: 5, dedupe_ids: 0, bytes: 100, effects: 0, blocked_effects: 0 };
+    function serveStores(answer: () => Response, fields: object = {}): Promise<string> {
+      const ports = { node1: freePort() };
+      const view = cluster("node1", "node1", ports);
+      const groups = [0, 1].map((group) => ({ ...view.groups[0], group, in_sync: ["node1"] }));
+      const feature_level = { current: capability.stores, supported: capability.stores, hold: null };
+      const url = serve(ports.node1, (path) => {
+        if (path === "/stores") return answer();
+        return path === "/cluster"
+          ? Response.json({ ...view, groups, feature_level, ...fields })
+          : new Response("", { status: 503 });
+      });
+      return cli(["status", "--url", url]).then(({ stdout }) => stdout);
+    }
+
+    test("names the largest while memory is short", async () => {
+      const stores = [
+        { ...figures, store: "flags" },
+        { ...figures, store: "my orders", bytes: 3 * 2 ** 20 },
+        { ...figures, store: "payments", bytes: 9 * 2 ** 20, dedupe_ids: 90_000 },
+      ];
+      const stdout = await serveStores(() => Response.json({ stores }), { memory_short: true });
+      expect(stdout).toMatch(
+        /most space:\n {2}payments: 9 MiB, mostly 90000 dedupe ids.*\n {2}my orders: 3 MiB.*'my orders'.*\n\S/,
+      );
+    });
+
+    test("admits that it cannot list the blocked ones", async () => {
+      expect(await serveStores(() => new Response("", { status: 503 }))).toContain("blocked effects is unknown");
+    });
+
+    test("is silent about them in a cluster whose level has none", async () => {
+      const feature_level = { current: capability.stores - 1, supported: capability.stores, hold: null };
+      expect(await serveStores(() => new Response("", { status: 503 }), { feature_level })).not.toContain("effects");
+    });
   });
 
   test("prints JSON", async () => {

@@ -11,7 +11,7 @@ import { nodeLimits } from "../../../node/limits.ts";
 import { CliError } from "../../support/cli-error.ts";
 import { chooseNode, firstNode } from "../../support/cluster/choose-node.ts";
 import { type ClusterStatus, submitChange } from "../../support/cluster/cluster-client.ts";
-import { countOf, hasQueuesInRedis, weakQueuesText } from "../../support/cluster/queue-replicas.ts";
+import { countOf, hasQueuesInRedis, weakQueuesOf } from "../../support/cluster/queue-replicas.ts";
 import { surveyCluster } from "../../support/cluster/survey.ts";
 import type { ClusterTarget } from "../../support/cluster/target.ts";
 import { clientCommand } from "../../support/definition/client-command.ts";
@@ -38,9 +38,9 @@ interface Progress {
 export const clusterReplicasCommand = clientCommand({
   brief: "Show or change the replication factor of queues",
   details: [
-    'With "all", queues and jobs survive the same failures as locks, also after the cluster grows. The cluster ' +
+    'With "all", queues, jobs and stores survive the same failures as locks, also after the cluster grows. The cluster ' +
       "serves while it copies the queues, and goes on copying after a crash. A change is refused while a node is " +
-      "down or lacks space, and with queues in Redis.",
+      "down or lacks space. With queues in Redis, the count applies only to stores.",
   ],
   json: "{queue_replicas, nodes, shards, settled_shards}, and status with COUNT",
   exitCodes: "0 done, 1 refused or --wait timed out, 69 node unavailable",
@@ -56,14 +56,14 @@ export const clusterReplicasCommand = clientCommand({
       });
     }
     const isInRedis = hasQueuesInRedis(status);
-    if (isInRedis) context.warn("the queues are kept in Redis, so this count has no effect.");
+    if (isInRedis) context.warn("the queues are kept in Redis, so this count applies only to stores.");
     const progress = progressOf(status, context.flags.wait ? undefined : changed?.queue_replicas);
     const { queue_replicas: now, nodes, shards, settled_shards: settled } = progress;
     const follow = settled < shards ? '; "mufakat cluster replicas --wait" follows the others' : "";
     context.print(
       { ...changed, ...progress },
-      `replicas: ${now}, so each queue is kept on ${replicasAmong(nodes, now)} of ${nodes} nodes\n` +
-        `${progressText(progress)}${follow}\n${isInRedis ? "" : weakQueuesText(nodes, now)}`,
+      `replicas: ${now}, so each ${isInRedis ? "store" : "queue"} is kept on ${replicasAmong(nodes, now)} of ${nodes} nodes\n` +
+        `${progressText(progress)}${follow}\n${weakQueuesOf(status, now)}`,
     );
   },
 });

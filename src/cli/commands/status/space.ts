@@ -13,7 +13,7 @@ import { plain } from "../../support/streams/output.ts";
 export type LargestQueues = Output<"queues.largest">["queues"];
 
 const TIMEOUT_MS = 5_000;
-const MIB = 2 ** 20;
+export const MIB = 2 ** 20;
 
 /** The largest queues, or null if the node cannot list them, because it lacks a shard or the token is restricted. */
 export function queryLargest(node: NodeTarget): Promise<LargestQueues | null> {
@@ -23,12 +23,17 @@ export function queryLargest(node: NodeTarget): Promise<LargestQueues | null> {
   );
 }
 
+/** A listing waits for every shard, even one without a leader. */
+export function canListShards({ groups }: AnsweringNode["status"]): boolean {
+  return groups.every(({ leader, in_sync: inSync }) => leader !== null && inSync !== undefined);
+}
+
 /**
  * The job queues that have reached their size limit, or null if the node cannot say. The query is skipped while any
  * shard has no leader.
  */
 export async function queryFull({ node, status }: AnsweringNode): Promise<LargestQueues | null> {
-  if (status.groups.some(({ leader, in_sync: inSync }) => leader === null || inSync === undefined)) return [];
+  if (!canListShards(status)) return [];
   try {
     if ((await callNode(node, "jobs.bound", {}, { timeoutMs: ANSWER_MS })).max_bytes === 0) return [];
   } catch (error) {

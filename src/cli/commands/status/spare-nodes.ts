@@ -2,13 +2,17 @@
 import type { Connectivity } from "../../../core/kernel/connectivity.ts";
 import type { ClusterStatus } from "../../support/cluster/cluster-client.ts";
 import { isClosed, type LedgerStatus, listSigners } from "../../support/cluster/ledger-signers.ts";
+import { canHaveStores } from "../../support/cluster/queue-replicas.ts";
 import { plain } from "../../support/streams/output.ts";
 
 /**
  * How many more node failures each subsystem survives. A negative count is the number of nodes that its quorum lacks. A
  * count is null if it is unknown or does not apply.
  */
-export type SpareNodes = Readonly<Record<"locks" | "cache" | "queues" | "ledger", number | null>>;
+export type SpareNodes = Readonly<Record<"locks" | "cache" | "queues" | "ledger", number | null>> & {
+  /** Present if the queues are in Redis. Otherwise the count of the queues is also that of the stores. */
+  readonly stores?: number | null;
+};
 
 export function countSpareNodes(
   statuses: readonly ClusterStatus[],
@@ -19,16 +23,25 @@ export function countSpareNodes(
     countSpareVoters(statuses, group, connectivity),
   );
   const isInRedis = statuses.some(({ redis = [] }) => redis.some(({ store }) => store === "queues"));
-  const queues =
-    !isInRedis && shards.length > 0 && shards.every((count) => count !== null) ? Math.min(...shards) : null;
+  const inShards = shards.length > 0 && shards.every((count) => count !== null) ? Math.min(...shards) : null;
   const validators = ledgers.filter(({ signs }) => signs).map((each) => countSpareValidators(each, connectivity));
-  return { locks: control, cache: control, queues, ledger: validators.length === 0 ? null : Math.max(...validators) };
+  return {
+    locks: control,
+    cache: control,
+    queues: isInRedis ? null : inShards,
+    ...(isInRedis && statuses.some(canHaveStores) && { stores: inShards }),
+    ledger: validators.length === 0 ? null : Math.max(...validators),
+  };
 }
 
-export function spareNodesText({ locks, queues, ledger }: SpareNodes, ledgers: readonly LedgerStatus[]): string {
+export function spareNodesText(
+  { locks, queues, stores = null, ledger }: SpareNodes,
+  ledgers: readonly LedgerStatus[],
+): string {
   const lines = [
     ["locks and cache", describeSpare(locks)],
     [queues !== null && queues < 0 ? "some or all queues" : "queues", describeSpare(queues)],
+    [stores !== null && stores < 0 ? "some or all stores" : "stores", describeSpare(stores)],
     ["ledger", describeEndedLedger(ledgers) ?? describeSpare(ledger)],
     ["ledger", describeSilentValidators(ledgers)],
   ] as const;

@@ -1,3 +1,4 @@
+import { capability, supports } from "../../../core/kernel/feature-level.ts";
 import { type ReplicaCount, replicasAmong } from "../../../core/kernel/replica-count.ts";
 import type { ClusterStatus } from "./cluster-client.ts";
 
@@ -7,18 +8,22 @@ export function countOf(status: ClusterStatus): ReplicaCount {
 }
 
 /** A line that names the remedy if queues survive fewer failures than locks in a cluster of this size, or else "". */
-export function weakQueuesText(nodes: number, count: ReplicaCount): string {
+export function weakQueuesText(nodes: number, count: ReplicaCount, tenants: string = "queues and jobs"): string {
   const survived = (voters: number): number => Math.floor((voters - 1) / 2);
   const [locks, queues] = [survived(nodes), survived(replicasAmong(nodes, count))];
   if (queues >= locks) return "";
-  return `with ${nodes} nodes, locks survive ${locks} failures, but queues and jobs only ${queues}: run "mufakat cluster replicas all"\n`;
+  return `with ${nodes} nodes, locks survive ${locks} failures, but ${tenants} only ${queues}: run "mufakat cluster replicas all"\n`;
 }
 
-/** Like {@link weakQueuesText}, for a running cluster. Empty for queues in Redis, which do not depend on the nodes. */
-export function weakQueuesOf(status: ClusterStatus): string {
-  return hasQueuesInRedis(status) || status.groups.length < 2
-    ? ""
-    : weakQueuesText(status.members.length, countOf(status));
+/** Like {@link weakQueuesText}, for a running cluster. Queues in Redis do not depend on the nodes, but stores do. */
+export function weakQueuesOf(status: ClusterStatus, count: ReplicaCount = countOf(status)): string {
+  const nodes = status.members.length;
+  if (hasQueuesInRedis(status)) return canHaveStores(status) ? weakQueuesText(nodes, count, "stores") : "";
+  return status.groups.length < 2 ? "" : weakQueuesText(nodes, count);
+}
+
+export function canHaveStores({ groups, feature_level: level }: ClusterStatus): boolean {
+  return groups.length > 1 && supports(level?.current ?? 0, capability.stores);
 }
 
 export function hasQueuesInRedis({

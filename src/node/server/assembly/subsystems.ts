@@ -43,7 +43,7 @@ export class Subsystems {
   /** Opens all subsystems. It is a generator, so that loading the shards can yield to the event loop. */
   *open(context: AssemblyContext): Steps<OpenSubsystems> {
     this.add(openCluster(context, (nodeId) => this.beforeRemoval(nodeId)));
-    this.add(openReplicaCount(context, context.queueStore !== undefined));
+    this.add(openReplicaCount(context));
     this.add(openNodeHealth(context));
     this.add(openLocks(context));
     // These subsystems tell the time of day. The cache keeps the node's own clock, whose steps reveal a suspended machine.

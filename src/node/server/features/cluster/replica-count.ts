@@ -14,7 +14,7 @@ const CHECK_MS = 1_000;
  */
 const WARN_AFTER_MS = 30_000;
 
-export function openReplicaCount(context: NodeContext, areQueuesInRedis: boolean): Subsystem {
+export function openReplicaCount(context: NodeContext): Subsystem {
   const { group } = context;
 
   /**
@@ -22,9 +22,6 @@ export function openReplicaCount(context: NodeContext, areQueuesInRedis: boolean
    * @throws {ApiError}
    */
   async function change(count: ReplicaCount, isDefault: boolean): Promise<boolean> {
-    if (areQueuesInRedis) {
-      throw refused("redis", "The queues are kept in Redis, which has its own replicas.", []);
-    }
     await group.readBarrier();
     const isSame = group.status().replicaCount === count;
     // The log entry is written even if the count is unchanged, so that no node's `--queue-replicas` overrides it later.

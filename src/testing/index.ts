@@ -60,8 +60,8 @@ export interface MemoryCluster extends Cluster {
   now(): number;
 
   /**
-   * Lets time pass for the cluster and its clients, without waiting for it. Messages become due and schedules fire in
-   * order, workers handle them, and holders keep their locks.
+   * Lets time pass for the cluster and its clients, without waiting for it. Messages become due, keys expire and
+   * schedules fire in order, workers handle them, and holders keep their locks.
    *
    * @example
    * ```ts

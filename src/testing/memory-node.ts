@@ -92,6 +92,7 @@ export function startMemoryNode(clock: MemoryClock, endpoints: Endpoints): Memor
         const push = { endpoints, clock };
         return finished({
           cacheLeaseMs: CACHE_LEASE_MS,
+          effectSettleMs: 0,
           validators: new Map(),
           openValidator: () => made.ledger,
           push,

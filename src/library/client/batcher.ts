@@ -86,6 +86,7 @@ export const MAX_REQUESTS = 16;
 export const MAX_PART_BYTES = limits.maxBodyBytes - 4096;
 /** A call is timed out this long after its deadline, so that its request can first report a more specific error. */
 const SWEEP_MS = 20;
+const NO_GROUPS: ReadonlySet<string> = new Set();
 
 export class Batcher {
   private readonly outboxes = new Map<string, Outbox>();
@@ -185,9 +186,7 @@ export class Batcher {
     if (outbox.isDeferred) return;
     this.caller.clock.defer(() => {
       outbox.isDeferred = false;
-      // Reads go first. Otherwise a steady writer would always have taken their groups again.
-      for (const [sender, load] of outbox.loads) if (sender.isRead) this.flush(outbox, sender, load);
-      for (const [sender, load] of outbox.loads) if (!sender.isRead) this.flush(outbox, sender, load);
+      for (const [sender, load] of outbox.loads) this.flush(outbox, sender, load);
       if (outbox.batches > 0) outbox.stopSweep ??= this.sweep(outbox);
       else if (!outbox.isDeferred) {
         outbox.stopSweep?.();
@@ -307,15 +306,17 @@ function loadOf({ loads }: Outbox, sender: Sender): Load {
 
 /** Chooses the calls for one request. A call that is left out also holds back the later calls of its groups. */
 function nextBatch(outbox: Outbox, sender: Sender, nowMs: number): Call[] {
-  const { calls, busy } = outbox;
+  const { calls } = outbox;
+  // A read waits only for earlier calls. If it waited for later ones too, steady writers could starve it.
+  const busy = sender.isRead ? NO_GROUPS : outbox.busy;
   const batch: Call[] = [];
   const blocked = new Set<string>();
   const isBlocked = (group: string): boolean => busy.has(group) || blocked.has(group);
   let items = 0;
   let bytes = 0;
   for (const call of calls) {
-    if (call.isTaken) continue;
-    if (nowMs >= call.deadlineMs) timeOut(outbox, call);
+    if (call.isTaken && (!sender.isRead || call.sender.isRead)) continue;
+    if (!call.isTaken && nowMs >= call.deadlineMs) timeOut(outbox, call);
     const { parts, groups } = call;
     if (parts[0] === undefined) continue;
     const mustWait = call.sender !== sender || (busy.size + blocked.size > 0 && groups.some(isBlocked));

@@ -43,6 +43,8 @@ interface InnerOptions extends CallOptions {
   readonly key?: string | undefined;
   /** Replaces the operation's route, for a call that needs less of its reply. */
   readonly route?: Route | undefined;
+  /** Ends the call at a temporary refusal that its caller handles better, unless an attempt may have taken effect. */
+  readonly isFinal?: ((error: MufakatError) => boolean) | undefined;
 }
 
 /** Wraps a call and its retries. It must invoke `call` once, before any `await`, so that requests keep their order. */
@@ -278,7 +280,7 @@ export class Caller {
           retries ??= new Retries(error, repetitionOf(route, options), budgetMs, retryMs);
           retries.record(error, node, failedAtMs - elapsedMs);
           const pauseMs = retries.pauseMs(failedAtMs, clock.random());
-          if (pauseMs === undefined) break;
+          if (pauseMs === undefined || (options.isFinal?.(error) && retries.failure().outcome === "definite")) break;
           // Ignore an abort here: the next iteration reports it.
           await sleep(clock, pauseMs, signal).catch(() => {});
         }

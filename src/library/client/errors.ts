@@ -25,7 +25,10 @@ export type ClientErrorCode =
   | "load_timeout"
   /** Another caller's load, for which this call waited, has failed. */
   | "load_failed"
-  /** A listener without `onGap` has stopped, because events of its topic may be missing. */
+  /**
+   * A listener without `onGap` has stopped, because events of its topic may be missing. Or a store changes faster than
+   * its listener can read it.
+   */
   | "gap"
   /** A ledger receipt does not prove its entry. */
   | "bad_proof";
@@ -97,6 +100,11 @@ export function refusalError(
 
 export function connectionError(url: string, why: string, outcome: MufakatError["outcome"]): MufakatError {
   return new MufakatError("no_connection", `${url} does not answer: ${why}.`, { url, outcome, retryable: true });
+}
+
+/** It is retryable, because another node may have been upgraded already. */
+export function unsupportedError(url: string, what: string): MufakatError {
+  return new MufakatError("feature_level", `${url} does not support ${what}: upgrade it.`, { url, retryable: true });
 }
 
 export function abortError(signal: AbortSignal, outcome?: MufakatError["outcome"]): MufakatError {

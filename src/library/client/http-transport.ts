@@ -2,7 +2,7 @@ import { cacheStateOf, type LineState, type ServedBy, sourceOf } from "../../api
 import { type JsonPlaces, JsonSplit } from "../../api/text/json-split.ts";
 import { limits } from "./api/limits.ts";
 import type { Clock } from "./clock.ts";
-import { MufakatError, type Refusal, refusalError } from "./errors.ts";
+import { MufakatError, type Refusal, refusalError, unsupportedError } from "./errors.ts";
 import { type Effect, fetchFailure, fetchOnce, openingFailure } from "./fetch-once.ts";
 import { encoder, parseReplyJson, printJson } from "./json.ts";
 import { routes } from "./operations.ts";
@@ -91,6 +91,10 @@ async function exchange(
   const { status, headers } = response;
   if (headers.has("mufakat-served-by")) return contentOutput(call.input["key"], headers, bytes);
   const output = parseObject(bytes, call.route.returns);
+  // A node without stores calls their paths unknown, and would blame the name.
+  if (status === 404 && call.route.path.startsWith("/store") && output?.error?.message?.startsWith("Unknown path")) {
+    throw unsupportedError(url, "stores");
+  }
   if (status !== 200 || output === undefined) throw replyFailure(url, response, bytes);
   return output;
 }

@@ -4,7 +4,7 @@ import { messageOf } from "../../core/kernel/thrown.ts";
 import { limits } from "./api/limits.ts";
 import { supportsBinaryFrames } from "./binary-sockets.ts";
 import type { Clock } from "./clock.ts";
-import { connectionError, MufakatError, type Refusal, refusalError } from "./errors.ts";
+import { connectionError, type Refusal, refusalError, unsupportedError } from "./errors.ts";
 import { tooLarge } from "./http-transport.ts";
 import { byteLength, encoder, parseReplyJson, printJson } from "./json.ts";
 import { NumberedItems } from "./numbered-items.ts";
@@ -151,9 +151,7 @@ class SocketLink implements Link {
   send(attempt: Attempt): () => void {
     const { name, route, input, idempotencyKey, traceparent } = attempt;
     const { url } = this;
-    if (!this.offered.has(name)) {
-      throw new MufakatError("feature_level", `${url} does not support ${name}: upgrade it.`, { url, retryable: true });
-    }
+    if (!this.offered.has(name)) throw unsupportedError(url, name);
     const tracestate = attempt.tracestate || undefined;
     const options =
       (idempotencyKey ?? traceparent) === undefined

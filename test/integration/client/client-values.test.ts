@@ -169,6 +169,7 @@ const ofCluster: Rows<api.Cluster> = {
   election: undefined,
   queue: undefined,
   topic: undefined,
+  store: undefined,
   jobQueue: undefined,
   cache: undefined,
   cacheNamespace: undefined,
@@ -336,6 +337,44 @@ const ofTopic: Rows<api.Topic> = {
 };
 
 const ifVersion = optional(word("none"));
+const onStore = (
+  call: (store: api.Store, key: never, options: never) => unknown,
+  options: Row["options"] = {},
+): Row => ({
+  takes: { a: name, b: name },
+  options: { ...request, ...options },
+  call: (cluster, { a, b }, given) => call(cluster.store(a), b, given),
+});
+const ofStore: Rows<api.Store> = {
+  get: onStore((store, key, options) => store.get(key, options)),
+  read: onStore((store, key, options) => store.read(key, options)),
+  readMany: onStore((store, key, options) => store.readMany([key], options)),
+  set: {
+    takes: { a: name, b: name, c: json },
+    options: { ...request, ttlMs: limit, ifVersion },
+    call: (cluster, { a, b, c }, options) => ignoreResult(cluster.store(a).set(b, c, options)),
+  },
+  delete: onStore((store, key, options) => store.delete(key, options), { ifVersion }),
+  increment: onStore((store, key, options) => ignoreResult(store.increment(key, 1, options)), { ttlMs: limit }),
+  update: onStore((store, key, options) => store.update(key, () => 1, options), { ttlMs: limit }),
+  list: {
+    takes: { a: name },
+    options: { ...request, prefix: optional(name), after: optional(name), before: optional(name), reverse: toggle },
+    call: (cluster, { a }, options) => first(cluster.store(a).list(options)),
+  },
+  listen: {
+    takes: { a: name, b: handler },
+    options: { ...request, prefix: optional(name), onError: listener },
+    call: async (cluster, { a, b }, options) => (await cluster.store(a).listen(b, options)).close(),
+  },
+  transaction: {
+    takes: { a: name, b: name, c: json },
+    options: { dedupeId: optional(name) },
+    call: (cluster, { a, b, c }, options) => ignoreResult(cluster.store(a).transaction(options).set(b, c).commit()),
+  },
+  stats: { takes: { a: name }, options: request, call: (cluster, { a }, options) => cluster.store(a).stats(options) },
+  drop: { takes: { a: name }, options: request, call: (cluster, { a }, options) => cluster.store(a).drop(options) },
+};
 const failOpen: Places<api.NamespaceReadOptions> = { ...request, failOpen: toggle, onFailOpen: listener };
 const load: Places<api.LoadOptions> = {
   ...failOpen,
@@ -579,6 +618,7 @@ const rows = Object.entries({
   election: ofElection,
   queue: ofQueue,
   topic: ofTopic,
+  store: ofStore,
   jobQueue: ofJobQueue,
   cache: ofCache,
   namespace: ofNamespace,

@@ -112,6 +112,11 @@ describe.each([...commands.keys(), "workerd"])("under %s", (runtime) => {
     expect(relay.upgrades).toBe(upgrades + 1);
   });
 
+  test.each([...TRANSPORTS])("stores work over %s", async (transport) => {
+    const result = await run(runtime, "store", { url: nodes.url("node1"), key: crypto.randomUUID(), transport });
+    expect(result).toEqual({ written: [2, 20, 20], copy: [["total", 7]], listed: [["total", "7"]] });
+  });
+
   test("the client's name needs no permission", async () => {
     const name = { Deno: /^deno:\d+$/, workerd: /^client$/ }[runtime];
     const { pid } = servers.get(runtime)!.child;
@@ -231,6 +236,25 @@ test("the guide's Hono application serves several requests with a job queue in i
   const { id } = (await added.json()) as { id: string };
   await completeNextJob(other, "edge-reports", "ready");
   expect(await (await worker.fetch(`/reports/${id}`)).json()).toEqual({ state: "completed", result: "ready" });
+});
+
+test("on workerd, a store in the module's scope serves requests in turn and at once", async () => {
+  const code = `
+    import { connect } from "mufakat";
+    const cluster = connect("${nodes.url("node1")}");
+    const store = cluster.store("edge-visits"), queue = cluster.queue("edge-visits");
+    export default {
+      async fetch(request) {
+        if (request.method !== "POST") return new Response("");
+        await store.transaction().increment("committed").publish(queue, 1).commit();
+        return Response.json(await store.update("updated", (count = 0) => count + 1));
+      },
+    };`;
+  await using worker = await Server.onWorkerd(write("store.mjs", code));
+  const visit = async () => Number(await (await worker.fetch("/", { method: "POST" })).text());
+  const counts = [await visit(), await visit(), ...(await Promise.all([visit(), visit(), visit()]))];
+  expect(new Set(counts), worker.output).toEqual(new Set([1, 2, 3, 4, 5]));
+  expect(await other.store("edge-visits").get("committed")).toBe(5);
 });
 
 test("on workerd, shared Hono middleware nests locks in a request that many others have overtaken", async () => {

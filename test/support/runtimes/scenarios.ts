@@ -64,6 +64,24 @@ export const scenarios = {
       return { isExclusive, handled, cached, tagged };
     }),
 
+  store: (target: Target) =>
+    withClient(target, async (cluster) => {
+      const store = cluster.store<number>(target.key);
+      const isDone = Promise.withResolvers<void>();
+      const listener = await store.listen(() => listener.values.has("total") && isDone.resolve());
+      const written = await Promise.all([
+        store.increment("n", 2),
+        store.update("n", (n = 0) => 10 * n),
+        store.get("n"),
+      ]);
+      const queue = cluster.queue<number>(target.key);
+      queue.work((amount, job) => store.transaction().increment("total", amount).ack(job).commit());
+      await store.transaction().delete("n").publish(queue, 7).commit();
+      await isDone.promise;
+      const listed = (await Array.fromAsync(store.list())).map(({ key, text }) => [key, text]);
+      return { written, copy: [...listener.values], listed };
+    }),
+
   /** Another client completes the job. */
   job: (target: Target) =>
     withClient(target, async (cluster) => {

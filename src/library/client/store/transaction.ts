@@ -26,7 +26,7 @@ import {
   type StoreSetOptions,
   tooLarge,
 } from "./operations.ts";
-import { readAckToken, readJobQueue, readPublishTarget } from "./targets.ts";
+import { type BullmqQueue, readAckToken, readJobQueue, readPublishTarget } from "./targets.ts";
 import { FIELD_BYTES, wireBytes, type Writer } from "./writer.ts";
 
 export interface TransactionOptions {
@@ -114,7 +114,8 @@ export interface Transaction<Value = unknown> {
   ): this;
 
   /**
-   * Adds a job, with the options of `jobQueue.add`. It enters its queue once, shortly after the commit.
+   * Adds a job, with the options of `jobQueue.add`. It enters its queue once, shortly after the commit. A BullMQ `Queue`
+   * contributes its prefix and its `defaultJobOptions`.
    *
    * @example
    * ```ts
@@ -122,7 +123,12 @@ export interface Transaction<Value = unknown> {
    * await tx.add(cluster.jobQueue("invoices"), "render", { order: 7 }, { attempts: 3 }).commit();
    * ```
    */
-  add<Data>(queue: JobQueue<Data> | string, name: string, data: NoInfer<Data> | RawJson, options?: JobOptions): this;
+  add<Data>(
+    queue: JobQueue<Data> | BullmqQueue | string,
+    name: string,
+    data: NoInfer<Data> | RawJson,
+    options?: JobOptions,
+  ): this;
 
   /**
    * Acks a message of the queue that has the store's name. The commit fails with `stale_attempt` if the delivery has
@@ -218,9 +224,10 @@ export class StoreTransaction<Value> implements Transaction<Value> {
 
   add(target: unknown, name: string, data: unknown, given?: JobOptions): this {
     return this.append(() => {
-      const queue = readJobQueue(target);
+      const { queue, defaults } = readJobQueue(target);
       const options = readOptions("transaction.add", given, jobOptions);
-      return { op: "add_job", queue, ...jobInput(this.caller, { ...options, name, data }) };
+      const own = Object.fromEntries(Object.entries(options).filter(([, value]) => value !== undefined));
+      return { op: "add_job", queue, ...jobInput(this.caller, { ...defaults, ...own, name, data }) };
     });
   }
 

@@ -32,6 +32,7 @@ export interface Write extends Part<Operation> {
 export const FIELD_BYTES = 192;
 /** The HTTP status that a transaction's error has in a request of its own. The other errors have 409. */
 const STATUSES: Readonly<Record<string, number>> = { unknown_receipt: 404, version_mismatch: 412, limit: 429 };
+const KEY_OPERATION = /^(check|set|delete|increment)$/;
 /** How the node names the fields of a batch's only transaction. */
 const BATCH_PATH = /\btransactions\.0\./g;
 
@@ -70,12 +71,15 @@ export class Writer implements Sender<Write> {
       dedupe_id: write.dedupeId,
       dedupe_window: write.dedupeWindow,
     }));
+    const isFinal = (error: MufakatError): boolean => splitAtShortage(error, batch) !== undefined;
     const reply = await requestFor(caller, batch, "change", (options) =>
-      caller.call("stores.batch", { store: outbox.name, transactions }, options),
+      caller.call("stores.batch", { store: outbox.name, transactions }, { ...options, isFinal }),
     );
     if (!(reply instanceof MufakatError)) return batch.forEach((call, at) => settle(call, reply.results[at] as Result));
     if (batch.length > 1 && concernsOnlySome(reply, writes))
       return sendHalves(batch, (half) => this.send(outbox, half));
+    const parts = splitAtShortage(reply, batch);
+    if (parts !== undefined) return void (await Promise.all(parts.map((part) => this.send(outbox, part))));
     for (const call of batch) call.end(withoutBatchPath(reply));
     await outlastCopies(caller, reply);
   }
@@ -96,10 +100,24 @@ function concernsOnlySome({ outcome, code, message }: MufakatError, writes: read
   if (outcome !== "definite") return false;
   if (code === "bad_request" || code === "too_large") return !message.startsWith("store:");
   // Effects and acks need grants of their own.
-  if (code === "forbidden")
-    return writes.some(({ items }) => items.some(({ op }) => !/^(set|check|delete|increment)$/.test(op)));
-  // A cluster that is short of memory or disk space still takes the writes that only free some.
-  return (code === "limit" || code === "disk_full") && writes.some(onlyFrees) && !writes.every(onlyFrees);
+  return code === "forbidden" && writes.some(({ items }) => items.some(({ op }) => !KEY_OPERATION.test(op)));
+}
+
+/**
+ * A cluster that is short of memory or disk space still takes the writes that only free some. They must not wait for
+ * the others in their batch, except to keep a group's order.
+ *
+ * @returns those writes and the others, if the error can mean a shortage and the batch has both
+ */
+function splitAtShortage({ outcome, code }: MufakatError, batch: readonly Call<Write>[]): Call<Write>[][] | undefined {
+  if (outcome !== "definite" || (code !== "limit" && code !== "disk_full")) return undefined;
+  const held = new Set<string>();
+  const parts = Map.groupBy(batch.filter(isOpen), ({ parts: [write], groups }) => {
+    const passes = onlyFrees(write as Write) && !groups.some((group) => held.has(group));
+    if (!passes) for (const group of groups) held.add(group);
+    return passes;
+  });
+  return parts.size === 2 ? [...parts.values()] : undefined;
 }
 
 function onlyFrees({ items, dedupeId }: Write): boolean {

@@ -17,14 +17,14 @@ import { openRedisHealth } from "../plumbing/redis/redis-health.ts";
 import type { Subsystem } from "../plumbing/subsystem/subsystem.ts";
 import { type MonitorContext, type MonitorSubsystem, openMonitor } from "../features/monitor/open.ts";
 import { openTimeSeries } from "../features/monitor/time-series/open.ts";
-import { openStores } from "../features/stores/open.ts";
+import { openStores, type StoreContext } from "../features/stores/open.ts";
 import { openTopics } from "../features/topics/open.ts";
 
 /**
  * The union of what the features need. Each feature sees only its own part, and only the code in `assembly/` sees the
  * whole type.
  */
-export type AssemblyContext = CacheContext & LedgerContext & MonitorContext & PushContext & QueueContext;
+export type AssemblyContext = CacheContext & LedgerContext & MonitorContext & PushContext & QueueContext & StoreContext;
 
 /** The subsystems that other parts of a node use directly. */
 export interface OpenSubsystems {

@@ -1,3 +1,4 @@
+import { encodeAckToken } from "../../../../api/ack-token.ts";
 import type { Logger } from "../../../../core/kernel/logger.ts";
 import type { Clock } from "../../../../library/client/clock.ts";
 import { limits } from "../../../../core/kernel/limits.ts";
@@ -7,6 +8,7 @@ import { deferPush, missPush, type PushView, reportPush, takePush } from "../../
 import type { TakenMessage } from "../../../../core/queue/results.ts";
 import { isRetry, slotsForRetries } from "../../../../core/queue/retries.ts";
 import { giveBack, settle } from "../../../../core/queue/settle.ts";
+import { idOf } from "../queues/embedded/shard-messages.ts";
 import { submit } from "../../plumbing/shards/shard-client.ts";
 import type { HostedShard } from "../../plumbing/shards/hosted-shard.ts";
 import { randomNonce } from "../../plumbing/base/random-id.ts";
@@ -251,7 +253,9 @@ export class Pusher {
   private async send(taken: TakenMessage, startByMs: number): Promise<void> {
     const { deps, builder, troubles } = this;
     const span = deps.tracer?.startCall("queues.push");
-    const request = builder.build(this.shard, taken, startByMs, span?.traceparent);
+    const { message, attempt, nonce } = taken;
+    const ackToken = encodeAckToken({ shard: this.shard.group, queue: this.queue, message, attempt, nonce });
+    const request = builder.build(idOf(this.shard, message), taken, startByMs, span?.traceparent, ackToken);
     const fromMs = deps.clock.monotonicMs();
     const begun = troubles.begin(taken.message, this.shard.machine.queues.missesOf(taken.message), fromMs);
     this.count(1, taken.body.length);

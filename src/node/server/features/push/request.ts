@@ -1,15 +1,12 @@
 import { createHmac } from "node:crypto";
 import { unescape } from "node:querystring";
-import { encodeAckToken } from "../../../../api/ack-token.ts";
 import type { JsonBytes } from "../../../../api/json-text.ts";
 import { pushHeaders as names } from "../../../../library/client/push/headers.ts";
 import type { PushTarget } from "../../../../core/queue/push-fields.ts";
 import type { TakenMessage } from "../../../../core/queue/results.ts";
 import { decodeSecret } from "../../../../api/text/webhook-secret.ts";
-import { idOf } from "../queues/embedded/shard-messages.ts";
 import { nativeData } from "../queues/traced-message.ts";
 import { version } from "../../plumbing/base/version.ts";
-import type { QueueShard } from "../../plumbing/shards/shard-client.ts";
 import type { PushRequest } from "./endpoints.ts";
 
 /** How many characters of a reply's body are quoted in a failure reason. */
@@ -60,10 +57,15 @@ export class RequestBuilder {
     url.username = url.password = "";
   }
 
-  build(shard: QueueShard, taken: TakenMessage, startByMs: number, traceparent: string | undefined): PushRequest {
+  /** @param id the message's id, which is the same on each attempt */
+  build(
+    id: string,
+    taken: TakenMessage,
+    startByMs: number,
+    traceparent: string | undefined,
+    ackToken: string,
+  ): PushRequest {
     const { queue, url, target } = this;
-    const { message, attempt, nonce } = taken;
-    const id = idOf(shard, message);
     // The cast is safe: only validated JSON is published.
     const body = nativeData(taken.body as JsonBytes).bytes;
     const timestamp = String(Math.floor(this.realTimeMs() / 1000));
@@ -74,8 +76,8 @@ export class RequestBuilder {
       "webhook-id": id,
       "webhook-timestamp": timestamp,
       "webhook-signature": this.keys.map(sign).join(" "),
-      [names.attempt]: String(attempt),
-      [names.ackToken]: encodeAckToken({ shard: shard.group, queue, message, attempt, nonce }),
+      [names.ackToken]: ackToken,
+      [names.attempt]: String(taken.attempt),
       [names.failures]: String(taken.history?.failures ?? 0),
       [names.lastAttempt]: String(taken.history?.isLastAttempt === true),
       [names.priority]: String(taken.priority),

@@ -25,6 +25,7 @@ export interface ForwarderDependencies {
   readonly termOf: (shard: HostedShard) => number;
   /** Whether the nodes have memory and disk space for further data. */
   readonly hasRoom: () => boolean;
+  readonly settleMs?: number | undefined;
 }
 
 /** The leader's progress with one lane. It is not replicated, so a new leader starts at the lane's first effect. */
@@ -181,7 +182,7 @@ export class EffectForwarder {
   private scheduleSettling(source: Source): void {
     if (source.isSettling || source.unsettled.size === 0 || this.isClosed) return;
     source.isSettling = true;
-    this.deps.clock.after(SETTLE_MS, () => void this.settle(source));
+    this.deps.clock.after(this.deps.settleMs ?? SETTLE_MS, () => void this.settle(source));
   }
 
   /** Records the lanes' progress in their shard's log. A lane stays unsettled until the shard's state shows its progress. */

@@ -11,8 +11,13 @@ import { readOperations, viewOperations } from "./reads.ts";
 import { StoreShards } from "./store-shards.ts";
 import { writeOperations } from "./writes.ts";
 
+export interface StoreContext extends QueueContext {
+  /** The in-memory cluster removes delivered effects at once, so that its stats are final when it is idle. */
+  readonly effectSettleMs?: number;
+}
+
 /** Stores, which live in the shards, also if the queues are in Redis. */
-export function openStores(context: QueueContext, { storeShards: hosted }: ShardSubsystem): Subsystem {
+export function openStores(context: StoreContext, { storeShards: hosted }: ShardSubsystem): Subsystem {
   const { clock, engine, group, log } = context;
   const shards = new StoreShards(hosted);
   const reader = new WaitingReader(clock);
@@ -20,6 +25,7 @@ export function openStores(context: QueueContext, { storeShards: hosted }: Shard
     shards,
     clock,
     log,
+    settleMs: context.effectSettleMs,
     termOf: (shard) => engine.group(shard.group)?.raft.term ?? 0,
     hasRoom: () => group.refusalOfNewData() === undefined,
   });

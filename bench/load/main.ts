@@ -1,4 +1,4 @@
-import { compare, jobs, python, serverless, tags, topics } from "./commands/compare.ts";
+import { compare, jobs, python, serverless, stores, tags, topics } from "./commands/compare.ts";
 import { costs } from "./commands/costs.ts";
 import { growth } from "./commands/growth.ts";
 import { USAGE, UsageError } from "./commands/options.ts";
@@ -11,6 +11,7 @@ const COMMANDS = new Map([
   ["serverless", serverless],
   ["tags", tags],
   ["topics", topics],
+  ["stores", stores],
   ["python", python],
   ["versions", versions],
   ["costs", costs],

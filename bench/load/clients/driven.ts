@@ -39,7 +39,9 @@ export function driven<Setup>(drive: Drive<Setup>): Load {
     );
     const setup = await drive.setup(stage);
     const start = (index: number): Promise<LineClient<Tally>> =>
-      stage.once(`process ${index} of ${file}, ${drive.variant}`, async () => startLineClient(stage, command));
+      stage.once(`process ${index} of ${file}, ${drive.variant}`, async () =>
+        startLineClient(stage, command, profiling(stage, `client-${file}-${drive.variant ?? "main"}`)),
+      );
     const clients = await Promise.all(Array.from({ length: drive.processes ?? 1 }, (_, index) => start(index)));
     // All connect first, so that they begin the turn together.
     await Promise.all(clients.map((client, index) => client.ask({ name, setup, index })));
@@ -50,6 +52,11 @@ export function driven<Setup>(drive: Drive<Setup>): Load {
     const hasRested = tallies.some((tally) => tally.hasRested === true);
     return { ...(drive.sample?.(tallies) ?? rateOf(tallies)), clientCpuSeconds, hasRested };
   };
+}
+
+function profiling({ profiles }: Stage, name: string): Record<string, string> {
+  if (profiles === undefined) return {};
+  return { NODE_OPTIONS: `--cpu-prof ${JSON.stringify(`--cpu-prof-dir=${join(profiles, name)}`)}` };
 }
 
 /** Returns the command of a driver for the `node` on the PATH. It imports the package that the stage's checkout has built. */

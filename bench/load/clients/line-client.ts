@@ -19,6 +19,10 @@ export function startLineClient<Reply>(
   // A client's warning, such as that of a slow near cache, belongs beside the figures.
   const child = Bun.spawn([...command], { env, stdio: ["pipe", "pipe", process.stdout.fd] });
   stage.clients.defer(() => child.kill("SIGKILL"));
+  if (stage.profiles !== undefined && command[0] === "node") {
+    // The end of its input makes the client exit, and Node then writes the profile.
+    stage.clients.defer(async () => void (await Promise.all([child.stdin.end(), child.exited])));
+  }
   const replies = createInterface(Readable.from(child.stdout))[Symbol.asyncIterator]();
   return {
     pid: child.pid,

@@ -1,3 +1,4 @@
+import { resolve } from "node:path";
 import { parseArgs } from "node:util";
 import type { Effort } from "../rounds/rounds.ts";
 
@@ -8,6 +9,7 @@ export const USAGE = `npm run bench:load -- COMMAND [FLAGS]
   serverless [--write]         push and rate limits, beside BullMQ and rate-limiter-flexible
   tags [--write]               cache tags beside Keyv on Redis, and pages of Next.js
   topics [--write]             topics beside JetStream, a Redis stream and Redis pub/sub
+  stores [--write]             stores beside etcd, NATS KV and Redis, and their growth
   python [--write]             the Python client beside the JavaScript one and redis-py
   versions --before CHECKOUT   this checkout beside another one; build both first
   costs                        CPU time per operation beside the last release; build first
@@ -21,6 +23,7 @@ export const USAGE = `npm run bench:load -- COMMAND [FLAGS]
   --disk-ms MS  delay added to every server's syncs, like a cloud volume
   --mb MB       the size of the backlogs of 10 kB messages (only for sizing; default 5000)
   --quick       a smoke test, whose figures mean nothing
+  --profile DIR run only mufakat, and save CPU profiles of its nodes and clients (from compare to python)
   --json FILE   also save the results
   --write       update the tables and pictures in docs/`;
 
@@ -35,10 +38,12 @@ export interface Options extends Effort {
   readonly json: string | undefined;
   readonly write: boolean;
   readonly before: string | undefined;
+  /** The absolute path of the folder for CPU profiles. */
+  readonly profile: string | undefined;
 }
 
 /** The flags that only some commands have. */
-const OWN_FLAGS = ["rounds", "write", "before", "mb"] as const;
+const OWN_FLAGS = ["rounds", "write", "before", "mb", "profile"] as const;
 
 interface Defaults extends Effort {
   /** Every name that `--only` accepts. */
@@ -60,6 +65,7 @@ export function readOptions(args: readonly string[], defaults: Defaults): Option
   if (write && values.only !== undefined) {
     throw new UsageError("--write replaces the whole table, so it cannot be used with --only.");
   }
+  if (write && values.profile !== undefined) throw new UsageError("--write cannot be used with --profile.");
   if (Number(values.rounds) % 1 > 0) throw new UsageError(`--rounds: "${values.rounds}" is not a whole number`);
   const effort = quick ? QUICK : defaults;
   return {
@@ -74,6 +80,7 @@ export function readOptions(args: readonly string[], defaults: Defaults): Option
     json: values.json,
     write,
     before: values.before,
+    profile: values.profile === undefined ? undefined : resolve(values.profile),
   };
 }
 
@@ -88,6 +95,7 @@ const FLAGS = {
   json: { type: "string" },
   write: { type: "boolean" },
   before: { type: "string" },
+  profile: { type: "string" },
 } as const;
 
 function parse(args: readonly string[]): ReturnType<typeof parseArgs<{ options: typeof FLAGS }>>["values"] {

@@ -1,4 +1,11 @@
-import { AckPolicy, jetstreamManager, RetentionPolicy, StorageType } from "@nats-io/jetstream";
+import {
+  AckPolicy,
+  DiscardPolicy,
+  jetstreamManager,
+  RetentionPolicy,
+  StorageType,
+  type StreamConfig,
+} from "@nats-io/jetstream";
 import { connect } from "@nats-io/transport-node";
 import { eventually } from "../../../test/support/eventually.ts";
 import type { Stage } from "../rounds/stage.ts";
@@ -18,13 +25,29 @@ const STREAM_BYTES = 64 * 2 ** 20;
  */
 export async function natsPorts(stage: Stage, syncsAlways: boolean, queue: string): Promise<number[]> {
   const cluster = await natsCluster(stage, syncsAlways);
-  return stage.once(`NATS, ${syncsAlways}, ${queue}`, () => createStream(cluster, queue, true));
+  return stage.once(`NATS, ${syncsAlways}, ${queue}`, () =>
+    createStream(cluster, queue, { retention: RetentionPolicy.Workqueue, allow_atomic: true }),
+  );
 }
 
 /** Creates a synced stream with three replicas and the size of a topic, and resolves with its leader's port. */
 export async function natsStreamPorts(stage: Stage, name: string): Promise<number[]> {
   const cluster = await natsCluster(stage, true);
-  return stage.once(`NATS, the stream ${name}`, () => createStream(cluster, name, false));
+  return stage.once(`NATS, the stream ${name}`, () => createStream(cluster, name, { max_bytes: STREAM_BYTES }));
+}
+
+/** Creates a synced KV bucket with three replicas, as nats.go's `CreateKeyValue` does, and resolves with its leader's port. */
+export async function natsBucketPorts(stage: Stage, bucket: string): Promise<number[]> {
+  const cluster = await natsCluster(stage, true);
+  const settings = {
+    subjects: [`$KV.${bucket}.>`],
+    max_msgs_per_subject: 1,
+    discard: DiscardPolicy.New,
+    allow_rollup_hdrs: true,
+    deny_delete: true,
+    allow_direct: true,
+  };
+  return stage.once(`NATS, the bucket ${bucket}`, () => createStream(cluster, `KV_${bucket}`, settings));
 }
 
 function natsCluster(stage: Stage, syncsAlways: boolean): Promise<Cluster> {
@@ -60,13 +83,17 @@ async function startNats(stage: Stage, syncsAlways: boolean): Promise<Cluster> {
   return cluster;
 }
 
-async function createStream({ members, ports }: Cluster, queue: string, isQueue: boolean): Promise<number[]> {
+async function createStream(
+  { members, ports }: Cluster,
+  queue: string,
+  settings: Partial<StreamConfig>,
+): Promise<number[]> {
   const connection = await connect({ servers: `${HOST}:${ports[0]}` });
   const { streams, consumers } = await jetstreamManager(connection);
   const stream = {
     name: queue,
     subjects: [queue],
-    ...(isQueue ? { retention: RetentionPolicy.Workqueue, allow_atomic: true } : { max_bytes: STREAM_BYTES }),
+    ...settings,
     storage: StorageType.File,
     num_replicas: NODES,
   };
@@ -80,7 +107,7 @@ async function createStream({ members, ports }: Cluster, queue: string, isQueue:
     return eventually(find, { what: "a leader in NATS" });
   };
   const leaders = [await leaderPort(() => streams.info(queue))];
-  if (isQueue) {
+  if (settings.retention === RetentionPolicy.Workqueue) {
     await consumers.add(queue, { durable_name: queue, ack_policy: AckPolicy.Explicit, max_ack_pending: MAX_UNACKED });
     leaders.push(await leaderPort(() => consumers.info(queue, queue)));
   }

@@ -4,6 +4,7 @@ import type { Unit, Workload } from "../rounds/workload.ts";
 import { type Circumstances, circumstancesText } from "./circumstances.ts";
 import { type Detail, DETAILS } from "./details.ts";
 import { figure, notMeasured, range, table } from "./markdown.ts";
+import { type Outcome, outcomesText } from "./targets.ts";
 
 /** One contender's results in one workload. */
 export interface Row {
@@ -34,6 +35,7 @@ export interface Failure {
 export interface Comparison extends Circumstances {
   readonly rows: readonly Row[];
   readonly failures?: readonly Failure[];
+  readonly outcomes?: readonly Outcome[];
   readonly skipped: readonly string[];
 }
 
@@ -126,12 +128,13 @@ export function publishedText(comparison: Comparison): string {
 /** The page under docs/ that has a command's table. */
 export function pageOf(command: string): string {
   if (command === "topics") return "reference/topic-benchmarks.md";
+  if (command === "stores") return "reference/store-benchmarks.md";
   return command === "compare" ? "reference/benchmarks.md" : "reference/feature-benchmarks.md";
 }
 
 /** A peer that failed has its reason in the first of the `columns`. */
 function report(comparison: Comparison, columns: readonly Column[]): string {
-  const { rows, failures = [], skipped } = comparison;
+  const { rows, failures = [], outcomes = [], skipped } = comparison;
   const head = ["workload", "system", ...columns.map((column) => column.head)];
   const measured = rows.map((row) => [row.workload, row.system, ...columns.map(({ cell }) => cell(row))]);
   const failed = failures.map(({ workload, system, reason }) => {
@@ -140,9 +143,13 @@ function report(comparison: Comparison, columns: readonly Column[]): string {
   const lines = [...Map.groupBy([...measured, ...failed], ([workload]) => workload).values()].flatMap((group) =>
     group.map((cells, at) => (at === 0 ? cells : cells.with(0, ""))),
   );
-  return [circumstancesText(comparison), table(head, lines), ...unwarmedText(rows), ...notMeasured(skipped)].join(
-    "\n\n",
-  );
+  return [
+    circumstancesText(comparison),
+    table(head, lines),
+    ...outcomesText(outcomes),
+    ...unwarmedText(rows),
+    ...notMeasured(skipped),
+  ].join("\n\n");
 }
 
 function detailsText(row: Row): string {

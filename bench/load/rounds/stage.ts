@@ -29,17 +29,21 @@ export class Stage implements AsyncDisposable {
     rmSync(this.root, { recursive: true, force: true, maxRetries: 3 });
   });
 
-  /** @param disk the prefix of every server's command: see `slowDisk` */
+  /**
+   * @param disk the prefix of every server's command: see `slowDisk`
+   * @param profiles a folder in which nodes and clients leave their CPU profiles
+   */
   constructor(
     private readonly program: Program,
     private disk: readonly string[],
     private readonly isQuick: boolean,
     readonly checkout: string = projectRoot,
+    readonly profiles: string | undefined = undefined,
   ) {}
 
   /** Another stage for the same program, for a turn that needs servers of its own. */
   fresh(): Stage {
-    return new Stage(this.program, this.disk, this.isQuick, this.checkout);
+    return new Stage(this.program, this.disk, this.isQuick, this.checkout, this.profiles);
   }
 
   /** Calls `start` on the first use of the key, so that turns, contenders and workloads can share its result. */
@@ -59,11 +63,15 @@ export class Stage implements AsyncDisposable {
     return directory;
   }
 
-  spawn(command: readonly string[], variables: Readonly<Record<string, string | undefined>> = {}): Bun.Subprocess {
+  spawn(
+    command: readonly string[],
+    variables: Readonly<Record<string, string | undefined>> = {},
+    cwd: string = process.cwd(),
+  ): Bun.Subprocess {
     const path = join(this.root, `${this.logs.size}.log`);
     const log = openSync(path, "a");
     const env = { ...cleanEnvironment(), ...variables };
-    const server = Bun.spawn([...this.disk, ...command], { stdio: ["ignore", log, log], env });
+    const server = Bun.spawn([...this.disk, ...command], { stdio: ["ignore", log, log], env, cwd });
     closeSync(log);
     this.logs.set(server, path);
     return server;
@@ -71,7 +79,15 @@ export class Stage implements AsyncDisposable {
 
   /** Starts a node of mufakat with the JIT setting that `up`, the image and the unit give it. */
   serve(flags: readonly string[]): Bun.Subprocess {
-    const node = this.spawn([...this.program, "serve", ...flags], jitSettings(process.env));
+    const folder = this.profiles && join(this.profiles, `node-${this.nodes.length + 1}`);
+    // Bun writes a profile into the working directory. BUN_OPTIONS cannot name a folder that has a space.
+    if (folder !== undefined) mkdirSync(folder, { recursive: true });
+    const profiling = folder === undefined ? {} : { BUN_OPTIONS: "--cpu-prof --cpu-prof-md" };
+    const node = this.spawn(
+      [...this.program, "serve", ...flags],
+      { ...jitSettings(process.env), ...profiling },
+      folder,
+    );
     this.nodes.push(node);
     return node;
   }
@@ -122,6 +138,11 @@ export class Stage implements AsyncDisposable {
     await (this.hasFailedPeer
       ? Promise.race([closed.catch(console.error), Bun.sleep(CLOSE_AFTER_FAILURE_MS)])
       : closed);
+    if (this.profiles !== undefined) {
+      // A node writes its profile only when it stops in order.
+      for (const node of this.nodes) node.kill("SIGTERM");
+      await Promise.all(this.nodes.map((node) => node.exited));
+    }
     for (const server of this.logs.keys()) server.kill("SIGKILL");
     await Promise.all([...this.logs.keys()].map((server) => server.exited));
     this.remove();

@@ -3,7 +3,7 @@ import type { Detail } from "../report/details.ts";
 import type { Stage } from "./stage.ts";
 
 /** A rate and a share of the entries are better when they are higher, and the other units when they are lower. */
-export type Unit = "/s" | "ms" | "% of a core" | "% of the entries";
+export type Unit = "/s" | "ms" | "CPU µs" | "MiB" | "% of a core" | "% of the entries";
 
 /** One kind of load, and the systems that can take it. `compare` runs all contenders, and `versions` only ours. */
 export interface Workload {
@@ -19,6 +19,15 @@ export interface Workload {
   readonly details?: readonly Detail[];
   /** Each peer is compared with the first contender, unless it sets `against`. */
   readonly contenders: readonly Contender[];
+  readonly targets?: readonly Target[];
+}
+
+/** The wanted ratio of a contender's figure to that of the best rival: the least for a rate, and otherwise the most. */
+export interface Target {
+  readonly contender: string;
+  /** The names of the rivals. */
+  readonly against: readonly string[];
+  readonly ratio: number;
 }
 
 /** The result of one turn. */

@@ -82,6 +82,15 @@ export function shardLeader({ members, ports }: Cluster, name: string): Promise<
   return eventually(settled, { deadlineMs: READY_MS, intervalMs: 100, what: `a lasting leader of ${name}` });
 }
 
+/** A name for a queue or a store that is not in the shard of the given one. */
+export async function nameInOtherShard({ ports }: Cluster, name: string): Promise<string> {
+  const { groups } = await fetchStatus<{ groups: Group[] }>(ports[0] ?? 0, "/cluster");
+  const shards = groups.length - 1;
+  let number = 0;
+  while (shardOf(`${name}-${number}`, shards) === shardOf(name, shards)) number++;
+  return `${name}-${number}`;
+}
+
 /** The pages of `/metrics` of all nodes, joined. */
 export async function scrapeMetrics({ ports }: Cluster): Promise<string> {
   const pages = await Promise.all(ports.map(async (port) => (await fetch(`${loopbackUrl(port)}/metrics`)).text()));

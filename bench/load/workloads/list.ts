@@ -15,6 +15,8 @@ import { messageWorkloads, redisStoreWorkloads, sqsWorkloads } from "./messages/
 import { mixedWorkloads } from "./mixed/crowd.ts";
 import { pythonWorkload } from "./python.ts";
 import { serverlessWorkloads } from "./serverless.ts";
+import { storeGrowthWorkloads } from "./stores/growth.ts";
+import { storeWorkloads } from "./stores/workloads.ts";
 import { tagWorkloads } from "./tags/workloads.ts";
 import { topicWorkloads } from "./topics.ts";
 
@@ -30,6 +32,8 @@ const GROUPS: readonly (readonly Workload[])[] = [
   fillWorkloads,
   [replicaChangeWorkload],
   ...eachAlone(topicWorkloads),
+  storeWorkloads,
+  storeGrowthWorkloads,
   jobWorkloads,
   ...eachAlone(jobFillWorkloads),
   batchWorkloads,

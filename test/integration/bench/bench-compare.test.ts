@@ -1,4 +1,4 @@
-import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { afterAll, expect, test } from "bun:test";
@@ -21,8 +21,9 @@ const directory = mkdtempSync(join(tmpdir(), "mufakat-compare-"));
 afterAll(() => rmSync(directory, { recursive: true, force: true }));
 /** Catches a hang. The longest test alone takes minutes of processor time. */
 const DEADLINE_MS = 900_000;
-/** The test of `versions` runs these workloads, and that of `compare` all others. */
+/** The test of `versions` runs these workloads, that of `stores` the next, and that of `compare` all others. */
 const IDLE = ["idle", "idle-queues"];
+const STORES = WORKLOAD_NAMES.filter((name) => name.startsWith("store-"));
 /** Each starts several clusters of its own. `next.test.ts` and `cache-namespaces.test.ts` run the same scenarios. */
 const SLOW_TO_SET_UP = ["tags-crash", "next-cached", "next-outage"];
 /** They differ from another workload only in their size. */
@@ -55,7 +56,7 @@ async function smoke<Results>(command: string, ...flags: string[]): Promise<Resu
 test(
   "compare measures mufakat and every installed peer",
   async () => {
-    const names = WORKLOAD_NAMES.filter((name) => ![...IDLE, ...SLOW_TO_SET_UP, ...LARGE].includes(name));
+    const names = WORKLOAD_NAMES.filter((name) => ![...IDLE, ...STORES, ...SLOW_TO_SET_UP, ...LARGE].includes(name));
     const { rows, skipped, versions } = await smoke<Comparison>("compare", "--only", names.join());
     for (const line of skipped) console.warn(`SKIPPED in test/integration/bench/bench-compare.test.ts: ${line}`);
     for (const { title, contenders } of workloadGroups(names).flat()) {
@@ -72,6 +73,36 @@ test(
       ({ system, staleReads }) => system.startsWith("mufakat") && staleReads !== undefined,
     );
     expect(neverStale.map(({ staleReads }) => staleReads)).toEqual([0, 0, 0, 0, 0]);
+  },
+  DEADLINE_MS,
+);
+
+test.if(has("linux"))(
+  "stores measures mufakat and every installed peer, and reports each target",
+  async () => {
+    const { rows, outcomes = [], skipped, versions } = await smoke<Comparison>("stores");
+    for (const line of skipped) console.warn(`SKIPPED in test/integration/bench/bench-compare.test.ts: ${line}`);
+    const workloads = workloadGroups(STORES).flat();
+    const runnable = workloads
+      .flatMap(({ contenders }) => contenders)
+      .filter(({ needs }) => needs.every((peer) => peer in versions));
+    expect(rows.map(({ system }) => system)).toEqual(runnable.map(({ name }) => name));
+    for (const { result, workload } of rows) expect(result.median, workload).toBeGreaterThan(0);
+    expect(new Set(outcomes.map(({ workload }) => workload))).toEqual(new Set(workloads.map(({ title }) => title)));
+    if (skipped.length === 0) expect(outcomes.filter(({ ratio }) => ratio === undefined)).toEqual([]);
+  },
+  DEADLINE_MS,
+);
+
+test.if(has("linux"))(
+  "--profile saves a CPU profile of each node and client, and runs no peer",
+  async () => {
+    const folder = join(directory, "the profiles");
+    const { rows } = await smoke<Comparison>("stores", "--only", "store-reads", "--profile", folder);
+    expect(rows.map(({ system }) => system)).toEqual(["mufakat"]);
+    const files = readdirSync(folder, { recursive: true, encoding: "utf8" });
+    const profiled = new Set(files.filter((file) => file.endsWith(".cpuprofile")).map(dirname));
+    expect(profiled).toEqual(new Set(["node-1", "node-2", "node-3", "client-stores-fill", "client-stores-mufakat"]));
   },
   DEADLINE_MS,
 );
@@ -176,6 +207,7 @@ test.each([
   ["compare --only lock", '"lock" is not one of locks'],
   ["compare --disk-ms slow", '--disk-ms: "slow" is not a number'],
   ["compare --only locks --write", "cannot be used with --only"],
+  ["stores --profile dist --write", "cannot be used with --profile"],
   ["versions --write", "has no --write"],
   ["versions --before docs", "run `npm run build` in"],
 ])("%s is refused with the cause", async (line, cause) => {

@@ -30,6 +30,8 @@ type load func(seconds float64) tally
 
 var drivers = map[string]func(setup []byte, index int) load{
 	"etcdPairs": etcdPairs, "etcdMutex": etcdMutex, "natsMessages": natsMessages, "natsEvents": natsEvents,
+	"etcdFill": etcdFill, "etcdWrites": etcdWrites, "etcdReads": etcdReads, "etcdTransactions": etcdTransactions,
+	"etcdIncrements": etcdIncrements, "etcdListeners": etcdListeners, "natsWrites": natsWrites,
 }
 
 func main() {
@@ -62,21 +64,26 @@ func looping(callers int, step func(caller int)) load {
 func repeat(callers int, step func(caller int), seconds float64) tally {
 	latencies := make([][]float64, callers)
 	start := time.Now()
-	var running sync.WaitGroup
-	for caller := range latencies {
-		running.Go(func() {
-			for before := start; before.Sub(start).Seconds() < seconds; {
-				step(caller)
-				now := time.Now()
-				latencies[caller] = append(latencies[caller], now.Sub(before).Seconds()*1000)
-				before = now
-			}
-		})
-	}
-	running.Wait()
+	eachCaller(callers, func(caller int) {
+		for before := start; before.Sub(start).Seconds() < seconds; {
+			step(caller)
+			now := time.Now()
+			latencies[caller] = append(latencies[caller], now.Sub(before).Seconds()*1000)
+			before = now
+		}
+	})
 	elapsed := time.Since(start).Seconds()
 	all := slices.Concat(latencies...)
 	return tally{len(all), elapsed, all}
+}
+
+// Runs the callers at the same time, and waits for them.
+func eachCaller(callers int, work func(caller int)) {
+	var running sync.WaitGroup
+	for caller := range callers {
+		running.Go(func() { work(caller) })
+	}
+	running.Wait()
 }
 
 func address(port int) string {

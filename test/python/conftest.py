@@ -1,6 +1,7 @@
 import asyncio
 import concurrent.futures
 import contextlib
+import itertools
 import textwrap
 import threading
 import uuid
@@ -8,7 +9,7 @@ import uuid
 import pytest
 
 import mufakat
-from support import Awaited, Nodes, Program, Relay
+from support import DEADLINE, Awaited, Nodes, Program, Relay
 
 
 @pytest.fixture(scope="session")
@@ -98,6 +99,38 @@ def background():
         return future
 
     return start
+
+
+@pytest.fixture
+def work(name, background, stack):
+    """Runs a worker until the test ends."""
+
+    def start(client, handler, **options):
+        worker = client.queue(name).worker(handler, **options)
+        running = background(worker.run)
+        stack.callback(lambda: worker.stop() or running.exception(DEADLINE))
+        return worker, running
+
+    return start
+
+
+@pytest.fixture
+def store(cluster, name):
+    return cluster.store(name)
+
+
+@pytest.fixture
+def fill(other, name):
+    """Sets keys of the test's store to 0."""
+
+    def fill(keys):
+        for batch in itertools.batched(keys, 128, strict=False):
+            transaction = other.store(name).transaction()
+            for key in batch:
+                transaction.set(key, 0)
+            transaction.commit()
+
+    return fill
 
 
 @pytest.fixture

@@ -114,7 +114,8 @@ class Awaited:
 
     def _call(self, function, given=(), named=None):
         async def call():
-            result = function(*given, **(named or {}))
+            targets = [each._target if isinstance(each, Awaited) else each for each in given]
+            result = function(*targets, **(named or {}))
             return await result if inspect.isawaitable(result) else result
 
         return self._wrap(asyncio.run_coroutine_threadsafe(call(), self._loop).result(2 * DEADLINE))

@@ -19,12 +19,14 @@ import pytest
 from support import DEADLINE, ROOT, Program, eventually, free_port, stats
 
 GUIDES = "".join(page.read_text() for page in sorted(ROOT.glob("docs/guides/python*.md")))
-BLOCKS = re.findall(r"(?ms)^```(?:python|ini)\n(.*?)^```$", GUIDES)
+BLOCK = r"(?ms)^```(?:python|ini)\n(.*?)^```$"
+BLOCKS = re.findall(BLOCK, GUIDES)
 FILES = {match[1]: block for block in BLOCKS if (match := re.match(r"# (\S+\.(py|ini))\n", block))}
 JOBS_GUIDE = (ROOT / "docs/guides/python-jobs.md").read_text()
 SCRIPTS = {
     "client": [block for block in BLOCKS if block not in FILES.values() and block not in JOBS_GUIDE],
     "jobs": [block for block in BLOCKS if block in JOBS_GUIDE],
+    "stores": re.findall(BLOCK, (ROOT / "docs/reference/python-stores.md").read_text()),
 }
 
 DJANGO_PROJECT = {

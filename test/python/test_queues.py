@@ -10,19 +10,6 @@ import mufakat
 from support import DEADLINE, eventually, stats
 
 
-@pytest.fixture
-def work(name, background, stack):
-    """Runs a worker until the test ends."""
-
-    def start(client, handler, **options):
-        worker = client.queue(name).worker(handler, **options)
-        running = background(worker.run)
-        stack.callback(lambda: worker.stop() or running.exception(DEADLINE))
-        return worker, running
-
-    return start
-
-
 def blocked_until(event, cluster, on_start):
     """Returns a handler of the client's kind that waits for the event."""
 

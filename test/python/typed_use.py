@@ -26,6 +26,16 @@ def blocking(cluster: mufakat.Cluster) -> None:
             assert_type(event, mufakat.Event)
     assert_type(topic.stats().subscriptions[0].backlog.age, float)
     topic.publish_batch([{"key": "b"}])  # type: ignore[typeddict-item]
+    stock: mufakat.Store[int] = cluster.store("a")
+    assert_type(stock.get("b"), int | None)
+    assert_type(stock.get("b", 0), int)
+    assert_type(stock.read_many([7]), list[mufakat.Entry[int] | None])
+    assert_type(stock.update("b", lambda left: left - 1 if left else mufakat.UNCHANGED, default=0), int)
+    assert_type(stock.listen(lambda changes: assert_type(changes[0].value, int | None)).values["b"], int)
+    assert_type(stock.transaction().set("b", 1).publish(topic, "c").add(jobs, "d", {}).commit(), mufakat.Committed)
+    assert_type(cluster.store("a").get("b", 0), Any | int)
+    stock.transaction().set("b", "1")  # type: ignore[arg-type]
+    stock.set("b", 1, if_version=None)  # type: ignore[arg-type]
     cluster.lock("a", ttl="30")  # type: ignore[arg-type]
     cluster.claim("a")  # type: ignore[call-arg]
 
@@ -43,6 +53,13 @@ async def awaited(cluster: mufakat.aio.Cluster) -> None:
     async with cluster.topic("a").listen(after="start") as listener:
         assert_type(await anext(listener), mufakat.Event)
     assert_type(await cluster.topic("a").listen(), mufakat.aio.Listener)
+    stock: mufakat.aio.Store[int] = cluster.store("a")
+    assert_type(await stock.get("b", 0), int)
+    assert_type(await stock.update("b", lambda left: left + 1, default=0), int)
+    async for entry in stock.list():
+        assert_type(entry.value, int)
+    async with stock.listen() as copy:
+        assert_type(copy.values.copy(), dict[str, int])
     assert_type(await cluster.lock("a"), mufakat.aio.Lock)
     assert_type(await cluster.cache_namespace("a").get_or_load("b", load), int)
     assert_type(await cluster.once("a", every=1)(load)(), int | None)

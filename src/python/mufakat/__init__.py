@@ -1,4 +1,4 @@
-"""The client of mufakat: locks that know when they are lost, queues, topics, a coherent cache and a ledger.
+"""The client of mufakat: locks that know when they are lost, queues, topics, stores, a coherent cache and a ledger.
 
 `mufakat.connect` returns a blocking client, and `mufakat.aio.connect` one for asyncio.
 """
@@ -17,12 +17,24 @@ from ._blocking import (
     Queue,
     RateLimit,
     Semaphore,
+    Store,
+    StoreListener,
     Topic,
+    Transaction,
     Worker,
     connect,
 )
 from ._delivery import DeadLetterError, Job, RetryLaterError
-from ._errors import JobFailedError, JobPendingError, LockHeldError, LockLostError, MufakatError, StaleTokenError
+from ._errors import (
+    JobFailedError,
+    JobPendingError,
+    LockHeldError,
+    LockLostError,
+    MufakatError,
+    OutOfRangeError,
+    StaleTokenError,
+    VersionMismatchError,
+)
 from ._job_attempt import UnrecoverableError
 from ._job_types import AddedJob, JobInfo, JobOptions, NewJob
 from ._ledger import Confirmation, Identity, Receipt
@@ -31,17 +43,24 @@ from ._locks import Leader
 from ._once import current_period
 from ._queue import Published
 from ._rate_limit import RateDecision
+from ._store import UNCHANGED, Entry, StoreStats
+from ._store_listener import Change
 from ._topic import NewEvent, TopicSettings, TopicStats
+from ._transaction import Committed
 
 __all__ = [
+    "UNCHANGED",
     "AddedJob",
     "Cache",
     "CacheNamespace",
+    "Change",
     "ClaimedJob",
     "Cluster",
+    "Committed",
     "Confirmation",
     "DeadLetterError",
     "Election",
+    "Entry",
     "Event",
     "Gap",
     "Identity",
@@ -60,6 +79,7 @@ __all__ = [
     "MufakatError",
     "NewEvent",
     "NewJob",
+    "OutOfRangeError",
     "Published",
     "Queue",
     "RateDecision",
@@ -68,10 +88,15 @@ __all__ = [
     "RetryLaterError",
     "Semaphore",
     "StaleTokenError",
+    "Store",
+    "StoreListener",
+    "StoreStats",
     "Topic",
     "TopicSettings",
     "TopicStats",
+    "Transaction",
     "UnrecoverableError",
+    "VersionMismatchError",
     "Worker",
     "aio",
     "connect",

@@ -35,7 +35,9 @@ class Attempt(Lease):
     def __init__(self, keeper: Keeper, title: str, ttl: float, token: str) -> None:
         super().__init__(keeper, title, ttl)
         self.token = token
-        self.on_lost = lambda error: log.warning("%s It may be delivered again.", error.message)
+        self.is_acked = False
+        """A transaction has acked the message. The queue removes it however the attempt ends (rule S3)."""
+        self.on_lost = self._warn_of_loss
         self.deadline = math.inf
         """The end of the handler's time limit."""
         self.on_deadline: Callable[[], None] = lambda: None
@@ -68,3 +70,7 @@ class Attempt(Lease):
             raise refusal
         self.keeper.remove(self)
         self.lose("has timed out")
+
+    def _warn_of_loss(self, error: MufakatError) -> None:
+        if not self.is_acked:
+            log.warning("%s It may be delivered again.", error.message)

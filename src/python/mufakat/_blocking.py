@@ -4,10 +4,11 @@ The signatures and docstrings are written out, because editors and mocks do not 
 them with the twins'.
 """
 
+import builtins
 import functools
 import os
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping
-from typing import Any, Literal, Unpack, cast, overload
+from typing import Any, Literal, Self, Unpack, cast, overload
 
 from . import aio
 from ._client import Client
@@ -33,7 +34,11 @@ from ._queue import Published
 from ._rate_limit import RateDecision
 from ._serializer import Dumps, Loads
 from ._settings import Settings
+from ._store import UNCHANGED, Entry, StoreStats
+from ._store_access import ANY_VERSION
+from ._store_listener import LiveValues, OnChanges
 from ._topic import Keys, NewEvent, TopicSettings, TopicStats
+from ._transaction import Committed
 from ._values import Duration, Name
 from ._waiting import BLOCKING, run
 
@@ -58,8 +63,8 @@ def connect(
         name: Shows operators which process holds a lock or works on a queue. Defaults to HOST:PID.
         timeout: How long a request may take with its retries, on top of any wait that it asks for.
         discover: False limits the client to the given addresses, for example behind a load balancer.
-        dumps: Replaces `json.dumps` for messages, jobs, events, cached values and ledger entries. It must return JSON.
-        loads: Replaces `json.loads` for messages, jobs, events and cached values.
+        dumps: Replaces `json.dumps` for messages, jobs, events, stores, the cache and the ledger. It must return JSON.
+        loads: Replaces `json.loads` for messages, jobs, events, stores and the cache.
     """
     return Cluster(aio.Cluster(Client(Settings(urls, token, ca, name, timeout, discover, dumps, loads), BLOCKING)))
 
@@ -67,6 +72,11 @@ def connect(
 class _Facade[Twin]:
     def __init__(self, twin: Twin) -> None:
         self._twin = twin
+
+
+def _twin_of(handle: object) -> Any:
+    """Returns anything else as it is, so that the twin's method refuses it."""
+    return handle._twin if isinstance(handle, _Facade) else handle
 
 
 def _iterate[T](items: AsyncIterator[T]) -> Iterator[T]:
@@ -398,6 +408,184 @@ class Topic(_Facade[aio.Topic]):
         return run(self._twin.stats())
 
 
+class StoreListener[T = Any](_Facade[aio.StoreListener[T]]):
+    """Keeps `values` current until it or its client is closed. It outlasts outages."""
+
+    @property
+    def values(self) -> LiveValues[T]:
+        """A read-only mapping that follows the store. Reading it sends no request."""
+        return self._twin.values
+
+    def close(self) -> None:
+        """Stops before the next change. Any thread or signal handler may call it."""
+        self._twin.close()
+
+    def wait_closed(self, timeout: Duration | None = None) -> bool:
+        """Returns True once the listener has stopped, and False after the timeout. It raises what has stopped it."""
+        return run(self._twin.wait_closed(timeout))
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *raised: object) -> None:
+        self.close()
+
+
+class Transaction[T = Any](_Facade[aio.Transaction[T]]):
+    """Each method adds an operation and returns the transaction. Only `commit` sends a request."""
+
+    def check(self, key: Name, version: str) -> Self:
+        """Requires the version that the key has before the transaction. "none" stands for a key that does not exist."""
+        self._twin.check(key, version)
+        return self
+
+    def set(
+        self, key: Name, value: T, *, ttl: Duration | None = None, if_version: str | ANY_VERSION = ANY_VERSION
+    ) -> Self:
+        self._twin.set(key, value, ttl=ttl, if_version=if_version)
+        return self
+
+    def delete(self, key: Name, *, if_version: str | ANY_VERSION = ANY_VERSION) -> Self:
+        self._twin.delete(key, if_version=if_version)
+        return self
+
+    def increment(
+        self, key: Name, by: int = 1, *, min: int | None = None, max: int | None = None, ttl: Duration | None = None
+    ) -> Self:
+        self._twin.increment(key, by, min=min, max=max, ttl=ttl)
+        return self
+
+    def publish(
+        self,
+        target: Queue | Topic,
+        data: Any,
+        *,
+        delay: Duration | None = None,
+        priority: int | None = None,
+        group: Name | None = None,
+        dedupe_id: Name | None = None,
+        expires: Duration | None = None,
+        key: Name | None = None,
+    ) -> Self:
+        """Sends a message or an event if the transaction commits. The options are those of the target's `publish`."""
+        twin = _twin_of(target)
+        self._twin.publish(
+            twin, data, delay=delay, priority=priority, group=group, dedupe_id=dedupe_id, expires=expires, key=key
+        )
+        return self
+
+    def add(self, queue: JobQueue, name: str, data: Any, **options: Unpack[JobOptions]) -> Self:
+        """Adds a job if the transaction commits."""
+        self._twin.add(_twin_of(queue), name, data, **options)
+        return self
+
+    def ack(self, delivery: Job | str) -> Self:
+        """Acks a message of the queue with the store's name. The commit raises `stale_attempt` if that is too late.
+
+        Pass a worker's job, a received message's `ack_token`, or a webhook's header `mufakat-ack-token`.
+        """
+        self._twin.ack(delivery)
+        return self
+
+    def commit(self) -> Committed:
+        """Applies all operations once, however often the client has to retry, or none. It can be called only once."""
+        return run(self._twin.commit())
+
+
+class Store[T = Any](_Facade[aio.Store[T]]):
+    """A durable, ordered map of keys to values of the type `T`. The type is not checked when the program runs."""
+
+    @overload
+    def get(self, key: Name) -> T | None: ...
+
+    @overload
+    def get[D](self, key: Name, default: D) -> T | D: ...
+
+    def get(self, key: Name, default: Any = None) -> Any:
+        """Returns `default` if the key does not exist. `read` tells that from a stored None."""
+        return run(self._twin.get(key, default))
+
+    def read(self, key: Name) -> Entry[T] | None:
+        """Returns the value with its version, or None if the key does not exist."""
+        return run(self._twin.read(key))
+
+    def read_many(self, keys: Iterable[Name]) -> builtins.list[Entry[T] | None]:
+        """Reads up to 1,000 keys atomically, and returns what `read` would return for each."""
+        return run(self._twin.read_many(keys))
+
+    def set(
+        self, key: Name, value: T, *, ttl: Duration | None = None, if_version: str | ANY_VERSION = ANY_VERSION
+    ) -> str:
+        """Returns the new version. Without `ttl`, the key does not expire, even if it had a TTL.
+
+        It raises `VersionMismatchError` unless the key has `if_version`. "none" stands for a key that does not exist.
+        """
+        return run(self._twin.set(key, value, ttl=ttl, if_version=if_version))
+
+    def delete(self, key: Name, *, if_version: str | ANY_VERSION = ANY_VERSION) -> bool:
+        """Returns whether the key existed. Of several concurrent calls, only one returns True."""
+        return run(self._twin.delete(key, if_version=if_version))
+
+    def increment(
+        self, key: Name, by: int = 1, *, min: int | None = None, max: int | None = None, ttl: Duration | None = None
+    ) -> int:
+        """Returns the new integer, or raises `OutOfRangeError`. A missing key counts as 0, and only it gets `ttl`."""
+        return run(self._twin.increment(key, by, min=min, max=max, ttl=ttl))
+
+    @overload
+    def update(
+        self, key: Name, function: Callable[[T], T | UNCHANGED], *, default: T, ttl: Duration | None = None
+    ) -> T: ...
+
+    @overload
+    def update(
+        self, key: Name, function: Callable[[T | None], T | UNCHANGED], *, ttl: Duration | None = None
+    ) -> T | None: ...
+
+    def update(
+        self, key: Name, function: Callable[[Any], Any], *, default: Any = None, ttl: Duration | None = None
+    ) -> Any:
+        """Replaces the value with the function's result, and returns it. Without `ttl`, the key keeps its expiry.
+
+        The function gets the value, or a copy of `default`, and runs again after a conflict. It can return `UNCHANGED`.
+        """
+        return run(self._twin.update(key, function, default=default, ttl=ttl))
+
+    def list(
+        self,
+        *,
+        prefix: str = "",
+        after: Name | None = None,
+        before: Name | None = None,
+        reverse: bool = False,
+        limit: int | None = None,
+    ) -> Iterator[Entry[T]]:
+        """Yields entries in the order of their keys, between exclusive bounds. It reads pages as the loop proceeds."""
+        return _iterate(self._twin.list(prefix=prefix, after=after, before=before, reverse=reverse, limit=limit))
+
+    def listen(self, handler: OnChanges[T] | None = None, *, prefix: str = "") -> StoreListener[T]:
+        """Loads the keys with the prefix into the listener's `values`, and keeps them current until it is closed.
+
+        The handler gets a list of the current entries before this returns, and then one of each transaction's changes.
+        """
+        return StoreListener(run(self._twin.listen(handler, prefix=prefix)))
+
+    def transaction(self, *, dedupe_id: Name | None = None, dedupe_window: Duration | None = None) -> Transaction[T]:
+        """Collects operations, which `commit` applies as one or not at all.
+
+        For `dedupe_window`, a day by default, a later transaction with the same `dedupe_id` only acks its deliveries.
+        """
+        return Transaction(self._twin.transaction(dedupe_id=dedupe_id, dedupe_window=dedupe_window))
+
+    def stats(self) -> StoreStats:
+        """Returns the store's size, and the effects that wait for their targets."""
+        return run(self._twin.stats())
+
+    def drop(self) -> int:
+        """Deletes all keys and dedupe ids, and returns the number of keys. It needs an operator."""
+        return run(self._twin.drop())
+
+
 class RateLimit(_Facade[aio.RateLimit]):
     def take(self, key: Name, cost: int = 1) -> RateDecision:
         """Counts a call, unless it exceeds the key's limit. It is not sent again after an unknown outcome."""
@@ -488,6 +676,10 @@ class Cluster(_Facade[aio.Cluster]):
     def topic(self, name: Name) -> Topic:
         """Names a topic. It exists from its first use, and vanishes when it is unused."""
         return Topic(self._twin.topic(name))
+
+    def store(self, name: Name) -> Store[Any]:
+        """Names a store. It exists while it has keys. Declare the result as `Store[T]` to give its values a type."""
+        return Store(self._twin.store(name))
 
     def rate_limit(self, name: str, *, limit: int, window: Duration) -> RateLimit:
         """Names a rate limit. A key may take `limit` at once, and regains that within `window`."""

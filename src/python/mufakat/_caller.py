@@ -19,7 +19,7 @@ from ._flights import Flights
 from ._lines import Lines
 from ._nodes import Node, Nodes
 from ._retries import Retries
-from ._routes import READ_TOPIC, Fields, Route, format_request, read_reply
+from ._routes import READ_CHANGES, READ_TOPIC, Fields, Route, format_request, read_reply
 from ._serializer import PLAIN, Serializer
 from ._settings import Settings
 from ._threads import Threads
@@ -50,6 +50,7 @@ SERVICES = {
     "queues": "queues",
     "jobs": "queues",
     "topics": "queues",
+    "stores": "queues",
     "cache": "cache",
     "ledger": "ledger",
 }
@@ -213,10 +214,10 @@ class Caller:
     async def _retry(self, waiter: Waiter, call: Call, start: float, budget: float, sequence: int | None) -> Fields:
         retries = Retries(call.route.repetition, budget, call.retry_for)
         wants_leader = call.route.subject in ("lock_name", "semaphore", "resource")
-        topic = call.fields["topic"] if call.route is READ_TOPIC else None
+        followed = call.fields[call.route.subject] if call.route in (READ_TOPIC, READ_CHANGES) else None
         # After a long sleep of this machine, the cluster has forgotten the request id and would execute it again.
         forgotten_at = time() + call.wait + limits.MAX_RETRY_MS / 1000
-        node = self.nodes.choose(wants_leader, topic)
+        node = self.nodes.choose(wants_leader, followed)
         while True:
             began = monotonic()
             if sequence is not None:
@@ -234,7 +235,7 @@ class Caller:
                 # A poll can share the connection that is kept for renewals.
                 await waiter.wait(call.stop or self.closing, min(call.wait, MIN_POLL))
                 call.wait = call.fields[call.route.wait] = 0
-            node = self.nodes.most_idle() if lacks_socket else self.nodes.choose(wants_leader, topic)
+            node = self.nodes.most_idle() if lacks_socket else self.nodes.choose(wants_leader, followed)
             pause = retries.pause(node, monotonic() - start)
             if pause is not None:
                 await waiter.wait(call.stop or self.closing, pause)
@@ -323,7 +324,7 @@ class Caller:
 
 
 class _RequestIds:
-    """Numbers the changes to queues, so that the cluster executes each once (rule Q1)."""
+    """Numbers the changes to queues and stores, so that the cluster executes each once (rule Q1)."""
 
     def __init__(self) -> None:
         self._client = random_id()

@@ -69,12 +69,22 @@ class JobPendingError(MufakatError):
     """The code `job_pending`: the wait has ended, and the job may still finish. `details` has its `id` and `state`."""
 
 
+class VersionMismatchError(MufakatError):
+    """The code `version_mismatch`: a store's key has another version. `details` has the `key` and its `version`."""
+
+
+class OutOfRangeError(MufakatError):
+    """The code `out_of_range`: an increment would leave its bounds. `details` has the `key` and its `value`."""
+
+
 _CLASSES = {
     "lock_held": LockHeldError,
     "lock_lost": LockLostError,
     "stale_token": StaleTokenError,
     "job_failed": JobFailedError,
     "job_pending": JobPendingError,
+    "version_mismatch": VersionMismatchError,
+    "out_of_range": OutOfRangeError,
 }
 _FIELDS = tuple(vars(MufakatError("", "")))
 """An application can add other attributes to an error, for example with `add_note`."""

@@ -18,7 +18,7 @@ from ._client import Client
 from ._errors import MufakatError, bad_request, is_from_signal, log
 from ._routes import READ_TOPIC, Fields
 from ._serializer import Serializer
-from ._waiting import Signal
+from ._waiting import Signal, Waiter
 from ._worker import MAY_PASS, back_off
 
 WAIT = limits.MAX_LISTEN_STEP_MS / 1000
@@ -124,18 +124,10 @@ class Listener:
                     self._accept(await self._read(self._position, WAIT, self._closed))
                     failures = 0
                 except MufakatError as error:
-                    await self._outlast(error, failures)
+                    title = f"The listener of topic {self._topic!r}"
+                    await outlast(self._client.waiter, self._closed, title, error, failures)
                     failures += 1
         raise StopAsyncIteration
-
-    async def _outlast(self, error: MufakatError, failures: int) -> None:
-        if error.code == "closed":
-            return
-        if not error.retryable and error.code not in MAY_PASS:
-            raise error
-        if failures == 0:
-            log.warning("The listener of topic %r waits until the cluster answers: %s", self._topic, error)
-        await self._client.waiter.wait(self._closed, back_off(failures))
 
     async def _read(self, after: Start, wait: float, stop: Signal | None) -> Fields:
         is_single = isinstance(after, int) and after < self._singly_until
@@ -200,6 +192,17 @@ async def listen(client: Client, topic: str, after: Start, key: str | None, on_g
     listener = Listener(client, topic, key, on_gap)
     await listener._begin(after)
     return listener
+
+
+async def outlast(waiter: Waiter, closed: Signal, title: str, error: MufakatError, failures: int) -> None:
+    """Pauses a listener before its next read, or raises the error if it is permanent."""
+    if error.code == "closed":
+        return
+    if not error.retryable and error.code not in MAY_PASS:
+        raise error
+    if failures == 0:
+        log.warning("%s waits until the cluster answers: %s", title, error)
+    await waiter.wait(closed, back_off(failures))
 
 
 def to_start(after: object) -> Start:

@@ -61,11 +61,14 @@ class Nodes:
         self._probes = Threads(8)
         self._mutex = threading.RLock()
 
-    def choose(self, wants_leader: bool, topic: str | None = None) -> Node:
-        """A request never waits for an untried leader, because its advertised address may be unreachable from here."""
+    def choose(self, wants_leader: bool, followed: str | None = None) -> Node:
+        """A request never waits for an untried leader, because its advertised address may be unreachable from here.
+
+        `followed` is the topic or store of a listener's read.
+        """
         nodes = self.all
-        if topic is not None:
-            return self._choose_replica(nodes, topic)
+        if followed is not None:
+            return self._choose_replica(nodes, followed)
         leader = next((node for node in nodes if node.id == self.leader), None) if wants_leader else None
         if self.leader is None or leader is None or leader is nodes[0] or monotonic() < leader.failed_at + AVOID:
             return nodes[0]
@@ -144,10 +147,10 @@ class Nodes:
         for connection in self._open.copy():
             connection.close()
 
-    def _choose_replica(self, nodes: list[Node], topic: str) -> Node:
+    def _choose_replica(self, nodes: list[Node], name: str) -> Node:
         """A replica answers a waiting read as soon as it applies an event. Any other node polls the leader."""
         shards = self._replicas
-        voters = shards[shard_of(topic, len(shards))] if shards else []
+        voters = shards[shard_of(name, len(shards))] if shards else []
         for node in nodes:
             if node.id in voters and node.works:
                 return node

@@ -10,7 +10,7 @@ from ._client import Client
 from ._delivery import Job
 from ._errors import bad_request
 from ._message_worker import MessageWorker
-from ._routes import PUBLISH
+from ._routes import PUBLISH, Fields
 from ._values import Duration, Name, integer, seconds, text
 from ._worker import Worker
 
@@ -43,11 +43,7 @@ class Queue:
         fields = {
             "queue": self._name,
             "data": self._client.serializer.dump(data),
-            "delay": None if delay is None else seconds("delay", delay, 0, limits.MAX_DELAY_MS),
-            "priority": None if priority is None else integer("priority", priority, 0, 9),
-            "group": None if group is None else text("group", group),
-            "dedupe_id": None if dedupe_id is None else text("dedupe_id", dedupe_id),
-            "expires": None if expires is None else seconds("expires", expires, 0, limits.MAX_EXPIRES_MS),
+            **message_fields(delay, priority, group, dedupe_id, expires),
             "echo": False,
         }
         reply = await self._client.call(Call(PUBLISH, fields))
@@ -66,3 +62,15 @@ class Queue:
         After `handler_timeout`, the delivery fails. A task is cancelled then, but a thread keeps running.
         """
         return MessageWorker(self._client, self._name, handler, concurrency, visibility, handler_timeout)
+
+
+def message_fields(
+    delay: Duration | None, priority: int | None, group: Name | None, dedupe_id: Name | None, expires: Duration | None
+) -> Fields:
+    return {
+        "delay": None if delay is None else seconds("delay", delay, 0, limits.MAX_DELAY_MS),
+        "priority": None if priority is None else integer("priority", priority, 0, 9),
+        "group": None if group is None else text("group", group),
+        "dedupe_id": None if dedupe_id is None else text("dedupe_id", dedupe_id),
+        "expires": None if expires is None else seconds("expires", expires, 0, limits.MAX_EXPIRES_MS),
+    }

@@ -10,6 +10,8 @@ LASTING = {"internal", "disk_full", "store_full", "no_ledger", "cannot_sign", "q
 """Another node may not have these errors, but waiting a few seconds will not cure them."""
 STEADY = {"no_leader", "feature_level"}
 """A node that has given one of these is likely to give it again, after as long a time."""
+KEPT = {"stale_attempt", "version_mismatch", "out_of_range", "not_integer"}
+"""A shard keeps these refusals as the result of a request id, so no other copy of the request can succeed."""
 
 
 class Retries:
@@ -59,6 +61,5 @@ class Retries:
             message = f"{unknown.message} The request may have taken effect, or still may."
             return unknown if unknown.status else copy_error(unknown, code="outcome_unknown", message=message)
         error = (self._refusal or last) if last.retryable else last
-        # A queue answers a repeated request id with the first attempt's result.
-        is_decided = self._repetition == "deduplicated" and error.code == "stale_attempt"
+        is_decided = self._repetition == "deduplicated" and error.code in KEPT
         return copy_error(error, outcome="definite" if unknown is None or is_decided else "unknown")

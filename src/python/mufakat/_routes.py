@@ -41,6 +41,11 @@ def _topic_route(name: str, method: str, path: str, repetition: Repetition = "de
     return Route(f"topics.{name}", method, "/topic/{}" + path, repetition, "topic", "wait", "", item)
 
 
+def _store_route(name: str, method: str, path: str, repetition: Repetition = "deduplicated") -> Route:
+    item = "key" if "{}" in path else ""
+    return Route(f"stores.{name}", method, "/store/{}" + path, repetition, "store", "wait", "", item)
+
+
 STATUS = Route("cluster.status", "GET", "/cluster", "read")
 ACQUIRE_LOCK = Route("locks.acquire", "POST", "/lock/{}", "harmless", "lock_name", "timeout")
 RELEASE_LOCK = Route("locks.release", "DELETE", "/lock/{}", "harmless", "lock_name")
@@ -94,6 +99,15 @@ SUBSCRIBE_QUEUE = _topic_route("subscribe", "PUT", "/queues/{}")
 UNSUBSCRIBE_QUEUE = _topic_route("unsubscribe", "DELETE", "/queues/{}")
 CONFIGURE_TOPIC = _topic_route("configure", "PUT", "/settings")
 TOPIC_STATS = _topic_route("stats", "GET", "/stats", "read")
+READ_KEYS = _store_route("read", "POST", "/read", "read")
+SET_KEY = _store_route("set", "PUT", "/keys/{}")._replace(body="value")
+DELETE_KEY = _store_route("delete", "DELETE", "/keys/{}")
+INCREMENT_KEY = _store_route("increment", "POST", "/keys/{}/increment")
+LIST_KEYS = _store_route("list", "GET", "/keys", "read")
+READ_CHANGES = _store_route("changes", "GET", "/changes", "read")
+COMMIT = _store_route("transaction", "POST", "/transaction")
+STORE_STATS = _store_route("stats", "GET", "/stats", "read")
+DROP_STORE = _store_route("drop", "DELETE", "")
 
 
 def format_request(route: Route, given: Fields, serializer: Serializer = PLAIN) -> tuple[str, str, bytes | None]:

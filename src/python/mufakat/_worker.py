@@ -205,7 +205,8 @@ class Worker:
                 if isinstance(error, asyncio.CancelledError) and await self._waiter.wait(self._stopping, 0.01):
                     raise
                 if not (self._stopping.is_set and isinstance(error, MufakatError) and error.code == "closed"):
-                    log.exception("%s has failed.", attempt.title)
+                    what = "stays acked, but its handler has then raised an error" if attempt.is_acked else "has failed"
+                    log.exception("%s %s.", attempt.title, what)
                     ending = attempt.failure(error)
         except BaseException as error:
             if self._keeper.caller.pid != os.getpid() or isinstance(error, _Overdue):
@@ -252,7 +253,7 @@ class Worker:
     def _time_out(self, attempt: Attempt, slot: _Slot, ended: Signal) -> None:
         """Any thread may call it."""
         error = MufakatError("job_timeout", f"{attempt.title} took longer than {self._limit:g} s.")
-        log.error("%s Its delivery has failed.", error.message)
+        log.error("%s %s", error.message, "It stays acked." if attempt.is_acked else "Its delivery has failed.")
         attempt.loss = error
         attempt.ended.set()
         self._slots.discard(slot)
@@ -287,7 +288,7 @@ class Worker:
                     continue
                 if self._stopping.is_set or not (error.retryable or error.code in MAY_PASS):
                     # Before the deadline, only an earlier copy of this request can have ended the attempt.
-                    if error.code not in GONE or attempt.remaining() <= 0:
+                    if not attempt.is_acked and (error.code not in GONE or attempt.remaining() <= 0):
                         log.warning("%s may be delivered again: %s", attempt.title, error)
                     break
                 await waiter.wait(self._stopping, back_off(failures))

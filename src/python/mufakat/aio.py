@@ -23,7 +23,10 @@ from ._rate_limit import RateLimit
 from ._routes import ACQUIRE_LOCK, CHECK_FENCE, Route
 from ._serializer import Dumps, Loads
 from ._settings import Settings
+from ._store import Store
+from ._store_listener import StoreListener
 from ._topic import Topic
+from ._transaction import Transaction
 from ._values import Duration, Name, integer, seconds, text
 from ._waiting import AsyncioWaiter
 from ._worker import Worker
@@ -41,7 +44,10 @@ __all__ = [
     "Queue",
     "RateLimit",
     "Semaphore",
+    "Store",
+    "StoreListener",
     "Topic",
+    "Transaction",
     "Worker",
     "connect",
 ]
@@ -140,6 +146,10 @@ class Cluster:
     def topic(self, name: Name) -> Topic:
         """Names a topic. It exists from its first use, and vanishes when it is unused."""
         return Topic(self._client, name)
+
+    def store(self, name: Name) -> Store[Any]:
+        """Names a store. It exists while it has keys. Declare the result as `Store[T]` to give its values a type."""
+        return Store(self._client, name)
 
     def rate_limit(self, name: str, *, limit: int, window: Duration) -> RateLimit:
         """Names a rate limit. A key may take `limit` at once, and regains that within `window`."""

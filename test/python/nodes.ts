@@ -7,7 +7,8 @@ import { ProcessCluster } from "../support/cluster/process-cluster.ts";
 import { BullmqApp } from "../support/jobs/bullmq-app.ts";
 import { createDatabase, postgresFolder } from "../support/postgres/postgres-server.ts";
 
-await using nodes = await ProcessCluster.start({ size: 3, secure: true, ledger: true });
+const flags = ["--push-to", "http://127.0.0.1:*"];
+await using nodes = await ProcessCluster.start({ size: 3, secure: true, ledger: true, flags });
 await nodes.featureLevelRaised();
 const urls = nodes.ids.map((id) => nodes.url(id));
 

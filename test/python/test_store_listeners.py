@@ -252,7 +252,7 @@ def test_the_child_of_a_fork_gets_a_current_copy_and_follows_the_store(python):
                 time.sleep(0.01)
             print("child", values)
             os._exit(0)
-        os.wait()
+        assert os.wait()[1] == 0
         while values.get("a") != 2:
             time.sleep(0.01)
         print("parent", values)

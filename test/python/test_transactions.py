@@ -1,5 +1,7 @@
 import asyncio
+import base64
 import functools
+import http.server
 import logging
 import signal
 import threading
@@ -140,6 +142,24 @@ def test_only_one_transaction_acks_a_received_message(cluster, store, name):
     with pytest.raises(MufakatError, match="stale_attempt"):
         store.transaction().ack(token).increment("n").commit()
     assert store.get("n") == 1
+
+
+def test_a_webhook_that_fails_after_its_commit_is_not_called_again(store, other, name, stack, background):
+    class Webhook(http.server.BaseHTTPRequestHandler):
+        def do_POST(self):
+            amount = int(self.rfile.read(int(self.headers["content-length"])))
+            store.transaction().ack(self.headers["mufakat-ack-token"]).increment("sum", amount).commit()
+            self.send_error(500)
+
+    server = stack.enter_context(http.server.HTTPServer(("127.0.0.1", 0), Webhook))
+    background(server.serve_forever)
+    stack.callback(server.shutdown)
+    push = {"url": f"http://127.0.0.1:{server.server_port}", "secret": f"whsec_{base64.b64encode(bytes(32)).decode()}"}
+    other.request("PUT", f"/queue/{name}/push", push)
+    stack.callback(other.request, "DELETE", f"/queue/{name}/push")
+    other.queue(name).publish(7)
+    eventually(lambda: stats(other, name)["acked"] == 1)
+    assert store.get("sum") == 7
 
 
 def test_a_store_acks_only_the_queue_of_its_name(cluster, store, name):

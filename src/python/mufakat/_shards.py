@@ -1,5 +1,6 @@
 """Finds the shard of a name, as src/core/ring/shard-of.ts does. A test compares the two."""
 
+import codecs
 import functools
 import struct
 
@@ -7,7 +8,8 @@ import struct
 @functools.lru_cache(maxsize=1024)
 def shard_of(name: str, shards: int) -> int:
     """Returns a number from 0 to `shards - 1`. The hash covers UTF-16 code units, because JavaScript's does."""
-    units = [unit for (unit,) in struct.iter_unpack("<H", name.encode("utf-16-le"))]
+    # `str.encode` would import the codec. A `fork` during that import in a listener's thread deadlocks the child.
+    units = [unit for (unit,) in struct.iter_unpack("<H", codecs.utf_16_le_encode(name)[0])]
     low, high = 0x2545F491, 0x9E3779B9
     for word in [len(units), *units]:
         low = _fold(_multiply(low ^ word, 2654435761), 15)

@@ -93,4 +93,10 @@ export const libraryLimits = {
    * The memory for the counts that the `rateLimit` middleware keeps locally while the cluster is unavailable, in bytes.
    */
   maxOwnRateLimitBytes: 2 * 1024 * 1024,
+  /** The longest `Idempotency-Key` that the `idempotent` middleware accepts, in characters. */
+  maxVisitorKeyLength: 255,
+  /** The largest response body that `idempotent` keeps for a replay, in bytes. */
+  maxReplayedBytes: 512 * 1024,
+  /** How long `idempotent` records a streamed response, and then how long it tries to store a response, in ms. */
+  maxRecordingMs: 600_000,
 } as const;

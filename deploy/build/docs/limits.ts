@@ -173,6 +173,11 @@ export const documentedLimits: Readonly<Record<string, Rows>> = {
       "mufakat_rate_limit_evictions_total",
     ],
   },
+  "Hono's idempotency keys": {
+    maxVisitorKeyLength: ["the characters of a key", "400"],
+    maxReplayedBytes: ["a response's body", "a retry gets 410"],
+    maxRecordingMs: ["streaming a response, and then trying to store it", "a retry gets 410, or runs the route again"],
+  },
   Jobs: {
     maxJobBytes: ["a job's name, data and options, or its return value", THROWS],
     maxJobNoteBytes: [

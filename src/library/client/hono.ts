@@ -5,6 +5,7 @@ import { limits } from "./api/limits.ts";
 import { sleep, systemClock } from "./clock.ts";
 import type { Cluster } from "./cluster.ts";
 import { inRange, MufakatError } from "./errors.ts";
+import { discardResponse } from "./hono/discard-response.ts";
 import { outlastVisitor } from "./hono/outlast.ts";
 import { BodyCopy, watchResponse } from "./hono/streamed-body.ts";
 import type { Hold } from "./locks/hold.ts";
@@ -15,8 +16,10 @@ import { readOptions } from "./options.ts";
 import { readNumber, readObject, readText } from "./values.ts";
 
 export { cached, type CachedOptions } from "./hono/cached.ts";
+export { idempotent, type IdempotentOptions } from "./hono/idempotent.ts";
 export { pushed } from "./hono/pushed.ts";
 export { rateLimit, type RateLimitMiddlewareOptions } from "./hono/rate-limit.ts";
+export { sessionStore, type SessionStoreOptions } from "./hono/session-store.ts";
 
 /** After an aborted wait, the request is kept alive this long, to release a lock that was granted as it aborted. */
 const WITHDRAW_MS = 1_000;
@@ -83,11 +86,7 @@ export function withLock(
       if (held === undefined) return refuse(c, error);
       if (!(error instanceof MufakatError) || !/^(lock_lost|closed)$/.test(error.code)) throw error;
       c.error = error;
-      c.res.body?.cancel().catch(() => {});
-      // Hono would copy the headers of the discarded response.
-      c.res = undefined;
-      const message = "The lock was lost. The request may have taken effect.";
-      return (c.res = Response.json({ error: { code: "lock_lost", message } }, { status: 500, headers: before }));
+      return discardResponse(c, before, "lock_lost", "The lock was lost. The request may have taken effect.");
     }
   };
 }

@@ -16,6 +16,7 @@ const PRELOAD = join(projectRoot, "test/support/preloads/swapped-modules.ts");
 const HONO_TESTS = [
   ["test/conformance/client/memory.test.ts", "^hono in memory"],
   ["test/unit/library/client/serverless.test.ts", "^the middleware|^waitUntil"],
+  ["test/unit/library/client/hono-idempotent.test.ts", "."],
   ["test/unit/node/server/push/delivery.test.ts", "^pushed"],
   ["test/unit/node/server/push/read-bodies.test.ts", "."],
 ];

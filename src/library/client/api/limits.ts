@@ -56,6 +56,9 @@ export const limits = {
   maxUnconfirmedMessages: 100000,
   maxUnconfirmedBytes: 268435456,
   maxOwnRateLimitBytes: 2097152,
+  maxVisitorKeyLength: 255,
+  maxReplayedBytes: 524288,
+  maxRecordingMs: 600000,
 };
 
 /** The queue settings that are not durations. */

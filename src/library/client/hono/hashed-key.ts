@@ -15,8 +15,9 @@ export async function hashedKey(subject: unknown, headers: Headers, vary: readon
 }
 
 /** @returns the hash in base64 */
-export async function sha256(text: string): Promise<string> {
-  return new Uint8Array(await crypto.subtle.digest("SHA-256", encoder.encode(text))).toBase64();
+export async function sha256(data: string | Uint8Array): Promise<string> {
+  const bytes = typeof data === "string" ? encoder.encode(data) : (data as Uint8Array<ArrayBuffer>);
+  return new Uint8Array(await crypto.subtle.digest("SHA-256", bytes)).toBase64();
 }
 
 /**

@@ -3,13 +3,8 @@ import { readOptions } from "../options.ts";
 import { answerPush, keysOf, type PushedJob, type PushedOptions, pushedOptions } from "../push/handle.ts";
 import { readFunction } from "../values.ts";
 import { warnOnce } from "../warnings.ts";
+import { keptBody } from "./bodies.ts";
 import { outlastVisitor } from "./outlast.ts";
-
-interface KeptBody {
-  readonly body: ArrayBuffer | string | Blob;
-  /** False if the body may differ from the one that was sent. */
-  readonly isExact: boolean;
-}
 
 // Keep these messages short: a dead letter's reason keeps only the first 300 characters of a response.
 const ONLY_JSON =
@@ -60,20 +55,4 @@ export function pushed<Data = unknown>(
     outlastVisitor(c, answered);
     return answered;
   };
-}
-
-/**
- * The body that earlier middleware has read. Up to Hono 4.8.3, `c.req.json()` keeps only the parsed value. Serializing
- * that value gives the signed text only if the publisher has used `JSON.stringify` too.
- *
- * @throws if Hono has kept nothing, because the middleware has read `c.req.raw`
- */
-async function keptBody({ req }: Context): Promise<KeptBody> {
-  // Hono 4.0 cannot convert a cached body to another form, so use the form that it has before trying `req.text()`.
-  const { arrayBuffer, text, blob, json } = req.bodyCache as Partial<Record<string, Promise<KeptBody["body"]>>>;
-  const exact = arrayBuffer ?? text ?? blob;
-  // If the body was not JSON, it is no valid message. An empty string stands in for it, and fails the signature check.
-  if (exact === undefined && json !== undefined)
-    return { body: await json.then(JSON.stringify, () => ""), isExact: false };
-  return { body: await (exact ?? req.text()), isExact: true };
 }

@@ -1,7 +1,7 @@
 import { limits } from "../api/limits.ts";
-import { concatBytes } from "../concat-bytes.ts";
 import { systemClock } from "../clock.ts";
 import { warnOnce } from "../warnings.ts";
+import { readBody } from "./bodies.ts";
 import { isSecretResponseHeader, isTracing } from "./names.ts";
 import type { Context } from "./types.ts";
 
@@ -15,8 +15,8 @@ export interface StoredResponse {
 const MAX_BODY_BYTES = limits.maxBodyBytes / 2;
 /** A body that takes longer than this to read counts as a stream, and is not cached. */
 const MAX_BODY_MS = 100;
-/** These describe one connection, or one visitor's quota. */
-const UNSTORED_HEADER = /^(connection|keep-alive|transfer-encoding|content-length|retry-after)$|rate-?limit/;
+/** These describe one connection, or one visitor's cookies or quota. */
+const UNSTORED_HEADER = /^(connection|keep-alive|transfer-encoding|content-length|retry-after|set-cookie)$|rate-?limit/;
 
 /**
  * Copies a response for the cache, without the headers in `before`.
@@ -29,18 +29,24 @@ export async function toStored(
   vary: readonly string[],
 ): Promise<StoredResponse | undefined> {
   if (!isShareable(response, vary)) return undefined;
+  const headers = ownHeaders(response, before);
+  if (headers.some(([name]) => isSecretResponseHeader(name)) || isMarkedPrivate(before, headers)) return undefined;
+  // The original body reports a failure to its own reader.
+  const body = await readBody(response.clone().body, MAX_BODY_BYTES, MAX_BODY_MS).catch(() => undefined);
+  if (body === "too large") warnOnce(`cached() does not store a response above ${MAX_BODY_BYTES / 1024} KiB.`);
+  return typeof body === "object" ? { headers, base64: body.toBase64(), storedAtMs: systemClock.wallMs() } : undefined;
+}
+
+/** The headers that a route has added to those in `before`, and that are also valid for another request. */
+export function ownHeaders(response: Response, before: Headers): StoredResponse["headers"] {
   const headers: StoredResponse["headers"] = [];
   for (const [name, value] of response.headers) {
     const earlier = before.get(name);
     if (earlier === value || UNSTORED_HEADER.test(name) || isTracing(name)) continue;
-    if (isSecretResponseHeader(name)) return undefined;
     const isAppended = earlier !== null && value.startsWith(`${earlier}, `);
     headers.push(isAppended ? [name, value.slice(`${earlier}, `.length), true] : [name, value]);
   }
-  if (isMarkedPrivate(before, headers)) return undefined;
-  // The original body reports a failure to its own reader.
-  const body = await readBody(response.clone().body).catch(() => undefined);
-  return body === undefined ? undefined : { headers, base64: body.toBase64(), storedAtMs: systemClock.wallMs() };
+  return headers;
 }
 
 /** Whether earlier middleware has set `Cache-Control: private`, and the route does not override it. */
@@ -76,31 +82,4 @@ function isShareable({ status, headers }: Response, vary: readonly string[]): bo
       `cached() does not store a response that depends on the header ${JSON.stringify(missing.slice(0, 80))}. Add it to \`vary\`.`,
     );
   return !missing;
-}
-
-/** @returns undefined if the body is too large or too slow */
-async function readBody(body: ReadableStream<Uint8Array> | null): Promise<Uint8Array | undefined> {
-  if (body === null) return new Uint8Array();
-  const reader = body.getReader();
-  let stopTimer = (): void => {};
-  const late = new Promise<void>((resolve) => (stopTimer = systemClock.after(MAX_BODY_MS, resolve)));
-  try {
-    const chunks: Uint8Array[] = [];
-    for (let size = 0; ;) {
-      const chunk = await Promise.race([reader.read(), late]);
-      if (chunk?.done === true) return concatBytes(chunks);
-      if (chunk?.value === undefined) return undefined;
-      size += chunk.value.length;
-      if (size > MAX_BODY_BYTES) {
-        warnOnce(`cached() does not store a response above ${MAX_BODY_BYTES / 1024} KiB.`);
-        return undefined;
-      }
-      // Copy, because the stream may reuse the chunk.
-      chunks.push(new Uint8Array(chunk.value));
-    }
-  } finally {
-    stopTimer();
-    // Not awaited, because cancelling a cloned body settles only when the original body has ended too.
-    reader.cancel().catch(() => {});
-  }
 }

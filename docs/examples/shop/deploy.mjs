@@ -6,6 +6,9 @@ const cluster = connect();
 
 await cluster.queue("shop.orders").push({ url: `${SHOP_URL}/hooks/order`, secret, concurrency: 10, timeoutMs: 10_000 });
 
+// Only the first deploy fills the stock.
+await cluster.store("shop.orders").update("stock:tea", (left) => (left === undefined ? 100 : undefined));
+
 const reports = cluster.queue("shop.reports");
 await reports.push({ url: `${SHOP_URL}/hooks/report`, secret, concurrency: 1 });
 await reports.schedule("nightly", { cron, zone: "Asia/Jakarta", overlap: "skip", data: {} });

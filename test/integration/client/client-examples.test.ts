@@ -149,6 +149,11 @@ describe("the in-memory cluster", () => {
     expect(await linesOf(command, "docstrings.js")).toEqual(examples.map(({ place }) => `ok ${place}`));
   });
 
+  test("passes the unit tests of the order saga", async () => {
+    const lines = await linesOf(["node", "--test", "--test-reporter=tap"], join(EXAMPLES, "saga/orders.test.mjs"));
+    expect(lines).toContain("# pass 5");
+  });
+
   test.each(["Node", "Deno"] as const)(
     "fires schedules, keeps long histories and leaves no timer under %s",
     async (runtime) => {

@@ -61,6 +61,8 @@ test.each(["workerd", "Deno", "Bun"])(
     const [port = 0] = freePorts(1);
     const orders = cluster.queue("shop.orders");
     for (const queue of ["shop.orders", "shop.reports"]) await cluster.call("queues.delete", { queue });
+    const store = cluster.store("shop.orders");
+    await cluster.call("stores.drop", { store: "shop.orders" });
     const variables = [
       `MUFAKAT_URL=${MUFAKAT_URL}`,
       `PUSH_SECRET=${PUSH_SECRET}`,
@@ -74,14 +76,15 @@ test.each(["workerd", "Deno", "Bun"])(
     await orders.configure({ maxDeliveries: 1 });
     await using first = await start(runtime, port);
     expect(await (await first.fetch("/prices/tea")).json()).toMatchObject({ item: "tea" });
-    const order = async (user: string) => {
+    const order = async (user: string, item = "tea") => {
       const reply = await first.fetch("/orders", {
         method: "POST",
         headers: { "X-User": runtime + user },
-        body: '{"item": "tea"}',
+        body: JSON.stringify({ item }),
       });
       return reply.status === 202 ? ((await reply.json()) as { id: string }).id : reply.status;
     };
+    expect(await order("budi", "coffee")).toBe(409);
     const answers = [await order("ani")];
     await eventually(() => first.output.includes(`shipped ${answers[0]}`), {
       what: () => `the first order: ${first.output}`,
@@ -113,6 +116,8 @@ test.each(["workerd", "Deno", "Bun"])(
     await eventually(isDone, { deadlineMs: 90_000, what: () => `all orders and a report: ${second.output}` });
     for (const queue of ["shop.orders", "shop.reports"])
       expect(await cluster.queue(queue).stats()).toMatchObject({ dead: 0, nacked: 0 });
+    expect(await store.get("stock:tea")).toBe(100 - ids.length);
+    expect(await store.get("shipped")).toBe(ids.length);
     nodes.startNode(leader);
     await nodes.ready(leader);
   },
@@ -120,7 +125,7 @@ test.each(["workerd", "Deno", "Bun"])(
 );
 
 async function worker(name: string, routes: string): Promise<Server> {
-  const head = `import { Hono } from "hono"; import { connect } from "mufakat"; import { rateLimit, withLock } from "mufakat/hono";`;
+  const head = `import { Hono } from "hono"; import { connect } from "mufakat"; import { idempotent, rateLimit, withLock } from "mufakat/hono";`;
   writeFileSync(
     join(folder, name),
     `${head} const cluster = connect("${MUFAKAT_URL}"); export default new Hono()${routes};`,
@@ -145,6 +150,27 @@ test("on workerd, a visitor who disconnects leaves no lock", async () => {
   await eventually(async () => (await cluster.call("locks.inspect", { lock_name: "left" })).holders.length === 0, {
     what: "the release",
   });
+}, 60_000);
+
+test("on workerd, a visitor who disconnects gets the response by a retry", async () => {
+  const slow = `async (c) => {
+    await cluster.withLock("order-gate", () => {}, { waitMs: 60_000 });
+    return c.json([await c.req.raw.text(), await cluster.store("runs").increment("orders")]);
+  }`;
+  await using server = await worker("once.mjs", `.post("/", idempotent(cluster, { caller: () => "ani" }), ${slow})`);
+  const init = { method: "POST", headers: { "Idempotency-Key": "7" }, body: "tea" };
+  const gate = await cluster.lock("order-gate");
+  const visitor = new AbortController();
+  const visit = server.fetch("/", { ...init, signal: visitor.signal }).catch(() => {});
+  await eventually(async () => (await cluster.call("locks.inspect", { lock_name: "order-gate" })).queue.length === 1, {
+    what: "the route to run",
+  });
+  visitor.abort();
+  await visit;
+  expect((await server.fetch("/", init)).status).toBe(409);
+  await gate.release();
+  await eventually(async () => (await server.fetch("/", init)).ok, { what: "the replay" });
+  expect(await (await server.fetch("/", init)).json()).toEqual(["tea", 1]);
 }, 60_000);
 
 test("on workerd, a decision takes one request, and drain works", async () => {

@@ -145,6 +145,25 @@ export function drawProfile(random: Prng, nodes: number | undefined): Profile {
   };
 }
 
+/**
+ * An effect takes several round trips, and an ack must arrive before its delivery times out. In most runs of the usual
+ * profiles too few requests succeed for that, so a run with stores has fewer faults and more throughput.
+ */
+export function profileWithStores(profile: Profile): Profile {
+  const everyMs = { ...profile.everyMs };
+  for (const kind of faultKinds) everyMs[kind] *= 3;
+  return {
+    ...profile,
+    everyMs,
+    clients: 2,
+    thinkMs: Math.min(profile.thinkMs, 20),
+    partitionMs: Math.min(profile.partitionMs, 1_500),
+    maxAppendBytes: limits.maxAppendBytes,
+    maxInflightAppends: limits.maxInflightAppends,
+    maxUncommittedBytes: Math.max(profile.maxUncommittedBytes, 2_000),
+  };
+}
+
 function drawSnapshotLimits(random: Prng): Profile["snapshotLimits"] {
   const maxSnapshotChunkBytes = random.pick([200, 350, 600]);
   const drawn = {

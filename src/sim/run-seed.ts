@@ -32,6 +32,8 @@ export interface SimFigures {
   readonly messages: { readonly published: number; readonly delivered: number; readonly acked: number };
   /** The number of jobs that have finished. */
   readonly jobs: number;
+  /** The number of transactions that stores have committed. */
+  readonly transactions: number;
   /**
    * Zero in runs without the cache. `hits` includes `nearHits`, the reads that clients answered from their own copies.
    */
@@ -96,8 +98,8 @@ const DEFAULT_EVENTS = 5_000;
 const LONG_EVENTS = 12_000;
 
 /** An upgrade doubles the length of a run, because the run needs load before and after it. */
-export function defaultEvents({ cache, workers, jobs, upgradeFrom }: SimParts): number {
-  const events = cache === true || workers === true || jobs === true ? LONG_EVENTS : DEFAULT_EVENTS;
+export function defaultEvents({ cache, workers, jobs, stores, upgradeFrom }: SimParts): number {
+  const events = [cache, workers, jobs, stores].includes(true) ? LONG_EVENTS : DEFAULT_EVENTS;
   return upgradeFrom === undefined ? events : 2 * events;
 }
 
@@ -123,6 +125,7 @@ function describe(error: unknown, options: SimOptions, simulation: Simulation): 
   if (options.queues === true) flags.push("--queues");
   if (options.workers === true) flags.push("--workers");
   if (options.jobs === true) flags.push("--jobs");
+  if (options.stores === true) flags.push("--stores");
   if (options.cache === true) flags.push("--cache");
   if (options.losses === true) flags.push("--losses");
   if (options.upgradeFrom !== undefined) flags.push(`--upgrade-from ${options.upgradeFrom}`);
@@ -151,6 +154,7 @@ function figures(simulation: Simulation): SimFigures {
     acknowledged: checks.clients.acknowledged,
     messages: { published: shardJudge.published, delivered: shardJudge.deliveries, acked: shardJudge.acked },
     jobs: shardJudge.jobs.counts.finished,
+    transactions: shardJudge.stores.counts.committed,
     cached: cachedFigures(simulation),
     undecided: simulation.undecided,
     states: new Set(checks.applied.states).size,

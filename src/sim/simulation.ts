@@ -24,7 +24,7 @@ import { Nemesis } from "./faults/nemesis.ts";
 import { SimNetwork } from "./fakes/network.ts";
 import type { LogPosition } from "../node/engine/applied-positions.ts";
 import { factsOf, firstConfiguration, type NodeOrigin } from "./nodes/node-origin.ts";
-import { drawProfile, type Profile, SIM_SHARD } from "./profile.ts";
+import { drawProfile, type Profile, profileWithStores, SIM_SHARD } from "./profile.ts";
 import { QueueWorkload } from "./workloads/queue-workload.ts";
 import { Recovery } from "./checks/recovery.ts";
 import { RollingUpgrade } from "./workloads/rolling-upgrade.ts";
@@ -55,6 +55,8 @@ export interface SimParts {
   readonly workers?: boolean | undefined;
   /** A shard with job queues. */
   readonly jobs?: boolean | undefined;
+  /** A shard with stores, whose transactions ack messages and have effects. */
+  readonly stores?: boolean | undefined;
   readonly cache?: boolean | undefined;
   /** At the end of the run, destroys a majority of the shard's replicas. */
   readonly losses?: boolean | undefined;
@@ -124,16 +126,18 @@ export class Simulation implements World {
       queues = false,
       workers = false,
       jobs = false,
+      stores = false,
       cache: withCache = false,
       losses = false,
       upgradeFrom,
     }: SimParts = {},
   ) {
-    const withQueues = queues || workers || jobs;
+    const withQueues = queues || workers || jobs || stores;
     this.losesShard = losses;
     // Each component has its own random stream, so that its draws do not shift those of another.
     const stream = (number: number): Prng => new Prng(seed * 8 + number);
-    const profile = drawProfile(stream(0), nodes);
+    const drawn = drawProfile(stream(0), nodes);
+    const profile = stores ? profileWithStores(drawn) : drawn;
     this.profile = withCache ? profileWithCache(profile, stream(7)) : profile;
     this.random = stream(1);
     if (upgradeFrom !== undefined)
@@ -173,7 +177,7 @@ export class Simulation implements World {
     }
     this.workload = new Workload(this, this.nodes, stream(4));
     if (this.shardChecks !== undefined) {
-      this.queues = new QueueWorkload(this, this.shardChecks.applied, this.nodes, stream(6), { workers, jobs });
+      this.queues = new QueueWorkload(this, this.shardChecks.applied, this.nodes, stream(6), { workers, jobs, stores });
     }
     if (withCache) {
       this.caches = new CacheWorkload(this, this.nodes, stream(7));

@@ -42,6 +42,7 @@ export const rules: readonly string[] = [
   ...numbered("Q", 2),
   "U4",
   ...numbered("J", 3),
+  ...numbered("S", 4),
   ...numbered("C", 6),
   ...numbered("P", 9),
 ];

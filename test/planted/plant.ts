@@ -30,9 +30,10 @@ export type Plants = Readonly<Record<string, Plant>>;
 
 /** Runs one seed with the fault planted. */
 export function runPlanted(options: SimOptions, name: string, plant: Plant): SimResult {
-  const { queues, workers, jobs, cache, losses } = plant;
+  const { queues, workers, jobs, stores, cache, losses } = plant;
   const upgradeFrom = options.upgradeFrom ?? plant.upgradeFrom;
-  const run = (): SimResult => runSeed({ ...options, queues, workers, jobs, cache, losses, upgradeFrom }, plant);
+  const run = (): SimResult =>
+    runSeed({ ...options, queues, workers, jobs, stores, cache, losses, upgradeFrom }, plant);
   const result = withPatches(plant.patches ?? [], run);
   const { failure } = result;
   if (failure === undefined) return result;
@@ -40,7 +41,7 @@ export function runPlanted(options: SimOptions, name: string, plant: Plant): Sim
     ...result,
     failure: {
       ...failure,
-      replay: `${failure.replay.replaceAll(/ --(queues|workers|jobs|cache|losses)/g, "")} --plant ${name}`,
+      replay: `${failure.replay.replaceAll(/ --(queues|workers|jobs|stores|cache|losses)/g, "")} --plant ${name}`,
     },
   };
 }

@@ -17,6 +17,7 @@ import { replicaPlants } from "./plants/replicas.ts";
 import { replicationPlants } from "./plants/replication.ts";
 import { requestPlants } from "./plants/requests.ts";
 import { snapshotPlants } from "./plants/snapshots.ts";
+import { storePlants } from "./plants/stores.ts";
 
 /** All planted faults, by name. */
 export const plants: Plants = {
@@ -32,6 +33,7 @@ export const plants: Plants = {
   ...lockPlants,
   ...queuePlants,
   ...jobPlants,
+  ...storePlants,
   ...cachePlants,
   ...ledgerPlants,
   ...answerPlants,

@@ -82,6 +82,8 @@ const allowed: Readonly<Record<string, readonly string[]>> = {
     "locks",
     "control",
     "jobs",
+    "topics",
+    "stores",
     "queue",
     "shard",
     "cache",

@@ -20,9 +20,10 @@ export const simCommand = command({
   flags: simFlags,
   async run(context) {
     const flags = { ...context.flags, json: context.json };
-    if (flags.pbft) warnOfUnused(context, ["queues", "workers", "jobs", "cache", "losses", "history"], "with --pbft");
+    if (flags.pbft)
+      warnOfUnused(context, ["queues", "workers", "jobs", "stores", "cache", "losses", "history"], "with --pbft");
     else warnOfUnused(context, ["adversary", "changes"], "without --pbft");
-    if (flags.losses && !(flags.pbft || flags.queues || flags.workers || flags.jobs)) {
+    if (flags.losses && !(flags.pbft || flags.queues || flags.workers || flags.jobs || flags.stores)) {
       context.warn("--losses has no shard to destroy without --queues.");
     }
     if (flags.seeds === 0) context.warn("--seeds 0 checks nothing.");

@@ -168,7 +168,7 @@ export class Recovery {
     );
   }
 
-  /** Checks that every confirmed message is eventually acked or dead-lettered, and that every job finishes. */
+  /** Checks that every confirmed message is eventually acked or dead-lettered, every job finishes and every outbox empties. */
   private drain(): void {
     const { queues, shardJudge, nodes } = this.simulation;
     if (queues === undefined) return;
@@ -178,7 +178,13 @@ export class Recovery {
       const states = simQueues.map((queue) => shard.queues.queues.view(queue));
       return states.every(({ ready, delayed, inFlight }) => ready + delayed + inFlight === 0);
     };
+    const hasNoEffects = (shard: SimShard): boolean => shard.queues.stores.tables.lanes.size === 0;
     queues.drain();
+    this.until(
+      "all effects have entered their targets",
+      () => shardJudge.stores.effects.pending === 0 && shards().every(hasNoEffects),
+      DRAINED_WITHIN_MS,
+    );
     this.until("all messages are acked or dead-lettered", () => shards().every(isDrained), DRAINED_WITHIN_MS);
     this.until("all jobs finish", () => shardJudge.jobs.unfinished === 0, DRAINED_WITHIN_MS);
     queues.stop();

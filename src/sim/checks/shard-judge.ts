@@ -13,6 +13,7 @@ import { check } from "./violation.ts";
 import { JobJudge } from "./job-judge.ts";
 import { operationKey } from "./map-keys.ts";
 import { RequestIdChecks } from "./request-id-checks.ts";
+import { StoreJudge } from "./store-judge.ts";
 import { SubscriptionChecks } from "./subscription-checks.ts";
 
 /** A delivery in flight. */
@@ -77,6 +78,17 @@ export class ShardJudge {
   readonly requestIds = new RequestIdChecks();
   readonly subscriptions = new SubscriptionChecks();
   readonly jobs = new JobJudge();
+  readonly stores = new StoreJudge({
+    untilMs: (queue, receipt) => {
+      const message = this.current(receipt);
+      return message?.queue === queue ? message.inFlight?.untilMs : undefined;
+    },
+    handled: (receipt) => {
+      // A worker's delivery stays in flight until it ends in the usual way (rule S3).
+      const message = this.current(receipt);
+      if (message !== undefined && this.workerOf(message) === undefined) this.ackedOne(message);
+    },
+  });
   /** The shard's feature level after the last committed entry. */
   level = 0;
   published = 0;
@@ -104,6 +116,7 @@ export class ShardJudge {
       if (command !== undefined) this.ends(operation, command, result, own, nowMs, machine);
     }
     this.retain(machine);
+    this.forgetHandled();
     this.level = machine.featureLevel;
     this.lastIndex = entry.index;
     this.subscriptions.afterEntry(machine, (request) => this.mayBeHeldBack(request));
@@ -113,6 +126,7 @@ export class ShardJudge {
   /** Checks that the machine holds exactly the messages that were published and not acked or purged. */
   count(machine: ShardMachine): void {
     this.jobs.count(machine);
+    this.stores.count(machine);
     const found = new Set<number>();
     for (const { queue } of machine.queues.page({ prefix: "", after: "", limit: ALL })) {
       for (const state of ["ready", "delayed", "in_flight", "dead"] as const) {
@@ -190,7 +204,9 @@ export class ShardJudge {
     // A retry returns the first result and has no effect.
     if (key !== undefined && this.keys.has(key)) return;
     if (key !== undefined) this.keys.add(key);
-    if (command.type === "jobs" && result.type === "jobResults") this.jobs.executed(command.commands, result.bytes);
+    if (this.stores.executed(command, result, nowMs)) this.admitsEffects(nowMs, machine);
+    else if (command.type === "jobs" && result.type === "jobResults")
+      this.jobs.executed(command.commands, result.bytes);
     else if (command.type === "publish" && result.type === "published") this.publishes(command, result, nowMs);
     else if (command.type === "send" && result.type === "published") {
       const isRight = this.retentions.has(command.queue) === result.messages.length > 0;
@@ -246,6 +262,24 @@ export class ShardJudge {
     }
   }
 
+  /** Treats the messages that effects have added as published. */
+  private admitsEffects(nowMs: number, machine: ShardMachine): void {
+    for (const { queue, number, message } of this.stores.effects.findEntered(machine, this.lastNumber)) {
+      const result = { type: "published", messages: [{ message: number, duplicate: false }] } as const;
+      this.publishes({ queue, messages: [message] }, result, nowMs);
+    }
+    this.stores.count(machine);
+  }
+
+  /** A message that a transaction has acked is removed when its delivery ends, in whatever way (rule S3). */
+  private forgetHandled(): void {
+    for (const message of this.live.values()) if (this.isHandledAndEnded(message)) this.ackedOne(message);
+  }
+
+  private isHandledAndEnded({ number, inFlight }: LiveMessage): boolean {
+    return inFlight === undefined && this.stores.hasAcked(number);
+  }
+
   private acksLate({ receipts }: Extract<ShardCommand, { type: "ackLate" }>, ends: readonly SettlementResult[]): void {
     for (const [i, receipt] of receipts.entries()) {
       if (ends[i] !== "done") continue;
@@ -282,7 +316,7 @@ export class ShardJudge {
   }
 
   private publishes(
-    { queue, messages }: Extract<ShardCommand, { type: "publish" | "send" }>,
+    { queue, messages }: Pick<Extract<ShardCommand, { type: "publish" }>, "queue" | "messages">,
     result: Extract<ShardResult, { type: "published" }>,
     nowMs: number,
   ): void {
@@ -318,6 +352,9 @@ export class ShardJudge {
     machine: ShardMachine,
   ): void {
     const message = this.live.get(taken.message);
+    check(!this.stores.hasAcked(taken.message), "S3 an acked message is not delivered again", () => {
+      return `message ${taken.message} of ${queue} is delivered after a transaction has acked it`;
+    });
     check(message !== undefined && message.queue === queue, "U1 only published, unacked messages are delivered", () => {
       const how = this.gone.has(taken.message) ? "had been acked" : "was never published there";
       return `message ${taken.message} of ${queue} is delivered, but ${how}`;
@@ -360,6 +397,7 @@ export class ShardJudge {
     if (group === undefined) return;
     for (const other of this.live.values()) {
       if (other.group !== group || other.queue !== queue || other.number === number) continue;
+      if (this.isHandledAndEnded(other)) continue;
       if (other.inFlight?.operation === operation && other.number < number && this.takesRuns(operation)) {
         this.sqs.followers++;
         continue;

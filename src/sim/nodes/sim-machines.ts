@@ -9,7 +9,7 @@ import type { GroupId, ReplicaId } from "../../core/raft/types.ts";
 import type { SnapshotMachine } from "../fakes/sim-snapshots.ts";
 import type { World } from "../world.ts";
 
-/** Tiny limits, so that short runs exercise paging. */
+/** Tiny limits, so that short runs exercise paging, and the steps and refusals of stores. */
 const SMALL_QUEUES: ShardLimits = {
   ...limits,
   maxHotMessages: 3,
@@ -18,6 +18,11 @@ const SMALL_QUEUES: ShardLimits = {
   pageBytes: 64,
   maxHotBytes: 4,
   minPagedBodyBytes: 2,
+  keyBlockBytes: 8,
+  maxStoreStep: 2,
+  maxStoreFeedBytes: 4_096,
+  maxLanes: 6,
+  maxLaneBytes: 1_000,
 };
 
 /** Creates a node's empty state machines and applies the hooks to them. */

@@ -38,6 +38,7 @@ export class Totals {
     if (messages.published > 0) this.count("messages", messages.published);
     if (messages.delivered > 0) this.count("deliveries", messages.delivered);
     if (figures.jobs > 0) this.count("finished jobs", figures.jobs);
+    if (figures.transactions > 0) this.count("transactions", figures.transactions);
     if (cached.changes > 0) this.count("cached reads", cached.hits);
     if (cached.changes > 0) this.count("near hits", cached.nearHits);
     if (cached.changes > 0) this.count("misses", cached.misses);

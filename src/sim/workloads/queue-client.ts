@@ -29,9 +29,10 @@ const utf8 = new TextEncoder();
 export interface CommandSource {
   readonly id: number;
   readonly requests: number;
-  next(): ShardCommand;
+  /** @returns undefined if the client has nothing to do at present */
+  next(): ShardCommand | undefined;
   /** The next command that helps to empty the queue. */
-  drain(queue: string): ShardCommand;
+  drain(queue: string): ShardCommand | undefined;
   learn(command: ShardCommand, result: ShardResult): void;
   /** Called instead of `learn` if no result arrives. The command may have executed, or still may. */
   unanswered?(command: ShardCommand): void;

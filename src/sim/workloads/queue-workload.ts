@@ -7,12 +7,14 @@ import type { ShardResult } from "../../core/shard/results.ts";
 import type { ShardMachine } from "../../core/shard/shard-machine.ts";
 import type { AppliedLog } from "../checks/applied-log.ts";
 import { operationKey } from "../checks/map-keys.ts";
+import { EffectSender } from "./effect-sender.ts";
 import { JobClient } from "./job-client.ts";
 import { type CommandSource, QueueClient, simQueues } from "./queue-client.ts";
 import type { SimNode } from "../nodes/sim-node.ts";
 import type { SimShard } from "../nodes/sim-process.ts";
 import { check } from "../checks/violation.ts";
 import { SqsClient } from "./sqs-client.ts";
+import { StoreClient } from "./store-client.ts";
 import { WorkerClient } from "./worker-client.ts";
 import type { World } from "../world.ts";
 
@@ -37,6 +39,9 @@ const CLIENTS = 6;
 const WORKERS = 3;
 const CLIENTS_BESIDE_WORKERS = 2;
 const REQUESTS_PER_WORKER = 3;
+/** In runs with stores: the workers that commit transactions, and the senders of their effects. */
+const STORE_WORKERS = 2;
+const EFFECT_SENDERS = 2;
 /** The fraction of a worker's requests that reach their node after the client has given up, and the longest delays. */
 const LATE_REQUESTS = 0.15;
 const LATE_MS = [1, 100, 1_000];
@@ -45,6 +50,8 @@ const ABANDONS = 0.06;
 const LOST_ANSWERS = 0.03;
 /** A claim returns at once if there is no job, so job clients pause this long between requests while draining. */
 const JOB_POLL_MS = 300;
+/** How long a client waits if it has nothing to do. */
+const IDLE_MS = 100;
 /** Backoff after a refused connection. */
 const REFUSED_PAUSE_MS = 30;
 
@@ -61,18 +68,25 @@ export class QueueWorkload {
     private readonly applied: AppliedLog<ShardResult, ShardMachine>,
     private readonly nodes: readonly SimNode[],
     private readonly random: Prng,
-    parts: { readonly workers: boolean; readonly jobs: boolean },
+    parts: { readonly workers: boolean; readonly jobs: boolean; readonly stores: boolean },
   ) {
     const start = (count: number, requests: number, create: (id: number) => CommandSource): void => {
       for (let i = 0; i < count; i++) this.add(create(this.clients.length + 1), requests);
     };
     const wallMs = (): number => Math.floor(world.scheduler.nowMs);
-    start(parts.workers || parts.jobs ? CLIENTS_BESIDE_WORKERS : CLIENTS, 1, (id) => new QueueClient(id, random));
+    const hasWorkers = parts.workers || parts.jobs || parts.stores;
+    start(hasWorkers ? CLIENTS_BESIDE_WORKERS : CLIENTS, 1, (id) => new QueueClient(id, random));
     if (parts.workers) {
       start(WORKERS, REQUESTS_PER_WORKER, (id) => new WorkerClient(id, random));
       start(1, REQUESTS_PER_WORKER, (id) => new SqsClient(id, random));
     }
     if (parts.jobs) start(WORKERS, REQUESTS_PER_WORKER, (id) => new JobClient(id, random, wallMs));
+    if (parts.stores) {
+      const deps = { random, wallMs, replica: () => random.pick(nodes).process?.shard?.queues };
+      start(STORE_WORKERS, REQUESTS_PER_WORKER, (id) => new StoreClient(id, new WorkerClient(id, random), deps));
+      start(1, REQUESTS_PER_WORKER, (id) => new StoreClient(id, new QueueClient(id, random), deps));
+      start(EFFECT_SENDERS, REQUESTS_PER_WORKER, (id) => new EffectSender(id, deps));
+    }
   }
 
   /** Number of requests in flight. */
@@ -112,7 +126,9 @@ export class QueueWorkload {
     if (this.mode === "stopped") return;
     const node = this.random.pick(this.nodes);
     const command = this.mode === "draining" ? client.drain(this.random.pick(simQueues)) : client.next();
-    const isRepeatable = command.type === "publish" || command.type === "settle";
+    if (command === undefined) return this.world.scheduler.after(IDLE_MS, 0, () => this.think(client));
+    const isRepeatable =
+      command.type === "publish" || command.type === "settle" || command.type === "commitTransactions";
     const idempotencyKey = isRepeatable && this.random.chance(0.4) ? `q-${client.id}-${client.requests}` : undefined;
     this.attempt(client, node, command, idempotencyKey);
   }

@@ -27,6 +27,7 @@ const flags = {
   queues: false,
   workers: false,
   jobs: false,
+  stores: false,
   cache: false,
   losses: false,
   pbft: false,

@@ -36,6 +36,7 @@ export const simFlags = {
   queues: switchFlag("Add a queue shard and its clients"),
   workers: switchFlag("Like --queues, with request ids, subscriptions and what SQS needs"),
   jobs: switchFlag("Like --queues, with jobs and flows"),
+  stores: switchFlag("Like --queues, with stores, their transactions and their effects"),
   cache: switchFlag("Add the cache and its clients"),
   losses: switchFlag("With --queues: finally destroy a majority of the shard's replicas"),
   upgradeFrom: optionalFlag(

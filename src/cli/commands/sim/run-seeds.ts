@@ -43,11 +43,11 @@ interface Series<Result extends SimResult | LedgerRunResult> {
 
 /** Runs consecutive seeds and stops at the first failure. */
 export function seedSteps(flags: SimFlags, deps: SeedRunDependencies): SeedSteps {
-  const { history, seeds = 1, nodes, events, queues, workers, jobs, cache, losses, upgradeFrom } = flags;
+  const { history, seeds = 1, nodes, events, queues, workers, jobs, stores, cache, losses, upgradeFrom } = flags;
   requireOdd(nodes);
   if (history !== undefined && seeds !== 1) throw new StartError("--history records one seed: omit --seeds.");
   const run = (seed: number): SimResult => {
-    const result = deps.run({ seed, nodes, events, queues, workers, jobs, cache, losses, upgradeFrom });
+    const result = deps.run({ seed, nodes, events, queues, workers, jobs, stores, cache, losses, upgradeFrom });
     if (history === undefined) return result;
     const text = `${historyLines(result.history, seed).join("\n")}\n`;
     if (deps.writeHistory === undefined) save(history, text);

@@ -1,4 +1,4 @@
-/** `npm run model`: the model checker for the cache protocol. */
+/** `npm run model`: the model checker for the cache protocol and for stores. */
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { buildCommand, buildRouteMap } from "@stricli/core";
@@ -13,6 +13,7 @@ import { type Exploration, explore } from "./explore.ts";
 import { currentDigest, recordDigest } from "./explored.ts";
 import { modelPlants } from "./plants.ts";
 import { withProtocol } from "./protocol-page.ts";
+import { exploreStores, storeConfigurations, storeModelPlants } from "./store-checks.ts";
 
 const PAGE = join(import.meta.dir, "..", "..", "docs", "internals", "cache-protocol.md");
 
@@ -25,9 +26,10 @@ interface ModelFlags {
 
 const modelCommand = buildCommand<ModelFlags, [], CliContext>({
   docs: {
-    brief: "Model-check the production cache code on small clusters",
+    brief: "Model-check the production code of the cache and of stores on small clusters",
     fullDescription:
-      "Explores every interleaving of messages, client requests, polls, lease expiries, crashes and joins.\n\n" +
+      "Explores every interleaving of messages, client requests, polls, lease expiries, crashes and joins. For " +
+      "stores, it explores transactions, the ends of deliveries, the commands of the outbox and restores.\n\n" +
       "Exit codes: 0 no violation, 1 violation. With --plant: 0 the fault was detected, 1 it was not.",
   },
   parameters: {
@@ -60,16 +62,23 @@ const modelCommand = buildCommand<ModelFlags, [], CliContext>({
     }
     const write = (line: string): void => this.process.stdout.write(`${line}\n`);
     if (plant !== undefined) {
-      const names = plant === "all" ? Object.keys(modelPlants) : [plant];
+      const names = plant === "all" ? Object.keys({ ...modelPlants, ...storeModelPlants }) : [plant];
       if (!names.map((name) => isFound(name, states, write)).every(Boolean)) this.process.exitCode = exitCode.failure;
       return;
     }
     // The sources may change during the minutes that follow.
     const digest = await currentDigest();
     let isWhole = only === "";
-    for (const { about, ...options } of configurations.filter((each) => each.about.includes(only))) {
+    const runs = [
+      ...configurations.map(({ about, ...options }) => ({ about, run: () => explore(modelOf(options), states) })),
+      ...Object.entries(storeConfigurations).map(([about, options]) => ({
+        about,
+        run: () => exploreStores(options, states),
+      })),
+    ];
+    for (const { about, run } of runs.filter((each) => each.about.includes(only))) {
       const startMs = performance.now();
-      const result = explore(modelOf(options), states);
+      const result = run();
       write(`${about}: ${formatExploration(result)}, ${((performance.now() - startMs) / 1_000).toFixed(1)} s`);
       isWhole &&= result.isComplete;
       if (result.violation === undefined) continue;
@@ -81,10 +90,14 @@ const modelCommand = buildCommand<ModelFlags, [], CliContext>({
 });
 
 function isFound(name: string, states: number, write: (line: string) => void): boolean {
-  const plant = modelPlants[name];
+  const ofStores = storeModelPlants[name];
+  const plant = ofStores ?? modelPlants[name];
   if (plant === undefined) throw new StartError(`Unknown planted fault "${name}".`);
-  const options = { nodes: 3, keys: ["a"], isSeenFromOutside: true, ...plant.options };
-  const { violation, states: seen } = withPatches(plant.patches ?? [], () => explore(modelOf(options), states));
+  const options = { nodes: 3, keys: ["a"], isSeenFromOutside: true, ...modelPlants[name]?.options };
+  const { violation, states: seen } =
+    ofStores === undefined
+      ? withPatches(plant.patches ?? [], () => explore(modelOf(options), states))
+      : exploreStores(ofStores.options, states, ofStores.patches);
   write(`${name} (${plant.rules.join(", ")}): ${violation?.message ?? "not found"}, after ${seen} states`);
   return violation?.message.startsWith(plant.promise) === true;
 }

@@ -24,7 +24,10 @@ import {
   SET_JOB_BOUND,
   SQS_COMMANDS,
 } from "../support/queues/queue-commands.ts";
+import { EffectSender } from "../../src/sim/workloads/effect-sender.ts";
 import { JobClient } from "../../src/sim/workloads/job-client.ts";
+import { StoreClient } from "../../src/sim/workloads/store-client.ts";
+import { WorkerClient } from "../../src/sim/workloads/worker-client.ts";
 import { type RandomEntry, randomLog, encodeEntry } from "../unit/core/locks/random-log.ts";
 import { Harness, message, small, subscribing } from "../unit/core/queue/harness.ts";
 import { pushCommand, type QueueDelivery, queueCommand } from "./random-queue-command.ts";
@@ -45,6 +48,9 @@ export const SMALL_QUEUES = {
   minPagedBodyBytes: 2,
 };
 export const QUEUE_LIMITS = { ...small, ...SMALL_QUEUES };
+/** Short logs must split blocks of keys, and need several steps to expire them. */
+export const SMALL_STORES = { keyBlockBytes: 8, maxStoreStep: 2 };
+export const STORE_LIMITS = { ...QUEUE_LIMITS, ...SMALL_STORES };
 
 const admin = adminToken({ id: "0123456789ab", hash: "5".repeat(64) }, 1e12);
 export const TOKENS: readonly AccessToken[] = [
@@ -142,6 +148,23 @@ export function topicRun(seed: number, length: number = LENGTH): Harness {
     const isNumbered = (command.type === "publishEvents" || command.type === "subscribeQueue") && random.chance(0.1);
     harness.ask(isNumbered ? { type: "numbered", id, command } : command);
     if (random.chance(0.15)) harness.pass(random.int(2_000));
+  }
+  return harness;
+}
+
+/** A worker that commits transactions, and a sender of their effects. */
+export function storeRun(seed: number, length: number = LENGTH): Harness {
+  const random = new Prng(seed);
+  const harness = new Harness(STORE_LIMITS);
+  const deps = { random, wallMs: () => 1_800_000_000_000 + harness.nowMs, replica: () => harness.machine };
+  const application = new StoreClient(1, new WorkerClient(1, random), deps);
+  const sender = new EffectSender(2, deps);
+  while (harness.index < length) {
+    const client = random.chance(0.75) ? application : sender;
+    const command = client.next();
+    const result = command && harness.ask(command);
+    if (command !== undefined && result !== undefined) client.learn(command, result);
+    if (random.chance(0.1)) harness.pass(random.int(300));
   }
   return harness;
 }

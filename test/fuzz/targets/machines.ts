@@ -30,7 +30,7 @@ import {
   SQS_COMMANDS,
 } from "../../support/queues/queue-commands.ts";
 import { joinParts, splitParts } from "../inputs.ts";
-import { jobRun, LEVELS, lockLog, QUEUE_LIMITS, queueRun, topicRun } from "../machine-logs.ts";
+import { jobRun, LEVELS, lockLog, QUEUE_LIMITS, queueRun, STORE_LIMITS, storeRun, topicRun } from "../machine-logs.ts";
 import { assertSame, encoderOf, roundTrip, type Subject, type Target, unlessRefused } from "../target.ts";
 import { HEAD_BYTES } from "../../../src/core/kernel/block-restoration.ts";
 import { readU32 } from "../../../src/core/kernel/integers.ts";
@@ -53,6 +53,10 @@ const jobLogs = () => [1, 2, 3, 4].map((seed) => jobRun(seed).log);
 let topicSamples: ReturnType<typeof topicRun>[] | undefined;
 const topicRuns = () => (topicSamples ??= [1, 2, 3, 4, 5, 6].map((seed) => topicRun(seed)));
 const topicLogs = () => topicRuns().map(({ log }) => log);
+const newStores = (): Machine => new ShardMachine(STORE_LIMITS);
+let storeSamples: ReturnType<typeof storeRun>[] | undefined;
+const storeRuns = () => (storeSamples ??= [1, 2, 3, 4, 5, 6].map((seed) => storeRun(seed)));
+const storeLogs = () => storeRuns().map(({ log }) => log);
 
 function apply(machine: Machine, kind: MachineEntry["kind"], afterMs: number, payload: Uint8Array): void {
   const entry = { index: machine.appliedIndex + 1, kind, leaseTimeMs: machine.leaseTimeMs + afterMs, payload };
@@ -151,7 +155,9 @@ function lockCommands(): Subject {
 }
 
 function queueCommands(): Subject {
-  const values = payloads([...queueLogs(), ...topicLogs()]).map((payload) => queueCodec.decodeCommand(payload));
+  const values = payloads([...queueLogs(), ...topicLogs(), ...storeLogs()]).map((payload) =>
+    queueCodec.decodeCommand(payload),
+  );
   values.push(
     ...[
       ...COMMANDS,
@@ -188,7 +194,7 @@ function lockResultCodec(): Subject {
 }
 
 function queueResults(): Subject {
-  const values = [...queueRuns(), ...topicRuns()].flatMap(({ outcomes }) =>
+  const values = [...queueRuns(), ...topicRuns(), ...storeRuns()].flatMap(({ outcomes }) =>
     outcomes.flatMap(({ result }) => result ?? []),
   );
   return roundTrip({ values, encode: encodeResult, decode: decodeResult });
@@ -221,18 +227,36 @@ const QUERIES: readonly ShardQuery[] = [
   })),
   { type: "topic", topic: "t" },
   { type: "topics", prefix: "", after: "", limit: 5, isSubscribed: true, isBySize: true },
+  { type: "storeEntries", store: "mail", keys: ["a", "b", "missing"] },
+  ...[false, true].map((isReverse) => ({
+    type: "storePage" as const,
+    store: "mail",
+    prefix: isReverse ? "a" : "",
+    after: "a",
+    before: isReverse ? "c" : undefined,
+    isReverse,
+    limit: 2,
+    withValues: !isReverse,
+  })),
+  ...[undefined, 0].map((after) => ({ type: "storeChanges" as const, store: "mail", prefix: "", after })),
+  { type: "store", store: "mail" },
+  { type: "stores", prefix: "", after: "", limit: 5, isBlocked: false },
 ];
 
 function queries(): Subject {
-  const machines = [queueRuns().at(-1)!.machine, topicRuns().at(-1)!.machine];
+  const machines = [queueRuns(), topicRuns(), storeRuns()].map((runs) => runs.at(-1)!.machine);
   const use = (query: ShardQuery) => machines.map((machine) => decodeAnswer(machine.answer(encodeQuery(query), 0)));
   return roundTrip({ values: QUERIES, encode: encodeQuery, decode: decodeQuery, use });
 }
 
 function answers(): Subject {
-  const values = [...queueRuns(), ...topicRuns()].flatMap(({ machine }) =>
+  const values = [...queueRuns(), ...topicRuns(), ...storeRuns()].flatMap(({ machine }) =>
     QUERIES.map((query) => machine.query(query, 0)),
   );
+  // A listener gets changes only after a position that the shard has issued.
+  for (const { machine } of storeRuns()) {
+    values.push(machine.query({ type: "storeChanges", store: "mail", prefix: "", after: machine.topics.resumedAt }, 0));
+  }
   return roundTrip({ values, encode: encodeAnswer, decode: decodeAnswer });
 }
 
@@ -269,4 +293,6 @@ export const machineTargets: readonly Target[] = [
   { name: "job-snapshots", weight: 3, open: () => states(newQueues, jobLogs()) },
   { name: "topic-machine", weight: 2, open: () => logs(newQueues, topicLogs()) },
   { name: "topic-snapshots", weight: 3, open: () => states(newQueues, topicLogs()) },
+  { name: "store-machine", weight: 2, open: () => logs(newStores, storeLogs()) },
+  { name: "store-snapshots", weight: 3, open: () => states(newStores, storeLogs()) },
 ];

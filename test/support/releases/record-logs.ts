@@ -12,14 +12,13 @@ import type * as QueueHarness from "../../unit/core/queue/harness.ts";
 import type * as RandomJobs from "../jobs/random-jobs.ts";
 import type * as TestTable from "../jobs/test-table.ts";
 import { digestOf, HASH_EVERY, type MachineCode, type RecordedLog, replay, snapshotOf } from "./recorded-logs.ts";
-import { importFrom, releases } from "./releases.ts";
+import { importFrom, isAtLeast, releases } from "./releases.ts";
 import { scriptedLogs } from "./scripted-logs.ts";
 
 const release = releases.at(-1)!;
-const { lockLog, queueRun, topicRun, QUEUE_LIMITS, SMALL_QUEUES } = await importFrom<typeof MachineLogs>(
-  release,
-  "test/fuzz/machine-logs.ts",
-);
+const { lockLog, queueRun, topicRun, storeRun, QUEUE_LIMITS, SMALL_QUEUES, SMALL_STORES } = await importFrom<
+  typeof MachineLogs
+>(release, "test/fuzz/machine-logs.ts");
 const { Harness } = await importFrom<typeof QueueHarness>(release, "test/unit/core/queue/harness.ts");
 
 async function machineCode(): Promise<MachineCode> {
@@ -160,6 +159,9 @@ export async function recordLogs(): Promise<RecordedLog[]> {
     ofShard("topics", topicRun(8, 1_500).log),
     ...scriptedLogs().map(([name, log]) => ofShard(name, withPoints(log))),
   ];
+  if (isAtLeast(release, "0.8.0")) {
+    logs.push(recorded("stores", "queues", { ...SMALL_QUEUES, ...SMALL_STORES }, storeRun(9, 1_500).log));
+  }
   await demandEveryCommand(logs);
   return logs;
 }

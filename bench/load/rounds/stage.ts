@@ -38,7 +38,7 @@ export class Stage implements AsyncDisposable {
     private disk: readonly string[],
     private readonly isQuick: boolean,
     readonly checkout: string = projectRoot,
-    readonly profiles: string | undefined = undefined,
+    readonly profiles?: string,
   ) {}
 
   /** Another stage for the same program, for a turn that needs servers of its own. */

@@ -19,6 +19,6 @@ export const storeRoutes = buildRouteMap({
     ls: storeLsCommand,
     drop: dropCommand,
   },
-  aliases: { list: "ls", del: "delete" },
+  aliases: { list: "ls", del: "delete", rm: "delete" },
   docs: { brief: "Read, write, watch, export and import durable keys" },
 });

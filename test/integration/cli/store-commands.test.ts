@@ -344,6 +344,7 @@ describe("import", () => {
   test.each([
     ["oops", "not JSON"],
     ["[1]", "not an object"],
+    ["[", "split an array"],
     ['{"key":"a"}', 'no "value"'],
     ['{"value":1}', '"key" must be'],
     ['{"key":7,"value":1}', '"key" must be'],
@@ -351,7 +352,7 @@ describe("import", () => {
     ['{"key":"a","value":1,"ttl":-1}', '"ttl" must be'],
     ['{"key":"a","text":"{"}', "not JSON"],
     ['{"key":"k00003","value":1}', "of line 4"],
-    ['{"export":{"format":2}}', "later release"],
+    ['{"export":{"format":2}}', "release that wrote it"],
   ])("names the line of %s, and changes nothing", async (line, cause) => {
     const { code, stderr } = await run("import S", input(`${numbers(1_200)}${line}\n`));
     expect(code).toBe(65);
@@ -369,6 +370,10 @@ describe("import", () => {
   test("reads a byte order mark, CRLF, blank lines and a last line without an end", async () => {
     await run("import S", input('\ufeff{"key":"a","value":1}\r\n\r\n { "value" : 2, "key":"b", "ttl":null }'));
     expect((await run("keys S --values")).stdout).toBe("a\t1\nb\t2\n");
+  });
+
+  test("says that lines must not end in CR alone", async () => {
+    expect((await run("import S", input(numbers(2).replaceAll("\n", "\r")))).stderr).toContain("LF or CRLF");
   });
 
   test("says that UTF-16 must be saved as UTF-8", async () => {

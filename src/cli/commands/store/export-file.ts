@@ -77,7 +77,7 @@ export async function readEntries(
     } else if ("export" in fields) {
       if (keys !== undefined) throw badLine(number, "begins an export, but the previous one was cut short.");
       if (!Head.safeParse(fields["export"]).success)
-        throw badLine(number, "begins an export in an unknown format: use a later release.");
+        throw badLine(number, `begins an export whose "format" is not the number ${FORMAT}: use the release that wrote it.`);
       keys = 0;
     } else {
       checkEnd(End.safeParse(fields["end"]).data?.keys, keys, number);
@@ -85,7 +85,7 @@ export async function readEntries(
     }
   }
   if (isEmpty)
-    throw new CliError("not_an_export", "the input is empty, which not even the export of an empty store is.");
+    throw new CliError("not_an_export", "the input is empty: check the command that wrote it.");
   if (keys !== undefined) throw badLine(number, `is the last, so the export was cut short: export again. ${IF_EDITED}`);
 }
 
@@ -104,12 +104,17 @@ function fieldsOf(bytes: Uint8Array, line: number): Record<string, unknown> {
     fields = parseReplyJson(scanJson(withoutMark(bytes), { value: true }, line));
   } catch (error) {
     if (!(error instanceof TextError)) throw error;
-    const subject = error.message.includes(`line ${line}`) ? "the input" : `line ${line}`;
-    throw new CliError("not_json", `${subject} ${error.message}. ${SHAPE}`, { details: { line } });
+    const subject = /\bline \d/.test(error.message) ? "the input" : `line ${line}`;
+    throw new CliError("not_json", `${subject} ${error.message}. ${shapeAdvice(bytes)}`, { details: { line } });
   }
   if (isObject(fields)) return fields;
-  const remedy = Array.isArray(fields) ? ` To split an array into lines, use jq -c '.[]'.` : "";
-  throw badLine(line, `is not an object. ${SHAPE}${remedy}`);
+  throw badLine(line, `is not an object. ${shapeAdvice(bytes)}`);
+}
+
+function shapeAdvice(line: Uint8Array): string {
+  const text = new TextDecoder().decode(line).trim();
+  if (text.startsWith("[")) return `${SHAPE} To split an array into lines, use jq -c '.[]'.`;
+  return text.includes("\r") ? `${SHAPE} Lines must end in LF or CRLF, not in CR alone.` : SHAPE;
 }
 
 function entryOf(fields: Record<string, unknown>, line: number): SpooledEntry {

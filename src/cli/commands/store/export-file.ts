@@ -77,15 +77,17 @@ export async function readEntries(
     } else if ("export" in fields) {
       if (keys !== undefined) throw badLine(number, "begins an export, but the previous one was cut short.");
       if (!Head.safeParse(fields["export"]).success)
-        throw badLine(number, `begins an export whose "format" is not the number ${FORMAT}: use the release that wrote it.`);
+        throw badLine(
+          number,
+          `begins an export whose "format" is not the number ${FORMAT}: use the release that wrote it.`,
+        );
       keys = 0;
     } else {
       checkEnd(End.safeParse(fields["end"]).data?.keys, keys, number);
       keys = undefined;
     }
   }
-  if (isEmpty)
-    throw new CliError("not_an_export", "the input is empty: check the command that wrote it.");
+  if (isEmpty) throw new CliError("not_an_export", "the input is empty: check the command that wrote it.");
   if (keys !== undefined) throw badLine(number, `is the last, so the export was cut short: export again. ${IF_EDITED}`);
 }
 

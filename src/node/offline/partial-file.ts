@@ -9,8 +9,40 @@ import {
   rmSync,
   writeFileSync,
 } from "node:fs";
-import { unfinishedFile } from "../io/disk/durable-file.ts";
+import { dirname } from "node:path";
+import { replaceableFile, syncDirectory, unfinishedFile } from "../io/disk/durable-file.ts";
 import { StartError } from "../../core/kernel/start-error.ts";
+
+interface Target {
+  readonly file: string;
+  /** Whether to overwrite an existing file. */
+  readonly replaces: boolean;
+}
+
+/**
+ * Gives a file its name only once `fill` has succeeded.
+ *
+ * @param fill writes the partial file, and syncs it
+ * @throws {StartError} if the file exists
+ */
+export async function writeWholeFile<Result>(
+  target: Target,
+  fill: (partial: PartialFile) => Promise<Result>,
+): Promise<Result> {
+  const file = replaceableFile(target.file);
+  requireNew(target);
+  using partial = new PartialFile(file);
+  const result = await fill(partial);
+  requireNew(target);
+  partial.finish(replaceableFile(file));
+  syncDirectory(dirname(file));
+  return result;
+}
+
+function requireNew({ file, replaces }: Target): void {
+  if (replaces || !existsSync(file)) return;
+  throw new StartError(`The file ${file} exists: choose another name, or replace it with --force.`);
+}
 
 /**
  * `FILE.partial`, to which a backup or an export is written. An existing file of that name may be a leftover, or belong to

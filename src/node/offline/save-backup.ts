@@ -1,9 +1,6 @@
-import { existsSync } from "node:fs";
 import { crc32 } from "node:zlib";
 import type { IncomingHttpHeaders } from "node:http";
-import { dirname } from "node:path";
 import { errorCode, messageOf } from "../../core/kernel/thrown.ts";
-import { replaceableFile, syncDirectory } from "../io/disk/durable-file.ts";
 import { assert } from "../../core/kernel/assert.ts";
 import { unlessMalformed } from "../../core/kernel/bytes.ts";
 import { StartError } from "../../core/kernel/start-error.ts";
@@ -18,7 +15,7 @@ import { requireWhole, UNAUDITED_HEADER } from "../server/features/backup/backup
 import { forEachPiece } from "./file-pieces.ts";
 import type { Progress } from "./bootstrap-cluster.ts";
 import { whyLedgerHasGaps } from "./ledger-gaps.ts";
-import { PartialFile } from "./partial-file.ts";
+import { writeWholeFile } from "./partial-file.ts";
 import { readEmbeddedGenesis } from "./restored-parts.ts";
 
 export interface BackupNode extends NodeTarget {
@@ -97,37 +94,27 @@ async function writeVerified(
   progress: Progress,
 ): Promise<SavedBackup> {
   try {
-    const file = replaceableFile(target.file);
-    requireNew(target);
-    using partial = new PartialFile(file);
-    let [written, read] = [0, 0];
-    const saved = await fill((bytes) => {
-      partial.write(bytes);
-      written = crc32(bytes, written);
-    });
-    partial.sync();
-    try {
-      forEachPiece(partial.path, (piece, done, total) => {
-        read = crc32(piece, read);
-        progress("checking", done, total);
+    return await writeWholeFile(target, async (partial) => {
+      let [written, read] = [0, 0];
+      const saved = await fill((bytes) => {
+        partial.write(bytes);
+        written = crc32(bytes, written);
       });
-    } finally {
-      partial.requireOwn();
-    }
-    if (read !== written) throw new BackupError("damaged_backup", "has changed on the disk");
-    requireNew(target);
-    partial.finish(replaceableFile(file));
-    syncDirectory(dirname(file));
-    return saved;
+      partial.sync();
+      try {
+        forEachPiece(partial.path, (piece, done, total) => {
+          read = crc32(piece, read);
+          progress("checking", done, total);
+        });
+      } finally {
+        partial.requireOwn();
+      }
+      if (read !== written) throw new BackupError("damaged_backup", "has changed on the disk");
+      return saved;
+    });
   } catch (error) {
     throw refuseFile(target.file, error);
   }
-}
-
-/** @throws {StartError} */
-export function requireNew({ file, replaces }: Pick<SaveOptions, "file" | "replaces">): void {
-  if (replaces || !existsSync(file)) return;
-  throw new StartError(`The file ${file} exists: choose another name, or replace it with --force.`);
 }
 
 /**

@@ -1,13 +1,11 @@
-import { dirname } from "node:path";
 import { setImmediate } from "node:timers/promises";
 import { shownName } from "../../../api/names.ts";
 import { STANDARD_STREAM } from "../../../api/text/read-file.ts";
 import { limits } from "../../../core/kernel/limits.ts";
 import type { CallOptions } from "../../../library/client/caller.ts";
 import type { Output } from "../../../library/client/operations.ts";
-import { replaceableFile, syncDirectory } from "../../../node/io/disk/durable-file.ts";
-import { PartialFile } from "../../../node/offline/partial-file.ts";
-import { refuseFile, requireNew } from "../../../node/offline/save-backup.ts";
+import { writeWholeFile } from "../../../node/offline/partial-file.ts";
+import { refuseFile } from "../../../node/offline/save-backup.ts";
 import { CliError } from "../../support/cli-error.ts";
 import { clientCommand, type ClientContext } from "../../support/definition/client-command.ts";
 import type { FlagValues } from "../../support/definition/command.ts";
@@ -66,17 +64,12 @@ async function writeTo(stream: OutputStream, text: string): Promise<void> {
   throw new CliError("output_closed", "the output takes no more data, so the export is incomplete.");
 }
 
-async function exportToFile(context: ExportContext, store: string, file: string): Promise<Exported> {
-  const target = { file, replaces: context.flags.force };
-  const path = replaceableFile(file);
-  requireNew(target);
-  using partial = new PartialFile(path);
-  const exported = await exportStore(context, store, (text) => partial.write(Buffer.from(text)));
-  partial.sync();
-  requireNew(target);
-  partial.finish(path);
-  syncDirectory(dirname(path));
-  return exported;
+function exportToFile(context: ExportContext, store: string, file: string): Promise<Exported> {
+  return writeWholeFile({ file, replaces: context.flags.force }, async (partial) => {
+    const exported = await exportStore(context, store, (text) => partial.write(Buffer.from(text)));
+    partial.sync();
+    return exported;
+  });
 }
 
 function exportStore(context: ExportContext, store: string, write: Write): Promise<Exported> {

@@ -2,7 +2,7 @@ import type { LaneView, Outcome } from "../../../../core/stores/fields.ts";
 import { allLanes, viewLane } from "../../../../core/stores/outbox.ts";
 import type { StoreTable } from "../../../../core/stores/table.ts";
 import type { HostedShard } from "../../plumbing/shards/hosted-shard.ts";
-import { labels, type SubsystemMetrics } from "../../plumbing/telemetry/exposition.ts";
+import { labels, type Exposition, type SubsystemMetrics } from "../../plumbing/telemetry/exposition.ts";
 import { limits } from "../../../../core/kernel/limits.ts";
 
 /** What this node has served since it started. */
@@ -65,34 +65,39 @@ export function storeMetrics({ shards, counters, waitingReads, limit }: MetricSo
       );
       const longestFirst = lanes.filter(({ store }) => mayShow(store, "stores")).sort((a, b) => b.ageMs - a.ageMs);
       const byStore = [...Map.groupBy(longestFirst, ({ store }) => store)].slice(0, limit);
-      const addLargest = (name: string, help: string, read: (lane: LaneView) => number): void =>
-        page.add(
-          name,
-          "gauge",
-          help,
-          byStore.map(([store, own]) => [labels({ store }), Math.max(...own.map(read))]),
-        );
-      page.add(
-        "mufakat_store_blocked_effects",
-        "gauge",
-        "The store's effects whose target refuses them.",
-        byStore.map(([store, own]) => [
-          labels({ store }),
-          own.reduce((total, { effects, blockedBy }) => total + (blockedBy === undefined ? 0 : effects), 0),
-        ]),
-      );
-      addLargest(
-        "mufakat_store_effect_age_seconds",
-        "Age of the store's oldest waiting effect.",
-        ({ ageMs }) => ageMs / 1000,
-      );
-      addLargest(
-        "mufakat_store_effects_fill_ratio",
-        "How near the store's waiting effects are to their limit for one target. At 1, it refuses transactions for that target.",
-        ({ bytes }) => bytes / limits.maxLaneBytes,
-      );
+      addEffects(page, byStore);
     },
   };
+}
+
+/** @param byStore the stores that get their own series, with their lanes */
+function addEffects(page: Exposition, byStore: readonly (readonly [string, LaneView[]])[]): void {
+  const addLargest = (name: string, help: string, read: (lane: LaneView) => number): void =>
+    page.add(
+      name,
+      "gauge",
+      help,
+      byStore.map(([store, own]) => [labels({ store }), Math.max(...own.map(read))]),
+    );
+  page.add(
+    "mufakat_store_blocked_effects",
+    "gauge",
+    "The store's effects whose target refuses them.",
+    byStore.map(([store, own]) => [
+      labels({ store }),
+      own.reduce((total, { effects, blockedBy }) => total + (blockedBy === undefined ? 0 : effects), 0),
+    ]),
+  );
+  addLargest(
+    "mufakat_store_effect_age_seconds",
+    "Age of the store's oldest waiting effect.",
+    ({ ageMs }) => ageMs / 1000,
+  );
+  addLargest(
+    "mufakat_store_effects_fill_ratio",
+    "How near the store's waiting effects are to their limit for one target. At 1, it refuses transactions for that target.",
+    ({ bytes }) => bytes / limits.maxLaneBytes,
+  );
 }
 
 function fillOf({ tables: { stores, keys, ids }, rows }: StoreTable): number {

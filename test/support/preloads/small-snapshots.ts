@@ -6,4 +6,6 @@ changeLimits({
   snapshotEveryBytes: 256 * 1024,
   maxTrailingEntries: 50,
   maxHeldEntries: 300,
+  // The listeners of stores then meet gaps.
+  maxStoreFeedBytes: 8 * 1024,
 });

@@ -45,6 +45,7 @@ import {
 } from "./handles.ts";
 import { expectInstalled, expectLoaded, jobShard, outrunStoppedReplica } from "./job-shard.ts";
 import { batchJobLoad, DEADLINE_MS, jobLoad, type Load, pushLoad, sqsLoad, startLoads, topicLoad } from "./load.ts";
+import { expectStoresRefused, expectStoresWork } from "./stores.ts";
 
 /**
  * Upgrades a cluster of the last release under a held level, rolls it back, and upgrades it for good (rule R7). The nodes
@@ -83,6 +84,7 @@ export async function roundTrip(options: Pick<ClusterOptions, "size" | "flags">)
   // This records the count and moves no replica, so the holder still lacks some shards.
   await trip.setReplicas("3", currentCommands);
   await trip.check(currentCommands);
+  await expectStoresRefused(cluster);
   await cluster.stop(holder);
   await trip.issueHandles("in-a-snapshot");
   await takeSnapshots(cluster, cluster.runningIds);
@@ -94,10 +96,13 @@ export async function roundTrip(options: Pick<ClusterOptions, "size" | "flags">)
   await trip.issueHandles("after-the-rollback");
   await trip.setReplicas("all", commandsOf(lastRelease));
 
-  for (const id of cluster.ids) await trip.restart(id, current);
+  for (const id of cluster.ids.slice(0, -1)) await trip.restart(id, current);
+  await expectStoresRefused(cluster);
+  await trip.restart(holder, current);
   await until("every group rises", async () => Bun.deepEquals(await levels(cluster), [FEATURE_LEVEL]));
   await trip.finish();
   await expectBoundsWork(cluster.client("node1"));
+  await expectStoresWork(cluster);
   for (const { output } of cluster.nodes) expect(output).not.toMatch(/damaged|"level":"error"/);
 }
 

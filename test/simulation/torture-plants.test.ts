@@ -1,4 +1,4 @@
-/** The checks of jobs, push, `drain`, rate limits, topics and progress each find a planted fault in a simulated run. */
+/** The checks of jobs, push, `drain`, rate limits, topics, stores and progress each find a planted fault in a simulated run. */
 import { expect, test } from "bun:test";
 import { join } from "node:path";
 import { temporaryDirectory } from "../support/temporary-directory.ts";
@@ -14,6 +14,7 @@ const drain: Run = ["drain", "", 0.7];
 const jobs: Run = ["jobs", "", 0.15];
 const rates: Run = ["rate-limits", "", 0.2];
 const topics: Run = ["topics", "kill,pause,partition", 0.3];
+const stores: Run = ["stores", "", 0.1];
 
 const plants: readonly (readonly [file: string, run: Run, rules: readonly string[]])[] = [
   ["hasty-parents", ["jobs", "", 0.02], ["a parent starts after its children"]],
@@ -71,6 +72,12 @@ const plants: readonly (readonly [file: string, run: Run, rules: readonly string
   ["hasty-cursors", topics, ["E4 a subscribed queue gets every matching event"]],
   ["forgotten-marks", topics, ["E4 an event enters a queue once"]],
   ["idle-forwarders", ["topics", "restart-all,kill", 0.2], ["E4 a subscribed queue gets every matching event"]],
+  ["stale-commits", stores, ["S3 a transfer takes effect once"]],
+  ["forgotten-commits", stores, ["S3 a transfer takes effect once"]],
+  ["dropped-effects", stores, ["S4 no effect is lost"]],
+  ["forgotten-lane-marks", ["stores", "kill,partition", 0.15], ["S4 an effect enters its target once"]],
+  ["silent-store-gaps", ["stores", "partition", 0.1], ["S5 a listener's copy ends equal to the store"]],
+  ["local-reads", ["stores", "partition", 0.1], ["histories are linearizable"]],
   ["clients/resigned-workers", ["queues", "restart-all,partition", 0.2], ["work resumes after the faults"]],
 ];
 

@@ -23,7 +23,7 @@ async function survive(seed: number, load: string): Promise<unknown> {
   return Bun.hash(readFileSync(path));
 }
 
-test.each(["locks,queues,pipelines", "drain,rate-limits,topics"])(
+test.each(["locks,queues,pipelines", "drain,rate-limits,topics,stores"])(
   "the loads %s survive every simulated fault",
   async (load) => {
     await survive(2, load);

@@ -61,6 +61,7 @@ function gapsOf(records: readonly HistoryRecord[], load: Load): Gap[] {
     const answered = publishes.filter(({ outcome, code }) => outcome === "ok" || code === "limit");
     return [...Map.groupBy(answered, ({ topic }) => topic).values()].flatMap(between);
   }
+  if (load === "stores") return between(records.filter((record) => record.type === "commit"));
   if (load === "push") {
     const requests = records.flatMap((record) =>
       record.type === "push" && record.event === "request" ? [record] : [],

@@ -45,6 +45,8 @@ export interface Figures {
   readonly bursts: Counts;
   /** The publishes to topics by outcome, and what listeners and subscribed queues got. */
   readonly topics: Counts;
+  /** The bank's confirmed transactions, its atomic reads, the faults of its real workers, and the calls on single keys. */
+  readonly stores: Counts;
   readonly pushes: number;
   /** Calls of `drain`. */
   readonly drains: number;
@@ -85,6 +87,7 @@ export function figuresOf(records: readonly HistoryRecord[], violations: readonl
     http_jobs: httpJobCounts(records),
     bursts: burstCounts(records),
     topics: counted(records.flatMap(topicWords)),
+    stores: counted(records.flatMap(storeWords)),
     pushes: records.filter((record) => record.type === "push" && record.event === "request").length,
     drains: records.filter((record) => record.type === "drain").length,
     rate_decisions: records.filter((record) => record.type === "rate" && record.allowed !== undefined).length,
@@ -134,6 +137,14 @@ function topicWords(record: HistoryRecord): string[] {
   if (record.type !== "events") return [];
   if (record.code === "limit") return ["publishes to a full topic"];
   return [{ ok: "confirmed publishes", error: "refused publishes", unknown: "uncertain publishes" }[record.outcome]];
+}
+
+function storeWords(record: HistoryRecord): string[] {
+  if (record.type === "commit") return [`${record.kind}s`];
+  if (record.type === "total") return record.listener === undefined ? ["atomic reads"] : [];
+  if (record.type === "teller-fault") return [`${record.fault}s of workers`];
+  if (record.type !== "key") return [];
+  return [record.output === undefined ? "uncertain calls on keys" : "calls on keys"];
 }
 
 function unavailable(records: readonly HistoryRecord[], load: Load): Unavailable {

@@ -314,6 +314,83 @@ export interface CopyRecord {
   readonly to_us: number;
 }
 
+/** A confirmed transaction of the bank. It has applied a `transfer`, or it is the `order` of the transfers up to `number`. */
+export interface CommitRecord {
+  readonly type: "commit";
+  readonly n: number;
+  readonly kind: "order" | "transfer";
+  readonly number: number;
+  readonly version: number;
+  readonly to_us: number;
+}
+
+/** The sum of all accounts in one atomic read, or in a listener's copy. A listener records it only when it changes. */
+export interface TotalRecord {
+  readonly type: "total";
+  readonly n: number;
+  /** Absent for a read. */
+  readonly listener?: string;
+  readonly total: number;
+  readonly to_us: number;
+}
+
+/** A fault of one of the bank's real worker processes. */
+export interface TellerFaultRecord {
+  readonly type: "teller-fault";
+  readonly n: number;
+  readonly fault: "kill" | "pause" | "cut";
+  readonly teller: string;
+  readonly from_us: number;
+  readonly to_us: number;
+}
+
+/** Everything that the bank has in the cluster and in its listeners, when it has finished its work. */
+export interface BooksRecord {
+  readonly type: "books";
+  readonly n: number;
+  readonly entries: Readonly<Record<string, { readonly value: number; readonly version: number }>>;
+  /** The numbers of the transfers whose effects each target has, in the order of their arrival. */
+  readonly effects: Readonly<Record<"receipt" | "event" | "job", readonly number[]>>;
+  readonly copies: readonly {
+    readonly listener: string;
+    readonly prefix: string;
+    readonly values: Readonly<Record<string, number>>;
+  }[];
+  readonly to_us: number;
+}
+
+/** The bank continues from the backup that was requested at `backup_us`. No transaction is open meanwhile. */
+export interface RestoredRecord {
+  readonly type: "restored";
+  readonly n: number;
+  readonly backup_us: number;
+}
+
+export type KeyCall =
+  | { readonly call: "read" | "delete" }
+  /** An `if_version` of 0 stands for `none`. */
+  | { readonly call: "set"; readonly value: number; readonly if_version?: number }
+  | { readonly call: "increment"; readonly by: number };
+
+/** What a call has returned. It is empty for the read of a missing key. */
+export interface KeyAnswer {
+  readonly value?: number;
+  readonly version?: number;
+  readonly existed?: boolean;
+  readonly is_mismatch?: true;
+}
+
+/** One call on a store's key, with the client's own retries. Without an `output`, it may take effect at any later time. */
+export interface KeyRecord {
+  readonly type: "key";
+  readonly n: number;
+  readonly key: string;
+  readonly input: KeyCall;
+  readonly output?: KeyAnswer;
+  readonly from_us: number;
+  readonly to_us: number;
+}
+
 /** A call of a rate limit that has taken effect, or may do so at any later time. */
 export interface RateRecord {
   readonly type: "rate";
@@ -516,6 +593,12 @@ export type HistoryRecord =
   | ListenerRecord
   | SubscriptionRecord
   | CopyRecord
+  | CommitRecord
+  | TotalRecord
+  | TellerFaultRecord
+  | BooksRecord
+  | RestoredRecord
+  | KeyRecord
   | RateRecord
   | EpochRecord
   | ProgressRecord

@@ -28,6 +28,7 @@ import { checkReadHolds, checkReadOrder } from "./checks/reads.ts";
 import { checkOneGrant, checkRetries } from "./checks/retries.ts";
 import { checkSessionEnds, checkSessionLeases } from "./checks/sessions.ts";
 import { checkSqs } from "./checks/sqs.ts";
+import { checkBank } from "./checks/stores/bank.ts";
 import { checkTokenOrder, checkTokenOwners } from "./checks/tokens.ts";
 import { checkTopics } from "./checks/topics/topics.ts";
 import type { Check, Evidence, Violation } from "./checks/violation.ts";
@@ -89,6 +90,7 @@ const checks: readonly Check[] = [
   checkPushes,
   checkDrains,
   checkTopics,
+  checkBank,
   checkRateLimits,
   checkItems,
   checkCachedValues,

@@ -31,6 +31,7 @@ export function summaryOf({ records, violations, keptAt }: TortureReport): strin
         "rate-limits": "decision of a rate limit",
         tags: "invalidation of a tag",
         topics: "publish to a topic",
+        stores: "transaction",
         python: "publish of a client library",
       }[load];
       return `longest time without an acknowledged ${what}: ${longest}; while a majority was up and connected: ${withMajority}`;
@@ -39,6 +40,7 @@ export function summaryOf({ records, violations, keptAt }: TortureReport): strin
     ...(Object.keys(figures.http_jobs).length === 0 ? [] : [`jobs over HTTP: ${inWords(figures.http_jobs)}`]),
     ...(Object.keys(figures.bursts).length === 0 ? [] : [`bursts of jobs: ${inWords(figures.bursts)}`]),
     ...(Object.keys(figures.topics).length === 0 ? [] : [`topics: ${inWords(figures.topics)}`]),
+    ...(Object.keys(figures.stores).length === 0 ? [] : [`stores: ${inWords(figures.stores)}`]),
     `${figures.requests} operations, ${figures.grants} grants, ${figures.deliveries} deliveries, ${figures.near_hits} near hits, ${figures.tagged_hits} tagged hits, ${figures.jobs} jobs, ${figures.pushes} pushes, ${figures.drains} drains, ${figures.rate_decisions} rate decisions, ${figures.items} items checked`,
     ...[...Map.groupBy(violations, ({ rule }) => rule)].map(([rule, broken]) => told(rule, broken, records)),
     ...(keptAt === undefined ? [] : [`history: ${keptAt}/history.jsonl`]),
@@ -49,15 +51,15 @@ export function summaryOf({ records, violations, keptAt }: TortureReport): strin
 function told(rule: string, broken: readonly Violation[], records: readonly HistoryRecord[]): string {
   const shown = broken.slice(0, SHOWN_VIOLATIONS).flatMap((found) => {
     const proof = records.filter(({ n }) => found.records.includes(n)).slice(0, SHOWN_RECORDS);
-    return [`  ${found.what}`, ...proof.map((record) => `    ${JSON.stringify(record, withoutPlaces)}`)];
+    return [`  ${found.what}`, ...proof.map((record) => `    ${JSON.stringify(record, withoutLists)}`)];
   });
   const more = broken.length - SHOWN_VIOLATIONS;
   return [`\nVIOLATION: ${rule}`, ...shown, ...(more > 0 ? [`  … and ${more} more of this rule`] : [])].join("\n");
 }
 
-/** A census may list thousands of items. */
-function withoutPlaces(name: string, value: unknown): unknown {
-  return name === "places" ? undefined : value;
+/** A census and the bank's books may list thousands of items. */
+function withoutLists(name: string, value: unknown): unknown {
+  return ["places", "entries", "effects", "copies"].includes(name) ? undefined : value;
 }
 
 function operationTable({ operations }: Figures): string {

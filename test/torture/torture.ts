@@ -305,10 +305,11 @@ class Run {
 
   private async servedLoads(urls: readonly string[]): Promise<readonly Load[]> {
     const { load } = this.options;
-    const refusal = load.includes("topics") ? await refusalOfTopics(urls[0] ?? "") : undefined;
+    const needsTopics = (each: Load) => each === "topics" || each === "stores";
+    const refusal = load.some(needsTopics) ? await refusalOfTopics(urls[0] ?? "") : undefined;
     if (refusal === undefined) return load;
-    this.log(`this cluster answers topics with ${refusal}, so that load is left out`);
-    return load.filter((each) => each !== "topics");
+    this.log(`this cluster answers topics with ${refusal}, so the loads topics and stores are left out`);
+    return load.filter((each) => !needsTopics(each));
   }
 
   private startJobs(urls: readonly string[]): JobApplications {

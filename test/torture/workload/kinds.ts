@@ -31,6 +31,7 @@ export const loads = [
   "rate-limits",
   "tags",
   "topics",
+  "stores",
   "python",
 ] as const;
 export type Load = (typeof loads)[number];
@@ -47,8 +48,9 @@ const kinds: Readonly<Record<Load, readonly WorkloadKind[]>> = {
   sqs: [sqsSenders, sqsConsumers],
   // These have their own clients, which a restore replaces: see pipelines/pipelines.ts.
   pipelines: [],
-  // See services.ts for these four.
+  // See services.ts for these five.
   topics: [],
+  stores: [],
   push: [],
   drain: [],
   "rate-limits": [],

@@ -133,6 +133,29 @@ const pulses: Readonly<Partial<Record<Load, (tools: Tools) => Round>>> = {
       await arrivalOf(name);
     });
   },
+  stores({ cluster }) {
+    const arrived = new Set<string>();
+    const listening = new Set<string>();
+    for (const name of NAMES) {
+      const options = { concurrency: 5, visibilityMs: LEASE_MS, onError() {} };
+      cluster.queue<number>(`effects-${name}`).work((mark) => arrived.add(`entered ${name} ${mark}`), options);
+    }
+    return forEachName(async (name, mark) => {
+      const store = cluster.store<number>(name);
+      if (!listening.has(name)) {
+        await store.listen((changes) => changes.map(({ value }) => arrived.add(`heard ${name} ${value}`)), {
+          onError() {},
+        });
+        listening.add(name);
+      }
+      await store
+        .transaction()
+        .set("mark", mark)
+        .publish(cluster.queue(`effects-${name}`), mark)
+        .commit();
+      await eventually(() => arrived.has(`heard ${name} ${mark}`) && arrived.has(`entered ${name} ${mark}`), ARRIVAL);
+    });
+  },
   "rate-limits"({ cluster }) {
     return forEachName((name) => cluster.rateLimit("pulse", { limit: 1, windowMs: 1 }).take(name));
   },

@@ -6,6 +6,7 @@ import { Pulses } from "./pulses.ts";
 import { PushApplication } from "./pushes/pushes.ts";
 import { RateLimitApplication } from "./rate-limits.ts";
 import type { Service, ServiceContext } from "./service.ts";
+import { Bank } from "./stores/bank.ts";
 import { TopicApplication } from "./topics/topics.ts";
 
 export interface ServiceOptions extends Omit<ServiceContext, "prng"> {
@@ -22,13 +23,14 @@ export async function startServices({ load: asked, seed, isReachable, ...place }
   const context = (): ServiceContext => ({ ...place, prng: new Prng(seeds.uint32()) });
   // Each has its context whether it runs or not, so that a seed makes the same choices with fewer loads.
   const [pulses, push, drain, rates, bursts] = [context(), context(), context(), context(), context()] as const;
-  const topics = context();
+  const [topics, stores] = [context(), context()] as const;
   const services: Service[] = [await Pulses.start(pulses, load)];
   if (load.includes("push")) services.push(await PushApplication.start(push));
   if (load.includes("drain")) services.push(await DrainApplication.start(drain));
   if (load.includes("rate-limits")) services.push(new RateLimitApplication(rates));
   if (load.includes("jobs")) services.push(new BurstApplication(bursts));
   if (load.includes("topics")) services.push(await TopicApplication.start(topics));
+  if (load.includes("stores")) services.push(await Bank.open(stores));
   return {
     async finish(recovery) {
       await Promise.all(services.map((service) => service.finish(recovery)));

@@ -59,7 +59,8 @@ export function judgeLinearizability<Source>(
   ];
 }
 
-function judgeParts<State, Input, Output, Source>(
+/** Judges the history of each object of one kind. */
+export function judgeParts<State, Input, Output, Source>(
   kind: string,
   model: Model<State, Input, Output>,
   parts: ReadonlyMap<string, Part<Input, Output, Source>>,

@@ -1,0 +1,11 @@
+/** Planted: a read skips the changes that its node has dropped, and reports no gap (rule S5). */
+import { WaitingReader } from "../../../src/node/server/plumbing/shards/waiting-reader.ts";
+import "../../support/preloads/small-snapshots.ts";
+
+const inherited = WaitingReader.prototype.wait;
+WaitingReader.prototype.wait = async function wait(this: WaitingReader, read, waitMs, signal) {
+  return {
+    ...(await (inherited<Awaited<ReturnType<typeof read.readLocally>>>).call(this, read, waitMs, signal)),
+    hasGap: false,
+  };
+};

@@ -48,8 +48,8 @@ export function readKey(value: unknown): string {
 }
 
 export function readVersion(value: unknown, name: string): string {
-  const version = typeof value === "number" || typeof value === "bigint" ? String(value) : value;
-  if (typeof version === "string" && VERSION.test(version)) return version;
+  const version = value === undefined || value === null ? "" : readText(value, name);
+  if (VERSION.test(version)) return version;
   throw wrongValue(name, `an entry's version, or "none" for a key that must not exist`, value);
 }
 

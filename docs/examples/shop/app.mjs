@@ -17,7 +17,7 @@ const limit = rateLimit(cluster, { name: "shop.orders", limit: 20, windowMs: 60_
 // One transaction takes the item from the stock and queues the order. A user's orders are handled in turn.
 app.post("/orders", limit, async (c) => {
   const { item } = (await c.req.json().catch(() => null)) ?? {};
-  if (!/^[\w-]{1,100}$/.test(item ?? "")) return c.json({ error: "Send JSON with the name of an item." }, 400);
+  if (typeof item !== "string" || item.length > 100) return c.json({ error: "Send JSON with the name of an item." }, 400);
   const id = crypto.randomUUID();
   try {
     await store

@@ -48,6 +48,9 @@ const QUOTED_KEY = /^"([ !#-[\]-~]|\\["\\])*"$/;
 /** A body that takes longer than this to read counts as a stream, which the visitor gets before it is stored. */
 const COMPLETE_BODY_MS = 50;
 
+/** The requests whose key an outer `idempotent()` holds. An inner one would find that key in use. */
+const claimed = new WeakSet<Context>();
+
 /**
  * Runs the rest of the route once for each `Idempotency-Key` of a caller, and replays its response. It answers 409
  * while the first request runs, and 422 to another request with the same key. `c.var.idempotencyKey` identifies the
@@ -83,8 +86,7 @@ export function idempotent(
   return async (c, next) => {
     const header = c.req.header("Idempotency-Key");
     if (SAFE_METHODS.includes(c.req.method) || (header === undefined && !required)) return next();
-    // An outer `idempotent()` holds the key, so this one would find it in use.
-    if (c.get("idempotencyKey") !== undefined) return next();
+    if (claimed.has(c)) return next();
     const key = parseKey(header ?? "");
     if (key === undefined) {
       const message = `The Idempotency-Key header must hold 1 to ${limits.maxVisitorKeyLength} characters, with or without quotes.`;
@@ -94,6 +96,7 @@ export function idempotent(
     const fingerprint = await fingerprintOf(c, maxBodyBytes);
     if (fingerprint === undefined) return refuse(c, 413, "too_large", `The body exceeds ${maxBodyBytes} bytes.`);
     c.set("idempotencyKey", id);
+    claimed.add(c);
     const served = serve(c, next, settings, id, fingerprint);
     outlastVisitor(c, served);
     return served;

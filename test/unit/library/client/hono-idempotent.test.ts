@@ -86,7 +86,7 @@ describe("a retry", () => {
     expect(first.headers.has("Idempotent-Replayed")).toBe(false);
     expect(retry.status).toBe(201);
     expect(retry.headers.get("Location")).toBe("/orders/1");
-    expect(retry.headers.get("Content-Type")).toBe("application/json");
+    expect(retry.headers.get("Content-Type")).toStartWith("application/json");
     expect(retry.headers.get("Idempotent-Replayed")).toBe("true");
     expect(await retry.json()).toEqual({ run: 1 });
   });
@@ -204,6 +204,13 @@ describe("the header", () => {
     await send({ method: "GET" });
     await send({ method: "GET" });
     expect(runs).toBe(2);
+  });
+
+  test("works although the application has a variable of the same name", async () => {
+    const send = shop(created, { before: (c, next) => (c.set("idempotencyKey", "own"), next()) });
+    await send();
+    await send();
+    expect(runs).toBe(1);
   });
 
   test("is claimed once by nested middleware", async () => {

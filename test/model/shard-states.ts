@@ -93,7 +93,15 @@ export class ShardStates {
     const marks = stores.tables.marks.range({ scope: 0 }, EVERYTHING).map(({ id, head }) => `${id}=${head}`);
     const settings = views.map(({ queue, settings: own, paused }) => [queue, own, paused, queues.describePush(queue)]);
     const counters = [messageCounter, topics.lastPosition, stores.rows.lastSerial];
-    const key = JSON.stringify([messages, attempts, lanes, [...values].sort(), marks.sort(), settings, counters]);
+    const key = JSON.stringify([
+      messages,
+      attempts,
+      lanes,
+      [...values].map(String).sort(),
+      marks.sort(),
+      settings,
+      counters,
+    ]);
     return this.known.getOrInsertComputed(key, () => {
       return { id: this.known.size, snapshot: bytesOf(machine), messages, lanes, values };
     });

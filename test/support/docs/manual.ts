@@ -27,7 +27,11 @@ export function readPage(path: string): string {
 
 /** The pages for application developers whose examples run against any cluster of three nodes. */
 export function developerPages(): string[] {
-  const patterns = ["docs/README.md", "docs/{concepts,guides}/*.md", "docs/reference/{http,client,connection}.md"];
+  const patterns = [
+    "docs/README.md",
+    "docs/{concepts,guides}/*.md",
+    "docs/reference/{http,client,client-stores,connection}.md",
+  ];
   return patterns
     .flatMap(projectFiles)
     .filter((path) => ![ORIGIN_PAGE, SQS_PAGE, SQS_PRODUCTION_PAGE, NEXT_PAGE].includes(path))

@@ -75,7 +75,7 @@ interface Load {
   waiting: number;
 }
 
-export interface SubmitOptions extends RequestOptions {
+export interface BatchedCallOptions extends RequestOptions {
   /** The call is a step of one that was already accepted, so it is not refused at a limit or while closing. */
   readonly isStep?: boolean;
 }
@@ -109,7 +109,7 @@ export class Batcher {
     name: string,
     parts: Own[],
     groups: readonly string[],
-    options: SubmitOptions,
+    options: BatchedCallOptions,
   ): Promise<unknown[]> {
     return new Promise((resolve, reject) => {
       const { caller } = this;

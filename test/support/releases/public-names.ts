@@ -24,8 +24,8 @@ const sources = sourceFiles("src", "routes");
 const PINNED = join(projectRoot, "test/recorded/names.json");
 const read = (path: string): string => readFileSync(join(projectRoot, path), "utf8");
 
-/** The fields and the fixed values of a JSON schema, at any depth. */
-function* namesInSchema(schema: unknown): Generator<string> {
+/** The fields and the fixed values of a JSON schema, at any depth. A new route can turn a part of another into a shared schema. */
+function* namesInSchema(schema: unknown, shared: Record<string, unknown>): Generator<string> {
   if (typeof schema !== "object" || schema === null) return;
   for (const [keyword, value] of Object.entries(schema)) {
     if (keyword === "example" || keyword === "examples") continue;
@@ -33,7 +33,7 @@ function* namesInSchema(schema: unknown): Generator<string> {
     if (keyword === "parameters") yield* value.flatMap((parameter: { name?: string }) => parameter.name ?? []);
     if (keyword === "enum" || keyword === "const")
       yield* [value].flat().map((fixed) => `=${String(fixed).replaceAll(" ", "_")}`);
-    yield* namesInSchema(value);
+    yield* namesInSchema(keyword === "$ref" ? shared[String(value).split("/").at(-1)!] : value, shared);
   }
 }
 
@@ -42,10 +42,11 @@ function* apiNames(): Generator<Place> {
   const { paths, components } = JSON.parse(read("docs/openapi.json"));
   for (const [path, methods] of Object.entries<Record<string, { operationId: string }>>(paths)) {
     for (const [method, route] of Object.entries(methods)) {
-      yield [`route ${method.toUpperCase()} ${path}`, [route.operationId, ...namesInSchema(route)]];
+      yield [`route ${method.toUpperCase()} ${path}`, [route.operationId, ...namesInSchema(route, components.schemas)]];
     }
   }
-  for (const [name, schema] of Object.entries(components.schemas)) yield [`schema ${name}`, namesInSchema(schema)];
+  for (const [name, schema] of Object.entries(components.schemas))
+    yield [`schema ${name}`, namesInSchema(schema, components.schemas)];
   yield ["error codes", Object.entries(errorCodes).map(([code, { status }]) => `${code}=${status}`)];
 }
 

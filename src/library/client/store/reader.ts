@@ -8,7 +8,7 @@ import {
   requestFor,
   type Sender,
   sendHalves,
-  type SubmitOptions,
+  type BatchedCallOptions,
 } from "../batcher.ts";
 import type { Caller } from "../caller.ts";
 import { MufakatError } from "../errors.ts";
@@ -32,7 +32,7 @@ export class Reader implements Sender<Part<string>> {
   ) {}
 
   /** Reads the keys atomically, after this client's earlier writes to them. A step of an update does not wait. */
-  read(store: string, keys: string[], options: SubmitOptions): Promise<WireEntry[]> {
+  read(store: string, keys: string[], options: BatchedCallOptions): Promise<WireEntry[]> {
     // An escaped character takes six bytes.
     const bytes = keys.reduce((sum, key) => sum + 6 * key.length + 3, 0);
     const groups = options.isStep ? [] : keys;

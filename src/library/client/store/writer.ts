@@ -10,7 +10,7 @@ import {
   requestFor,
   type Sender,
   sendHalves,
-  type SubmitOptions,
+  type BatchedCallOptions,
 } from "../batcher.ts";
 import type { Caller } from "../caller.ts";
 import { MufakatError } from "../errors.ts";
@@ -57,7 +57,7 @@ export class Writer implements Sender<Write> {
   ) {}
 
   /** @param groups the writes with a group in common take effect in the order of the calls */
-  write(store: string, write: Write, groups: readonly string[], options: SubmitOptions): Promise<[Written]> {
+  write(store: string, write: Write, groups: readonly string[], options: BatchedCallOptions): Promise<[Written]> {
     return this.batcher.submit(this, store, [write], groups, options) as Promise<[Written]>;
   }
 

@@ -3,9 +3,7 @@ import { WaitingReader } from "../../../src/node/server/plumbing/shards/waiting-
 import "../../support/preloads/small-snapshots.ts";
 
 const inherited = WaitingReader.prototype.wait;
-WaitingReader.prototype.wait = async function wait(this: WaitingReader, read, waitMs, signal) {
-  return {
-    ...(await (inherited<Awaited<ReturnType<typeof read.readLocally>>>).call(this, read, waitMs, signal)),
-    hasGap: false,
-  };
+WaitingReader.prototype.wait = function wait(this: WaitingReader, read, waitMs, signal) {
+  const reading = inherited.bind(this)(read, waitMs, signal);
+  return reading.then((page) => ({ ...page, hasGap: false }));
 };

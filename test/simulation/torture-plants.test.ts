@@ -73,7 +73,7 @@ const plants: readonly (readonly [file: string, run: Run, rules: readonly string
   ["forgotten-marks", topics, ["E4 an event enters a queue once"]],
   ["idle-forwarders", ["topics", "restart-all,kill", 0.2], ["E4 a subscribed queue gets every matching event"]],
   ["stale-commits", stores, ["S3 a transfer takes effect once"]],
-  ["forgotten-commits", stores, ["S3 a transfer takes effect once"]],
+  ["forgotten-commits", ["stores", "client-kill", 0.1], ["S3 a transfer takes effect once"]],
   ["dropped-effects", stores, ["S4 no effect is lost"]],
   ["forgotten-lane-marks", ["stores", "kill,partition", 0.15], ["S4 an effect enters its target once"]],
   ["silent-store-gaps", ["stores", "partition", 0.1], ["S5 a listener's copy ends equal to the store"]],

@@ -6,6 +6,10 @@ import { APPLIED, BANK, EVENTS, RECEIPTS, STATEMENTS, transferOf } from "./plan.
 /** Shorter than many faults, so that a paused teller loses its deliveries. */
 const VISIBILITY_MS = 1_500;
 const LATE_MS = 100;
+const LINGER_MS = 300;
+/** Each delivery draws one of these lots, which decides how its handler behaves. */
+const LOTS = 50;
+const LINGERING_LOTS = 10;
 
 export interface TellerOptions {
   readonly prng: Prng;
@@ -18,13 +22,15 @@ export function startTeller(cluster: Cluster, { prng, concurrency, onCommitted }
   const commit = async (number: number, delivery: Job, isCompared = false): Promise<void> =>
     onCommitted(number, await commitTransfer(cluster, number, delivery, isCompared));
   const handle = async (number: number, delivery: Job): Promise<void> => {
-    const lot = prng.int(50);
+    const lot = prng.int(LOTS);
     if (lot === 0) {
       // This commit races with the nack, and with the message's next delivery.
       void Bun.sleep(prng.int(2) * prng.next() * LATE_MS).then(() => commit(number, delivery).catch(clientError));
       throw new Error("The handler has failed before its commit.");
     }
     await commit(number, delivery, prng.chance(0.1));
+    // Faults must also strike between a commit and the end of its delivery.
+    if (lot < LINGERING_LOTS) await Bun.sleep(prng.next() * LINGER_MS);
     if (lot === 1) throw new Error("The handler has failed after its commit.");
     if (lot === 2) await commit(number, delivery);
   };

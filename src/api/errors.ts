@@ -419,11 +419,17 @@ const adviceByLimit: Readonly<Record<string, LimitAdvice>> = {
   maxShardStoreBytes: persistent(
     `The shard's stores have ${limits.maxShardStoreBytes} bytes: delete keys, or spread them over several stores.`,
   ),
-  maxLanes: persistent(
-    `The shard's stores have waiting effects for ${limits.maxLanes} targets: \`mufakat store ls --blocked\` shows the stores whose targets are full.`,
+  maxLanes: transient(
+    `The shard's stores have waiting effects for ${limits.maxLanes} targets: retry shortly. If it lasts, run \`mufakat store ls --blocked\`.`,
   ),
-  maxLaneBytes: persistent(
-    `${limits.maxLaneBytes} bytes of the store's effects already wait for this target: \`mufakat store stats STORE\` says why.`,
+  maxLaneBytes: transient(
+    `${limits.maxLaneBytes} bytes of the store's effects are on their way to one target: retry shortly.`,
+  ),
+  blockedTarget: persistent(
+    `A target is full or unreachable, and ${limits.maxLaneBytes} bytes of the store's effects already wait for it: \`mufakat store stats STORE\` names it, and says why.`,
+  ),
+  spaceShortage: transient(
+    "The nodes are short of memory or disk space, so a transaction may store no more than its acks free: `mufakat status` says what to free.",
   ),
   maxStoreReadBytes: persistent(
     `The values of these keys exceed ${limits.maxStoreReadBytes} bytes: read fewer keys at once.`,

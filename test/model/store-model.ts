@@ -211,7 +211,7 @@ export class StoreModel implements Model<State> {
     const wallMs = wallMsOf(state.restores);
     const transactions = [{ operations, dedupe: undefined }];
     const name = `commit ${body} ${receipt && nameOf(receipt)} at ${wallMs}`;
-    const action = asking(name, { type: "commitTransactions", store: STORE, wallMs, transactions });
+    const action = asking(name, { type: "commitTransactions", store: STORE, wallMs, isShort: false, transactions });
     const { shard, result } = this.machines.apply(state.shards[0], action);
     const outcome = result?.type === "transactionsEnded" ? result.outcomes[0] : undefined;
     const isFirst = receipt === undefined || !state.shards[0].values.has(receipt.body);

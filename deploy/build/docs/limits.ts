@@ -172,7 +172,7 @@ export const documentedLimits: Readonly<Record<string, Rows>> = {
     maxShardStoreKeys: ["keys and dedupe ids per shard", REFUSED],
     maxShardStoreBytes: ["keys, values and waiting effects per shard", REFUSED],
     maxLanes: ["pairs of a store and a target with waiting effects, per shard", REFUSED],
-    maxLaneBytes: ["a store's waiting effects for one target", REFUSED],
+    maxLaneBytes: ["a store's waiting effects for one target; `blockedTarget` if the target refuses them", REFUSED],
     maxStoreFeedBytes: [
       "the latest changes that a node keeps for listeners, per shard",
       "a listener that lags lists its keys again",

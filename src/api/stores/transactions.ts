@@ -129,7 +129,10 @@ export const commitBatch = operation({
   }),
   output: z.strictObject({
     store: z.string(),
-    /** In the order of the request. `error` is what the transaction would have got in a request of its own. */
+    /**
+     * In the order of the request. `error` is what the transaction would have got in a request of its own. After the
+     * temporary limits `maxLanes` and `maxLaneBytes`, all later transactions get the same error: send them again.
+     */
     results: z
       .array(
         z.union([

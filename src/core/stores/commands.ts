@@ -2,12 +2,24 @@ import { crc32c } from "../kernel/crc32c.ts";
 import { capability } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
 import { commandsOf } from "../machine/commands.ts";
-import { checked, list, name, optional, positive, string, struct, text, upTo, varint } from "../machine/fields.ts";
+import {
+  checked,
+  flag,
+  list,
+  name,
+  optional,
+  positive,
+  string,
+  struct,
+  text,
+  upTo,
+  varint,
+} from "../machine/fields.ts";
 import { limitReached } from "../machine/types.ts";
 import { encode, variant } from "../machine/variants.ts";
 import { counted, done } from "../tenant/results.ts";
 import type { TenantContext } from "../tenant/tenant.ts";
-import { commit } from "./commit.ts";
+import { commitAll } from "./commit.ts";
 import { receiveEffects } from "./effects.ts";
 import { deleteStore } from "./expiry.ts";
 import { effect, outcome, targetName, type Transaction, transaction } from "./fields.ts";
@@ -46,17 +58,17 @@ export const commitTransactions = command({
   code: 80,
   since,
   keyed: true,
-  fields: { store: name, wallMs: varint, transactions },
+  fields: { store: name, wallMs: varint, isShort: flag, transactions },
   result: transactionsEnded,
-  // Omit `wallMs` from the fingerprint, because it differs in a retry.
+  // Omit `wallMs` and `isShort` from the fingerprint, because they can differ in a retry.
   fingerprint: (hash, request) =>
     hash.text(request.store).integer(crc32c(encode(transactions, request.transactions)) >>> 0),
-  execute(shard, { store, wallMs, transactions: all }) {
-    const request = { store, wallMs, batchLength: all.length };
-    const outcomes = all.map((each) => commit(shard, request, each));
-    const [first] = outcomes;
-    // A refusal is not kept, so the same idempotency key can succeed once there is room.
-    if (outcomes.length === 1 && first?.type === "limit" && first.index === undefined) return limitReached(first.limit);
+  execute(shard, request) {
+    const outcomes = commitAll(shard, request, request.transactions);
+    const limit = outcomes[0]?.type === "limit" ? outcomes[0].limit : undefined;
+    // A refusal of the whole request is not kept, so its retry can succeed once there is room.
+    if (limit !== undefined && outcomes.every((each) => each.type === "limit" && each.limit === limit))
+      return limitReached(limit);
     return { type: "transactionsEnded", outcomes };
   },
 });

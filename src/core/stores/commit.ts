@@ -4,6 +4,7 @@
  */
 import { encodeUtf8, readUtf8 } from "../kernel/utf8.ts";
 import { ackInTransaction, checkUnhandled } from "../queue/handled.ts";
+import type { QueueState } from "../queue/state.ts";
 import { effectBytes, enter } from "./effects.ts";
 import { idSweepTimeMs } from "./expiry.ts";
 import { ABSENT, NEVER, type Outcome, type StoreOperation, type Transaction } from "./fields.ts";
@@ -23,6 +24,8 @@ import type { StoreHost, StoreLimit, StoreTable } from "./table.ts";
 
 /** Longer text is no safe integer, unless it is padded absurdly. */
 const MAX_INTEGER_BYTES = 64;
+/** About the memory that a message takes besides its body. */
+const MESSAGE_BYTES = 300;
 const JSON_NUMBER = /^\s*-?\d+(\.\d+)?([eE][+-]?\d+)?\s*$/;
 
 type KeyOperation = Extract<StoreOperation, { readonly key: string }>;
@@ -42,11 +45,26 @@ interface Draft {
 export interface Commit {
   readonly store: string;
   readonly wallMs: number;
-  /** The number of transactions that share the log entry. */
-  readonly batchLength: number;
+  /** The nodes are short of memory or disk space. */
+  readonly isShort: boolean;
 }
 
-export function commit(shard: StoreHost, request: Commit, transaction: Transaction): Outcome {
+/**
+ * Runs transactions in order. One that must wait for its effects' lanes ends the batch, and the later ones get its
+ * outcome too. Their sender repeats them all, so none overtakes another.
+ */
+export function commitAll(shard: StoreHost, request: Commit, transactions: readonly Transaction[]): Outcome[] {
+  let waiting: Outcome | undefined;
+  return transactions.map((transaction) => {
+    const outcome = waiting ?? commit(shard, request, transaction);
+    if (outcome.type === "limit" && (outcome.limit === "maxLanes" || outcome.limit === "maxLaneBytes")) {
+      waiting ??= { ...outcome, index: undefined };
+    }
+    return outcome;
+  });
+}
+
+function commit(shard: StoreHost, request: Commit, transaction: Transaction): Outcome {
   const { stores: table, queues } = shard.tables;
   const { store } = request;
   const { operations, dedupe } = transaction;
@@ -71,7 +89,8 @@ export function commit(shard: StoreHost, request: Commit, transaction: Transacti
     const failure = stage(table, draftOf(table, scope, drafts, operation.key), operation, index, results);
     if (failure !== undefined) return failure;
   }
-  const refusal = checkRoom(table, scope, transaction, drafts) ?? checkLanes(table, store, operations);
+  const allowedBytes = request.isShort ? bytesFreedBy(queues, operations) : Infinity;
+  const refusal = checkRoom(table, scope, transaction, drafts, allowedBytes) ?? checkLanes(table, store, operations);
   return refusal ?? { type: "committed", version: apply(shard, request, scope, transaction, drafts), results };
 }
 
@@ -126,12 +145,23 @@ function integerIn(table: StoreTable, draft: Draft): number | undefined {
   return Number.isSafeInteger(number) ? number + 0 : undefined;
 }
 
-/** A transaction that does not make the shard larger is never refused, so that a full one can be emptied. */
+/** What the transaction's acks make room for during a shortage, so that its workers can drain a backlog (rule D12). */
+function bytesFreedBy(queues: QueueState, operations: readonly StoreOperation[]): number {
+  const acked = new Set(operations.flatMap((each) => (each.type === "ack" ? each.receipt.message : [])));
+  return [...acked].reduce((sum, number) => sum + MESSAGE_BYTES + (queues.inFlight.get(number)?.body.length ?? 0), 0);
+}
+
+/**
+ * A transaction that does not make the shard larger is never refused, so that a full one can be emptied.
+ *
+ * @param allowedBytes the most that it may add
+ */
 function checkRoom(
   table: StoreTable,
   scope: number,
   { operations, dedupe }: Transaction,
   drafts: readonly Draft[],
+  allowedBytes: number,
 ): Failure | undefined {
   const { limits } = table.deps;
   const { stores, keys, ids } = table.tables;
@@ -145,6 +175,7 @@ function checkRoom(
   if (scope === 0 && rows > 0 && stores.size >= limits.maxStores) return beyond("maxStores");
   if (rows > 0 && keys.size + ids.size + rows > limits.maxShardStoreKeys) return beyond("maxShardStoreKeys");
   for (const each of operations) if (each.type === "effect") bytes += effectBytes(each.effect);
+  if (bytes > allowedBytes) return beyond("spaceShortage");
   return bytes > 0 && table.rows.bytes + bytes > limits.maxShardStoreBytes ? beyond("maxShardStoreBytes") : undefined;
 }
 
@@ -158,21 +189,23 @@ function checkLanes(table: StoreTable, store: string, operations: readonly Store
     if (operation.type !== "effect") continue;
     const key = { store, kind: operation.effect.type, target: operation.target };
     const lane = findLane(table, key);
-    if (lane !== undefined && effects.bytesOf(lane.serial) >= limits.maxLaneBytes) return beyond("maxLaneBytes", index);
+    if (lane !== undefined && effects.bytesOf(lane.serial) >= limits.maxLaneBytes) {
+      return beyond(lane.blockedBy === undefined ? "maxLaneBytes" : "blockedTarget", index);
+    }
     if (lane !== undefined || lanes.size + operations.length <= limits.maxLanes) continue;
     if (lanes.size + (opened ??= new Set()).add(laneId(key)).size > limits.maxLanes) return beyond("maxLanes", index);
   }
   return undefined;
 }
 
-function beyond(limit: StoreLimit, index?: number): Failure {
+function beyond(limit: StoreLimit | "blockedTarget" | "spaceShortage", index?: number): Failure {
   return { type: "limit", limit, index };
 }
 
 /** @returns the transaction's version */
 function apply(
   shard: StoreHost,
-  { store, wallMs, batchLength }: Commit,
+  { store, wallMs }: Commit,
   knownScope: number,
   { operations, dedupe }: Transaction,
   drafts: readonly Draft[],
@@ -209,7 +242,7 @@ function apply(
     const key = { store, kind: effect.type, target };
     // An effect must not overtake those in its lane. Adding a job can be too much work for this entry (rule J5).
     const mayEnter = operation.isLocal && effect.type !== "jobs" && findLane(table, key) === undefined;
-    if (mayEnter && enter(shard, target, effect, wallMs, batchLength) === undefined) continue;
+    if (mayEnter && enter(shard, target, effect, wallMs, 1) === undefined) continue;
     enqueue(table, key, topics.takePositions(1, wallMs), effect);
   }
   return version;

@@ -132,7 +132,7 @@ export class ChangeFeed {
     const { chunks } = this;
     const last = chunks.at(-1);
     const chunkBytes = this.maxBytes / CHUNKS;
-    if (last !== undefined && sizeOf(last) < chunkBytes) return last;
+    if (last !== undefined && last.bytes.length + last.overheadBytes < chunkBytes) return last;
     if (last !== undefined) this.closedBytes += sizeOf(last);
     while (this.closedBytes > this.maxBytes) {
       const oldest = chunks.shift() as Chunk;
@@ -149,7 +149,7 @@ export class ChangeFeed {
 }
 
 function sizeOf({ bytes, overheadBytes }: Chunk): number {
-  return bytes.length + overheadBytes;
+  return bytes.buffer.length + overheadBytes;
 }
 
 function firstAbove(versions: readonly number[], position: number): number {

@@ -4,10 +4,10 @@ import { ABSENT, type Entry, NEVER } from "./fields.ts";
 import type { StoreTable } from "./table.ts";
 
 /**
- * A value up to this size is kept in its row's head. Pages of heads are small, so reading it is cheap, and the state hash
- * covers it.
+ * A value up to this size is kept in its row's head. Pages of heads are small, so a read loads at most a few times the
+ * value's size. The state hash also covers a head, but not a body.
  */
-const MAX_HEAD_VALUE_BYTES = 2048;
+const MAX_HEAD_VALUE_BYTES = 16 * 1024;
 export const NO_VALUE = new Uint8Array(0);
 
 export type KeyRow = Row<{ readonly version: number; readonly bytes: number; readonly value: Uint8Array }>;

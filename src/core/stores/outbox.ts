@@ -72,7 +72,7 @@ export function effectsAfter(
   const found: NumberedEffect[] = [];
   let bytes = 0;
   for (const row of effects.range({ scope: lane.serial, list: "all", minScore: after + 1 }, { limit })) {
-    if (bytes >= limits.maxEventPageBytes) break;
+    if (bytes >= limits.maxAnswerBytes) break;
     const body = effects.body(row);
     bytes += body.length;
     found.push({ position: row.score, effect: effectField.read(new ByteReader(body)) });

@@ -110,7 +110,13 @@ export class StoreClient implements CommandSource {
       const dedupe = { id: `id-${random.int(3)}`, windowMs: random.pick([100, 5_000]) };
       return { operations, dedupe: random.chance(0.2) ? dedupe : undefined };
     });
-    return this.sometimesNumbered({ type: "commitTransactions", store, wallMs: this.deps.wallMs(), transactions });
+    return this.sometimesNumbered({
+      type: "commitTransactions",
+      store,
+      wallMs: this.deps.wallMs(),
+      isShort: false,
+      transactions,
+    });
   }
 
   private sometimesNumbered(command: NumberedCommand["command"]): ShardCommand {

@@ -88,7 +88,9 @@ export class Writer implements Sender<Write> {
 function settle(call: Call, result: Result): void {
   if ("error" in result) {
     const { code, message, details } = result.error;
-    // None of these errors is retryable, because every limit that a transaction itself can reach is a lasting one.
+    // The node has run no later transaction either, so the calls stay open and are sent again in their order. If the
+    // first of them still has to wait, the whole request is refused, and is retried with the usual pauses.
+    if (details?.["limit"] === "maxLanes" || details?.["limit"] === "maxLaneBytes") return;
     return call.end(new MufakatError(code as ErrorCode, message, { status: STATUSES[code] ?? 409, details }));
   }
   call.results.push(result);
@@ -104,7 +106,7 @@ function concernsOnlySome({ outcome, code, message }: MufakatError, writes: read
 }
 
 /**
- * A cluster that is short of memory or disk space still takes the writes that only free some. They must not wait for
+ * A cluster that is short of memory or disk space still takes the writes that may free some. They must not wait for
  * the others in their batch, except to keep a group's order.
  *
  * @returns those writes and the others, if the error can mean a shortage and the batch has both
@@ -113,15 +115,16 @@ function splitAtShortage({ outcome, code }: MufakatError, batch: readonly Call<W
   if (outcome !== "definite" || (code !== "limit" && code !== "disk_full")) return undefined;
   const held = new Set<string>();
   const parts = Map.groupBy(batch.filter(isOpen), ({ parts: [write], groups }) => {
-    const passes = onlyFrees(write as Write) && !groups.some((group) => held.has(group));
+    const passes = mayFree(write as Write) && !groups.some((group) => held.has(group));
     if (!passes) for (const group of groups) held.add(group);
     return passes;
   });
   return parts.size === 2 ? [...parts.values()] : undefined;
 }
 
-function onlyFrees({ items, dedupeId }: Write): boolean {
-  return dedupeId === undefined && items.every(({ op }) => op === "delete" || op === "check" || op === "ack");
+function mayFree({ items, dedupeId }: Write): boolean {
+  if (items.some(({ op }) => op === "ack")) return true;
+  return dedupeId === undefined && items.every(({ op }) => op === "delete" || op === "check");
 }
 
 /** The caller knows of no batch, so a field's name begins at its own transaction. */

@@ -1,6 +1,7 @@
 // Rule S5.
 import { expect, test } from "bun:test";
 import { limits } from "../../../../src/core/kernel/limits.ts";
+import { ChangeFeed } from "../../../../src/core/stores/feed.ts";
 import { remove, set, StoreHarness } from "./store-harness.ts";
 
 test("a listener gets each transaction's net writes, and expiries, under its prefix", () => {
@@ -63,4 +64,14 @@ test("a listener notices that its store was deleted", () => {
   const { hasGap, next } = shard.changes(start);
   expect(hasGap).toBe(true);
   expect(shard.changes(next).hasGap).toBe(false);
+});
+
+test("the feed counts the unused room of its buffers", () => {
+  const feed = new ChangeFeed(320_000);
+  for (let version = 1; version <= 100; version++) {
+    feed.begin("s", version);
+    feed.add("k", new Uint8Array(6_000));
+  }
+  const buffers = new Set(feed.read("s", "", feed.floorOf("s")).changes.map(({ value }) => value.buffer));
+  expect([...buffers].reduce((sum, { byteLength }) => sum + byteLength, 0)).toBeLessThan(350_000);
 });

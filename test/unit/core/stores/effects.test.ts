@@ -2,7 +2,7 @@
 import { expect, test } from "bun:test";
 import { limits } from "../../../../src/core/kernel/limits.ts";
 import { allLanes, effectsAfter, findLane } from "../../../../src/core/stores/outbox.ts";
-import { messageEffect, publish, StoreHarness } from "./store-harness.ts";
+import { messageEffect, publish, set, StoreHarness } from "./store-harness.ts";
 
 const laneOf = (source: StoreHarness, target: string) =>
   findLane(source.machine.stores, { store: "s", kind: "queue", target })!;
@@ -92,11 +92,7 @@ test("a delayed effect does not hold up its group", () => {
 test("a full lane refuses only the transactions for its target", () => {
   const shard = new StoreHarness({ ...limits, maxLaneBytes: 10 });
   shard.commit(publish("a", "1234567890"));
-  expect(shard.commit(publish("b", "1"), publish("a", "1"))).toEqual({
-    type: "limit",
-    limit: "maxLaneBytes",
-    index: 1,
-  });
+  expect(shard.commit(publish("b", "1"), publish("a", "1"))).toMatchObject({ limit: "maxLaneBytes" });
   expect(shard.commit(publish("b", "1")).type).toBe("committed");
 });
 
@@ -105,4 +101,49 @@ test("a shard without a free slot refuses only new targets", () => {
   expect(shard.commit(publish("a", "1"), publish("b", "1"), publish("c", "1"))).toMatchObject({ limit: "maxLanes" });
   expect(shard.commit(publish("a", "1"), publish("b", "1"), publish("a", "2")).type).toBe("committed");
   expect(shard.commit(publish("b", "2")).type).toBe("committed");
+});
+
+test("a blocked lane that is full has a lasting limit of its own", () => {
+  const shard = new StoreHarness({ ...limits, maxLaneBytes: 10 });
+  shard.commit(publish("q", "1234567890"));
+  shard.ask({ type: "settleEffects", lanes: [{ ...laneOf(shard, "q"), through: 0, blockedBy: "queueMaxMessages" }] });
+  expect(shard.commit(publish("q", "1"))).toMatchObject({ limit: "blockedTarget" });
+});
+
+test("a lane's refusal is not kept under its idempotency key", () => {
+  const [source, target] = [new StoreHarness({ ...limits, maxLaneBytes: 10 }), new StoreHarness()];
+  source.commit(publish("q", "1234567890"));
+  const request = { operations: [publish("q", "1")], dedupe: undefined };
+  source.run(request, "s", "key");
+  forward(source, target, "q");
+  expect(source.run(request, "s", "key").type).toBe("committed");
+});
+
+test("no transaction of a batch overtakes one that must wait for its lane", () => {
+  const shard = new StoreHarness({ ...limits, maxLaneBytes: 10 });
+  const transactions = ["a", "a", "b"].map((queue) => ({
+    operations: [publish(queue, "1234567890")],
+    dedupe: undefined,
+  }));
+  const result = shard.ask({
+    type: "commitTransactions",
+    store: "s",
+    wallMs: shard.wallMs,
+    isShort: false,
+    transactions,
+  });
+  expect(result).toMatchObject({
+    outcomes: [{ type: "committed" }, { limit: "maxLaneBytes" }, { limit: "maxLaneBytes" }],
+  });
+});
+
+test("a message for the store's own shard does not keep its batch in memory", () => {
+  const shard = new StoreHarness();
+  const writes = Array.from({ length: 199 }, (_, at) => set(`k${at}`, "1".repeat(900)));
+  const transactions = [...writes, publish("q", "1".repeat(900), true)].map((each) => ({
+    operations: [each],
+    dedupe: undefined,
+  }));
+  shard.ask({ type: "commitTransactions", store: "s", wallMs: shard.wallMs, isShort: false, transactions });
+  expect(shard.take("q").body.buffer.byteLength).toBe(900);
 });

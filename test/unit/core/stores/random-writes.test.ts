@@ -33,7 +33,7 @@ test.each(variedSeeds(1, 3))("seed %d: listings, listeners and restored replicas
       const known = isShrinking ? [...model.keys()][random.int(model.size || 1)] : undefined;
       const key = known ?? word(random, 1, 4) + (random.int(20) === 0 ? "x".repeat(200) : "");
       if (isShrinking || random.int(8) === 0) return (model.delete(key), remove(key));
-      const value = String(turn).repeat(random.int(30) === 0 ? 1_100 : 1);
+      const value = String(turn).repeat(random.int(30) === 0 ? 17_000 : 1);
       const ttlMs = random.int(4) === 0 ? 1 + random.int(300) : 0;
       model.set(key, { value, deadlineMs: ttlMs === 0 ? Infinity : shard.nowMs + ttlMs });
       return set(key, value, { ttlMs });

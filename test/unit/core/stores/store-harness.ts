@@ -41,7 +41,13 @@ export class StoreHarness extends Harness {
   }
 
   run(transaction: Transaction, store = "s", idempotencyKey?: string): Outcome {
-    const command = { type: "commitTransactions", store, wallMs: this.wallMs, transactions: [transaction] } as const;
+    const command = {
+      type: "commitTransactions",
+      store,
+      wallMs: this.wallMs,
+      isShort: false,
+      transactions: [transaction],
+    } as const;
     const result = this.ask(command, idempotencyKey);
     if (result?.type === "transactionsEnded") return result.outcomes[0]!;
     if (result?.type === "error" && result.code === "limit")

@@ -78,7 +78,7 @@ describe("a transaction (rule S1)", () => {
   test("is skipped below its feature level", () => {
     const shard = new StoreHarness(limits, 1, BASE_LEVEL);
     const transactions = [{ operations: [set("k", "1")], dedupe: undefined }];
-    shard.ask({ type: "commitTransactions", store: "s", wallMs: 0, transactions });
+    shard.ask({ type: "commitTransactions", store: "s", wallMs: 0, isShort: false, transactions });
     expect(shard.machine.undecodable).toBe(1);
   });
 });
@@ -164,4 +164,13 @@ test("a deleted store is empty at once, and its rows go in bounded steps", () =>
   expect(shard.sweep()).toBeGreaterThanOrEqual(10);
   expect(listKeys(shard.machine).values).toEqual(["2"]);
   expect(shard.machine.stores.tables.keys.size).toBe(1);
+});
+
+test("a read of scattered values loads a small multiple of their size (rule D10)", () => {
+  const shard = new StoreHarness();
+  const keys = Array.from({ length: 3_000 }, (_, at) => `k${at}`);
+  for (const key of keys) shard.commit(set(key, "1".repeat(3_000)));
+  const scattered = keys.filter((_, at) => at % 50 === 0);
+  for (const key of scattered) shard.read(key);
+  expect(shard.machine.stores.pages.missedBytes).toBeLessThan(10 * scattered.length * 3_000);
 });

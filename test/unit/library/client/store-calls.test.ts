@@ -1,7 +1,5 @@
 /** How the store client merges, orders, retries and checks its calls. */
 import { describe, expect, test } from "bun:test";
-import { limitAdvice } from "../../../../src/api/errors.ts";
-import type { StoreLimit } from "../../../../src/core/stores/table.ts";
 import { refusalError } from "../../../../src/library/client/errors.ts";
 import { connect, type Store } from "../../../../src/library/client/index.ts";
 import { memoryCluster } from "../../../../src/testing/index.ts";
@@ -50,17 +48,6 @@ describe("the calls of one turn", () => {
     expect(await store.delete("old")).toBe(true);
     world.fate = () => "served";
     expect((await waiting)[1]).toBe(true);
-  });
-
-  test("need no retry of their own, because no limit of a transaction is temporary", () => {
-    const all: Record<StoreLimit, 0> = {
-      maxStores: 0,
-      maxShardStoreKeys: 0,
-      maxShardStoreBytes: 0,
-      maxLanes: 0,
-      maxLaneBytes: 0,
-    };
-    for (const limit of Object.keys(all)) expect(limitAdvice({ limit })?.retryable, limit).toBe(false);
   });
 
   test("go to the leader of the store's shard, and not to the cache's home of the key", async () => {

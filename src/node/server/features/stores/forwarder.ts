@@ -3,7 +3,14 @@ import type { Logger } from "../../../../core/kernel/logger.ts";
 import { messageOf } from "../../../../core/kernel/thrown.ts";
 import { deliverEffects, settleEffects } from "../../../../core/stores/commands.ts";
 import { BUSY, effectBytes } from "../../../../core/stores/effects.ts";
-import { allLanes, effectsAfter, type Lane, laneInSlot, type NumberedEffect } from "../../../../core/stores/outbox.ts";
+import {
+  allLanes,
+  effectsAfter,
+  type Lane,
+  laneId,
+  laneInSlot,
+  type NumberedEffect,
+} from "../../../../core/stores/outbox.ts";
 import type { NodeClock } from "../../../io/clocks.ts";
 import { DeliveryTurns, MAX_PAUSE_MS, type NextStep, paused } from "../../plumbing/shards/delivery-turns.ts";
 import type { HostedShard } from "../../plumbing/shards/hosted-shard.ts";
@@ -110,7 +117,8 @@ export class EffectForwarder {
 
   private start(source: Source, lane: Lane): void {
     let progress = source.lanes.get(lane.slot);
-    if (progress?.lane.serial !== lane.serial) {
+    // A recovered shard can issue a serial again, for another target.
+    if (progress?.lane.serial !== lane.serial || laneId(progress.lane) !== laneId(lane)) {
       const { blockedBy } = lane;
       progress = { source, lane, sent: 0, batchLength: limits.maxStoreStep, blockedBy, isBusy: false, pauseMs: 0 };
       source.lanes.set(lane.slot, progress);

@@ -83,6 +83,11 @@ export function writeOperations(register: Register, deps: WriteDependencies): vo
   });
 }
 
+/** During a shortage, the shard decides whether a transaction's acks free enough for what it adds (rule D12). */
+function mayFree(transaction: Transaction): boolean {
+  return onlyFrees(transaction) || transaction.operations.some(({ type }) => type === "ack");
+}
+
 function batchPath(at: number): string {
   return `transactions.${at}.`;
 }
@@ -97,7 +102,7 @@ async function run(
 ): Promise<(Committed | ApiError)[]> {
   const { requestId, ...options } = changeOptions(request_id, context);
   const refusal = refusalOfNewData();
-  if (refusal !== undefined && !transactions.every(onlyFrees)) throw refusal;
+  if (refusal !== undefined && !transactions.every(mayFree)) throw refusal;
   for (const [at, { operations }] of transactions.entries()) {
     for (const [index, each] of operations.entries()) {
       if (each.type !== "effect" || each.effect.type !== "queue") continue;
@@ -105,7 +110,7 @@ async function run(
       if (check !== undefined) await check;
     }
   }
-  const fields = { store, wallMs: wallMs(), transactions };
+  const fields = { store, wallMs: wallMs(), isShort: refusal !== undefined, transactions };
   const { outcomes } = await submit(shards.of(store), commitTransactions, fields, options, requestId);
   return outcomes.map((outcome, at) => {
     counters.transactions[outcome.type] += 1;

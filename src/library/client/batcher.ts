@@ -249,7 +249,8 @@ export function isOpen({ parts }: Call): boolean {
 /**
  * Makes one request for some calls. It lasts until the latest of their deadlines, and is aborted once all have ended.
  *
- * @returns the reply, or the request's error
+ * @returns the reply, or the request's error. Unless that is definite, the calls of a change stay uncertain, because one
+ * may be aborted before its sender has handled the reply.
  */
 export async function requestFor<Reply>(
   { clock }: Caller,
@@ -272,15 +273,15 @@ export async function requestFor<Reply>(
   try {
     return await send({ signal: abandoned as unknown as AbortSignal, timeoutMs });
   } catch (cause) {
-    if (cause instanceof MufakatError) return cause;
+    if (cause instanceof MufakatError) {
+      if (cause.outcome === "definite") for (const call of batch) call.isUncertain = false;
+      return cause;
+    }
     // A `trace` hook can throw any value, also after the request was sent.
     const outcome = effect === "change" ? "unknown" : "definite";
     return new MufakatError("outcome_unknown", `The request failed: ${messageOf(cause)}`, { cause, outcome });
   } finally {
-    for (const call of batch) {
-      call.withdraw = undefined;
-      call.isUncertain = false;
-    }
+    for (const call of batch) call.withdraw = undefined;
   }
 }
 

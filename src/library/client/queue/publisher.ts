@@ -112,6 +112,7 @@ export class Publisher<Given, Wire, Published> implements Sender {
     let at = 0;
     batch.forEach((publish, index) => {
       for (let left = lists[index]?.length ?? 0; left > 0; left--) publish.results.push(results[at++]);
+      publish.isUncertain = false;
       publish.parts.shift();
       if (publish.parts.length === 0) publish.end();
     });

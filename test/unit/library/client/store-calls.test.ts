@@ -1,7 +1,7 @@
 /** How the store client merges, orders, retries and checks its calls. */
 import { describe, expect, test } from "bun:test";
 import { refusalError } from "../../../../src/library/client/errors.ts";
-import { connect, type Store } from "../../../../src/library/client/index.ts";
+import { type Cluster, connect, type Store } from "../../../../src/library/client/index.ts";
 import { memoryCluster } from "../../../../src/testing/index.ts";
 import { LossyMemory } from "../../../support/client/lossy-memory.ts";
 import { scripted } from "../../../support/client/scripted-nodes.ts";
@@ -123,6 +123,29 @@ describe("the calls on one key", () => {
     controller.abort();
     expect(await Promise.all(calls.map(failure))).toMatchObject([1, { code: "aborted", outcome: "definite" }, 2]);
   });
+});
+
+test.each<[string, string, (cluster: Cluster, options: { signal: AbortSignal }) => Promise<unknown>]>([
+  ["a write", "stores.batch", (cluster, options) => cluster.store("s").set("k", 1, options)],
+  ["an update", "stores.batch", (cluster, options) => cluster.store("s").update("k", () => 1, options)],
+  ["a publish", "queues.publishBatch", (cluster, options) => cluster.queue("q").publish(1, options)],
+])("%s that is aborted just as its reply arrives never fails definitely", async (_, operation, call) => {
+  await using world = new LossyMemory();
+  const outcomes = new Set<unknown>();
+  for (const microtasks of range(12)) {
+    const controller = new AbortController();
+    world.once(operation, "heldReply");
+    const outcome = call(world.cluster, { signal: controller.signal }).then(
+      () => "done",
+      (error: { outcome: string }) => error.outcome,
+    );
+    await world.pass(100);
+    world.release();
+    for (let left = microtasks; left > 0; left--) await Promise.resolve();
+    controller.abort();
+    outcomes.add(await outcome);
+  }
+  expect([...outcomes]).toEqual(["unknown", "done"]);
 });
 
 describe("a read", () => {

@@ -78,6 +78,12 @@ export function valueJson(caller: Caller, key: string, value: unknown): RawJson 
   } catch (error) {
     throw reworded(error, (message) => `Key ${describeValue(key)}: ${message}`, { key });
   }
+  if (typeof value === "number" && json.text === "null") {
+    throw new MufakatError(
+      "bad_request",
+      `Key ${describeValue(key)} cannot be set to ${value}, which JSON cannot hold.`,
+    );
+  }
   const maxBytes = limits.maxTransactionBytes;
   if (3 * (key.length + json.text.length) <= maxBytes || byteLength(key) + byteLength(json.text) <= maxBytes)
     return json;

@@ -243,6 +243,12 @@ describe("update", () => {
     ]);
   });
 
+  test("refuses the NaN of a function that adds to a missing key", async () => {
+    await using cluster = memoryCluster();
+    const added = cluster.store<number>("s").update("k", (n) => n! + 1);
+    expect(String(await failure(added))).toContain('Key "k" cannot be set to NaN');
+  });
+
   test("writes nothing if the function returns undefined", async () => {
     await using world = new LossyMemory();
     expect(await world.cluster.store("s").update("k", () => undefined)).toBeUndefined();
@@ -284,6 +290,7 @@ describe("an argument", () => {
 
   test.each<[string, (store: Store) => Promise<unknown>]>([
     ['Key "k" cannot be set to undefined', (store) => store.set("k", undefined)],
+    ['Key "k" cannot be set to Infinity', (store) => store.set("k", Infinity)],
     ['Key "k": The value cannot be written as JSON', (store) => store.set("k", 1n)],
     ['With key "k", the write exceeds 750000 bytes', (store) => store.set("k", "é".repeat(400_000))],
     ["The key must be text of 1 to 512 bytes", (store) => store.get("é".repeat(257))],

@@ -1,9 +1,8 @@
 import { setImmediate } from "node:timers/promises";
 import { shownName } from "../../../api/names.ts";
 import { STANDARD_STREAM } from "../../../api/text/read-file.ts";
-import { limits } from "../../../core/kernel/limits.ts";
 import type { CallOptions } from "../../../library/client/caller.ts";
-import type { Output } from "../../../library/client/operations.ts";
+import { listAndReplay, type WireChange } from "../../../library/client/store/snapshot.ts";
 import { writeWholeFile } from "../../../node/offline/partial-file.ts";
 import { refuseFile } from "../../../node/offline/save-backup.ts";
 import { CliError } from "../../support/cli-error.ts";
@@ -112,12 +111,7 @@ async function snapshot(context: ExportContext, store: string, spool: Spool, opt
   );
 }
 
-/**
- * Each page of the listing shows a later position. Replaying the changes up to that position brings the earlier pages
- * up to date (rule S5).
- *
- * @returns the position of the copy, or undefined after a gap in the changes
- */
+/** @returns the position of the copy, or undefined after a gap in the changes */
 async function copyFrom(
   start: string,
   context: ExportContext,
@@ -125,35 +119,21 @@ async function copyFrom(
   spool: Spool,
   options: CallOptions,
 ): Promise<string | undefined> {
-  const { prefix } = context.flags;
+  const range = { store, prefix: context.flags.prefix };
   const bar = progressBar(context.process.stderr, "entries", false);
-  let position = start;
-  let listed = 0;
+  let copied = 0;
+  const copy = (changes: readonly WireChange[]): void => {
+    apply(spool, changes);
+    bar.update("exporting", (copied += changes.length), copied);
+  };
   try {
-    for (let after: string | undefined = ""; after !== undefined;) {
-      const input = { store, prefix, after, limit: limits.maxStoreReadKeys };
-      const page: Output<"stores.list"> = await context.call("stores.list", input, options);
-      apply(spool, page.entries);
-      while (Number(position) < Number(page.position)) {
-        const { changes, next, gap } = await context.call(
-          "stores.changes",
-          { store, prefix, after: position },
-          options,
-        );
-        if (gap) return undefined;
-        apply(spool, changes);
-        position = next;
-      }
-      after = page.next;
-      bar.update("exporting", (listed += page.entries.length), listed);
-    }
-    return position;
+    return await listAndReplay((name, input) => context.call(name, input, options), range, start, copy);
   } finally {
     bar.end();
   }
 }
 
-function apply(spool: Spool, changes: Output<"stores.changes">["changes"]): void {
+function apply(spool: Spool, changes: readonly WireChange[]): void {
   const nowMs = performance.now();
   for (const { key, value, expires_in_ms: ttlMs } of changes) {
     if (value === undefined) spool.delete(key);

@@ -287,8 +287,11 @@ export async function requestFor<Reply>(
 
 /** Sends the two halves of a refused batch in order. Repeated halving finds the calls that the node refuses. */
 export async function sendHalves<Item>(batch: readonly Item[], send: (half: Item[]) => Promise<void>): Promise<void> {
-  await send(batch.slice(0, batch.length >> 1));
-  await send(batch.slice(batch.length >> 1));
+  for (const half of halvesOf(batch)) await send(half);
+}
+
+export function halvesOf<Item>(batch: readonly Item[]): Item[][] {
+  return [batch.slice(0, batch.length >> 1), batch.slice(batch.length >> 1)];
 }
 
 /**

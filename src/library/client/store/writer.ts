@@ -3,13 +3,13 @@ import { limits } from "../api/limits.ts";
 import {
   type Batcher,
   type Call,
+  halvesOf,
   isOpen,
   type Outbox,
   outlastCopies,
   type Part,
   requestFor,
   type Sender,
-  sendHalves,
   type BatchedCallOptions,
 } from "../batcher.ts";
 import type { Caller } from "../caller.ts";
@@ -76,22 +76,31 @@ export class Writer implements Sender<Write> {
       caller.call("stores.batch", { store: outbox.name, transactions }, { ...options, isFinal }),
     );
     if (!(reply instanceof MufakatError)) return batch.forEach((call, at) => settle(call, reply.results[at] as Result));
-    if (batch.length > 1 && concernsOnlySome(reply, writes))
-      return sendHalves(batch, (half) => this.send(outbox, half));
-    const parts = splitAtShortage(reply, batch);
-    if (parts !== undefined) return void (await Promise.all(parts.map((part) => this.send(outbox, part))));
+    const parts = batch.length > 1 && concernsOnlySome(reply, writes) ? halvesOf(batch) : splitAtShortage(reply, batch);
+    if (parts !== undefined) return this.sendInTurn(outbox, parts);
     for (const call of batch) call.end(withoutBatchPath(reply));
     await outlastCopies(caller, reply);
+  }
+
+  /** Stops after a part with a call that must be sent again, because a later part may have a group in common with it. */
+  private async sendInTurn(outbox: Outbox, parts: readonly Call<Write>[][]): Promise<void> {
+    for (const part of parts) {
+      await this.send(outbox, part);
+      if (part.some(isOpen)) return;
+    }
   }
 }
 
 function settle(call: Call, result: Result): void {
   if ("error" in result) {
     const { code, message, details } = result.error;
+    const limit = details?.["limit"];
+    call.isUncertain = false;
     // The node has run no later transaction either, so the calls stay open and are sent again in their order. If the
     // first of them still has to wait, the whole request is refused, and is retried with the usual pauses.
-    if (details?.["limit"] === "maxLanes" || details?.["limit"] === "maxLaneBytes") return;
-    return call.end(new MufakatError(code as ErrorCode, message, { status: STATUSES[code] ?? 409, details }));
+    if (limit === "maxLanes" || limit === "maxLaneBytes") return;
+    const facts = { status: STATUSES[code] ?? 409, details, retryable: limit === "spaceShortage" };
+    return call.end(new MufakatError(code as ErrorCode, message, facts));
   }
   call.results.push(result);
   call.end();
@@ -119,7 +128,7 @@ function splitAtShortage({ outcome, code }: MufakatError, batch: readonly Call<W
     if (!passes) for (const group of groups) held.add(group);
     return passes;
   });
-  return parts.size === 2 ? [...parts.values()] : undefined;
+  return parts.size === 2 ? [true, false].map((passes) => parts.get(passes) ?? []) : undefined;
 }
 
 function mayFree({ items, dedupeId }: Write): boolean {

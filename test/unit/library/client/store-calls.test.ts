@@ -148,6 +148,56 @@ test.each<[string, string, (cluster: Cluster, options: { signal: AbortSignal }) 
   expect([...outcomes]).toEqual(["unknown", "done"]);
 });
 
+describe("a batch that the node takes only in part", () => {
+  const committed = { version: "1", duplicate: false };
+  const limited = (limit: string) => ({ error: { code: "limit", message: "Wait.", details: { limit } } });
+
+  /** Gives the next batches these refusals or results, and serves the later ones. */
+  function answer(world: LossyMemory, ...answers: (Error | object[])[]): void {
+    world.fate = (attempt) => {
+      const next = attempt.name === "stores.batch" ? (answers.shift() ?? "served") : "served";
+      if (!Array.isArray(next)) return next;
+      world.clock.defer(() => attempt.resolve({ store: "s", results: next }));
+      return "held";
+    };
+  }
+
+  test("keeps a key's order if the write that may free space has to be retried", async () => {
+    await using world = new LossyMemory();
+    const store = world.cluster.store("s");
+    const full = refusalError("node", 429, { ...limited("maxLaneBytes").error, retry: true });
+    answer(world, full, full);
+    await Promise.all([store.delete("k"), store.set("k", "last")]);
+    expect(await store.get("k")).toBe("last");
+  });
+
+  test("keeps a key's order if its first half has to wait for a lane", async () => {
+    await using world = new LossyMemory();
+    const store = world.cluster.store("s");
+    const invalid = refusalError("node", 400, { code: "bad_request", message: "One is invalid." });
+    answer(world, invalid, [committed, limited("maxLaneBytes")]);
+    await Promise.all([store.set("a", 1), store.set("k", "first"), store.set("k", "last"), store.set("b", 1)]);
+    expect(await store.get("k")).toBe("last");
+  });
+
+  test("leaves no doubt about a write that is aborted while it waits to be sent again", async () => {
+    await using world = new LossyMemory();
+    const store = world.cluster.store("s");
+    const controller = new AbortController();
+    answer(world, [committed, limited("maxLanes")]);
+    void store.set("a", 1).then(() => controller.abort());
+    expect(await failure(store.set("k", 1, { signal: controller.signal }))).toMatchObject({ outcome: "definite" });
+  });
+
+  test("reports a shortage as temporary", async () => {
+    await using world = new LossyMemory();
+    const store = world.cluster.store("s");
+    answer(world, [committed, limited("spaceShortage")]);
+    const [, refused] = await Promise.all([store.set("a", 1), failure(store.set("k", 1))]);
+    expect(refused).toMatchObject({ code: "limit", retryable: true });
+  });
+});
+
 describe("a read", () => {
   test("does not join a request that was sent before its call", async () => {
     await using world = new LossyMemory();

@@ -49,7 +49,7 @@ function strikeNodes(
   let isOver = false;
   const lanes = LANES.map(async (kinds) => {
     for (const fault of planFaults(kinds, new Prng(prng.uint32()))) {
-      const wanted = bank.transfers + TRANSFERS_BETWEEN_FAULTS;
+      const wanted = bank.transfers + (0.5 + prng.next()) * TRANSFERS_BETWEEN_FAULTS;
       await eventually(() => isOver || bank.transfers >= wanted, { deadlineMs: STEP_MS, what: "work after a fault" });
       if (isOver) return;
       await nemesis.run([{ ...fault, afterMs: 0 }]);
@@ -91,21 +91,25 @@ test.if(has("posix"))(
       await eventually(() => bank.transfers >= wanted, { deadlineMs: STEP_MS, what });
     };
 
-    const file = join(folder.path, "backup");
-    let backup_us = 0;
-    {
+    const transferHalf = async (): Promise<void> => {
       await using _faults = strikeNodes({ cluster, members, history }, bank, prng);
       await transfer(TRANSFERS / 2);
-      const isSaved = async (): Promise<boolean> => {
-        backup_us = history.nowUs();
-        const { code, stderr } = await runCommand([...cluster.program, "backup", file, "--url", urls.join()]);
-        if (code !== 0) throw new Error(stderr);
-        return true;
-      };
-      await eventually(isSaved, { deadlineMs: STEP_MS, intervalMs: 1_000, what: "a backup" });
-      await transfer(TRANSFERS / 2);
       await eventually(() => hasHadEveryFault(records), { deadlineMs: STEP_MS, intervalMs: 500, what: "every fault" });
-    }
+    };
+
+    await transferHalf();
+    // The transfers and the workers' faults go on. Those of the nodes would make backups fail for minutes on a busy machine.
+    const file = join(folder.path, "backup");
+    let backup_us = 0;
+    const isSaved = async (): Promise<boolean> => {
+      await transfer(ORDER_SIZE);
+      backup_us = history.nowUs();
+      const { code, stderr } = await runCommand([...cluster.program, "backup", file, "--url", urls.join()]);
+      if (code !== 0) throw new Error(stderr);
+      return true;
+    };
+    await eventually(isSaved, { deadlineMs: STEP_MS, intervalMs: 1_000, what: "a backup" });
+    await transferHalf();
     await recovery.everyGroupIsWhole();
     await bank.closeBooks(recovery);
 

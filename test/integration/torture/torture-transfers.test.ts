@@ -25,7 +25,7 @@ import { ORDERED } from "../../torture/workload/stores/plan.ts";
 
 const TRANSFERS = Number(process.env["MUFAKAT_TRANSFERS"] ?? 5_000);
 /** A small run has small orders, so that it too lasts through some faults. */
-const ORDER_SIZE = Math.min(125, Math.ceil(TRANSFERS / 200));
+const ORDER_SIZE = Math.min(125, Math.ceil(TRANSFERS / 100));
 /** Faults that follow the clock would leave a busy machine no time for work. */
 const TRANSFERS_BETWEEN_FAULTS = 20 * ORDER_SIZE;
 const LANES: readonly (readonly FaultKind[])[] = [["kill", "pause"], ["partition"]];

@@ -165,7 +165,7 @@ describe("a batch that the node takes only in part", () => {
   test("keeps a key's order if the write that may free space has to be retried", async () => {
     await using world = new LossyMemory();
     const store = world.cluster.store("s");
-    const full = refusalError("node", 429, { ...limited("maxLaneBytes").error, retry: true });
+    const full = refusalError("node", 429, { ...limited("maxLaneBytes").error, code: "limit", retry: true });
     answer(world, full, full);
     await Promise.all([store.delete("k"), store.set("k", "last")]);
     expect(await store.get("k")).toBe("last");

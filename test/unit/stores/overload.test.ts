@@ -35,9 +35,12 @@ describe("while the disks are full (rule D12)", () => {
 test("a burst to more targets than a shard has lanes waits for them", async () => {
   await using cluster = memoryCluster();
   const store = cluster.store<number>("s");
-  const stalls = (["wake", "tick"] as const).map((name) => spyOn(EffectForwarder.prototype, name).mockReturnValue());
+  const stalls = (["wake", "tick"] as const).map((name) =>
+    spyOn(EffectForwarder.prototype, name).mockImplementation(() => {}),
+  );
   const PER_TRANSACTION = 100;
-  const count = Math.ceil((1.25 * limits.maxLanes) / PER_TRANSACTION);
+  // Half of the topics are in the store's own shard, and need no lane.
+  const count = Math.ceil((2.1 * limits.maxLanes) / PER_TRANSACTION);
   const commits = Array.from({ length: count }, (_, at) => {
     const transaction = store.transaction();
     for (let user = 0; user < PER_TRANSACTION; user++) transaction.publish(cluster.topic(`user-${at}-${user}`), 1);
@@ -45,7 +48,9 @@ test("a burst to more targets than a shard has lanes waits for them", async () =
   });
   const ended = Promise.allSettled(commits);
   await cluster.advance(100);
+  const { effects } = await store.stats();
   for (const stall of stalls) stall.mockRestore();
   await cluster.advance(5_000);
+  expect(effects).toBeGreaterThan(limits.maxLanes - PER_TRANSACTION);
   expect((await ended).filter(({ status }) => status === "rejected")).toEqual([]);
 });

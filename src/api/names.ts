@@ -118,6 +118,9 @@ export const Switch = z
   .meta({ type: "boolean" })
   .transform((value) => value === true || value === 1 || value === "1" || value === "true");
 
+/** An optional field may be `null`, unless its schema gives this message for that. */
+export const NULL_VERSION_ERROR = `must not be null: leave it out, or send "none" if the key must not exist`;
+
 /** The principal of a request: a session, an owner name or neither (rule L1). */
 export const identity = { owner: Owner.optional(), session: SessionId.optional() };
 

@@ -2,7 +2,7 @@
 import { z } from "zod";
 import { limits } from "../../core/kernel/limits.ts";
 import { utf8Length } from "../../core/kernel/utf8.ts";
-import { duration, integer, Name, Switch, text } from "../names.ts";
+import { duration, integer, Name, NULL_VERSION_ERROR, Switch, text } from "../names.ts";
 import { numberedErrors, readErrors } from "../queues/fields.ts";
 
 export const StoreName = Name;
@@ -17,9 +17,9 @@ export const KeyPart = z
   .refine((part) => part.isWellFormed() && utf8Length(part) <= limits.maxStoreKeyBytes, { error: boundError })
   .meta({ maxLength: limits.maxStoreKeyBytes });
 
-function versionNumber(pattern: RegExp, error: string) {
+function versionNumber(pattern: RegExp, error: string, nullError: string = error) {
   return z
-    .string({ error })
+    .string({ error: ({ input }) => (input === null ? nullError : error) })
     .regex(pattern, { error })
     .transform((version, context) => {
       const number = version === "none" ? 0 : Number(version);
@@ -29,8 +29,12 @@ function versionNumber(pattern: RegExp, error: string) {
     });
 }
 
-/** Yields 0 for `none`. */
-export const Version = versionNumber(/^(none|[1-9]\d{0,15})$/, `must be a key's version, as a string, or "none"`);
+/** Yields 0 for `none`. A `null` is most likely the version of a missing entry, so it must not drop the condition. */
+export const Version = versionNumber(
+  /^(none|[1-9]\d{0,15})$/,
+  `must be a key's version, as a string, or "none"`,
+  NULL_VERSION_ERROR,
+);
 export const Position = versionNumber(/^\d{1,16}$/, "must be the `next` of an earlier reply, as a string");
 
 export const KeyTtl = duration(1, limits.maxStoreTtlMs);

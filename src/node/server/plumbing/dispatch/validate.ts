@@ -1,5 +1,6 @@
 import { z } from "zod";
 import { ApiError } from "../../../../api/errors.ts";
+import { NULL_VERSION_ERROR } from "../../../../api/names.ts";
 import { isObject } from "../../../../api/text/json.ts";
 
 /** Unvalidated fields: strings from a path or a query, and values from JSON. */
@@ -42,7 +43,9 @@ function compiled<Schema extends z.ZodType>(schema: Schema): Schema {
 function parseInput<Schema extends z.ZodType>(schema: Schema, input: unknown): z.ZodSafeParseResult<z.output<Schema>> {
   const result = compiled(schema).safeParse(input);
   if (result.success) return result;
-  const nulls = result.error.issues.filter(({ path }) => removeNull(input, path));
+  const nulls = result.error.issues.filter(
+    ({ path, message }) => message !== NULL_VERSION_ERROR && removeNull(input, path),
+  );
   return nulls.length === 0 ? result : schema.safeParse(input);
 }
 

@@ -60,7 +60,7 @@ export function sessionStore(cluster: Cluster, given: SessionStoreOptions): Midd
     if (c.get("session") !== undefined)
       throw new MufakatError("bad_request", "sessionStore() must come before useSession().");
     const before = new Headers(c.newResponse(null).headers);
-    const storage = new RequestStorage(store, ttlMs, timeoutMs);
+    const storage = new RequestStorage(store, ttlMs, timeoutMs, () => isDeleted(c));
     c.set("sessionStorage", storage);
     await next();
     const saved = storage.save(isDeletedUnread(c, storage) ? (c.get("session") as Session) : undefined);
@@ -80,10 +80,14 @@ export function sessionStore(cluster: Cluster, given: SessionStoreOptions): Midd
 
 /**
  * If a route calls `session.delete()` without `get()`, version 0.2.1 of the library only clears the cookie, and a copy
- * of that cookie would stay valid. It shows this state only by the error of `id`, which a test checks.
+ * of that cookie would stay valid.
  */
 function isDeletedUnread(c: Context, storage: RequestStorage): boolean {
-  if (storage.hasRead || !c.res.headers.has("set-cookie")) return false;
+  return !storage.hasRead && c.res.headers.has("set-cookie") && isDeleted(c);
+}
+
+/** Whether the route has called `session.delete()`. The library shows that only by the error of `id`, which a test checks. */
+function isDeleted(c: Context): boolean {
   try {
     void (c.get("session") as Session | undefined)?.id;
     return false;
@@ -104,10 +108,14 @@ class RequestStorage {
     private readonly store: Store<StoredSession>,
     private readonly ttlMs: number,
     private readonly timeoutMs: number,
+    private readonly isDeleted: () => boolean,
   ) {}
 
   async get(id: string): Promise<unknown> {
     this.hasRead = true;
+    // A `get()` or `update()` after `delete()` makes the library forget the deletion, and go on with the old id and data.
+    if (this.isDeleted()) this.delete(id);
+    if (this.deleted.has(id)) return null;
     const session = await this.store.get(id, { timeoutMs: this.timeoutMs });
     if (session !== undefined && systemClock.wallMs() < session.expiresAtMs) {
       this.found.add(id);
@@ -131,8 +139,7 @@ class RequestStorage {
     const { store, ttlMs, timeoutMs, found, deleted } = this;
     await unread?.get();
     // After `get()` with an expired cookie, the library deletes a new id, and the old one could still be refreshed.
-    const isEnding = unread !== undefined || deleted.size > 0;
-    for (const id of isEnding ? deleted.union(found) : []) {
+    for (const id of deleted.size > 0 ? deleted.union(found) : []) {
       const existed = await store.delete(id, { timeoutMs });
       this.hasEnded ||= found.has(id) && !existed;
     }

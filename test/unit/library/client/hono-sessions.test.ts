@@ -31,6 +31,14 @@ function site(client: Cluster = cluster, cookieSeconds = 86_400) {
     .get("/me", async (c) => c.json(await c.var.session.get()))
     .get("/logout", async (c) => (await c.var.session.get(), c.var.session.delete(), c.text("")))
     .get("/logout-unread", (c) => (c.var.session.delete(), c.text("")))
+    .get("/logout-and-read", async (c) => (c.var.session.delete(), c.json(await c.var.session.get())))
+    .get("/logout-with-notice", async (c) => {
+      await c.var.session.get();
+      c.var.session.delete();
+      await c.var.session.update((data) => ({ ...data, notice: "bye" }));
+      return c.text("");
+    })
+    .get("/switch", async (c) => (c.var.session.delete(), await c.var.session.update({ user: "budi" }), c.text("")))
     .get("/slow/:when", async (c) => {
       const data = await c.var.session.get(async (expired) => expired);
       const update = () => c.var.session.update({ ...data, cart: 1 });
@@ -69,6 +77,17 @@ test.each(["/logout", "/logout-unread"])("a copy of the cookie is useless after 
   const cookie = await login();
   expect(cookieOf(await site()(path, cookie))).toBe("sid=");
   expect(await dataOf(cookie)).toBeNull();
+});
+
+test.each([
+  ["/logout-and-read", null],
+  ["/logout-with-notice", { notice: "bye" }],
+  ["/switch", { user: "budi" }],
+])("%s ends the old session, although it uses the session after deleting it", async (path, data) => {
+  const old = await login();
+  const reply = await site()(path, old);
+  expect(await dataOf(old)).toBeNull();
+  expect(await dataOf(cookieOf(reply))).toEqual(data);
 });
 
 test("deleting a session's key logs its user out", async () => {

@@ -267,7 +267,18 @@ describe("export", () => {
   });
 
   test("and import work for an empty store", async () => {
-    expect((await run("import COPY", input((await run("export S")).stdout))).code).toBe(0);
+    expect((await run("import COPY", input((await run("export S --allow-empty")).stdout))).code).toBe(0);
+  });
+
+  test.each(["export S", "drop S", "drop S --json"])("or drop of a missing store fails: %s", async (line) => {
+    const { code, stdout, stderr } = await run(line);
+    expect(code).toBe(1);
+    expect(stdout + stderr).toContain("found no store");
+  });
+
+  test("can be imported under a similar name without a warning", async () => {
+    await set("k", 1);
+    expect((await run(["import", `${store}s`], input((await run("export S")).stdout))).stderr).toBe("");
   });
 
   test("keeps to its prefix", async () => {

@@ -9,10 +9,11 @@ import { CliError } from "../../support/cli-error.ts";
 import { clientCommand, type ClientContext } from "../../support/definition/client-command.ts";
 import type { FlagValues } from "../../support/definition/command.ts";
 import { switchFlag } from "../../support/definition/flags.ts";
+import { validName } from "../../support/definition/names.ts";
 import { openOutputStream, type OutputStream } from "../../support/streams/output-stream.ts";
 import { plain, progressBar, withoutControls } from "../../support/streams/output.ts";
 import { endLine, headLine, keyLine } from "./export-file.ts";
-import { checkStoreName, prefixFlag, storeParameter } from "./names.ts";
+import { prefixFlag, requireStore, storeParameter } from "./names.ts";
 import { Spool } from "./spool.ts";
 import { interruptibly } from "./transfer.ts";
 
@@ -20,7 +21,11 @@ import { interruptibly } from "./transfer.ts";
 const ATTEMPTS = 3;
 const CHUNK_BYTES = 1024 * 1024;
 
-const exportFlags = { prefix: prefixFlag, force: switchFlag("Overwrite an existing file") };
+const exportFlags = {
+  prefix: prefixFlag,
+  force: switchFlag("Overwrite an existing file"),
+  allowEmpty: switchFlag("Export the store even if it is empty or does not exist"),
+};
 
 type ExportContext = ClientContext<FlagValues<typeof exportFlags>>;
 type Write = (text: string) => void | Promise<void>;
@@ -40,11 +45,12 @@ export const exportCommand = clientCommand({
   ],
   json: "{store, file, keys, position}, only with FILE",
   exitCodes:
-    "0 exported, 1 refused, interrupted or the pipe was closed, 69 cluster unavailable, 78 the file exists or cannot be written",
+    "0 exported, 1 no such store, refused, interrupted or the pipe was closed, 69 cluster unavailable, 78 the file exists or cannot be written",
   args: [storeParameter, { brief: "File to write (default: standard output)", placeholder: "FILE", optional: true }],
   flags: exportFlags,
   async run(context, store, file = STANDARD_STREAM) {
-    await checkStoreName(context, store);
+    if (context.flags.allowEmpty) validName("store", store);
+    else await requireStore(context, store, " If you mean an empty store, add --allow-empty.");
     try {
       using stream = openOutputStream(context, file);
       const exported = await (stream === undefined

@@ -8,10 +8,11 @@ import { isApiCode, once } from "../../support/cluster/cluster-client.ts";
 import { clientCommand, type ClientContext } from "../../support/definition/client-command.ts";
 import type { FlagValues } from "../../support/definition/command.ts";
 import { switchFlag } from "../../support/definition/flags.ts";
+import { validName } from "../../support/definition/names.ts";
 import { readChunks } from "../../support/streams/input.ts";
 import { plain, progressBar } from "../../support/streams/output.ts";
 import { badLine, readEntries } from "./export-file.ts";
-import { checkStoreName, prefixFlag, storeParameter } from "./names.ts";
+import { prefixFlag, storeParameter } from "./names.ts";
 import { Spool, type SpooledEntry } from "./spool.ts";
 import { interruptibly } from "./transfer.ts";
 
@@ -48,7 +49,7 @@ export const importCommand = clientCommand({
   async run(context, store, file = STANDARD_STREAM) {
     const { overwrite, skipExisting, dryRun } = context.flags;
     if (overwrite && skipExisting) throw new CliError("usage", "--overwrite and --skip-existing exclude each other.");
-    await checkStoreName(context, store, "new");
+    validName("store", store);
     const { imported, unchanged, skipped } = await Spool.with((spool) => new Import(context, store, spool).run(file));
     const notes = [
       unchanged > 0 ? `; ${unchanged} had their value already` : "",

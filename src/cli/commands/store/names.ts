@@ -1,7 +1,9 @@
 /** The names of stores and keys on the command line. */
 import { Key, KeyPart } from "../../../api/stores/fields.ts";
 import { mistypedName } from "../../../api/text/spelling.ts";
+import type { CallOptions } from "../../../library/client/caller.ts";
 import type { Output } from "../../../library/client/operations.ts";
+import { CliError } from "../../support/cli-error.ts";
 import { check, nameText, SEARCHED_NAMES } from "../../support/cluster/unknown-queues.ts";
 import type { ClientContext } from "../../support/definition/client-command.ts";
 import { fieldParser, optionalFlag } from "../../support/definition/flags.ts";
@@ -13,7 +15,7 @@ export const keyParameter = { brief: "The key", placeholder: "KEY", parse: field
 export const prefixFlag = optionalFlag("Only keys with this prefix", "PREFIX", fieldParser("--prefix", KeyPart));
 
 /** A store exists while it holds anything. */
-export function exists({ keys, dedupe_ids: ids, effects }: Output<"stores.stats">): boolean {
+function exists({ keys, dedupe_ids: ids, effects }: Output<"stores.stats">): boolean {
   return keys + ids + effects > 0;
 }
 
@@ -34,11 +36,37 @@ export async function checkStoreName(
   const others = await check(async (options) => {
     // Usually the store exists. Its statistics show that and need one shard, whereas a listing needs all shards.
     if (exists(await context.call("stores.stats", { store }, options))) return undefined;
-    const { stores } = await context.call("stores.names", { limit: SEARCHED_NAMES }, options);
-    return stores.map((each) => each.store);
+    return storeNames(context, options);
   });
   if (others === undefined || others.includes(store)) return;
   const meant = mistypedName(store, others);
   if (meant === undefined && expects === "new") return;
-  context.warn(`found no store ${nameText(store, meant)}; "mufakat store ls" lists the stores.`);
+  context.warn(missingText(store, meant));
+}
+
+/**
+ * For a command that would seem to work on a mistyped name.
+ *
+ * @param remedy follows the error's message
+ * @throws {CliError} if the name is invalid, or the store does not exist
+ */
+export async function requireStore(
+  context: ClientContext,
+  store: string,
+  remedy = "",
+): Promise<Output<"stores.stats">> {
+  validName("store", store);
+  const statistics = await context.call("stores.stats", { store });
+  if (exists(statistics)) return statistics;
+  const others = await check((options) => storeNames(context, options));
+  throw new CliError("not_found", missingText(store, mistypedName(store, others ?? [])) + remedy);
+}
+
+async function storeNames(context: ClientContext, options: CallOptions): Promise<string[]> {
+  const { stores } = await context.call("stores.names", { limit: SEARCHED_NAMES }, options);
+  return stores.map((each) => each.store);
+}
+
+function missingText(store: string, meant: string | undefined): string {
+  return `found no store ${nameText(store, meant)}; "mufakat store ls" lists the stores.`;
 }

@@ -9,7 +9,7 @@ import { fieldFlag, switchFlag } from "../../support/definition/flags.ts";
 import { agrees } from "../../support/streams/input.ts";
 import { plain, shortDuration, tableText } from "../../support/streams/output.ts";
 import { columns } from "../queue/inspect.ts";
-import { checkStoreName, exists, storeParameter } from "./names.ts";
+import { checkStoreName, requireStore, storeParameter } from "./names.ts";
 
 const PAGE = 1_000;
 const FIGURES = "store, keys, dedupe_ids, bytes, effects, blocked_effects";
@@ -63,12 +63,10 @@ export const dropCommand = clientCommand({
   args: [storeParameter],
   flags: { yes: switchFlag("Delete without asking") },
   async run(context, store) {
-    await checkStoreName(context, store);
-    if (context.isInteractive && !context.flags.yes && !context.json) {
-      const statistics = await context.call("stores.stats", { store });
-      if (exists(statistics) && !(await agrees(context, plain`Delete ${store} with ${statistics.keys} keys?`))) {
-        throw new CliError("cancelled", "The store is not deleted.");
-      }
+    const { keys } = await requireStore(context, store);
+    const asks = context.isInteractive && !context.flags.yes && !context.json;
+    if (asks && !(await agrees(context, plain`Delete ${store} with ${keys} keys?`))) {
+      throw new CliError("cancelled", "The store is not deleted.");
     }
     const result = await context.call("stores.drop", { store }, once());
     context.print(result, plain`deleted ${store} with ${result.keys} keys\n`);

@@ -28,7 +28,7 @@ export interface ClaimSettings {
   readonly store: Store;
   readonly ttlMs: number;
   readonly leaseMs: number;
-  readonly timeoutMs: number;
+  readonly timeoutMs: number | undefined;
 }
 
 const RENEWALS_PER_LEASE = 3;
@@ -38,11 +38,15 @@ const leaseOf = (id: string): string => `${id}:lease`;
 const isMismatch = (error: unknown): boolean => error instanceof MufakatError && error.code === "version_mismatch";
 const isTemporary = (error: unknown): error is MufakatError => error instanceof MufakatError && error.retryable;
 
-/** @returns the right to run the route, the first response, or why the request gets neither */
+/**
+ * @param onRelease gets the work that goes on in the background after a claim with an unknown outcome
+ * @returns the right to run the route, the first response, or why the request gets neither
+ */
 export async function claimKey(
   settings: ClaimSettings,
   id: string,
   fingerprint: string,
+  onRelease: (released: Promise<void>) => void,
 ): Promise<Claim | KeptResponse | "running" | "reused"> {
   const { store, ttlMs, leaseMs, timeoutMs } = settings;
   const [entry, lease] = await store.readMany([id, leaseOf(id)], { timeoutMs });
@@ -50,17 +54,54 @@ export async function claimKey(
   if (record !== undefined && record.fingerprint !== fingerprint) return "reused";
   if (record?.response !== undefined) return record.response;
   if (lease !== undefined) return "running";
+  const attempt = { id, fingerprint, owner: crypto.randomUUID(), priorVersion: entry?.version ?? "none" };
   try {
     const { version } = await store
       .transaction()
       // A short `ttlMs` must not end the record while the route runs. Its expiry ends the renewals of a route that hangs.
-      .set(id, { fingerprint }, { ttlMs: Math.max(ttlMs, limits.maxTtlMs), ifVersion: entry?.version ?? "none" })
-      .set(leaseOf(id), true, { ttlMs: leaseMs, ifVersion: "none" })
+      .set(id, { fingerprint }, { ttlMs: Math.max(ttlMs, limits.maxTtlMs), ifVersion: attempt.priorVersion })
+      .set(leaseOf(id), attempt.owner, { ttlMs: leaseMs, ifVersion: "none" })
       .commit({ timeoutMs });
     return new Claim(settings, id, fingerprint, version);
   } catch (error) {
     if (isMismatch(error)) return "running";
+    if (error instanceof MufakatError && error.outcome === "unknown") onRelease(release(settings, attempt));
     throw error;
+  }
+}
+
+interface ClaimAttempt {
+  readonly id: string;
+  readonly fingerprint: string;
+  /** The lease's first value, which tells it from another request's. */
+  readonly owner: string;
+  /** The record's version before the claim. */
+  readonly priorVersion: string;
+}
+
+/**
+ * Gives up a claim that may have committed, so that retries need not wait for its lease to expire. If it has not, the
+ * record's new version keeps it from committing later. It keeps trying during an outage, and never rejects.
+ */
+async function release({ store, ttlMs, timeoutMs }: ClaimSettings, attempt: ClaimAttempt): Promise<void> {
+  const { id, fingerprint, owner, priorVersion } = attempt;
+  const deadlineMs = systemClock.monotonicMs() + limits.maxRecordingMs;
+  while (systemClock.monotonicMs() < deadlineMs) {
+    try {
+      const [entry, lease] = await store.readMany([id, leaseOf(id)], { timeoutMs });
+      const version = entry?.version ?? "none";
+      if (lease === undefined ? version !== priorVersion : lease.value !== owner) return;
+      await store
+        .transaction()
+        .set(id, { fingerprint }, { ttlMs, ifVersion: version })
+        .delete(leaseOf(id), { ifVersion: lease?.version ?? "none" })
+        .commit({ timeoutMs });
+      return;
+    } catch (error) {
+      if (isMismatch(error)) continue;
+      if (!isTemporary(error)) return;
+      await sleep(systemClock, RETRY_MS);
+    }
   }
 }
 
@@ -82,8 +123,9 @@ export class Claim {
    * Stores the response, and keeps trying during an outage. It never rejects.
    *
    * @param response undefined lets the next request run the route again
+   * @param onOutage is called after each attempt that has timed out
    */
-  async finish(response: KeptResponse | undefined): Promise<void> {
+  async finish(response: KeptResponse | undefined, onOutage: () => void): Promise<void> {
     const deadlineMs = systemClock.monotonicMs() + limits.maxRecordingMs;
     for (let isFirst = true; ; isFirst = false) {
       try {
@@ -92,6 +134,7 @@ export class Claim {
       } catch (error) {
         if (isTemporary(error) && systemClock.monotonicMs() < deadlineMs) {
           warnOfOutage("idempotent() cannot store a response yet", error);
+          onOutage();
           await sleep(systemClock, RETRY_MS);
         } else if (!isMismatch(error) && response?.content !== undefined) {
           // The store may be full, or the headers too large. The status alone is enough to prevent a second run.

@@ -27,7 +27,7 @@ export interface IdempotentOptions {
   readonly leaseMs?: number | undefined;
   /** The largest request body. It is held in memory to be compared. Defaults to 16 MiB. */
   readonly maxBodyBytes?: number | undefined;
-  /** How long a request waits for each call to the cluster. Defaults to 5,000. */
+  /** How long a request waits for each call to the cluster. Defaults to the client's `timeoutMs`. */
   readonly timeoutMs?: number | undefined;
 }
 
@@ -41,7 +41,7 @@ const known: OptionReaders<IdempotentOptions> = {
   timeoutMs: readNumber,
 };
 
-const DEFAULTS = { ttlMs: 86_400_000, leaseMs: 30_000, maxBodyBytes: 16 * 1024 * 1024, timeoutMs: 5_000 };
+const DEFAULTS = { ttlMs: 86_400_000, leaseMs: 30_000, maxBodyBytes: 16 * 1024 * 1024 };
 const SAFE_METHODS = ["GET", "HEAD", "OPTIONS", "TRACE", "QUERY"];
 /** A String of RFC 8941, which the IETF draft asks for. Most clients send the key without quotes. */
 const QUOTED_KEY = /^"([ !#-[\]-~]|\\["\\])*"$/;
@@ -69,7 +69,7 @@ export function idempotent(
 ): MiddlewareHandler<{ Variables: { idempotencyKey: string | undefined } }> {
   readObject(cluster, "The cluster");
   const options = readOptions("idempotent", given, known);
-  const { caller, required = false, store = "idempotency" } = options;
+  const { caller, required = false, store = "idempotency", timeoutMs } = options;
   if (caller === undefined) {
     const message = "idempotent() needs `caller`, which returns the user's id. It keeps the users' responses apart.";
     throw new MufakatError("bad_request", message);
@@ -81,7 +81,7 @@ export function idempotent(
     store: cluster.store(store),
     ttlMs: option("ttlMs", MIN_TTL_MS, limits.maxStoreTtlMs),
     leaseMs: option("leaseMs", MIN_TTL_MS, limits.maxTtlMs),
-    timeoutMs: option("timeoutMs", 1, limits.maxRetryMs),
+    timeoutMs: timeoutMs === undefined ? undefined : inRange("timeoutMs", timeoutMs, 1, limits.maxRetryMs),
   };
   return async (c, next) => {
     const header = c.req.header("Idempotency-Key");
@@ -126,7 +126,7 @@ async function serve(
 ): Promise<Response | undefined> {
   let found: Awaited<ReturnType<typeof claimKey>>;
   try {
-    found = await claimKey(settings, id, fingerprint);
+    found = await claimKey(settings, id, fingerprint, (released) => outlastVisitor(c, released));
   } catch (error) {
     if (!(error instanceof MufakatError) || !(error.retryable || /^(closed|limit)$/.test(error.code))) throw error;
     // The error's message may name nodes, so the visitor does not get it.
@@ -137,11 +137,11 @@ async function serve(
   if (found === "running") return refuse(c, 409, "key_in_use", "A request with this Idempotency-Key is still running.");
   if (found === "reused") return refuse(c, 422, "key_reused", "This Idempotency-Key belongs to a different request.");
   if (!(found instanceof Claim)) return replay(c, found);
-  await runRoute(c, next, found, settings.timeoutMs);
+  await runRoute(c, next, found);
   return undefined;
 }
 
-async function runRoute(c: Context, next: Next, claim: Claim, timeoutMs: number): Promise<void> {
+async function runRoute(c: Context, next: Next, claim: Claim): Promise<void> {
   // Headers from earlier middleware, such as those of CORS, are set again for each retry.
   const before = new Headers(c.newResponse(null).headers);
   let hasResponse = false;
@@ -151,11 +151,12 @@ async function runRoute(c: Context, next: Next, claim: Claim, timeoutMs: number)
   } finally {
     // Without a response the visitor gets a 500, but the route may have done its work.
     const recorded = hasResponse ? record(c.res, before) : Promise.resolve({ status: 500 });
-    const finished = recorded.then((response) => claim.finish(response));
+    const outage = Promise.withResolvers<void>();
+    const finished = recorded.then((response) => claim.finish(response, outage.resolve));
     outlastVisitor(c, finished);
     // A platform may freeze the process once the response has ended. But the route has run, so an outage must not
     // withhold its response.
-    const stored = async (): Promise<void> => void (await settles(systemClock, finished, timeoutMs));
+    const stored = (): Promise<void> => Promise.race([finished, outage.promise]);
     if (await settles(systemClock, recorded, COMPLETE_BODY_MS)) await stored();
     else c.res = new Response(c.res.body?.pipeThrough(new TransformStream({ flush: stored })), c.res);
   }

@@ -20,7 +20,7 @@ export interface SessionStoreOptions {
   readonly ttlMs: number;
   /** The store whose keys are the session ids. Defaults to "sessions". */
   readonly store?: string | undefined;
-  /** How long a request waits for each call to the cluster. Defaults to 5,000. */
+  /** How long a request waits for each call to the cluster. Defaults to the client's `timeoutMs`. */
   readonly timeoutMs?: number | undefined;
 }
 
@@ -38,7 +38,6 @@ interface Session {
 
 const known: OptionReaders<SessionStoreOptions> = { ttlMs: readNumber, store: readText, timeoutMs: readNumber };
 const MIN_SESSION_MS = 1_000;
-const DEFAULT_TIMEOUT_MS = 5_000;
 
 /**
  * Keeps the sessions of `@hono/session` in a store. Use it before `useSession`, in place of `useSessionStorage`.
@@ -54,7 +53,8 @@ export function sessionStore(cluster: Cluster, given: SessionStoreOptions): Midd
   const options = readOptions("sessionStore", given, known);
   const store = cluster.store<StoredSession>(options.store ?? "sessions");
   const ttlMs = inRange("ttlMs", options.ttlMs, MIN_SESSION_MS, limits.maxStoreTtlMs);
-  const timeoutMs = inRange("timeoutMs", options.timeoutMs ?? DEFAULT_TIMEOUT_MS, 1, limits.maxRetryMs);
+  const { timeoutMs } = options;
+  if (timeoutMs !== undefined) inRange("timeoutMs", timeoutMs, 1, limits.maxRetryMs);
   return async (c, next) => {
     // The library would silently keep the sessions in their cookies.
     if (c.get("session") !== undefined)
@@ -107,7 +107,7 @@ class RequestStorage {
   constructor(
     private readonly store: Store<StoredSession>,
     private readonly ttlMs: number,
-    private readonly timeoutMs: number,
+    private readonly timeoutMs: number | undefined,
     private readonly isDeleted: () => boolean,
   ) {}
 

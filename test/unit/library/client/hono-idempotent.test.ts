@@ -8,6 +8,7 @@ import { type Cluster, connect } from "../../../../src/library/client/index.ts";
 import { forgetWarnings } from "../../../../src/library/client/warnings.ts";
 import { libraryLimits } from "../../../../src/library/limits.ts";
 import { type MemoryCluster, memoryCluster } from "../../../../src/testing/index.ts";
+import { LossyMemory } from "../../../support/client/lossy-memory.ts";
 import { eventually } from "../../../support/eventually.ts";
 import { withOutage } from "../../../support/store-outage.ts";
 
@@ -379,6 +380,38 @@ describe("during an outage", () => {
     expect(reply.status).toBe(503);
     expect(await reply.text()).not.toContain("127.0.0.1");
     expect(runs).toBe(0);
+  });
+
+  test("a request waits as long as the client's other calls", async () => {
+    await using world = new LossyMemory();
+    world.once("stores.read", "held");
+    const reply = shop(created, { client: world.cluster })();
+    await eventually(() => world.sent.length > 0, { what: "the read", intervalMs: 1 });
+    await world.pass(6_000);
+    world.release();
+    expect((await reply).status).toBe(201);
+  });
+
+  test.each(["has", "has not"])("a retry runs the route if a claim that timed out %s committed", async (kind) => {
+    const { client, outage } = withOutage(cluster);
+    const late = Promise.withResolvers<() => Promise<unknown>>();
+    outage.nextCommit = async (commit) => late.resolve(kind === "has" ? (await commit(), async () => {}) : commit);
+    expect((await shop(created, { client })()).status).toBe(503);
+    await cluster.idle();
+    await (await late.promise)().catch(() => {});
+    expect((await shop()()).status).toBe(201);
+  });
+
+  test("a claim that timed out does not release another request's key", async () => {
+    const { client, outage } = withOutage(cluster);
+    const route = slowRoute();
+    let other: Promise<Response> | undefined;
+    outage.nextCommit = () => ((other = shop(route.handler)()), route.started);
+    await shop(created, { client })();
+    await cluster.idle();
+    expect((await shop()()).status).toBe(409);
+    route.end();
+    await other;
   });
 
   test("a route that has run delivers its response, which is stored afterwards", async () => {

@@ -5,6 +5,8 @@ import { Hono } from "hono";
 import { sessionStore, type SessionStoreOptions } from "../../../../src/library/client/hono.ts";
 import type { Cluster } from "../../../../src/library/client/index.ts";
 import { type MemoryCluster, memoryCluster } from "../../../../src/testing/index.ts";
+import { LossyMemory } from "../../../support/client/lossy-memory.ts";
+import { eventually } from "../../../support/eventually.ts";
 import { withOutage } from "../../../support/store-outage.ts";
 
 const HOUR = 3_600_000;
@@ -169,4 +171,14 @@ test("the wrong order of the middleware is refused", async () => {
 
 test("a session must have a TTL", () => {
   expect(() => sessionStore(cluster, {} as SessionStoreOptions)).toThrow("ttlMs");
+});
+
+test("a login waits as long as the client's other calls", async () => {
+  await using world = new LossyMemory();
+  world.once("stores.batch", "held");
+  const reply = site(world.cluster)("/login");
+  await eventually(() => world.sent.length > 0, { what: "the write", intervalMs: 1 });
+  await world.pass(6_000);
+  world.release();
+  expect((await reply).status).toBe(200);
 });

@@ -196,6 +196,38 @@ def test_an_exception_after_the_commit_is_logged_and_leaves_the_message_acked(
     assert "stays acked" in record.message
 
 
+def test_a_message_fails_if_its_transaction_is_never_committed(cluster, other, name, work, caplog):
+    store = (cluster if isinstance(cluster, mufakat.Cluster) else cluster._target).store(name)
+    other.request("PUT", f"/queue/{name}/settings", {"max_deliveries": 1})
+    work(cluster, lambda job: store.transaction().ack(job).increment("runs"))
+    other.queue(name).publish(1)
+    eventually(lambda: stats(other, name)["dead"] + stats(other, name)["acked"] == 1)
+    assert stats(other, name)["dead"] == 1
+    assert "commit()" in caplog.text
+
+
+def test_a_message_fails_if_its_commit_is_not_awaited(cluster, other, name, work):
+    if isinstance(cluster, mufakat.Cluster):
+        pytest.skip("A blocking commit needs no await.")
+
+    async def handle(job):
+        # Closing the coroutine only avoids Python's warning.
+        cluster._target.store(name).transaction().ack(job).increment("runs").commit().close()
+
+    other.request("PUT", f"/queue/{name}/settings", {"max_deliveries": 1})
+    work(cluster, handle)
+    other.queue(name).publish(1)
+    eventually(lambda: stats(other, name)["dead"] + stats(other, name)["acked"] == 1)
+    assert stats(other, name)["dead"] == 1
+
+
+def test_a_message_is_acked_if_its_unused_transaction_has_only_the_ack(cluster, other, name, work):
+    store = (cluster if isinstance(cluster, mufakat.Cluster) else cluster._target).store(name)
+    work(cluster, lambda job: store.transaction().ack(job))
+    other.queue(name).publish(1)
+    eventually(lambda: stats(other, name)["acked"] == 1)
+
+
 def test_a_time_limit_after_the_commit_leaves_the_message_acked(cluster, other, name, work, caplog, stack):
     may_end = threading.Event()
     work(cluster, committing(cluster, name, count, lambda _: may_end.wait(DEADLINE)), handler_timeout=2)

@@ -35,6 +35,8 @@ class Delivery(Attempt):
         super().__init__(keeper, title, message["visibility_ms"] / 1000, message["ack_token"])
         self.lane = f"queue {queue}"
         self.message = message
+        self.uncommitted: set[object] = set()
+        """The transactions with this message's ack and other operations, until their `commit` has ended."""
         self._serializer = serializer
 
     async def renew(self, waiter: Waiter) -> None:
@@ -48,6 +50,11 @@ class Delivery(Attempt):
 
     async def run(self, waiter: Waiter, handler: Handler) -> Ending:
         await waiter.invoke(handler, Job(self, self._serializer.to_value(self.message["data"])))
+        if self.uncommitted and not self.is_acked:
+            raise bad_request(
+                "The handler has put its message into a transaction, but returned without its commit(). "
+                "Call it, and under asyncio await it."
+            )
         return Ending(ACK, {"ack_token": self.token})
 
     def failure(self, error: BaseException) -> Ending:

@@ -120,13 +120,18 @@ class Transaction[T = Any]:
             fields["ack_token"] = delivery._delivery.token if isinstance(delivery, Job) else delivery
         if isinstance(delivery, Job):
             self._jobs.append(delivery)
+            self._note_work()
         return self
 
     async def commit(self) -> Committed:
         """Applies all operations once, however often the client has to retry, or none. It can be called only once."""
         self._check_unsent()
         self._is_sent = True
-        reply = await self._access.call(COMMIT, {"operations": self._operations, **self._dedupe})
+        try:
+            reply = await self._access.call(COMMIT, {"operations": self._operations, **self._dedupe})
+        finally:
+            for job in self._jobs:
+                job._delivery.uncommitted.discard(self)
         is_duplicate = reply["duplicate"]
         for job in self._jobs:
             # A duplicate also succeeds if its delivery has ended, and then acks nothing.
@@ -150,6 +155,13 @@ class Transaction[T = Any]:
         except MufakatError as error:
             message, details = f"Operation {index}: {error.message}", {**error.details, "index": index}
             raise copy_error(error, message=message, details=details) from error.__cause__
+        self._note_work()
+
+    def _note_work(self) -> None:
+        """A worker must not ack a message whose work is uncommitted. A transaction with only acks may be dropped."""
+        if self._jobs and any(operation["op"] != "ack" for operation in self._operations):
+            for job in self._jobs:
+                job._delivery.uncommitted.add(self)
 
     def _check_unsent(self) -> None:
         """A second commit would have a new request id, and so repeat the increments and the effects."""

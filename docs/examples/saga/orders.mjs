@@ -18,12 +18,15 @@ export function orderSaga(cluster, requestPayment) {
   /** Throws `out_of_range` and changes nothing if the item is sold out. Repeating the call does no harm. */
   async function place({ id, item }) {
     const tx = store
-      .transaction({ dedupeId: id })
+      .transaction()
       .set(`order:${id}`, { id, item, state: "waiting" }, { ifVersion: "none" })
       .increment(`stock:${item}`, -1, { min: 0 });
     send(tx, id, "start");
     send(tx, id, "timeout", THREE_DAYS);
-    await tx.commit();
+    await tx.commit().catch((error) => {
+      // The order exists already. Unlike a `dedupeId`, its key never expires.
+      if (error.code !== "version_mismatch") throw error;
+    });
   }
 
   /** Call it from the payment provider's webhook. */

@@ -60,3 +60,10 @@ test("a sold-out item is refused, but a repeated order is not", async (t) => {
   await assert.rejects(saga.place({ id: "8", item: "tea" }), { code: "out_of_range" });
   await assert.doesNotReject(saga.place({ id: "7", item: "tea" }));
 });
+
+test("an order that is repeated days later changes nothing", async (t) => {
+  const { cluster, saga, stock } = await shopWithOrder(t);
+  await cluster.advance(THREE_DAYS + 60_000);
+  await saga.place({ id: "7", item: "tea" });
+  assert.equal(await stock(), 1);
+});

@@ -43,7 +43,11 @@ export class RunningHandlers {
     const openStore = client.store.bind(client);
     client.store = <Value>(...args: [name: string]): Store<Value> => {
       const store = openStore<Value>(...args);
-      return { ...store, listen: async (handler, options) => store.listen(this.track(store.name, handler), options) };
+      return {
+        ...store,
+        listen: async (first, options) =>
+          store.listen(typeof first === "function" ? this.track(store.name, first) : first, options),
+      };
     };
     return client;
   }

@@ -15,6 +15,7 @@ import {
   incrementOptions,
   type Operation,
   readKey,
+  readWriteOptions,
   setOperation,
   setOptions,
   type StoreDeleteOptions,
@@ -144,8 +145,8 @@ export interface Store<Value = unknown> {
 
   /**
    * Replaces a key's value with what a function makes of it, atomically, and returns the new value. The function must
-   * be synchronous, and may run more than once. If it returns undefined, nothing changes. The key keeps its TTL unless
-   * `ttlMs` is given, where `Infinity` removes it.
+   * be synchronous, and may run more than once. If it returns undefined and leaves its argument alone, nothing changes.
+   * The key keeps its TTL unless `ttlMs` is given, where `Infinity` removes it.
    *
    * @example
    * ```ts
@@ -172,6 +173,7 @@ export interface Store<Value = unknown> {
   /**
    * Keeps a live copy of the keys with a prefix, and resolves once it is complete. The handler then gets the current
    * entries, and after that each transaction's changes, one call at a time. After a gap it gets the net changes.
+   * Without a handler, the options come first.
    *
    * @example
    * ```ts
@@ -180,7 +182,10 @@ export interface Store<Value = unknown> {
    * await flags.close();
    * ```
    */
-  listen(handler: ChangeHandler<Value>, options?: StoreListenOptions): Promise<StoreListener<Value>>;
+  listen(
+    handler?: ChangeHandler<Value> | StoreListenOptions,
+    options?: StoreListenOptions,
+  ): Promise<StoreListener<Value>>;
 
   /**
    * Starts a transaction of up to 128 operations: checks, writes, messages, events, jobs and acks.
@@ -306,7 +311,10 @@ function readMethods<Value>({ caller, reader, changes }: Shared, store: () => st
         yield* list<Value>(caller, store(), read());
       })();
     },
-    async listen(handler, given) {
+    async listen(first, second) {
+      const hasHandler = typeof first === "function" || (first !== undefined && second !== undefined);
+      const handler = hasHandler ? (first as ChangeHandler<Value>) : () => {};
+      const given = hasHandler ? second : (second ?? (first as StoreListenOptions | undefined));
       readFunction(handler, "The handler");
       const { prefix, ...others } = readOptions("store.listen", given, listenOptions);
       return listen(caller, changes, { ...others, range: { store: store(), prefix }, handler });
@@ -331,19 +339,19 @@ function writeMethods<Value>({ caller, writer, updater }: Shared, store: () => s
   return {
     async set(givenKey, value, given) {
       const key = readKey(givenKey);
-      const own = readOptions("store.set", given, options.set);
+      const own = readWriteOptions("store.set", given, options.set);
       const [{ version }] = await write(key, setOperation(caller, key, value, own), own);
       return { version };
     },
     async delete(givenKey, given, next?: unknown) {
       const key = readKey(givenKey);
-      const own = readOptions("store.delete", given, options.delete, next);
+      const own = readWriteOptions("store.delete", given, options.delete, next);
       const [{ results }] = await write(key, deleteOperation(key, own), own);
       return results?.[0] === true;
     },
     async increment(givenKey, by, given) {
       const key = readKey(givenKey);
-      const own = readOptions("store.increment", given, options.increment);
+      const own = readWriteOptions("store.increment", given, options.increment);
       const [{ results }] = await write(key, incrementOperation(key, by, own), own);
       return results?.[0] as number;
     },
@@ -354,7 +362,15 @@ function writeMethods<Value>({ caller, writer, updater }: Shared, store: () => s
       const own = readOptions("store.update", given, options.update);
       return (await updater.update(store(), key, change as (value: unknown) => unknown, own)) as Value;
     },
-    transaction: (given) => new StoreTransaction(caller, writer, store, given),
+    transaction(given, next?: unknown) {
+      // Other errors wait for `commit`, which a caller who expects a callback to be run would never call.
+      if (typeof given === "function" || Array.isArray(given) || typeof next === "function") {
+        const message =
+          "store.transaction takes no function or list. Chain the operations on its result, and await commit().";
+        throw new MufakatError("bad_request", message);
+      }
+      return new StoreTransaction(caller, writer, store, given);
+    },
     async drop(given) {
       const request = readOptions("store.drop", given, requestOptions);
       return (await caller.closeAfter(caller.call("stores.drop", { store: store() }, request))).keys;

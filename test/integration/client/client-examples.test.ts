@@ -151,7 +151,7 @@ describe("the in-memory cluster", () => {
 
   test("passes the unit tests of the order saga", async () => {
     const lines = await linesOf(["node", "--test", "--test-reporter=tap"], join(EXAMPLES, "saga/orders.test.mjs"));
-    expect(lines).toContain("# pass 5");
+    expect(lines).toContain("# pass 6");
   });
 
   test.each(["Node", "Deno"] as const)(

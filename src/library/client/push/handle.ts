@@ -7,6 +7,7 @@ import { type FileContents, readFileText } from "../file-contents.ts";
 import { type OptionReaders, readOptions } from "../options.ts";
 import type { Job } from "../queue/delivery.ts";
 import { toHandlerFailure } from "../queue/failures.ts";
+import { forgottenCommit, pushedAcks, type TransactionalAck } from "../queue/transactional-ack.ts";
 import { readFunction, readHook, readObject } from "../values.ts";
 import { pushHeaders as names } from "./headers.ts";
 import { verifiedBody } from "./verify.ts";
@@ -96,12 +97,9 @@ export async function answerPush<Data>(
     stopTimer?.();
     delivery.abort(errorOf("delivery_lost", "may be delivered again: the node has disconnected"));
   });
-  const run = async (): Promise<Response> => {
-    const result = await handler((options.parse ?? JSON.parse)(raw) as Data, job);
-    return isErrorResponse(result) ? relayed(result) : new Response(null, { status: 204 });
-  };
+  const run = () => handler((options.parse ?? JSON.parse)(raw) as Data, job);
   try {
-    return await Promise.race([timedOut, run()]);
+    return await Promise.race([timedOut, responseOf(run, job, request)]);
   } catch (error) {
     // oxlint-disable-next-line no-console -- without `onError`, the error has no other place to go
     const log = (thrown: unknown): void => console.error("mufakat: push of queue %s:", job.queue, thrown);
@@ -114,6 +112,18 @@ export async function answerPush<Data>(
     stopTimer?.();
     stopListening();
   }
+}
+
+/** Runs the handler. A 204 acks the message, so it must neither overtake nor replace a transaction's commit. */
+async function responseOf(run: () => unknown, job: PushedJob, request: Request): Promise<Response> {
+  const ack: TransactionalAck = { isHandled: false };
+  pushedAcks.set(job, ack).set(request, ack);
+  const result = await run();
+  if (isErrorResponse(result)) return relayed(result);
+  await ack.commit;
+  const error = forgottenCommit(ack);
+  if (error !== undefined) throw error;
+  return new Response(null, { status: 204 });
 }
 
 /** @throws {MufakatError} which does not quote the secret */

@@ -1,6 +1,7 @@
 import type { Clock } from "../clock.ts";
 import type { MufakatError } from "../errors.ts";
 import type { Output } from "../operations.ts";
+import type { TransactionalAck } from "./transactional-ack.ts";
 
 /** One delivery of a message, as its handler sees it. */
 export interface Job {
@@ -45,7 +46,7 @@ const DRIFT = 0.98;
 const MARGIN_MS = 200;
 
 /** A message that a worker holds, from its arrival until the cluster confirms its ack or nack. */
-export class Delivery {
+export class Delivery implements TransactionalAck {
   state: "waiting" | "running" | "succeeded" | "failed" = "waiting";
   extension: "none" | "pending" | "confirmed" | "refused" = "none";
   /** Set once the message may have been delivered to another worker. It says why. */
@@ -64,12 +65,10 @@ export class Delivery {
   data: unknown;
   /** Set if the message fails on its own, independently of the rest of its batch. */
   failure: Thrown | undefined;
-  /** A store's transaction has acked the message, so the cluster removes it however the delivery ends (rule S3). */
   isHandled = false;
-  /** The commit of such a transaction, while it is under way. */
-  commit: Promise<unknown> | undefined;
-  /** The error of such a transaction that found the delivery ended. */
-  staleCommit: MufakatError | undefined;
+  commit: TransactionalAck["commit"];
+  staleCommit: TransactionalAck["staleCommit"];
+  transactions: TransactionalAck["transactions"];
   /** When its batch starts even if it is not full, on the monotonic clock. */
   batchDueMs = 0;
   readonly job: Job;

@@ -12,6 +12,7 @@ import { toHandlerFailure } from "./failures.ts";
 import { HeldDeliveries } from "./held-deliveries.ts";
 import { seconds } from "./messages.ts";
 import { backOffMs, STOP_ATTEMPT_MS, Subscription } from "./subscription.ts";
+import { forgottenCommit } from "./transactional-ack.ts";
 import type { StopOptions, Worker, WorkerHealth, WorkOptions } from "./worker-types.ts";
 
 export const workOptions: OptionReaders<WorkOptions> = {
@@ -268,6 +269,10 @@ export class QueueWorker<Data> implements Worker {
       for (const { commit } of deliveries) if (commit !== undefined) await commit;
     } catch (error) {
       return end({ error });
+    }
+    for (const delivery of deliveries) {
+      const error = forgottenCommit(delivery);
+      if (error !== undefined) delivery.failure ??= { error };
     }
     this.drain?.onSucceeded(caller.clock.monotonicMs() - startMs);
     end();

@@ -6,8 +6,9 @@ import { jobInput, type JobOptions, jobOptions } from "../job-queue/job-options.
 import { byteLength, type RawJson } from "../json.ts";
 import { type OptionReaders, readOptions, requestOptions } from "../options.ts";
 import type { Queue } from "../queue.ts";
-import { DeliveredJob, type Delivery } from "../queue/delivery.ts";
+import { DeliveredJob } from "../queue/delivery.ts";
 import { eventInput, messageInput, type MessageOptions, messageOptions, seconds } from "../queue/messages.ts";
+import { pushedAcks, type TransactionalAck } from "../queue/transactional-ack.ts";
 import type { Topic } from "../topic.ts";
 import { readNumber, readText } from "../values.ts";
 import {
@@ -18,6 +19,7 @@ import {
   type Operation,
   readKey,
   readVersion,
+  readWriteOptions,
   reworded,
   setOperation,
   setOptions,
@@ -164,14 +166,15 @@ const NO_KEY = "\ud800";
 
 export class StoreTransaction<Value> implements Transaction<Value> {
   private readonly operations: Operation[] = [];
-  /** The deliveries of this process's workers, by the index of their ack. */
-  private readonly deliveries = new Map<number, Delivery>();
+  /** The deliveries of this process's workers and webhooks, by the index of their ack. */
+  private readonly deliveries = new Map<number, TransactionalAck>();
   private dedupe: { readonly dedupeId?: string | undefined; readonly dedupeWindow?: number | undefined } = {};
   /** The size of the keys, values and data, which the node limits. */
   private dataBytes = 0;
   /** The first error. It is kept for `commit`, so that a caller who catches it cannot commit the other operations. */
   private invalid: { readonly error: unknown } | undefined;
   private state: "open" | "committing" | "committed" | "uncertain" | "repeatable" = "open";
+  private wasCommitCalled = false;
 
   constructor(
     private readonly caller: Caller,
@@ -190,23 +193,30 @@ export class StoreTransaction<Value> implements Transaction<Value> {
     }
   }
 
+  /** A handler may drop a transaction that has only acks, when it finds that there is nothing to do. */
+  get hasUnsentWork(): boolean {
+    return !this.wasCommitCalled && (this.invalid !== undefined || this.operations.some(({ op }) => op !== "ack"));
+  }
+
   check(key: string, version: string): this {
     return this.append(() => ({ op: "check", key: readKey(key), version: readVersion(version, "The version") }));
   }
 
   set(key: string, value: unknown, given?: StoreSetOptions): this {
     return this.append(() =>
-      setOperation(this.caller, readKey(key), value, readOptions("transaction.set", given, setOptions)),
+      setOperation(this.caller, readKey(key), value, readWriteOptions("transaction.set", given, setOptions)),
     );
   }
 
   delete(key: string, given?: StoreDeleteOptions): this {
-    return this.append(() => deleteOperation(readKey(key), readOptions("transaction.delete", given, deleteOptions)));
+    return this.append(() =>
+      deleteOperation(readKey(key), readWriteOptions("transaction.delete", given, deleteOptions)),
+    );
   }
 
   increment(key: string, by?: number, given?: StoreIncrementOptions): this {
     return this.append(() =>
-      incrementOperation(readKey(key), by, readOptions("transaction.increment", given, incrementOptions)),
+      incrementOperation(readKey(key), by, readWriteOptions("transaction.increment", given, incrementOptions)),
     );
   }
 
@@ -232,15 +242,17 @@ export class StoreTransaction<Value> implements Transaction<Value> {
   }
 
   ack(given: Acknowledgeable): this {
+    const delivery = DeliveredJob.deliveryOf(given) ?? pushedAcks.get(given as object);
+    if (delivery !== undefined) (delivery.transactions ??= []).push(this);
     return this.append(() => {
       const token = readAckToken(given);
-      const delivery = DeliveredJob.deliveryOf(given);
       if (delivery !== undefined) this.deliveries.set(this.operations.length, delivery);
       return { op: "ack", ack_token: token };
     });
   }
 
   commit(given?: RequestOptions): Promise<Committed> {
+    this.wasCommitCalled = true;
     const commit = this.send(given);
     if (this.deliveries.size === 0) return commit;
     for (const delivery of this.deliveries.values()) delivery.commit = commit;

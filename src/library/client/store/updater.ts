@@ -100,11 +100,15 @@ export class Updater implements Sender<Update> {
       try {
         // Each function gets a copy of its own, which it may change.
         const { change } = update;
-        const next = refusePromise(key, change(json && this.caller.parse(json)));
+        const copy = json && this.caller.parse(json);
+        const next = refusePromise(key, change(copy));
         if (next !== undefined) {
           json = valueJson(this.caller, key, next);
           ttlMs = update.ttlMs ?? ttlMs;
           isChanged = true;
+        } else if (json !== undefined && this.differs(copy, json)) {
+          const message = `The function that updates key ${describeValue(key)} has changed its argument, but returned undefined. Return the new value.`;
+          throw new MufakatError("bad_request", message);
         }
         outcomes.set(call, { json });
       } catch (error) {
@@ -114,6 +118,21 @@ export class Updater implements Sender<Update> {
     const ttl = { ttl: ttlSeconds(ttlMs), keep_ttl: ttlMs === undefined };
     const operation: Operation = { op: "set", key, value: json, ...ttl, if_version: version };
     return { outcomes, operation: isChanged ? operation : undefined };
+  }
+
+  /** Whether a copy of a value has been changed since it was parsed. */
+  private differs(copy: unknown, json: RawJson): boolean {
+    if (typeof copy !== "object" || copy === null) return false;
+    const textOf = (value: unknown): string | undefined => {
+      try {
+        return this.caller.stringify(value).text;
+      } catch {
+        return undefined;
+      }
+    };
+    const text = textOf(copy);
+    // Another client may have formatted the same value differently.
+    return text !== json.text && text !== textOf(this.caller.parse(json));
   }
 
   /**

@@ -78,7 +78,9 @@ async function send(cluster: Cluster, key: string, input: KeyCall): Promise<KeyA
     }
     case "set": {
       const ifVersion = input.if_version === 0 ? "none" : input.if_version?.toString();
-      return { version: Number((await store.set(key, input.value, { ifVersion })).version) };
+      return {
+        version: Number((await store.set(key, input.value, ifVersion === undefined ? {} : { ifVersion })).version),
+      };
     }
     case "increment":
       return { value: await store.increment(key, input.by) };

@@ -287,7 +287,7 @@ describe("update", () => {
     expect(await Promise.all(calls.map(failure))).toMatchObject([
       ["a"],
       thrown,
-      ["a"],
+      { code: "bad_request" },
       { code: "too_large" },
       ["a", "b"],
     ]);

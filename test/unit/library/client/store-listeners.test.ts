@@ -122,3 +122,13 @@ test("one client's listeners share their waiting request", async () => {
   await world.clock.settled();
   expect(world.sent.filter(({ input }) => input["wait"] !== undefined)).toHaveLength(1);
 });
+
+test("a listener needs no handler", async () => {
+  await using cluster = memoryCluster();
+  const store = cluster.store("s");
+  const [some, all] = [await store.listen({ prefix: "a" }), await store.listen()];
+  await store.transaction().set("a", 1).set("b", 2).commit();
+  await cluster.idle();
+  expect([...some.values.keys()]).toEqual(["a"]);
+  expect([...all.values.keys()]).toEqual(["a", "b"]);
+});

@@ -46,7 +46,7 @@ app.post("/hooks/order", pushed({ secret }, async (order, job) => {
 }));
 
 app.post("/hooks/report", pushed({ secret }, async () => {
-  console.log(`report: ${(await store.get("shipped")) ?? 0} orders so far`);
+  console.log("report:", (await store.get("shipped")) ?? 0, "orders so far");
 }));
 
 export default app;

@@ -336,7 +336,8 @@ const ofTopic: Rows<api.Topic> = {
   },
 };
 
-const ifVersion = optional(word("none"));
+const ifVersion = word("none");
+const storeValue = except(json, { NaN: REFUSED, Infinity: REFUSED, "-Infinity": REFUSED });
 const onStore = (
   call: (store: api.Store, key: never, options: never) => unknown,
   options: Row["options"] = {},
@@ -350,7 +351,7 @@ const ofStore: Rows<api.Store> = {
   read: onStore((store, key, options) => store.read(key, options)),
   readMany: onStore((store, key, options) => store.readMany([key], options)),
   set: {
-    takes: { a: name, b: name, c: json },
+    takes: { a: name, b: name, c: storeValue },
     options: { ...request, ttlMs: limit, ifVersion },
     call: (cluster, { a, b, c }, options) => ignoreResult(cluster.store(a).set(b, c, options)),
   },
@@ -363,12 +364,12 @@ const ofStore: Rows<api.Store> = {
     call: (cluster, { a }, options) => first(cluster.store(a).list(options)),
   },
   listen: {
-    takes: { a: name, b: handler },
+    takes: { a: name, b: listener },
     options: { ...request, prefix: optional(name), onError: listener },
     call: async (cluster, { a, b }, options) => (await cluster.store(a).listen(b, options)).close(),
   },
   transaction: {
-    takes: { a: name, b: name, c: json },
+    takes: { a: name, b: name, c: storeValue },
     options: { dedupeId: optional(name) },
     call: (cluster, { a, b, c }, options) => ignoreResult(cluster.store(a).transaction(options).set(b, c).commit()),
   },

@@ -23,7 +23,6 @@ const LONG_FOLDERS = ["test/integration/", "test/simulation/", "test/conformance
 /** Together these reach every subsystem. They must pass on a busy machine. */
 const QUICK_FILES = [
   "test/integration/client/client-cache-ledger.test.ts",
-  "test/integration/client/client-conformance.test.ts",
   "test/integration/locks/client-locks.test.ts",
   "test/integration/api/limits.test.ts",
   "test/integration/locks/multi-locks.test.ts",
@@ -37,6 +36,7 @@ const QUICK_FILES = [
 /** Too slow for `npm test`. Each must give the same result on a busy machine, and need no packages but those of the releases. */
 const GATE_FILES = [
   // Real processes: the executable, kills, recorded data and the examples.
+  "test/integration/client/client-conformance.test.ts",
   "test/integration/client/client-examples.test.ts",
   "test/integration/deploy/executable.test.ts",
   "test/integration/cluster/kills.test.ts",

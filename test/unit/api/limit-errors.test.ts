@@ -15,8 +15,15 @@ const used = new Set(
 describe("a limit error", () => {
   test("names the cause and the remedy for every limit", () => {
     expect(used.size).toBeGreaterThan(15);
-    // The first four have their own messages, and `maxGenerations` never fails a request.
-    const elsewhere = ["maxNodes", "maxJobBytes", "memoryBudget", "spareDescriptors", "maxGenerations"];
+    // The first five have their own messages, and `maxGenerations` never fails a request.
+    const elsewhere = [
+      "maxNodes",
+      "maxJobBytes",
+      "maxTransactionBytes",
+      "memoryBudget",
+      "spareDescriptors",
+      "maxGenerations",
+    ];
     const unexplained = [...used].filter((limit) => limitAdvice({ limit }) === undefined && !elsewhere.includes(limit));
     expect(unexplained).toEqual([]);
   });

@@ -38,7 +38,7 @@ test("every route but the health checks, the docs and the upgrade needs a token"
 test("a reader can use no route that changes anything", async () => {
   const reader = await node.token("reader");
   const changes = everyRoute().filter(
-    (line) => !/^(GET|OPTIONS) |\/(cache|cache-loan|jobs\/ask|search|errors)$/.test(line),
+    (line) => !/^(GET|OPTIONS) |\/(cache|cache-loan|jobs\/ask|search|errors|store\/1\/read)$/.test(line),
   );
   for (const line of [...changes, "GET /queue/q", "GET /cluster/backup", "GET /tokens"]) {
     const { body } = await node.ask(reader, line, line.startsWith("GET") ? undefined : { data: 1 });

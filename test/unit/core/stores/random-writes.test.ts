@@ -6,7 +6,7 @@ import { ShardMachine } from "../../../../src/core/shard/shard-machine.ts";
 import { variedSeeds } from "../../../support/seed.ts";
 import { listKeys, remove, set, StoreHarness } from "./store-harness.ts";
 
-const TINY = { ...limits, pageBytes: 1_024, keyBlockBytes: 64, maxStoreStep: 20 };
+const TINY = { ...limits, pageBytes: 1_024, keyBlockBytes: 160, maxStoreStep: 20 };
 /** Their UTF-8 order differs from JavaScript's, and the last two share a high surrogate. */
 const LETTERS = ["a", "b", "\0", "é", "\ud7ff", "\uffff", "\u{10ffff}", "😀", "😁"];
 const byUtf8 = (a: string, b: string) => Buffer.compare(Buffer.from(a), Buffer.from(b));

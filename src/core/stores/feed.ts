@@ -27,6 +27,7 @@ interface Run {
 }
 
 interface Chunk {
+  readonly firstVersion: number;
   /** Only appended to, so that the values which a read has returned stay valid. */
   readonly bytes: ByteWriter;
   readonly runs: Map<string, Run>;
@@ -46,7 +47,7 @@ export class ChangeFeed {
 
   /** Begins a transaction, whose changes follow through {@link add}. */
   begin(store: string, version: number): void {
-    const chunk = this.openChunk();
+    const chunk = this.openChunk(version);
     let run = chunk.runs.get(store);
     if (run === undefined) {
       chunk.runs.set(store, (run = { versions: [], starts: [], ends: [] }));
@@ -107,7 +108,9 @@ export class ChangeFeed {
     let foundBytes = 0;
     let examined = 0;
     let last = after;
-    for (const { bytes, runs } of this.chunks) {
+    // Most listeners are up to date, and need only the last chunk.
+    const first = this.chunks.findLastIndex(({ firstVersion }) => firstVersion <= after);
+    for (const { bytes, runs } of this.chunks.slice(Math.max(0, first))) {
       const run = runs.get(store);
       if (run === undefined) continue;
       for (let at = firstAbove(run.versions, after); at < run.versions.length; at++) {
@@ -128,7 +131,7 @@ export class ChangeFeed {
     return { changes, stoppedAt: undefined };
   }
 
-  private openChunk(): Chunk {
+  private openChunk(version: number): Chunk {
     const { chunks } = this;
     const last = chunks.at(-1);
     const chunkBytes = this.maxBytes / CHUNKS;
@@ -142,7 +145,7 @@ export class ChangeFeed {
     // The first chunk grows from a small size, so that a few flags cost little. Later ones leave room for the
     // transaction that fills them.
     const bytes = new ByteWriter(last === undefined ? undefined : Math.ceil(chunkBytes * 1.05));
-    const chunk = { bytes, runs: new Map<string, Run>(), overheadBytes: 0 };
+    const chunk = { firstVersion: version, bytes, runs: new Map<string, Run>(), overheadBytes: 0 };
     chunks.push(chunk);
     return chunk;
   }

@@ -47,6 +47,7 @@ import {
 } from "../../support/releases/sample-push.ts";
 import { expectReplies } from "../../support/releases/sample-replies.ts";
 import { drainSqs, expectSqs, sendAgain } from "../../support/releases/sample-sqs.ts";
+import { expectStore, finishStore } from "../../support/releases/sample-stores.ts";
 import { expectTopic, finishTopic } from "../../support/releases/sample-topics.ts";
 import { eventually } from "../../support/eventually.ts";
 import { runCommand } from "../../support/cli/run-command.ts";
@@ -70,7 +71,7 @@ function clientsOf({ client, ca, variables }: RecordedNode, { keyPair }: Samples
   return { ...clients, [Symbol.asyncDispose]: () => admin.close() };
 }
 
-/** Reads the jobs, the SQS queues, the pushes, the bounds and the topic, and changes nothing that is stored. */
+/** Reads the jobs, the SQS queues, the pushes, the bounds, the topic and the store, and changes nothing that is stored. */
 async function expectSamples(release: Release, node: RecordedNode, samples: Samples): Promise<void> {
   await using clients = clientsOf(node, samples);
   await expectJobs(clients.bullmq, samples.jobs);
@@ -96,6 +97,7 @@ async function expectSamples(release: Release, node: RecordedNode, samples: Samp
   const reader = new NodeClient(node.client.url, samples.topicToken, node.ca);
   expect((await reader.call("GET", `/topic/${samples.topic.name}`)).status).toBe(200);
   expect((await reader.call("GET", "/topic/other")).status).toBe(403);
+  if (isAtLeast(release, "0.8.0")) await expectStore(clients.admin, samples.store!);
 }
 
 /** Works off the jobs and the messages. @returns the ids of the SQS messages by body */
@@ -129,6 +131,7 @@ async function finishSamples(
     await finishMissedPush(clients.admin, endpoint, samples.missedPush);
     if (samples.oldRules !== undefined) await finishOldRules(clients.admin, samples.oldRules);
   }
+  if (isAtLeast(release, "0.8.0")) await finishStore(clients.admin, samples.store!);
   return ids;
 }
 

@@ -17,7 +17,7 @@ import { keyPairOf, libraryOf, sqsAt } from "./clients.ts";
 import { recordLogs } from "./record-logs.ts";
 import { adoptKeys, pack, type RecordedNode, type Samples, type Settings, withNode } from "./recorded-data.ts";
 import { logsArchive } from "./recorded-logs.ts";
-import { importFrom, releases, sourceOf } from "./releases.ts";
+import { importFrom, isAtLeast, releases, sourceOf } from "./releases.ts";
 import { storeBasics, storeWorkAndTokens } from "./sample-basics.ts";
 import { DEFAULT_BOUNDS, storeBounds } from "./sample-bounds.ts";
 import { storeDeadLetters } from "./sample-dead-letters.ts";
@@ -31,6 +31,7 @@ import { storeOrder } from "./sample-order.ts";
 import { Endpoint, storeFailingPush, storeMissedPush, storePush } from "./sample-push.ts";
 import { storeReplies } from "./sample-replies.ts";
 import { storeSqs } from "./sample-sqs.ts";
+import { fillStore } from "./sample-stores.ts";
 import { storeTopic } from "./sample-topics.ts";
 import { runCommand } from "../cli/run-command.ts";
 import { temporaryDirectory } from "../temporary-directory.ts";
@@ -147,8 +148,8 @@ async function endStage(
 }
 
 /**
- * Stores jobs, SQS queues, pushes, bounds and a topic, lends a value to a near cache and rotates the validator's key. Writes what
- * the test needs to `name`-samples.json.
+ * Stores jobs, SQS queues, pushes, bounds, a topic and a store, lends a value to a near cache and rotates the validator's key.
+ * Writes what the test needs to `name`-samples.json.
  */
 async function fillSamples(
   node: RecordedNode,
@@ -211,6 +212,7 @@ async function fillSamples(
     missedPush: await storeMissedPush(admin, endpoint, `missed-${name}`),
     replies: await storeReplies(admin, `replies-${name}`, 100 + name.length),
     oldRules,
+    store: isAtLeast(release, "0.8.0") ? await fillStore(admin, `store-${name}`) : undefined,
   };
   writeFileSync(join(path, `${name}-samples.json`), JSON.stringify(samples));
 }

@@ -20,6 +20,7 @@ import type { SampleOrder } from "./sample-order.ts";
 import { PUSH_TO, type SamplePush } from "./sample-push.ts";
 import type { SampleReplies } from "./sample-replies.ts";
 import type { SampleSqs } from "./sample-sqs.ts";
+import type { SampleStore } from "./sample-stores.ts";
 import type { SampleTopic } from "./sample-topics.ts";
 
 /**
@@ -76,6 +77,8 @@ export interface Samples {
   readonly missedPush: SamplePush;
   /** The prefix of the queues of `sample-old-rules.ts`. Only a recording at level 17 has them. */
   readonly oldRules: string | undefined;
+  /** Recordings have this field from 0.8.0 on. */
+  readonly store: SampleStore | undefined;
 }
 
 /**

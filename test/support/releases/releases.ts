@@ -35,6 +35,7 @@ export const lastRelease: Release = releases.at(-1)!;
  * - 0.5.0: bounds of queues, the push state `failing`, shares of jobs, and a new order for jobs and released SQS messages.
  * - 0.6.0: the bound of job queues, `jobs purge`, `cluster replicas`, encrypted backups and a frozen near cache.
  * - 0.7.0: topics, jobs as JSON, batch workers, the history of metrics and the times of dead letters.
+ * - 0.8.0: stores.
  */
 export function isAtLeast(release: Release, version: string): boolean {
   return Bun.semver.order(release.version, version) >= 0;

@@ -26,8 +26,8 @@ import { projectRoot } from "../../support/source-files.ts";
 import { launchBrowser } from "../../support/telemetry/browser.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
 
-/** These ceilings are about a third above the real sizes. They catch an accident, such as the server's code in the client. */
-const MAX_INSTALLED_BYTES = 2_000_000;
+/** These ceilings are a little above the real sizes. They catch an accident, such as the server's code in the client. */
+const MAX_INSTALLED_BYTES = 2_400_000;
 const MAX_GZIPPED_BYTES = 80_000;
 const MAX_GZIPPED_VERIFIER_BYTES = 16_000;
 

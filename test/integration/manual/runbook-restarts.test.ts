@@ -50,6 +50,9 @@ test("an operator stops, kills and starts nodes, moves the leader, and answers a
     expect((await operator.run(section.command("cache stats"))).stdout).toContain("near hits");
     const pushShow = section.command("queue push show", { QUEUE: "mails" });
     expect((await operator.run(pushShow)).stdout).toContain("mails has no push");
+    await operator.run("mufakat store set stock tea 1");
+    expect((await operator.run(section.command("store stats", { STORE: "stock" }))).stdout).toMatch(/keys\s+1\b/);
+    expect((await operator.run(section.command("store ls"))).stdout).toContain("stock");
     await check.everything();
   });
 

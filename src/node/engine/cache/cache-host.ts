@@ -98,7 +98,7 @@ export type CacheResult =
 interface CacheRequest {
   readonly key: string;
   readonly isRead: boolean;
-  readonly startMs: number;
+  startMs: number;
   readonly sender: Sender | undefined;
   readonly done: (end: CacheResult) => void;
 }
@@ -184,6 +184,7 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
   private sendAtMs = 0;
   private intent: LeaseRequest["intent"] = "staying";
   private checkSendersAtMs = 0;
+  private begunAtMs = Number.NEGATIVE_INFINITY;
   /** Whether the lease was alive when the clocks were last read. */
   private hadLease = false;
   private wasExcluded = false;
@@ -482,12 +483,23 @@ export class CacheHost implements LoopComponent<CacheHostMessage["type"]> {
     const nowMs = clock.monotonicMs();
     const wallMs = clock.wallMs();
     this.checkedAtWallMs = wallMs;
+    if (nowMs < this.begunAtMs) this.stepBack(this.begunAtMs - nowMs);
+    this.begunAtMs = nowMs;
     const hasLease = this.lease.isAlive(nowMs, wallMs);
     if (hasLease && !this.hadLease) this.dropLateChanges(nowMs, 0);
     else if (nowMs >= this.checkSendersAtMs) this.dropLateChanges(nowMs, WAITING_MS);
     this.hadLease = hasLease;
     this.node.begin(nowMs, hasLease);
     return nowMs;
+  }
+
+  /**
+   * A monotonic clock can step back when a virtual machine moves. The waiting requests must keep their ages, because
+   * the searches for late and timed out ones stop at the first that is young.
+   */
+  private stepBack(byMs: number): void {
+    this.checkSendersAtMs -= byMs;
+    for (const request of this.requests.values()) request.startMs -= byMs;
   }
 
   /**

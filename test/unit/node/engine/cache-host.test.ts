@@ -171,4 +171,17 @@ describe("changes that wait on a node that is cut off", () => {
     expect(["old", "absent", "lost"]).toContain(textOf(await hosts.answer(hosts.caches[2]!.read("k"))));
     expect(events).toEqual(cutMs > 0 ? ["excluded", "readmitted"] : []);
   });
+
+  test("are refused at once behind a read from before a step back of the monotonic clock", async () => {
+    const hosts = await shared();
+    hosts.silent.add(2);
+    hosts.pass(5_000);
+    void hosts.caches[1]!.read("other");
+    hosts.nowMs -= 3_000;
+    hosts.sleptMs += 3_000;
+    const steppedAtMs = hosts.nowMs;
+    const late = refused(hosts.caches[1]!.write("k", valueOf("late"), { sender: { isLate: true } }));
+    expect(await hosts.answer(late)).toMatchObject({ code: "unreachable" });
+    expect(hosts.nowMs - steppedAtMs).toBeLessThan(200);
+  });
 });

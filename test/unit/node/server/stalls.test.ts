@@ -64,6 +64,26 @@ describe("a node that runs", () => {
   });
 });
 
+test("a write from before a step back of the monotonic clock stays late, and later ones run", async () => {
+  const { time, run, arrive } = node();
+  await run(1_000);
+  const earlier = arrive();
+  time.nowMs -= 500;
+  expect(earlier.sender.isLate).toBe(true);
+  expect(arrive().sender.isLate).toBe(false);
+  await run(510);
+  expect(earlier.sender.isLate).toBe(true);
+});
+
+test("a write whose body arrives after a step back of the monotonic clock is late", async () => {
+  const { stalls, time, run } = node();
+  await run(1_000);
+  const request = { startMs: time.nowMs, isAbandoned: false };
+  time.nowMs -= 500;
+  await run(100);
+  expect(stalls.senderOf(request).isLate).toBe(true);
+});
+
 test("after a short pause, a connection's write is held, and the calls behind it keep their order", async () => {
   const { time, run, arrive, doubt } = node();
   time.nowMs += 300;

@@ -18,7 +18,8 @@
  *   sockets for a while. The first write on each HTTP socket gets the grace period. A WebSocket is pinged, and its
  *   writes are refused until the pong arrives: see `OldFrameDetector`.
  *
- * Without any stall, a write is late too if it has waited for {@link WAITED_MS} and its client has given up.
+ * Without any stall, a write is late too if it has waited for {@link WAITED_MS} and its client has given up. So is every
+ * write that began before a step back of the monotonic clock, because the node cannot tell how long it has waited.
  * docs/internals/clients.md lists the late writes that a node cannot detect.
  */
 import { ApiError } from "../../../../api/errors.ts";
@@ -78,6 +79,8 @@ export class Stalls {
    * disconnects that were waiting in its sockets.
    */
   settling: Promise<void> | undefined;
+  /** How often the monotonic clock has stepped back, as it can when a virtual machine moves. */
+  stepsBack = 0;
   private tickedAtMs: number | undefined;
   private tickedAtWallMs = 0;
   /**
@@ -111,6 +114,7 @@ export class Stalls {
     const nowMs = this.clock.monotonicMs();
     const wallMs = this.clock.wallMs();
     if (this.tickedAtMs !== undefined) {
+      if (nowMs < this.tickedAtMs) this.stepsBack++;
       // The monotonic clock stops while the machine is suspended, so only the wall clock shows that kind of pause.
       const gapMs = Math.max(nowMs - this.tickedAtMs, wallMs - this.tickedAtWallMs);
       if (gapMs >= SHORT_PAUSE_MS) this.resumed(nowMs, gapMs);
@@ -135,13 +139,13 @@ export class Stalls {
   }
 
   senderOf(request: Arrival): Sender {
-    return new RequestSender(this, request);
+    return new RequestSender(this, request, this.stepsBack);
   }
 
   /** Whether the request may have been sent before a stall ended, or has been delayed and its client has given up. */
   isLate(request: Arrival): boolean {
     const nowMs = this.look();
-    if (request.startMs < this.lateBeforeMs || request.isOld === true) return true;
+    if (request.startMs < this.lateBeforeMs || request.startMs > nowMs || request.isOld === true) return true;
     return nowMs - request.startMs >= WAITED_MS && request.isAbandoned;
   }
 
@@ -175,6 +179,10 @@ export class Stalls {
     const nowMs = this.clock.monotonicMs();
     const gapMs = nowMs - (this.tickedAtMs ?? nowMs);
     if (gapMs >= SHORT_PAUSE_MS) this.resumed(nowMs, gapMs);
+    else if (gapMs < 0) {
+      this.stepsBack++;
+      this.tickedAtMs = nowMs;
+    }
     return nowMs;
   }
 
@@ -224,10 +232,11 @@ class RequestSender implements Sender {
   constructor(
     private readonly stalls: Stalls,
     private readonly request: Arrival,
+    private readonly stepsBack: number,
   ) {}
 
   get isLate(): boolean {
-    return this.stalls.isLate(this.request);
+    return this.stalls.isLate(this.request) || this.stalls.stepsBack !== this.stepsBack;
   }
 }
 

@@ -422,12 +422,16 @@ const ofCache: Rows<api.CacheKey<unknown>> = {
   read: { takes: { a: name }, options: request, call: (cluster, { a }, options) => cluster.cache(a).read(options) },
   set: {
     takes: { a: name, b: json },
-    options: { ...request, ifVersion, ttlMs: duration } satisfies Places<api.CacheSetOptions>,
+    options: { ...request, ifVersion: optional(ifVersion), ttlMs: duration } satisfies Places<api.CacheSetOptions>,
     call: (cluster, { a, b }, options) => ignoreResult(cluster.cache(a).set(b, options)),
   },
   delete: {
     takes: { a: name },
-    options: { ...request, ifVersion, repeatable: toggle } satisfies Places<api.CacheDeleteOptions>,
+    options: {
+      ...request,
+      ifVersion: optional(ifVersion),
+      repeatable: toggle,
+    } satisfies Places<api.CacheDeleteOptions>,
     call: (cluster, { a }, options) => cluster.cache(a).delete(options),
   },
   getOrLoad: {

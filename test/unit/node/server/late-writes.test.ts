@@ -3,6 +3,7 @@ import { afterEach, describe, expect, spyOn, test } from "bun:test";
 import { Connection, type ConnectionDependencies } from "../../../../routes/connection/connection.ts";
 import { runCacheBatch } from "../../../../src/api/cache/batch.ts";
 import { deleteEntry, writeEntry } from "../../../../src/api/cache/entries.ts";
+import { ApiError } from "../../../../src/api/errors.ts";
 import { executeJobs } from "../../../../src/api/jobs.ts";
 import { releaseLock } from "../../../../src/api/locks.ts";
 import type { Operation } from "../../../../src/api/operation.ts";
@@ -28,15 +29,17 @@ function overwrites({ overwrites: declared }: Operation, input: object): boolean
 }
 
 /** A connection whose node has no room at first. It holds 8 MiB, and works on 1 MiB at a time. */
-function throttled() {
+function throttled(run: (stalls: Stalls) => object = () => ({})) {
   const intake = new Intake("node1", 64 * MIB, () => {});
   intake.follow("collecting");
   const applied: unknown[] = [];
   const statuses = new Map<number, number>();
+  const bodies = new Map<number, unknown>();
+  const stalls = new Stalls(systemClock);
   const dispatcher = new Dispatcher({
-    stalls: new Stalls(systemClock),
+    stalls,
     intake,
-    run: ((_: unknown, input: { key?: string }) => (applied.push(input.key), {})) as never,
+    run: ((_: unknown, input: { key?: string }) => (applied.push(input.key), run(stalls))) as never,
   });
   const statistics = dispatcher.statistics.route("WS", "test");
   const endpoints = new Map(
@@ -51,7 +54,10 @@ function throttled() {
     isPaused: false,
     answersPings: true,
     send(frame: string) {
-      for (const [id, status] of JSON.parse(frame) as [number, number][]) statuses.set(id, status);
+      for (const [id, status, body] of JSON.parse(frame) as [number, number, unknown][]) {
+        statuses.set(id, status);
+        bodies.set(id, body);
+      }
       return 1;
     },
     close() {},
@@ -82,6 +88,7 @@ function throttled() {
   return {
     intake,
     applied,
+    bodies,
     socket,
     send,
     write: (id: number, bytes: number) => send(id, writeEntry.name, { key: `k${id}`, data: "x".repeat(bytes) }),
@@ -96,6 +103,20 @@ function throttled() {
     },
   };
 }
+
+test.each([
+  [true, "could undo a later one"],
+  [false, "No leader"],
+])("a write that is not proposed, after a stall (%p), is refused with: %s", async (isStalled, message) => {
+  const { intake, send, bodies, replies } = throttled((stalls) => {
+    if (isStalled) stalls.missed("excluded");
+    throw new ApiError("no_leader");
+  });
+  intake.follow("none");
+  send(1, deleteEntry.name, { key: "k" });
+  await replies(1);
+  expect(JSON.stringify(bodies.get(1))).toContain(message);
+});
 
 describe("a write that has waited for memory", () => {
   test("is dropped if its cancel lies behind megabytes, and the other writes run in order", async () => {

@@ -150,6 +150,8 @@ export class Dispatcher {
     } catch (thrown) {
       const traceId = trace?.traceId ?? parseTraceparent(exchange.traceparent)?.traceId;
       error = this.report(thrown, exchange, traceId);
+      // The ingress reports a write that it no longer proposes as `no_leader`, also when the reason is that it is late.
+      if (error.code === "no_leader" && error.details === undefined && exchange.sender?.isLate) error = lateError();
       reply = exchange.fail(error, traceId);
     } finally {
       this.statistics.inFlight--;

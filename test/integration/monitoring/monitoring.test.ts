@@ -103,9 +103,30 @@ async function stalledPush(): Promise<Sample[]> {
   return stalls;
 }
 
+/** Returns the series of a store whose effect is blocked. The effect then enters its queue, which is deleted again. */
+async function blockedStore(): Promise<Sample[]> {
+  await using cluster = connect(nodes.url("node1"), { token: nodes.adminToken });
+  const [store, queue] = [cluster.store("shop"), cluster.queue("receipts")];
+  await queue.configure({ maxMessages: 1 });
+  await store.transaction().publish(queue, 1).publish(queue, 2).commit();
+  const probe = async () => {
+    const series = (await scrape(nodes)).filter(({ labels }) => labels["store"] === store.name);
+    return valuesOf(series, "mufakat_store_blocked_effects")[0] === 1 && series;
+  };
+  const series = await eventually(probe, { what: "the series of a blocked store" });
+  await queue.configure({ maxMessages: 0 });
+  await eventually(async () => (await store.stats()).effects === 0, { what: "the effect's delivery" });
+  await cluster.call("queues.delete", { queue: queue.name });
+  return series;
+}
+
 test("every metric and label of the alerts, the dashboard and the manual exists", async () => {
   const withJobs = () => scrapeWith(2).then((all) => valuesOf(all, "mufakat_job_queue_failed_total").length > 0 && all);
-  const samples = [...(await stalledPush()), ...(await eventually(withJobs, { what: "the series of a job queue" }))];
+  const samples = [
+    ...(await stalledPush()),
+    ...(await blockedStore()),
+    ...(await eventually(withJobs, { what: "the series of a job queue" })),
+  ];
   const queries = [
     ...rules.map(({ expr, annotations }) => `${expr} ${annotations.summary}`),
     ...grafana.panels.flatMap(({ targets = [] }) => targets.map((target) => Object.values(target).join(" "))),

@@ -34,7 +34,7 @@ const plants: readonly (readonly [file: string, run: Run, rules: readonly string
     ["a message runs a bounded number of times", "while others are answered, every message reaches an end"],
   ],
   ["lonely-requests", ["push", "", 1], ["a push probes at least every 15 seconds"]],
-  ["long-deferrals", push, ["a push probes at least every 15 seconds"]],
+  ["long-deferrals", ["push", "", 1], ["a push probes at least every 15 seconds"]],
   ["idle-takes", push, ["a message is taken only to be sent"]],
   ["stubborn-probes", ["push", "", 1.5], ["bad messages do not hold up the others"]],
   ["ignored-retry-after", push, ["a push waits for Retry-After"]],

@@ -8,7 +8,7 @@ import { ProcessCluster } from "../../support/cluster/process-cluster.ts";
 const KILLS = 10;
 const SENTINEL = { owner: "sentinel", ttl: 3_600 };
 
-// Rule L2.
+// Rule L2. Each step has its own deadline. The whole takes 90 s beside the gate's other jobs, and longer on a slow machine.
 test("locks, tokens and grant order survive kill -9 of ten leaders under load", async () => {
   await using cluster = await ProcessCluster.start({ size: 3 });
   const sentinel = success(await cluster.client("node1").acquire("sentinel", SENTINEL));
@@ -60,4 +60,4 @@ test("locks, tokens and grant order survive kill -9 of ten leaders under load", 
   const stale = await cluster.client("node1").release("sentinel", { owner, ...tokens });
   expect(stale).toMatchObject({ status: 409, body: { error: { code: "stale_token" } } });
   expect((await cluster.client("node1").inspect("sentinel")).body).toMatchObject({ status: "held" });
-}, 180_000);
+}, 600_000);

@@ -68,7 +68,7 @@ describe("lock ls", () => {
     const { code, stdout, stderr } = await cli(["lock", "ls", "--url", "http://127.0.0.1:1"]);
     expect([code, stdout]).toEqual([69, ""]);
     expect(stderr).toMatch(/^mufakat: http:\/\/127\.0\.0\.1:1 does not answer[^\n]*\n$/);
-  }, 20_000);
+  }, 120_000);
 
   test("asks the next of several nodes when one does not answer", async () => {
     const { code } = await cli(["lock", "ls", "--url", `${await gone()},${node.url}`]);

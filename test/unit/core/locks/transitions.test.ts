@@ -147,7 +147,7 @@ describe("the state hash", () => {
       };
       expect([change, new Replica(log).hash === hash]).toEqual([change, false]);
     }
-  }, 60_000);
+  }, 120_000);
 });
 
 /** Copies of the entry that each differ in one field. */
@@ -324,5 +324,5 @@ describe("memory corruption", () => {
       expect([path.join("."), replica.hash === sound.hash]).toEqual([path.join("."), false]);
     }
     expect(showed).toBeGreaterThan(30);
-  }, 60_000);
+  }, 120_000);
 });

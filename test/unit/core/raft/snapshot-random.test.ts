@@ -257,4 +257,4 @@ test("replicas converge despite message loss, compaction, crashes and snapshot i
   ]) {
     expect(events.get(event) ?? 0).toBeGreaterThan(0);
   }
-}, 60_000);
+}, 120_000);

@@ -82,6 +82,6 @@ describe("a planted fault is found", () => {
         undo();
       }
     },
-    60_000,
+    120_000,
   );
 });

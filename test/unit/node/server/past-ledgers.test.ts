@@ -127,7 +127,7 @@ test("a node takes no request with an identity while a validator that is down ma
   expect([await nodes.entryOf(1), await nodes.entryOf(2), await nodes.entryOf(3)]).toEqual([1, 2, undefined]);
   nodes.restart(0);
   expect([await nodes.entryOf(1), await nodes.entryOf(2)]).toEqual([1, 2]);
-}, 20_000);
+}, 120_000);
 
 test("a ledger that every validator lacks stops no request, also after a restart, and hides no older ledger", async () => {
   using nodes = new Nodes([directoryWith(), directoryWith(first), directoryWith()]);

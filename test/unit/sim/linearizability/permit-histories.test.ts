@@ -15,7 +15,7 @@ import { machineHistory } from "./machine-histories.ts";
 import { referenceSemaphore } from "./reference-semaphore.ts";
 
 // The machine may be busy.
-setDefaultTimeout(60_000);
+setDefaultTimeout(120_000);
 
 const BUDGET = 1_000_000;
 

@@ -99,7 +99,7 @@ export class MajorityClock implements NodeClock {
     for (const peer of samples.keys()) if (!peers.has(peer)) samples.delete(peer);
     this.nodes = peers.size + 1;
     this.sortOffsets();
-    for (const peer of peers) engine.send(peer, { type: "clock", id: nowMs });
+    for (const peer of peers) engine.send(peer, { type: "clock", id: nowMs >>> 0 });
     engine.wakeComponents();
   }
 
@@ -114,11 +114,11 @@ export class MajorityClock implements NodeClock {
     this.engine.send(peer, { type: "clock", id, wallMs: Math.max(0, Math.floor(this.own.wallMs())) });
   }
 
-  /** @param sentAtMs the query's id, which is the monotonic time at which it was sent */
-  private heard(peer: ReplicaId, sentAtMs: number, wallMs: number): void {
+  /** @param id the monotonic time of the query modulo 2^32, because a clock that has stepped back can be negative */
+  private heard(peer: ReplicaId, id: number, wallMs: number): void {
     const atMs = this.own.monotonicMs();
-    const roundTripMs = atMs - sentAtMs;
-    if (roundTripMs < 0 || roundTripMs > MAX_ROUND_TRIP_MS) return;
+    const roundTripMs = (Math.floor(atMs) - id) >>> 0;
+    if (roundTripMs > MAX_ROUND_TRIP_MS) return;
     this.samples.set(peer, { offsetMs: wallMs + roundTripMs / 2 - atMs, atMs });
     this.sortOffsets();
   }

@@ -1,6 +1,6 @@
 /** The last release has no stores, so a cluster must refuse them for as long as it can be rolled back. */
 import { expect } from "bun:test";
-import { type Cluster, connect } from "../../../../src/library/client/index.ts";
+import { type Cluster, connect, MufakatError } from "../../../../src/library/client/index.ts";
 import type { ProcessCluster } from "../../cluster/process-cluster.ts";
 import { eventually } from "../../eventually.ts";
 import { currentLibrary } from "../clients.ts";
@@ -24,7 +24,14 @@ export async function expectStoresRefused(cluster: ProcessCluster): Promise<void
   const refusals = cluster.ids.flatMap((id) =>
     Object.entries(calls).map(async ([name, call]) => {
       await using client = connect(cluster.url(id), { ...cluster.credentials, discover: false, timeoutMs: CALL_MS });
-      expect(await call(client).catch((error: unknown) => error), `${name} through ${id}`).toMatchObject(refusal);
+      const what = `${name} through ${id}`;
+      // On a busy machine, the deadline can fall into the client's last attempt, whose outcome is then unknown.
+      const attempt = async () => {
+        const result = await call(client).catch((error: unknown) => error);
+        return !(result instanceof MufakatError && result.code === "outcome_unknown") && { result };
+      };
+      const { result } = await eventually(attempt, { deadlineMs: DEADLINE_MS, what });
+      expect(result, what).toMatchObject(refusal);
     }),
   );
   await Promise.all(refusals);

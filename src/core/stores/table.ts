@@ -117,6 +117,7 @@ export class StoreTable {
   get nextDueMs(): number | undefined {
     const { stores, deleted } = this.tables;
     if (deleted.size > 0) return this.deps.nowMs;
+    if (stores.size === 0) return undefined;
     const dueMs = stores.firstScore({ scope: 0 });
     return dueMs === NEVER ? undefined : dueMs;
   }

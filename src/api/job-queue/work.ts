@@ -86,7 +86,7 @@ export const failJob = operation({
     ...heldJob,
     reason: z.string({ error: "must be text" }).default("The worker gave no reason."),
     stack: z.string({ error: "must be text" }).optional(),
-    /** `false` fails the job without further attempts. That is the default for a cancelled job. */
+    /** `false` fails the job without further attempts. A cancelled job never gets another. */
     retry: Switch.optional(),
     /** Replaces the job's backoff for this attempt. */
     delay: JobDelay.optional(),

@@ -1,4 +1,5 @@
 import { assert } from "../kernel/assert.ts";
+import { capability } from "../kernel/feature-level.ts";
 import { countId, insert } from "./add.ts";
 import { claimJobs, hasUngrouped, mayStart, NOTHING_CLAIMED, promoteDue } from "./claim.ts";
 import type { CommandOf } from "./commands.ts";
@@ -20,6 +21,9 @@ import { planExpiry } from "./expiry.ts";
 
 /** BullMQ's token for a caller that holds no lock. */
 const ANY_TOKEN = "0";
+
+/** The failure reason of a job that was cancelled without a reason. */
+export const DEFAULT_CANCELLATION = "job was cancelled";
 
 /** Returns the reason why this token may not change the job's state, or undefined if it may. */
 export function lockFault(queue: Queue, job: Job, token: string): RefusalReason | undefined {
@@ -111,9 +115,11 @@ export function postpone(queue: Queue, job: Job, command: CommandOf<"postpone">)
   const fault = lockFault(queue, job, command.token);
   if (fault !== undefined) return refuse(fault);
   const failure = failureChanges(queue, job, command.failedReason, command.stacktrace);
-  const attemptsMade = job.head.attemptsMade + (command.countsAttempt ? 1 : 0);
-  if (command.failedReason !== undefined) queue.countTotal("retried");
-  delay(queue, job, command.wallMs, command.delayMs, { ...failure, attemptsMade });
+  if (!endIfCancelled(queue, job, failure)) {
+    const attemptsMade = job.head.attemptsMade + (command.countsAttempt ? 1 : 0);
+    if (command.failedReason !== undefined) queue.countTotal("retried");
+    delay(queue, job, command.wallMs, command.delayMs, { ...failure, attemptsMade });
+  }
   return command.next === undefined ? NOTHING_CLAIMED : claimJobs(queue, command.next, command.wallMs);
 }
 
@@ -122,6 +128,7 @@ export function requeue(queue: Queue, job: Job, command: CommandOf<"requeue">): 
   if (fault !== undefined) return refuse(fault);
   promoteDue(queue, command.wallMs);
   const failure = failureChanges(queue, job, command.failedReason, command.stacktrace);
+  if (endIfCancelled(queue, job, failure)) return counted(0);
   if (command.failedReason !== undefined) queue.countTotal("retried");
   enqueue(queue, job, byOption(job, command.lifo), { ...failure, attemptsMade: job.head.attemptsMade + 1 });
   return counted(0);
@@ -130,7 +137,9 @@ export function requeue(queue: Queue, job: Job, command: CommandOf<"requeue">): 
 export function giveBack(queue: Queue, job: Job, { token }: CommandOf<"giveBack">): JobResult {
   const fault = lockFault(queue, job, token);
   if (fault !== undefined && fault !== "wrongState") return refuse(fault);
-  if (fault === undefined) enqueue(queue, job, { front: true }, { deferredFailure: deferredFailureOf(queue, job) });
+  if (fault === undefined && !endIfCancelled(queue, job)) {
+    enqueue(queue, job, { front: true }, { deferredFailure: deferredFailureOf(queue, job) });
+  }
   return counted(Math.max(0, queue.head.window.endsMs - queue.nowMs));
 }
 
@@ -162,6 +171,7 @@ export function awaitChildren(queue: Queue, job: Job, { token, child, wallMs }: 
   if (!waits) return counted(0);
   const fault = lockFault(queue, job, token);
   if (fault !== undefined) return refuse(fault);
+  if (endIfCancelled(queue, job)) return counted(1);
   place(queue, job, { list: "waiting-children", score: wallMs });
   queue.emit({ event: "waiting-children", jobId: job.id, prev: "active" });
   return counted(1);
@@ -203,10 +213,25 @@ export function cancel(queue: Queue, job: Job, { reason }: CommandOf<"cancel">):
 }
 
 /**
+ * Keeps a cancelled job from running again after its worker has missed the cancellation (rule J2). The job goes to the
+ * very front, where the next claimer fails it and counts the attempt. The table cannot fail the job itself, because
+ * only workers know its retention.
+ *
+ * @returns false if the job is not cancelled
+ */
+function endIfCancelled(queue: Queue, job: Job, changes?: Changes): boolean {
+  const isCancelled = queue.tables.cancellations.get(queue.scope, job.id) !== undefined;
+  if (!isCancelled || !queue.table.supports(capability.finalCancellations)) return false;
+  const deferredFailure = deferredFailureOf(queue, job);
+  enqueue(queue, job, { front: true, ignoresPriority: true }, { ...changes, deferredFailure });
+  return true;
+}
+
+/**
  * Turns a job's pending cancellation into a failure reason. Otherwise the job would run again if its worker had missed
  * the cancellation.
  */
 function deferredFailureOf(queue: Queue, job: Job): string | undefined {
   const cancellation = queue.tables.cancellations.get(queue.scope, job.id)?.head;
-  return cancellation === undefined ? job.head.deferredFailure : cancellation.reason || "job was cancelled";
+  return cancellation === undefined ? job.head.deferredFailure : cancellation.reason || DEFAULT_CANCELLATION;
 }

@@ -60,7 +60,7 @@ function mayFollow(job: Job, previous: JobView | undefined): boolean {
   // A job that has stalled may have crashed its worker, so it is claimed alone. Another crash would stall, and so could
   // fail, every job in its batch.
   if (previous.stalls > 0 || job.head.stalls > 0) return false;
-  // `retryJobs` puts prioritized jobs in the `waiting` list, and `unclaim` could not put such a job back there.
+  // A job with a priority can be in the `waiting` list, and `unclaim` could not put it back there.
   return job.list === "prioritized" || job.head.priority === 0;
 }
 

@@ -52,7 +52,7 @@ export function place(queue: Queue, job: Job | Unplaced, { list, score, front }:
 
 interface Entrance {
   readonly front?: boolean | undefined;
-  /** BullMQ lets some jobs wait as if they had no priority: those that stalled, and those that a sweep retries. */
+  /** The job waits as if it had no priority, as a job that has stalled does in BullMQ. */
   readonly ignoresPriority?: boolean;
 }
 

@@ -1,3 +1,4 @@
+import { capability } from "../kernel/feature-level.ts";
 import { retry, unfinished } from "./change.ts";
 import type { CommandOf } from "./commands.ts";
 import { JOB_STATES, MAX_MS } from "./fields.ts";
@@ -45,7 +46,8 @@ export function sweep(queue: Queue, command: CommandOf<"sweep">): JobResult {
 function retrySwept(queue: Queue, job: Job): void {
   const isFinished = job.list !== "delayed";
   if (isFinished) relink(queue, job);
-  enqueue(queue, job, { ignoresPriority: true }, isFinished ? unfinished(job) : undefined);
+  const ignoresPriority = !queue.table.supports(capability.prioritizedSweeps);
+  enqueue(queue, job, { ignoresPriority }, isFinished ? unfinished(job) : undefined);
 }
 
 function isSpared(queue: Queue, job: Job, untilMs: number): boolean {

@@ -31,6 +31,7 @@
  */
 
 import { assert } from "../kernel/assert.ts";
+import { supports } from "../kernel/feature-level.ts";
 import type { limits } from "../kernel/limits.ts";
 import { string, struct, varint } from "../machine/fields.ts";
 import { jobEvent } from "./events.ts";
@@ -149,6 +150,11 @@ export class JobTable {
   /** What entries do at the present feature level. */
   get rules(): ReplayRules {
     return rulesAt(this.deps.featureLevel);
+  }
+
+  /** @param needed a `capability` */
+  supports(needed: number): boolean {
+    return supports(this.deps.featureLevel, needed);
   }
 
   /** The lease time at which `runMaintenance` has work. */

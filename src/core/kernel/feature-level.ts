@@ -30,6 +30,10 @@ export const capability = {
   shortKeptReplies: 18,
   /** Job commands from code 112 on: changes that check a job's version, and removals that spare a flow's children. */
   guardedJobChanges: 18,
+  /** A cancelled job does not run again, however its attempt ends. */
+  finalCancellations: 18,
+  /** `retryJobs` and `promoteJobs` keep the priorities of their jobs. */
+  prioritizedSweeps: 18,
   /** A message can be dropped on the condition that it is in a given state. */
   guardedDrops: 18,
   /** A redrive restarts a message's retention period. */

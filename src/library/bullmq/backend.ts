@@ -58,6 +58,8 @@ export class JobBackend extends EventEmitter implements IQueueBackend {
   /** In seconds. */
   readonly minimumBlockTimeout = 0.001;
   readonly queue: RemoteQueue;
+  /** Set by `acceptCancellations`. */
+  acceptsCancellations = false;
   private readonly reads: Reads;
   private readonly writes: Writes;
   private readonly schedulers: Schedulers;
@@ -164,6 +166,16 @@ export class JobBackend extends EventEmitter implements IQueueBackend {
   cancellations(after: number): Promise<AnswerOf<"cancellations">> {
     const { session, prefix, name: queue } = this.queue;
     return session.wait(prefix, { type: "cancellations", queue, after }, limits.maxWaitMs, session.signal);
+  }
+
+  /**
+   * Whether the attempt that has just failed was cancelled. If this misses a cancellation, the cluster still ends the
+   * job, at its next claim. So only the workers that expect cancellations pay for the query.
+   */
+  async isCancelled(id: string, token = ""): Promise<boolean> {
+    if (!this.acceptsCancellations) return false;
+    const answer = await this.queue.query({ type: "attempt", queue: this.queue.name, id, token }).catch(() => {});
+    return answer?.cancellation !== undefined;
   }
 
   /** @throws {MufakatError} if the token or the cluster allows no `moveJobs` */

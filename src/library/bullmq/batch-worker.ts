@@ -1,5 +1,4 @@
 import type { BackendFactory, IQueueBackend, Job, Worker, WorkerOptions } from "bullmq";
-import * as bullmq from "bullmq";
 import { inRange, MufakatError } from "../client/errors.ts";
 import { integerInRange, readNumber, readObject, refuseGenerator, wrongValue } from "../client/values.ts";
 import { warnOnce } from "../client/warnings.ts";
@@ -7,7 +6,8 @@ import { libraryLimits } from "../limits.ts";
 import type { JobBackend } from "./backend.ts";
 import type { BatchProcessor, BatchWorkerOptions } from "./batch-types.ts";
 import { Batches, type BatchRules } from "./batches.ts";
-import { loadedCopies, OWN_FACTORY } from "./preload/copies.ts";
+import { OWN_FACTORY } from "./preload/copies.ts";
+import { allCopies } from "./all-copies.ts";
 
 const SANDBOX_OPTIONS = ["useWorkerThreads", "workerForkOptions", "workerThreadsOptions"] as const;
 
@@ -103,8 +103,7 @@ export function batchWorker<Data = unknown, Result = unknown, Name extends strin
  * imports a different copy than the one whose default backend the application has set.
  */
 function workerClassFor(factory: object | undefined): typeof Worker {
-  const copies: Partial<typeof bullmq>[] = [bullmq, ...loadedCopies().map((copy) => copy.exports)];
-  const found = copies.find((copy) => OWN_FACTORY in Object(factory ?? copy.getDefaultBackendFactory?.()));
+  const found = allCopies().find((copy) => OWN_FACTORY in Object(factory ?? copy.getDefaultBackendFactory?.()));
   if (found?.Worker !== undefined) return found.Worker;
   throw new MufakatError(
     "bad_request",

@@ -5,10 +5,12 @@ import { backendAccessOf } from "../client/backend-access.ts";
 import type { Cluster } from "../client/cluster.ts";
 import { MufakatError } from "../client/errors.ts";
 import { refuseOptions } from "../client/options.ts";
+import { allCopies } from "./all-copies.ts";
 import { JobBackend } from "./backend.ts";
 import type { BackendOptions } from "./options.ts";
-import { loadedCopies, OWN_FACTORY } from "./preload/copies.ts";
+import { OWN_FACTORY } from "./preload/copies.ts";
 import { prepareSandboxes } from "./preload/sandbox.ts";
+import { extendRetries } from "./retries.ts";
 import { pause, Session } from "./session.ts";
 import { checkLoopTokens } from "./slots.ts";
 import { checkBullmqVersion } from "./version.ts";
@@ -68,6 +70,7 @@ export function backend(cluster: Cluster, extra?: unknown): BackendFactory<IQueu
     if (isListener) closeDuplicateClient(options);
     if (isWorker) {
       checkLoopTokens(bullmq.Worker);
+      for (const { Job } of allCopies()) if (Job !== undefined) extendRetries(Job);
       prepareSandboxes(options, import.meta.url, () =>
         isDefault(factory) ? { settings: backendAccessOf(cluster)?.settings() } : undefined,
       );
@@ -78,10 +81,8 @@ export function backend(cluster: Cluster, extra?: unknown): BackendFactory<IQueu
   return Object.assign(factory, { [OWN_FACTORY]: true });
 }
 
-/** Checks every loaded copy of BullMQ, because a linked package imports a different copy than the application. */
 function isDefault(factory: unknown): boolean {
-  const copies: Partial<typeof bullmq>[] = [bullmq, ...loadedCopies().map((copy) => copy.exports)];
-  return copies.some((copy) => copy.getDefaultBackendFactory?.() === factory);
+  return allCopies().some((copy) => copy.getDefaultBackendFactory?.() === factory);
 }
 
 /**
@@ -95,7 +96,8 @@ function closeDuplicateClient(options: object): void {
 }
 
 /**
- * Aborts the signal of a running job, in whichever process it runs. Its worker must use {@link acceptCancellations}.
+ * Cancels a running job, in whichever process it runs: unless this attempt completes, the job fails and is not retried.
+ * Its signal aborts if its worker uses {@link acceptCancellations}.
  *
  * @returns false if the job is not active
  * @example
@@ -126,6 +128,7 @@ export function acceptCancellations(worker: CancellableWorker): void {
 
 async function relayCancellations(worker: CancellableWorker, source: JobBackend): Promise<void> {
   const { signal } = source;
+  source.acceptsCancellations = true;
   for (let after = 0, hasFailed = false; !signal.aborted;) {
     try {
       const { jobs, last } = await source.cancellations(after);

@@ -44,7 +44,10 @@ export const promoteCommand = clientCommand({
 
 export const cancelCommand = clientCommand({
   brief: "Ask the worker of an active job to stop",
-  details: ["The job runs until its handler ends. Use `jobs rm` for a job that has not started."],
+  details: [
+    "The job runs until its handler ends. Unless the handler completes it, it then fails and is not retried.",
+    "Use `jobs rm` for a job that has not started.",
+  ],
   args: [queueArgument, idArgument],
   flags: { reason: fieldFlag(cancelJob.input, "reason", "The reason that the worker gets", "TEXT") },
   async run(context, queue, id) {

@@ -66,7 +66,7 @@ test("takes fractions, negative delays and numeric ids, as Redis does", async ()
   expect(await queue.getJob("x".repeat(2_000))).toBeUndefined();
 });
 
-test("retryJobs and promoteJobs put a job with a priority in waiting", async () => {
+test("retryJobs and promoteJobs keep the priority of a job", async () => {
   await using app = new BullmqApp(memoryCluster());
   const queue = app.queue();
   const retried = await queue.add("retried", {}, { priority: 5 });
@@ -75,8 +75,8 @@ test("retryJobs and promoteJobs put a job with a priority in waiting", async () 
   await claimed!.moveToFailed(new Error("failed"), "token", false);
   await queue.retryJobs();
   await queue.promoteJobs();
-  expect(await retried.getState()).toBe("waiting");
-  expect(await promoted.getState()).toBe("waiting");
+  expect(await retried.getState()).toBe("prioritized");
+  expect(await promoted.getState()).toBe("prioritized");
 });
 
 describe("an error names its remedy, and nothing is added, for", () => {

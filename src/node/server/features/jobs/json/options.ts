@@ -20,12 +20,18 @@ export interface Repeat {
   readonly count?: number | undefined;
 }
 
+interface Backoff {
+  readonly type?: unknown;
+  readonly delay?: unknown;
+  readonly jitter?: unknown;
+}
+
 /** The options that the node acts on. JavaScript programs store values of any type, so each use converts its value. */
 export interface BullmqOptions extends StoredOptions {
   readonly attempts?: unknown;
   readonly priority?: number | undefined;
   readonly lifo?: unknown;
-  readonly backoff?: { readonly type?: unknown; readonly delay?: unknown; readonly jitter?: unknown } | undefined;
+  readonly backoff?: Backoff | number | undefined;
   readonly removeOnComplete?: unknown;
   readonly removeOnFail?: unknown;
   readonly keepLogs?: unknown;
@@ -80,6 +86,11 @@ export function attemptsOf(options: BullmqOptions): number {
   return Math.max(1, toThreshold(options.attempts) ?? 1);
 }
 
+/** A number is a fixed delay. BullMQ converts it when it adds a job, but not for the jobs of a scheduler. */
+export function backoffOf({ backoff }: BullmqOptions): Backoff | undefined {
+  return typeof backoff === "number" ? { type: "fixed", delay: backoff } : backoff;
+}
+
 /**
  * The wait after a failed attempt, by BullMQ's built-in strategies.
  *
@@ -87,7 +98,8 @@ export function attemptsOf(options: BullmqOptions): number {
  * @param random is in 0…1
  * @returns undefined for a custom strategy, whose code only a BullMQ Worker has
  */
-export function backoffMs({ backoff }: BullmqOptions, attempt: number, random: number): number | undefined {
+export function backoffMs(options: BullmqOptions, attempt: number, random: number): number | undefined {
+  const backoff = backoffOf(options);
   if (!backoff) return 0;
   if (backoff.type !== "fixed" && backoff.type !== "exponential") return undefined;
   const factor = backoff.type === "fixed" ? 1 : 2 ** (attempt - 1);

@@ -5,6 +5,7 @@ import { chooseRetention } from "../../../../../api/job-options/stored.ts";
 import { completeJob, extendJob, failJob, releaseJob } from "../../../../../api/job-queue/work.ts";
 import { shownName } from "../../../../../api/names.ts";
 import type { OperationInput, OperationOutput } from "../../../../../api/operation.ts";
+import { DEFAULT_CANCELLATION } from "../../../../../core/jobs/active.ts";
 import type { CommandOf } from "../../../../../core/jobs/commands.ts";
 import type { FinishedState, JobView } from "../../../../../core/jobs/fields.ts";
 import type { AnswerOf } from "../../../../../core/jobs/queries.ts";
@@ -12,7 +13,15 @@ import type { RefusalReason } from "../../../../../core/jobs/results.ts";
 import { limits } from "../../../../../core/kernel/limits.ts";
 import type { Register } from "../../../plumbing/handlers/handler.ts";
 import { checkSize, type JobQueue, type JobRequest, type OpenJobQueue, requestOf } from "./job-queue.ts";
-import { attemptsOf, backoffMs, type BullmqOptions, decodeObject, encodeJson, encodeText } from "./options.ts";
+import {
+  attemptsOf,
+  backoffMs,
+  backoffOf,
+  type BullmqOptions,
+  decodeObject,
+  encodeJson,
+  encodeText,
+} from "./options.ts";
 import { stayListed } from "./upkeep.ts";
 import { tracesOf } from "./views.ts";
 
@@ -40,26 +49,24 @@ export function settlementOperations(register: Register, open: OpenJobQueue): vo
     const value = input.result?.bytes ?? encodeText("null");
     checkSize("result", value.length, "maxJobBytes");
     const queue = open(input.queue);
-    return settle(queue, input, requestOf(completeJob, input, context, true), ({ job }, wallMs) => ({
-      command: finish(job, input.token, "completed", value, wallMs),
-      outcome: { state: "completed" },
-    }));
+    const request = requestOf(completeJob, input, context, true);
+    const attempt = (await findAttempt(queue, input, "peek")) ?? (await findAttempt(queue, input, "query"));
+    const command = attempt && finish(attempt.job, input.token, "completed", value, queue.clock.wallMs());
+    return settle(queue, input, request, command && { command, outcome: { state: "completed" } });
   });
 
   register(failJob, async (input, context) => {
     const request = requestOf(failJob, input, context, true);
-    return settle(open(input.queue), input, request, (attempt, wallMs) => afterFailure(attempt, input, wallMs));
+    const queue = open(input.queue);
+    const attempt = await findAttempt(queue, input, "query");
+    return settle(queue, input, request, attempt && afterFailure(attempt, input, queue.clock.wallMs()));
   });
 
   register(releaseJob, async (input, context) => {
-    const { id, token, delay: delayMs } = input;
-    const unchanged = { failedReason: undefined, stacktrace: undefined, countsAttempt: false, next: undefined };
-    return settle(open(input.queue), input, requestOf(releaseJob, input, context, true), (attempt, wallMs) =>
-      // Skip the delay if the job has a pending cancellation, because only `giveBack` turns that into a failure.
-      delayMs === 0 || attempt.cancellation !== undefined
-        ? { command: { type: "giveBack", id, token }, outcome: { state: "waiting" } }
-        : { command: { type: "postpone", id, token, wallMs, delayMs, ...unchanged }, outcome: { state: "delayed" } },
-    );
+    const request = requestOf(releaseJob, input, context, true);
+    const queue = open(input.queue);
+    const attempt = await findAttempt(queue, input, "query");
+    return settle(queue, input, request, attempt && afterRelease(attempt, input, queue.clock.wallMs()));
   });
 
   register(extendJob, async (input, context) => {
@@ -84,14 +91,13 @@ export function settlementOperations(register: Register, open: OpenJobQueue): vo
   });
 }
 
+/** @param ending is undefined if the token does not hold the job */
 async function settle(
   queue: JobQueue,
   held: Held,
   request: JobRequest,
-  decide: (attempt: Attempt, wallMs: number) => Ending,
+  ending: Ending | undefined,
 ): Promise<OperationOutput<typeof failJob>> {
-  const attempt = await findAttempt(queue, held);
-  const ending = attempt && decide(attempt, queue.clock.wallMs());
   const receipt = await (ending
     ? queue.run(ending.command, request, JSON.stringify(ending.outcome))
     : queue.replay(request));
@@ -102,25 +108,37 @@ async function settle(
 
 /**
  * A job's options and its count of attempts do not change while a token holds it. So a replica that knows the token
- * needs no read barrier.
+ * needs a read barrier only to learn of a cancellation.
  */
-async function findAttempt(queue: JobQueue, { id, token }: Held): Promise<Attempt | undefined> {
-  const query = { type: "attempt", id, token } as const;
-  const local = await queue.peek(query);
-  const { job, ...rest } = local.job === undefined ? await queue.query(query) : local;
+async function findAttempt(queue: JobQueue, { id, token }: Held, read: "peek" | "query"): Promise<Attempt | undefined> {
+  const { job, ...rest } = await queue[read]({ type: "attempt", id, token });
   return job && { ...rest, job };
 }
 
+function afterRelease(
+  { job, cancellation }: Attempt,
+  { id, token, delay: delayMs }: OperationInput<typeof releaseJob>,
+  wallMs: number,
+): Ending {
+  if (cancellation !== undefined) {
+    const reason = cancellation || DEFAULT_CANCELLATION;
+    return { command: finalFailure(job, token, { reason }, wallMs), outcome: { state: "failed" } };
+  }
+  if (delayMs === 0) return { command: { type: "giveBack", id, token }, outcome: { state: "waiting" } };
+  const unchanged = { failedReason: undefined, stacktrace: undefined, countsAttempt: false, next: undefined };
+  return { command: { type: "postpone", id, token, wallMs, delayMs, ...unchanged }, outcome: { state: "delayed" } };
+}
+
 function afterFailure({ job, cancellation }: Attempt, input: OperationInput<typeof failJob>, wallMs: number): Ending {
-  const { id, token, retry = cancellation === undefined } = input;
+  const { id, token, retry = true } = input;
   const options: BullmqOptions = decodeObject(job.options);
   const attempt = job.attemptsMade + 1;
-  if (!retry || attempt >= attemptsOf(options)) {
+  if (!retry || cancellation !== undefined || attempt >= attemptsOf(options)) {
     return { command: finalFailure(job, token, input, wallMs), outcome: { state: "failed" } };
   }
   const delayMs = input.delay ?? backoffMs(options, attempt, Math.random());
   if (delayMs === undefined) {
-    const strategy = shownName(String(options.backoff?.type));
+    const strategy = shownName(String(backoffOf(options)?.type));
     throw badField("delay", `is required, because only a BullMQ Worker can compute the job's backoff ${strategy}`);
   }
   const common = { id, token, wallMs, ...failureNotes(job, input) };
@@ -148,7 +166,6 @@ function finish(
 ): Command<"finish"> {
   const options: BullmqOptions = decodeObject(job.options);
   const retention = chooseRetention(state === "completed" ? options.removeOnComplete : options.removeOnFail, undefined);
-  const unused = { stacktrace: undefined, metricsPoints: 0, next: undefined };
   return {
     type: "finish",
     id: job.id,
@@ -158,7 +175,10 @@ function finish(
     value,
     attempts: attemptsOf(options),
     ...retention,
-    ...unused,
+    // These workers have no `metrics` option. A lower number would trim the history that BullMQ's Workers keep.
+    metricsPoints: limits.maxJobMetricsPoints,
+    stacktrace: undefined,
+    next: undefined,
   };
 }
 

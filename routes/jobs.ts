@@ -1,3 +1,4 @@
+import { addFlow } from "../src/api/job-queue/flows.ts";
 import {
   addJob,
   addJobs,
@@ -48,6 +49,7 @@ export const jobRoutes: readonly Route[] = [
   // The plain JSON API for jobs. Below `/jobs/:queue`, these paths would clash with the two routes above.
   route("POST", "/job-queue/:queue/jobs", addJob, ["queue"]),
   route("POST", "/job-queue/:queue/batch", addJobs, ["queue"]),
+  route("POST", "/job-queue/:queue/flows", addFlow, ["queue"]),
   route("GET", "/job-queue/:queue/jobs", browseJobs, ["queue"]),
   route("GET", "/job-queue/:queue/jobs/:id", getJob, ["queue", "id"]),
   route("DELETE", "/job-queue/:queue/jobs/:id", removeJob, ["queue", "id"]),

@@ -157,7 +157,7 @@ function fileText(area: string, routes: readonly HttpRoute[]): string {
 
 function routeOf(route: HttpRoute): { [Field in keyof Route]: Route[Field] | undefined } {
   const { method, operation, tail } = route;
-  const { retry } = operation;
+  const { retry, payload } = operation;
   const input = schemaOf(operation.input);
   const fields = input.properties ?? {};
   const wait = (["timeout", "wait"] as const).find((name) => name in fields);
@@ -169,7 +169,7 @@ function routeOf(route: HttpRoute): { [Field in keyof Route]: Route[Field] | und
     isRead: retry === "read" || undefined,
     takesId: retry === "request_id" || undefined,
     takesKey: retry === "key" || undefined,
-    sends: placesOf(input),
+    sends: payload !== undefined && "places" in payload ? payload.places : placesOf(input),
     returns: placesOf(schemaOf(operation.output)),
     attaches: operation.attaches,
   };

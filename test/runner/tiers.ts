@@ -68,6 +68,7 @@ const GATE_FILES = [
   "test/unit/library/bullmq/queue.test.ts",
   "test/unit/library/bullmq/worker.test.ts",
   "test/unit/core/cache/random.test.ts",
+  "test/unit/job-queue/flows.test.ts",
   "test/unit/cli/command-tree.test.ts",
   "test/unit/cli/lock-commands.test.ts",
   "test/unit/cli/queue-commands.test.ts",

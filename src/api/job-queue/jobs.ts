@@ -41,7 +41,7 @@ export const newJobInputs = {
 };
 export type NewJobInput = z.output<z.ZodObject<typeof newJobInputs>>;
 
-const added = {
+export const added = {
   queue: z.string(),
   /** A cursor to pass to `jobs.get`, which then finds the job's outcome even if the job is removed when it finishes. */
   after: z.string(),
@@ -52,7 +52,12 @@ export const addJob = operation({
   name: "jobs.add",
   summary: "Add a job. For a duplicate, the reply has the id of the existing job.",
   input: z.strictObject({ queue: JobQueueName, ...newJobInputs, ...numbered }),
-  output: z.strictObject({ ...added, id: z.string() }),
+  output: z.strictObject({
+    ...added,
+    id: z.string(),
+    /** The job was not added, because of its `id` or `deduplication`. Absent until an upgrade from 0.7.0 has finished. */
+    duplicate: z.boolean().optional(),
+  }),
   stores: true,
   payload: { member: "data" },
 });
@@ -71,7 +76,12 @@ export const addJobs = operation({
       .max(limits.maxFlowJobs, { error: batchError }),
     ...numbered,
   }),
-  output: z.strictObject({ ...added, ids: z.array(z.string()).readonly() }),
+  output: z.strictObject({
+    ...added,
+    ids: z.array(z.string()).readonly(),
+    /** The indexes of the jobs that were duplicates. Absent until an upgrade from 0.7.0 has finished. */
+    duplicates: z.array(z.int()).readonly().optional(),
+  }),
   stores: true,
   payload: { list: "jobs", member: "data" },
 });

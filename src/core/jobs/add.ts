@@ -13,7 +13,26 @@ type Added = ResultOf<"added">["jobs"][number];
 
 const scratch = new ByteWriter();
 
-export function add(queues: Queues, { jobs, wallMs }: CommandOf<"add">): JobResult {
+/** Whether the jobs are a flow, which lists each parent before its children. */
+export function isFlow({ jobs }: CommandOf<"add">): boolean {
+  return jobs[0]?.waitsForChildren === true;
+}
+
+/**
+ * Adds the jobs of a request of the JSON API. Unlike BullMQ's add, it reports the duplicates, and adds nothing of a
+ * flow in which an id is taken (rule J9).
+ */
+export function addAndReport(queues: Queues, command: CommandOf<"add">): JobResult {
+  const taken = isFlow(command) ? command.jobs.findIndex(({ queue, id }) => queues.open(queue).job(id)) : -1;
+  if (taken !== -1) return { type: "accepted", ids: [], duplicates: [taken] };
+  const duplicates: number[] = [];
+  const result = add(queues, command, duplicates);
+  if (result.type !== "added") return result;
+  return { type: "accepted", ids: result.jobs.map((job) => (job.type === "job" ? job.id : "")), duplicates };
+}
+
+/** @param duplicates receives the indexes of the jobs that duplicate an existing one */
+export function add(queues: Queues, { jobs, wallMs }: CommandOf<"add">, duplicates?: number[]): JobResult {
   const opened = new Set(jobs.map((job) => queues.open(job.queue)));
   if (!queues.fit) return beyond("maxJobQueues");
   for (const queue of opened) queue.deleteExpired();
@@ -27,9 +46,10 @@ export function add(queues: Queues, { jobs, wallMs }: CommandOf<"add">): JobResu
   // If all of a parent's children are existing jobs that have already completed, no later finish will release it. So
   // check each parent once all of its children are attached.
   const parents = new Map<string, { from: Queue; key: JobKey; isWhole: boolean }>();
+  const onDuplicate = duplicates && (() => duplicates.push(results.length));
   for (const job of jobs) {
     const from = queues.open(job.queue);
-    const result = addOne(from, job);
+    const result = addOne(from, job, onDuplicate);
     results.push(result);
     if (job.parent === undefined) continue;
     const isWhole = result.type === "job" && (parents.get(linkId(job.parent))?.isWhole ?? true);
@@ -86,17 +106,21 @@ export function countChildren(from: Queue, key: JobKey): number {
   return parent === undefined ? 0 : from.tables.children.count({ scope: parent.job.head.serial });
 }
 
-export function addOne(queue: Queue, job: NewJob): Added {
+export function addOne(queue: Queue, job: NewJob, onDuplicate?: () => void): Added {
   if (job.parent !== undefined && locate(queue, job.parent) === undefined) return refuse("missingParent");
   queue.create();
   countId(queue);
   const existing = job.id === "" ? undefined : queue.job(job.id);
-  if (existing !== undefined) return addDuplicate(queue, existing, job);
+  if (existing !== undefined) {
+    onDuplicate?.();
+    return addDuplicate(queue, existing, job);
+  }
   // BullMQ refuses numeric custom ids, but another client may have used one, so skip the numbers that are taken.
   if (job.id === "") while (queue.job(String(queue.head.lastId)) !== undefined) countId(queue);
   const id = job.id === "" ? String(queue.head.lastId) : job.id;
   const standIn = job.deduplication && deduplicate(queue, job, id, job.deduplication);
   if (standIn === undefined) insert(queue, job, id);
+  else onDuplicate?.();
   return { type: "job", id: standIn ?? id };
 }
 

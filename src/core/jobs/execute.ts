@@ -93,17 +93,18 @@ const handlers: { readonly [Type in Exclude<JobCommand["type"], "add">]: Handler
  * Applies a command at the current entry's lease time. It never throws for a command that `jobCommand` can decode
  * (rule J4).
  *
+ * @param addJobs the handler of `add`
  * @returns undefined if the entry's work budget went to something that must finish first, such as adding a large flow.
  * The sender then repeats the command (rule J5).
  */
-export function execute(table: JobTable, prefix: string, command: JobCommand): JobResult | undefined {
+export function execute(table: JobTable, prefix: string, command: JobCommand, addJobs = add): JobResult | undefined {
   if (addFlowStep(table)) return undefined;
   const queues = new Queues(table, prefix, table.deps.nowMs);
   table.work += 1;
   const sizeBefore = table.tables.jobs.size;
   const result =
     command.type === "add"
-      ? add(queues, command)
+      ? addJobs(queues, command)
       : (handlers[command.type] as Handler<JobCommand>)(queues.open(command.queue), command);
   const isRefused = result?.type === "refused" || result?.type === "limit";
   assert(!isRefused || table.tables.jobs.size === sizeBefore, "a refused command must not add or remove jobs");

@@ -2,7 +2,6 @@
 import type { CommandOf } from "./commands.ts";
 import type { JobView } from "./fields.ts";
 import { Queues } from "./queue.ts";
-import { counted, type ResultOf } from "./results.ts";
 import { toJobView, viewBytes } from "./views.ts";
 import { decode, encode } from "../machine/variants.ts";
 import { type JobBatch, type JobHost, type JobReceipt, jobReceipt, type JobsResult } from "./log-commands.ts";
@@ -24,8 +23,10 @@ export function rebuild(shard: JobHost, command: JobBatch, kept: JobsResult): Jo
   const receipt = decode(jobReceipt, kept.bytes);
   const { result } = receipt;
   let rebuilt = receipt;
-  if (request.type === "add" && result?.type === "count")
-    rebuilt = { ...receipt, result: added(request, result.count) };
+  if (request.type === "add" && result?.type === "acceptedRun") {
+    const { first, duplicates } = result;
+    rebuilt = { ...receipt, result: { type: "accepted", ids: idsOf(request, first), duplicates } };
+  }
   if (request.type === "claim" && result?.type === "ids") {
     rebuilt = { ...receipt, ...stillHeld(shard, command.prefix, request.queue, result.ids, receipt.memo.split(",")) };
   }
@@ -46,21 +47,17 @@ function shortenReceipt(request: CommandOf<"add" | "claim">, receipt: JobReceipt
     const memo = request.claim.tokens.slice(0, ids.length).join();
     return { ...receipt, result: { type: "ids", ids, more: false }, memo };
   }
-  if (request.type !== "add" || result?.type !== "added") return receipt;
-  const ids = result.jobs.map((job) => (job.type === "job" ? job.id : undefined));
+  if (request.type !== "add" || result?.type !== "accepted") return receipt;
+  const { ids, duplicates } = result;
   const numbered = request.jobs.findIndex(({ id }) => id === "");
   const first = numbered === -1 ? 0 : Number(ids[numbered]) - numbered;
   // A duplicate has the id of another job, which breaks the pattern.
   const isRun = Number.isSafeInteger(first) && first >= 0 && idsOf(request, first).every((id, at) => id === ids[at]);
-  return isRun ? { ...receipt, result: counted(first) } : receipt;
+  return isRun ? { ...receipt, result: { type: "acceptedRun", first, duplicates } } : receipt;
 }
 
 function idsOf({ jobs }: CommandOf<"add">, first: number): string[] {
   return jobs.map(({ id }, at) => id || String(first + at));
-}
-
-function added(request: CommandOf<"add">, first: number): ResultOf<"added"> {
-  return { type: "added", jobs: idsOf(request, first).map((id) => ({ type: "job", id })) };
 }
 
 /** Leaves out the jobs that the claim's tokens no longer hold, because another worker may be running them. */

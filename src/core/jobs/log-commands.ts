@@ -1,9 +1,11 @@
+import { add, addAndReport, isFlow } from "./add.ts";
 import { jobCommands } from "./batch.ts";
 import { type JobCommand, jobCommand, queuesOf, usesReserve } from "./commands.ts";
 import { execute } from "./execute.ts";
 import { Queues } from "./queue.ts";
 import { type JobResult, jobResult } from "./results.ts";
 import { ByteWriter } from "../kernel/bytes.ts";
+import { capability, supports } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
 import { blob, list, optional, string, struct, text, upTo, type ValueOf, varint } from "../machine/fields.ts";
 import { encode, variant, type VariantValue } from "../machine/variants.ts";
@@ -86,22 +88,27 @@ export const runJobRequest = command({
   since: introduced.jobApi,
   keyed: true,
   fields: { prefix: keyPrefix, commands: list(jobCommand, 1, 2), request: jobRequest },
-  levelOf: ({ commands }) => Math.max(...commands.map((each) => jobCommand.variantOf(each).since)),
+  levelOf: ({ commands }) => Math.max(...commands.map(levelOfRequest)),
   fingerprint: (hash, { request }) => hash.integer(request.fingerprint),
   result: [jobResults, jobsUnchanged],
-  execute({ tables: { jobs }, nowMs }, { prefix, commands, request }) {
+  execute({ tables: { jobs }, nowMs, featureLevel }, { prefix, commands, request }) {
+    const addJobs = supports(featureLevel, capability.reportedJobAdds) ? addAndReport : add;
     const last = commands.at(-1) as JobCommand;
     const [name = ""] = queuesOf(last);
     const lastEvent = jobs.tables.events.last(new Queues(jobs, prefix, nowMs).open(name).scope);
     let result: JobResult | undefined;
     for (const each of commands) {
-      result = execute(jobs, prefix, each);
+      result = execute(jobs, prefix, each, addJobs);
       if (result === undefined || result.type === "refused") break;
     }
     const bytes = encode(jobReceipt, { result, memo: request.memo, lastEvent });
     return isFinal(last, result) ? { type: "jobResults" as const, bytes } : { type: "jobsUnchanged" as const, bytes };
   },
 });
+
+function levelOfRequest(each: JobCommand): number {
+  return each.type === "add" && isFlow(each) ? capability.reportedJobAdds : jobCommand.variantOf(each).since;
+}
 
 /**
  * Whether the result is stored under the request's idempotency key. If it is not, the node can run the request again

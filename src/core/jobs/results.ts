@@ -101,6 +101,11 @@ export const jobResult = union([
       handled: varint,
     },
   }),
+  // Replaces `added` for the JSON API. `duplicates` has indexes of the command's jobs. Without `ids`, a flow was not
+  // added because of that duplicate.
+  variant({ type: "accepted", code: 16, fields: { ids: list(string), duplicates: list(varint) } }),
+  // The short form in which a shard remembers `accepted`. The automatic ids count from `first`.
+  variant({ type: "acceptedRun", code: 17, fields: { first: varint, duplicates: list(varint) } }),
 ]);
 
 export type JobResult = ValueOf<typeof jobResult>;

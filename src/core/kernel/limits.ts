@@ -203,6 +203,8 @@ export const limits = {
   maxJobIdBytes: 1024,
   /** Jobs that one command adds. A larger flow is sent in parts. */
   maxFlowJobs: 1_000,
+  /** Levels of a flow that is added as JSON, including its root. */
+  maxFlowDepth: 20,
   /** A flow that is sent in parts: its jobs, and their names, data and options in bytes. */
   maxLargeFlowJobs: 100_000,
   maxLargeFlowBytes: 128 * 1024 * 1024,

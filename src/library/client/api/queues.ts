@@ -927,7 +927,7 @@ export interface QueueOperations {
         | undefined;
       request_id?: string | undefined;
     };
-    output: { queue: string; after: string; id: string };
+    output: { queue: string; after: string; id: string; duplicate?: boolean };
   };
   /** Add several jobs: all of them, or none. */
   "jobs.addBatch": {
@@ -992,7 +992,114 @@ export interface QueueOperations {
       }[];
       request_id?: string | undefined;
     };
-    output: { queue: string; after: string; ids: readonly string[] };
+    output: { queue: string; after: string; ids: readonly string[]; duplicates?: readonly number[] };
+  };
+  /** Add a job that waits for its `children`, which may have children too: all of them, or none. */
+  "jobs.addFlow": {
+    input: {
+      queue: string;
+      name?: string | undefined;
+      priority?: number | undefined;
+      attempts?: number | undefined;
+      backoff?:
+        | {
+            type?: "fixed" | "exponential" | undefined;
+            /** In seconds. */
+            delay: number;
+            jitter?: number | undefined;
+          }
+        | undefined;
+      group?:
+        | {
+            id: string;
+            concurrency?: number | undefined;
+            limit?:
+              | {
+                  max: number;
+                  /** In seconds. */
+                  duration: number;
+                }
+              | undefined;
+          }
+        | undefined;
+      remove_on_complete?:
+        | boolean
+        | number
+        | {
+            count?: number | undefined;
+            /** In seconds. */
+            age?: number | undefined;
+          }
+        | undefined;
+      remove_on_fail?:
+        | boolean
+        | number
+        | {
+            count?: number | undefined;
+            /** In seconds. */
+            age?: number | undefined;
+          }
+        | undefined;
+      data?: unknown;
+      id?: string | undefined;
+      /** In seconds. */
+      delay?: number | undefined;
+      children?:
+        | readonly {
+            queue?: string | undefined;
+            name?: string | undefined;
+            priority?: number | undefined;
+            attempts?: number | undefined;
+            backoff?:
+              | {
+                  type?: "fixed" | "exponential" | undefined;
+                  /** In seconds. */
+                  delay: number;
+                  jitter?: number | undefined;
+                }
+              | undefined;
+            group?:
+              | {
+                  id: string;
+                  concurrency?: number | undefined;
+                  limit?:
+                    | {
+                        max: number;
+                        /** In seconds. */
+                        duration: number;
+                      }
+                    | undefined;
+                }
+              | undefined;
+            remove_on_complete?:
+              | boolean
+              | number
+              | {
+                  count?: number | undefined;
+                  /** In seconds. */
+                  age?: number | undefined;
+                }
+              | undefined;
+            remove_on_fail?:
+              | boolean
+              | number
+              | {
+                  count?: number | undefined;
+                  /** In seconds. */
+                  age?: number | undefined;
+                }
+              | undefined;
+            data?: unknown;
+            id?: string | undefined;
+            /** In seconds. */
+            delay?: number | undefined;
+            on_failure?: "wait" | "fail" | "ignore" | "remove" | "continue" | undefined;
+            children?: readonly Record<string, unknown>[] | undefined;
+          }[]
+        | undefined;
+      request_id?: string | undefined;
+    };
+    output: { queue: string; after: string; id: string; duplicate: boolean; ids: readonly string[] };
   };
   /** List jobs, state by state: finished ones latest first, and the others in the order in which they will run. */
   "jobs.browse": {
@@ -1681,6 +1788,63 @@ export const queueRoutes: Record<keyof QueueOperations, Route> = {
   "jobs.ask": { method: "POST", path: "/jobs/ask", wait: ["wait", 0], isRead: true },
   "jobs.add": { method: "POST", path: "/job-queue/{queue}/jobs", takesId: true, sends: { data: true } },
   "jobs.addBatch": { method: "POST", path: "/job-queue/{queue}/batch", takesId: true, sends: { jobs: { data: true } } },
+  "jobs.addFlow": {
+    method: "POST",
+    path: "/job-queue/{queue}/flows",
+    takesId: true,
+    sends: {
+      data: true,
+      children: {
+        data: true,
+        children: {
+          data: true,
+          children: {
+            data: true,
+            children: {
+              data: true,
+              children: {
+                data: true,
+                children: {
+                  data: true,
+                  children: {
+                    data: true,
+                    children: {
+                      data: true,
+                      children: {
+                        data: true,
+                        children: {
+                          data: true,
+                          children: {
+                            data: true,
+                            children: {
+                              data: true,
+                              children: {
+                                data: true,
+                                children: {
+                                  data: true,
+                                  children: {
+                                    data: true,
+                                    children: {
+                                      data: true,
+                                      children: { data: true, children: { data: true, children: { data: true } } },
+                                    },
+                                  },
+                                },
+                              },
+                            },
+                          },
+                        },
+                      },
+                    },
+                  },
+                },
+              },
+            },
+          },
+        },
+      },
+    },
+  },
   "jobs.browse": {
     method: "GET",
     path: "/job-queue/{queue}/jobs",

@@ -1,5 +1,6 @@
 import { toJobGroup } from "../../../../../api/job-options/stored.ts";
 import { addJob, addJobs, type NewJobInput } from "../../../../../api/job-queue/jobs.ts";
+import type { OperationOutput } from "../../../../../api/operation.ts";
 import { payloadBytes } from "../../../../../core/jobs/add.ts";
 import type { NewJob } from "../../../../../core/jobs/fields.ts";
 import { assert } from "../../../../../core/kernel/assert.ts";
@@ -14,8 +15,8 @@ export function addOperations(register: Register, open: OpenJobQueue, admit: () 
     const queue = open(input.queue);
     const job = toNewJob(queue.name, input, queue.clock.wallMs(), "data");
     admit();
-    const { ids, after } = await add(queue, [job], request);
-    return { queue: queue.key, id: ids[0] ?? "", after };
+    const { ids, after, duplicates } = await add(queue, [job], request);
+    return { queue: queue.key, id: ids[0] ?? "", after, duplicate: duplicates && duplicates.length > 0 };
   });
 
   register(addJobs, async (input, context) => {
@@ -27,21 +28,34 @@ export function addOperations(register: Register, open: OpenJobQueue, admit: () 
   });
 }
 
-async function add(queue: JobQueue, jobs: NewJob[], request: JobRequest): Promise<{ ids: string[]; after: string }> {
+async function add(
+  queue: JobQueue,
+  jobs: NewJob[],
+  request: JobRequest,
+): Promise<Omit<OperationOutput<typeof addJobs>, "queue">> {
   const { result, lastEvent } = await queue.run({ type: "add", wallMs: queue.clock.wallMs(), jobs }, request);
+  const after = String(lastEvent);
+  if (result.type === "accepted") return { ids: result.ids, after, duplicates: result.duplicates };
   assert(result.type === "added", "only a limit refuses an add");
   const ids = result.jobs.map((job) => {
     assert(job.type === "job", "only a job with a parent can be refused");
     return job.id;
   });
-  return { ids, after: String(lastEvent) };
+  return { ids, after };
 }
 
 /**
  * @param queue the queue's name without its prefix
  * @param dataField the field name to report if the job's data is too large
+ * @param further BullMQ's options beyond those of `input`
  */
-export function toNewJob(queue: string, input: NewJobInput, timestamp: number, dataField: string): NewJob {
+export function toNewJob(
+  queue: string,
+  input: NewJobInput,
+  timestamp: number,
+  dataField: string,
+  further?: object,
+): NewJob {
   const { id, delay, deduplication } = input;
   const options = toBullmqOptions(input);
   const job: NewJob = {
@@ -49,7 +63,7 @@ export function toNewJob(queue: string, input: NewJobInput, timestamp: number, d
     id: id ?? "",
     name: input.name,
     data: input.data?.bytes ?? encodeJson({}),
-    options: encodeJson({ ...options, jobId: id, delay: delay || undefined, deduplication }),
+    options: encodeJson({ ...options, jobId: id, delay: delay || undefined, deduplication, ...further }),
     timestamp,
     delayMs: delay,
     priority: input.priority,

@@ -5,6 +5,7 @@ import type { JobDependencies } from "../operations.ts";
 import { addOperations } from "./add.ts";
 import { changeOperations } from "./changes.ts";
 import { claimOperation } from "./claims.ts";
+import { flowOperation } from "./flows.ts";
 import { JobQueue, type OpenJobQueue } from "./job-queue.ts";
 import { Outcomes } from "./outcomes.ts";
 import { readOperations } from "./reads.ts";
@@ -20,6 +21,7 @@ type JsonJobDependencies = Pick<JobDependencies, "shards" | "admit"> &
 export function jsonJobOperations(register: Register, { shards, admit, clock, log, pacer }: JsonJobDependencies): void {
   const open: OpenJobQueue = (key) => new JobQueue(shards(), clock, key);
   addOperations(register, open, admit);
+  flowOperation(register, open, admit);
   readOperations(register, open, new Outcomes());
   statsOperation(register, open);
   changeOperations(register, open);

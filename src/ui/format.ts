@@ -5,6 +5,7 @@ const short = new Intl.NumberFormat("en", { maximumSignificantDigits: 3 });
 const compact = new Intl.NumberFormat("en", { maximumSignificantDigits: 3, notation: "compact" });
 const time = new Intl.DateTimeFormat("en-GB", { timeStyle: "medium" });
 const day = new Intl.DateTimeFormat("en-GB", { day: "numeric", month: "short" });
+const date = new Intl.DateTimeFormat("en-GB", { day: "numeric", month: "short", year: "numeric" });
 const UNITS = Object.entries({ d: 86_400_000, h: 3_600_000, min: 60_000, s: 1_000 });
 
 /** Formats an unknown value as a dash, so that it is not mistaken for zero. */
@@ -37,9 +38,14 @@ export const exact: Format = known((ms) => {
   return `${integerFormat.format(ms / size)} ${unit}`;
 });
 export const bytes: Format = scaled({ B: 1, KiB: 2 ** 10, MiB: 2 ** 20, GiB: 2 ** 30 });
-export const clockTime: Format = known((atMs) =>
-  day.format(atMs) === day.format() ? time.format(atMs) : `${day.format(atMs)} ${time.format(atMs)}`,
-);
+/** Has the day unless that is today, and the year unless that is this year. */
+export const clockTime: Format = known((atMs) => {
+  const year = new Date(atMs).getFullYear();
+  // A delay can end after the last day that `Date` knows.
+  if (Number.isNaN(year)) return "Never";
+  if (date.format(atMs) === date.format()) return time.format(atMs);
+  return `${(year === new Date().getFullYear() ? day : date).format(atMs)} ${time.format(atMs)}`;
+});
 
 /** Says how far a time is from now, in its largest unit. */
 export const relativeTime: Format = known((atMs) => {
@@ -63,6 +69,29 @@ export function plural(number: number, noun: string): string {
 export function visible(text: string, maxLength = Infinity): string {
   const cut = text.length > maxLength ? `${text.slice(0, maxLength).replace(/[\ud800-\udbff]$/, "")}…` : text;
   return cut.replace(/[\p{Cc}\p{Bidi_Control}]/gu, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`);
+}
+
+/** Like {@link visible}, for a name. It leaves out the middle, because names often differ only at their end. */
+export function shortName(name: string, maxLength: number): string {
+  if (name.length <= maxLength) return visible(name);
+  const end = name.slice(-Math.ceil(maxLength / 2)).replace(/^[\udc00-\udfff]/, "");
+  return visible(name, Math.floor(maxLength / 2)) + visible(end);
+}
+
+/** Undoes what a page adds to a text that the user has copied: an excerpt's ellipses, and the escapes of {@link visible}. */
+export function unshown(copied: string): string {
+  return copied
+    .trim()
+    .replace(/^…|…$/g, "")
+    .replace(/(?<!\\)\\u([\da-f]{4})/g, (escape, code: string) => {
+      const character = String.fromCharCode(Number.parseInt(code, 16));
+      return visible(character) === escape ? character : escape;
+    });
+}
+
+/** The name or key that a search box asks for. Quotes keep the white space at its ends. */
+export function searchedName(typed = ""): string {
+  return unshown(typed).replace(/^"(.+)"$/s, "$1");
 }
 
 /** Like {@link visible}, but keeps line breaks and tabs. */

@@ -4,7 +4,7 @@ import { messageOf } from "../core/kernel/thrown.ts";
 import { useEvent, ViewContext } from "./data/hooks.ts";
 import { Live, type View } from "./data/live.ts";
 import { linkTo, type Place, placeOf } from "./data/place.ts";
-import { visible } from "./format.ts";
+import { shortName } from "./format.ts";
 import { CachePage } from "./pages/cache.tsx";
 import { ClusterPage } from "./pages/cluster.tsx";
 import { JobPage } from "./pages/job.tsx";
@@ -73,7 +73,7 @@ function App(): VNode {
   const section = SECTIONS.find((each) => each.title.toLowerCase() === place.page) ?? OVERVIEW;
   const { title } = section;
   const view = live.view();
-  const subject = section.Queue ? [place.id, place.name].flatMap((part) => (part ? visible(part, 60) : [])) : [];
+  const subject = section.Queue ? [place.id, place.name].flatMap((part) => (part ? shortName(part, 60) : [])) : [];
   document.title = [...subject, title, "mufakat"].join(" · ");
   return (
     <Confirmations caller={view?.caller}>

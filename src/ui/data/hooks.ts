@@ -99,16 +99,6 @@ export function usePointed(): [isPointed: boolean, handlers: PointerHandlers] {
   return [isPointed, { onMouseEnter: update, onMouseLeave: update, onFocusIn: update, onFocusOut: update }];
 }
 
-/** Debounces typed text, for a search that is too costly to run on each keystroke. */
-export function useSettled(text: string): string {
-  const [settled, setSettled] = useState(text);
-  useEffect(() => {
-    const timer = setTimeout(() => setSettled(text), TYPING_PAUSE_MS);
-    return () => clearTimeout(timer);
-  }, [text]);
-  return settled;
-}
-
 interface TypedSearch {
   readonly typed: string;
   readonly setTyped: (text: string) => void;

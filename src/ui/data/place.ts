@@ -5,6 +5,7 @@ export interface Place {
   readonly name?: string | undefined;
   /** The id of a job or a message, or a store's key. */
   readonly id?: string | undefined;
+  /** The tab of a queue's page, or the switch that narrows a list. */
   readonly state?: string | undefined;
   /** The text in the search box. */
   readonly q?: string | undefined;

@@ -1,11 +1,11 @@
 import type { VNode } from "preact";
-import { useState } from "preact/hooks";
 import type { Output } from "../../library/client/operations.ts";
 import { type Feed, POLL } from "../data/feed.ts";
 import { useReading, useView } from "../data/hooks.ts";
 import type { Member } from "../data/live.ts";
+import type { Place } from "../data/place.ts";
 import { type Figures, hitRatio, sum } from "../data/rates.ts";
-import { bytes, count, duration, percent, rate } from "../format.ts";
+import { bytes, count, duration, percent, rate, searchedName } from "../format.ts";
 import { Badge, Card, Empty, Loaded, MemberName, Name, Stats } from "../parts/layout.tsx";
 import { type Column, Search, Table } from "../parts/table.tsx";
 import { Ring } from "../pictures/ring.tsx";
@@ -46,7 +46,7 @@ const SLOW_COLUMNS: readonly Column<SlowClient>[] = [
   ["Last", (slow) => `${duration(slow.age_ms)} ago`, "end"],
 ];
 
-export function CachePage(): VNode {
+export function CachePage({ place }: { place: Place }): VNode {
   const { members, history } = useView();
   const caches = members
     .flatMap(({ feed }) => feed?.figures ?? [])
@@ -75,7 +75,7 @@ export function CachePage(): VNode {
         ]}
       />
       <NearCache />
-      <KeyExplorer />
+      <KeyExplorer place={place} />
       <ChartByNode
         title="Hit ratio"
         note="Reads served from the memory of a node or of its clients"
@@ -151,9 +151,9 @@ function SlowClients(): VNode {
   );
 }
 
-function KeyExplorer(): VNode {
+function KeyExplorer({ place }: { place: Place }): VNode {
   const { members } = useView();
-  const [key, setKey] = useState("");
+  const key = searchedName(place.q);
   return (
     <>
       <Card title="Hash ring" note="Each key's home tracks the nodes that have a copy" isHalf>
@@ -162,7 +162,7 @@ function KeyExplorer(): VNode {
       <Card
         title="One key across nodes"
         note="Looking does not change its state"
-        tools={<Search label="Key" value={key} onChange={setKey} />}
+        tools={<Search label="Key" place={place} />}
         isHalf
       >
         {key === "" ? (

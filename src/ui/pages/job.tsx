@@ -140,7 +140,7 @@ function factsOf(job: Job): Fact[] {
 }
 
 function Logs({ queue, id }: { queue: string; id: string }): VNode {
-  const { after, buttons } = usePaging(id);
+  const { after, buttons } = usePaging("logs");
   const reading = useSlowReading(
     (caller): Promise<Output<"jobs.logs">> =>
       caller.call("jobs.logs", { queue, id, after, limit: LOG_ROWS }, HISTORY_READ),

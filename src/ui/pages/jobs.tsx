@@ -1,12 +1,11 @@
 import type { VNode } from "preact";
-import { useState } from "preact/hooks";
 import { limits } from "../../core/kernel/limits.ts";
 import { useInterval, useView } from "../data/hooks.ts";
 import { type JobQueue, listJobQueues, MAX_LISTED } from "../data/listings.ts";
 import { TICK_MS } from "../data/live.ts";
-import { linkTo } from "../data/place.ts";
+import { linkTo, type Place } from "../data/place.ts";
 import { useSlowReading } from "../data/scan.ts";
-import { count, duration } from "../format.ts";
+import { count, duration, searchedName } from "../format.ts";
 import { JobQueueBadges } from "../parts/job-setup.tsx";
 import { Badge, Card, Loaded, Name, Notice } from "../parts/layout.tsx";
 import { type Column, Search, Table, usePaging } from "../parts/table.tsx";
@@ -32,8 +31,8 @@ const COLUMNS: readonly Column<JobQueue>[] = [
   ["Failed", ({ failed }) => (failed > 0 ? <Badge tone="bad">{count(failed)}</Badge> : "0"), "end"],
 ];
 
-export function JobsPage(): VNode {
-  if (!useView().hasQueuesInRedis) return <JobQueueList />;
+export function JobsPage({ place }: { place: Place }): VNode {
+  if (!useView().hasQueuesInRedis) return <JobQueueList place={place} />;
   return (
     <Notice tone="plain">
       This cluster keeps its queues in Redis, so it has no jobs: use BullMQ directly with Redis.
@@ -45,11 +44,10 @@ export function JobsPage(): VNode {
  * Reads all job queues and filters them in the browser. The node can only match a prefix, and most names start with
  * `bull:`.
  */
-function JobQueueList(): VNode {
-  const [text, setText] = useState("");
-  const { after, buttons } = usePaging(text);
+function JobQueueList({ place }: { place: Place }): VNode {
+  const { after, buttons } = usePaging("queues");
   const listing = useSlowReading(listJobQueues, { subject: "jobs", revision: useInterval(TICK_MS) });
-  const wanted = text.trim().toLowerCase();
+  const wanted = searchedName(place.q).toLowerCase();
   const rest = (listing.value?.rows ?? []).filter(
     ({ queue }) => queue > (after ?? "") && queue.toLowerCase().includes(wanted),
   );
@@ -61,7 +59,7 @@ function JobQueueList(): VNode {
     <Card
       title="Job queues"
       note="Choose a queue to search and repair its jobs"
-      tools={<Search label="Find a queue" value={text} onChange={setText} />}
+      tools={<Search label="Find a queue" place={place} />}
     >
       <Loaded from={listing}>
         {() => <Table rows={shown} columns={COLUMNS} keyOf={({ queue }) => queue} empty={empty} />}

@@ -1,5 +1,4 @@
 import type { VNode } from "preact";
-import { useState } from "preact/hooks";
 import type { Caller } from "../../library/client/caller.ts";
 import type { Output } from "../../library/client/operations.ts";
 import { limits } from "../../core/kernel/limits.ts";
@@ -8,7 +7,7 @@ import { POLL } from "../data/feed.ts";
 import { useReading, useView } from "../data/hooks.ts";
 import type { Place } from "../data/place.ts";
 import { sum, total } from "../data/rates.ts";
-import { clientOf, count, duration, rate, visible } from "../format.ts";
+import { clientOf, count, duration, rate, searchedName, shortName } from "../format.ts";
 import { Action } from "../parts/actions.tsx";
 import { Badge, Card, ClientName, Loaded, Name, Stats } from "../parts/layout.tsx";
 import { SEMAPHORE_COLUMNS } from "../parts/semaphores.tsx";
@@ -45,9 +44,9 @@ const COLUMNS: readonly Column<Lock>[] = [
 
 export function LocksPage({ place }: { place: Place }): VNode {
   const { caller, token } = useView();
-  const [prefix, setPrefix] = useState(place.name ?? "");
-  const { after, buttons } = usePaging(prefix);
-  const permitPaging = usePaging(prefix);
+  const prefix = place.q === undefined ? (place.name ?? "") : searchedName(place.q);
+  const { after, buttons } = usePaging("locks");
+  const permitPaging = usePaging("semaphores");
   const page = { prefix, after, limit: limits.overviewRows };
   const isFiltered = Boolean(prefix || after || token?.allow);
   const reading = useReading<Output<"locks.overview">>(
@@ -70,7 +69,7 @@ export function LocksPage({ place }: { place: Place }): VNode {
       <Card title="Wait-for graph" note="An arrow points from a waiter to the client that blocks it">
         <Loaded from={reading}>{({ wait_for_graph: graph }) => <WaitGraph claims={claims} graph={graph} />}</Loaded>
       </Card>
-      <Card title="Held locks" tools={<Search label="Name starts with" value={prefix} onChange={setPrefix} />}>
+      <Card title="Held locks" tools={<Search label="Name starts with" place={place} initial={place.name ?? ""} />}>
         <Loaded from={reading}>
           {() => (
             <Table
@@ -103,7 +102,7 @@ export function LocksPage({ place }: { place: Place }): VNode {
 function Totals({ claims, isPart }: { claims: readonly Claims[] | undefined; isPart: boolean }): VNode {
   const longest = longestWait(claims ?? []);
   const scope = isPart ? "of those listed below" : "of locks and semaphores";
-  const waited = longest ? `for ${visible(longest.name, 24)}` : "without standbys";
+  const waited = longest ? `for ${shortName(longest.name, 24)}` : "without standbys";
   const requestRate = overNodes(useView().history.at(-1), ({ requests }) =>
     total(requests.filter(({ subsystem }) => subsystem === "locks")),
   );
@@ -138,7 +137,7 @@ function Holder({
       fencing_token: lock.fencing_token ?? undefined,
       ...holder,
     });
-    return `Released the hold of ${visible(clientOf(done.released_by), 100)}.`;
+    return `Released the hold of ${shortName(clientOf(done.released_by), 100)}.`;
   };
   return (
     <>

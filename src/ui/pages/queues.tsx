@@ -1,11 +1,11 @@
 import type { VNode } from "preact";
-import { useState } from "preact/hooks";
 import { isFull } from "../../core/kernel/full-queue.ts";
 import { limits } from "../../core/kernel/limits.ts";
 import { POLL } from "../data/feed.ts";
 import { useReading, useView } from "../data/hooks.ts";
+import type { Place } from "../data/place.ts";
 import { type RatedQueue, useQueueHistory } from "../data/queue-history.ts";
-import { count, duration, rate } from "../format.ts";
+import { count, duration, rate, searchedName } from "../format.ts";
 import { Badge, Card, Loaded } from "../parts/layout.tsx";
 import { PushBadge } from "../parts/push.tsx";
 import { QueueLink, SqsBadge } from "../parts/sqs.tsx";
@@ -43,10 +43,10 @@ const COLUMNS: readonly Column<RatedQueue>[] = [
   ],
 ];
 
-export function QueuesPage(): VNode {
+export function QueuesPage({ place }: { place: Place }): VNode {
   const { caller, token } = useView();
-  const [prefix, setPrefix] = useState("");
-  const { after, buttons } = usePaging(prefix);
+  const prefix = searchedName(place.q);
+  const { after, buttons } = usePaging("queues");
   const isPart = Boolean(prefix || after || token?.allow);
   const reading = useReading(async () => {
     if (isPart)
@@ -63,7 +63,7 @@ export function QueuesPage(): VNode {
   return (
     <>
       <QueueFigures history={history} scope={isAll ? "in all queues" : "in the queues listed below"} />
-      <Card title="Queues by name" tools={<Search label="Name starts with" value={prefix} onChange={setPrefix} />}>
+      <Card title="Queues by name" tools={<Search label="Name starts with" place={place} />}>
         <Loaded from={reading}>
           {() => (
             <Table

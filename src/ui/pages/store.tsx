@@ -1,12 +1,12 @@
 import type { VNode } from "preact";
 import { storeConcerns } from "../data/attention.ts";
 import { POLL } from "../data/feed.ts";
-import { useInterval, useLastValue, usePointed, useReading, useTypedSearch, useView } from "../data/hooks.ts";
+import { useInterval, useLastValue, usePointed, useReading, useView } from "../data/hooks.ts";
 import { TICK_MS } from "../data/live.ts";
 import { linkTo, type Place } from "../data/place.ts";
 import { useSlowReading } from "../data/scan.ts";
 import { listKeys, type StoreEntry, type StoreStats, whyNoStores } from "../data/stores.ts";
-import { bytes, count, duration, plural, visible } from "../format.ts";
+import { bytes, count, duration, plural, searchedName, visible } from "../format.ts";
 import { Action } from "../parts/actions.tsx";
 import { Breadcrumbs } from "../parts/breadcrumbs.tsx";
 import { QueueConcerns } from "../parts/concerns.tsx";
@@ -33,7 +33,7 @@ function Store({ store, place }: { store: string; place: Place }): VNode {
   return (
     <>
       <Breadcrumbs page="stores" queue={store}>
-        <CreateKey store={store} start={place.q ?? ""} />
+        <CreateKey store={store} start={searchedName(place.q)} />
         {stats && <DeleteStore stats={stats} />}
       </Breadcrumbs>
       <ReadFailure error={reading.error} hasFigures={stats !== undefined} />
@@ -74,11 +74,8 @@ function DeleteStore({ stats: { store, keys, dedupe_ids: ids } }: { stats: Store
 }
 
 function Keys({ store, place }: { store: string; place: Place }): VNode {
-  const prefix = place.q ?? "";
-  const { typed, setTyped } = useTypedSearch(prefix, (text) =>
-    location.replace(linkTo({ ...place, q: text || undefined })),
-  );
-  const { after, buttons } = usePaging(prefix);
+  const prefix = searchedName(place.q);
+  const { after, buttons } = usePaging("keys");
   const [isPointed, pointerHandlers] = usePointed();
   const query = { store, prefix, after };
   const page = useSlowReading((caller) => listKeys(caller, query), {
@@ -101,7 +98,7 @@ function Keys({ store, place }: { store: string; place: Place }): VNode {
     ["Actions", (entry) => <KeyActions store={store} entry={entry} />, "end"],
   ];
   const empty = after ? "No later key is left." : prefix ? "No key starts with that." : "The store has no keys.";
-  const search = <Search label="Key starts with" value={typed} onChange={setTyped} />;
+  const search = <Search label="Key starts with" place={place} />;
   return (
     <Card title="Keys" note="In the order of their UTF-8 bytes" tools={search}>
       <div {...pointerHandlers}>

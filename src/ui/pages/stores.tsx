@@ -1,18 +1,17 @@
 import type { VNode } from "preact";
-import { useState } from "preact/hooks";
 import { limits } from "../../core/kernel/limits.ts";
 import { storeConcerns } from "../data/attention.ts";
 import { HISTORY_READ } from "../data/feed.ts";
-import { useInterval, useSettled, useView } from "../data/hooks.ts";
+import { useInterval, useView } from "../data/hooks.ts";
 import type { Store } from "../data/listings.ts";
 import { TICK_MS } from "../data/live.ts";
-import { linkTo } from "../data/place.ts";
+import { linkTo, type Place } from "../data/place.ts";
 import { useSlowReading } from "../data/scan.ts";
 import { whyNoStores } from "../data/stores.ts";
-import { bytes, count } from "../format.ts";
+import { bytes, count, searchedName } from "../format.ts";
 import { ConcernBadges } from "../parts/concerns.tsx";
 import { Card, Loaded, Name, Notice } from "../parts/layout.tsx";
-import { type Column, Search, Table, usePaging } from "../parts/table.tsx";
+import { type Column, Search, Switch, Table, usePaging } from "../parts/table.tsx";
 
 const COLUMNS: readonly Column<Store>[] = [
   [
@@ -32,16 +31,15 @@ const COLUMNS: readonly Column<Store>[] = [
   ["Waiting effects", ({ effects }) => count(effects), "end"],
 ];
 
-export function StoresPage(): VNode {
+export function StoresPage({ place }: { place: Place }): VNode {
   const reason = whyNoStores(useView());
-  return reason === undefined ? <StoreList /> : <Notice tone="plain">{reason}</Notice>;
+  return reason === undefined ? <StoreList place={place} /> : <Notice tone="plain">{reason}</Notice>;
 }
 
-function StoreList(): VNode {
-  const [text, setText] = useState("");
-  const [blocked, setBlocked] = useState(false);
-  const prefix = useSettled(text);
-  const { after, buttons } = usePaging(`${blocked} ${prefix}`);
+function StoreList({ place }: { place: Place }): VNode {
+  const blocked = place.state === "blocked";
+  const prefix = searchedName(place.q);
+  const { after, buttons } = usePaging("stores");
   const input = { prefix, after, blocked, limit: limits.overviewRows };
   const reading = useSlowReading((caller) => caller.call("stores.names", input, HISTORY_READ), {
     subject: input,
@@ -53,10 +51,10 @@ function StoreList(): VNode {
       : "There are no stores yet. Try: mufakat store set flags beta true";
   const tools = (
     <>
-      <button aria-pressed={blocked} onClick={() => setBlocked(!blocked)}>
+      <Switch place={place} state="blocked">
         With blocked effects
-      </button>
-      <Search label="Name starts with" value={text} onChange={setText} />
+      </Switch>
+      <Search label="Name starts with" place={place} />
     </>
   );
   return (

@@ -1,12 +1,12 @@
 import type { VNode } from "preact";
-import { useState } from "preact/hooks";
 import { topicConcerns } from "../data/attention.ts";
 import { POLL } from "../data/feed.ts";
-import { useLastValue, usePointed, useReading, useSettled, useView } from "../data/hooks.ts";
+import { useLastValue, usePointed, useReading, useView } from "../data/hooks.ts";
+import type { Place } from "../data/place.ts";
 import { isGranted } from "../data/rights.ts";
 import { useScan } from "../data/scan.ts";
 import { findEvents, type TopicEvent, type TopicStats, whyNoTopics } from "../data/topics.ts";
-import { bytes, clockTime, count, duration, exact, percent, plural } from "../format.ts";
+import { bytes, clockTime, count, duration, exact, percent, plural, searchedName } from "../format.ts";
 import { Action } from "../parts/actions.tsx";
 import { Breadcrumbs } from "../parts/breadcrumbs.tsx";
 import { QueueConcerns } from "../parts/concerns.tsx";
@@ -23,17 +23,17 @@ const EVENT_COLUMNS: readonly Column<TopicEvent>[] = [
   ["Position", ({ position }) => position, "end"],
 ];
 
-export function TopicPage({ queue: topic }: { queue: string }): VNode {
+export function TopicPage({ queue: topic, place }: { queue: string; place: Place }): VNode {
   const reason = whyNoTopics(useView(), topic);
   return (
     <>
       <Breadcrumbs page="topics" queue={topic} />
-      {reason === undefined ? <Topic topic={topic} /> : <Notice tone="plain">{reason}</Notice>}
+      {reason === undefined ? <Topic topic={topic} place={place} /> : <Notice tone="plain">{reason}</Notice>}
     </>
   );
 }
 
-function Topic({ topic }: { topic: string }): VNode {
+function Topic({ topic, place }: { topic: string; place: Place }): VNode {
   const { caller } = useView();
   const reading = useReading(() => caller.call("topics.stats", { topic }, POLL), [topic]);
   const stats = useLastValue(reading);
@@ -52,7 +52,7 @@ function Topic({ topic }: { topic: string }): VNode {
             ]}
           />
           <Subscriptions stats={stats} />
-          <Events stats={stats} />
+          <Events stats={stats} place={place} />
         </>
       )}
     </>
@@ -119,10 +119,9 @@ function Repairs({ topic, subscription }: { topic: string; subscription: Subscri
   );
 }
 
-function Events({ stats: { topic, events: kept, published } }: { stats: TopicStats }): VNode {
-  const [text, setText] = useState("");
-  const keys = useSettled(text);
-  const { after, buttons } = usePaging(keys);
+function Events({ stats: { topic, events: kept, published }, place }: { stats: TopicStats; place: Place }): VNode {
+  const keys = searchedName(place.q);
+  const { after, buttons } = usePaging("events");
   const [isPointed, pointerHandlers] = usePointed();
   const query = { topic, keys, after };
   const scan = useScan((caller) => findEvents(caller, query), {
@@ -137,7 +136,7 @@ function Events({ stats: { topic, events: kept, published } }: { stats: TopicSta
     : after
       ? "No later event is kept."
       : "The topic keeps no event.";
-  const search = <Search label="Key, or prefix*" value={text} onChange={setText} />;
+  const search = <Search label="Key, or prefix*" place={place} />;
   return (
     <Card title="Kept events" note="Oldest first" tools={search}>
       {after !== undefined && scan.value?.hasGap && (

@@ -1,18 +1,17 @@
 import type { VNode } from "preact";
-import { useState } from "preact/hooks";
 import { limits } from "../../core/kernel/limits.ts";
 import { topicConcerns } from "../data/attention.ts";
 import { HISTORY_READ } from "../data/feed.ts";
-import { useInterval, useSettled, useView } from "../data/hooks.ts";
+import { useInterval, useView } from "../data/hooks.ts";
 import type { Topic } from "../data/listings.ts";
 import { TICK_MS } from "../data/live.ts";
-import { linkTo } from "../data/place.ts";
+import { linkTo, type Place } from "../data/place.ts";
 import { useSlowReading } from "../data/scan.ts";
 import { whyNoTopics } from "../data/topics.ts";
-import { bytes, count, duration, exact } from "../format.ts";
+import { bytes, count, duration, exact, searchedName } from "../format.ts";
 import { ConcernBadges } from "../parts/concerns.tsx";
 import { Card, Loaded, Name, Notice } from "../parts/layout.tsx";
-import { type Column, Search, Table, usePaging } from "../parts/table.tsx";
+import { type Column, Search, Switch, Table, usePaging } from "../parts/table.tsx";
 
 const COLUMNS: readonly Column<Topic>[] = [
   [
@@ -34,16 +33,15 @@ const COLUMNS: readonly Column<Topic>[] = [
   ["Oldest", (row) => duration(row.backlog_age_ms || undefined), "end"],
 ];
 
-export function TopicsPage(): VNode {
+export function TopicsPage({ place }: { place: Place }): VNode {
   const reason = whyNoTopics(useView());
-  return reason === undefined ? <TopicList /> : <Notice tone="plain">{reason}</Notice>;
+  return reason === undefined ? <TopicList place={place} /> : <Notice tone="plain">{reason}</Notice>;
 }
 
-function TopicList(): VNode {
-  const [text, setText] = useState("");
-  const [subscribed, setSubscribed] = useState(false);
-  const prefix = useSettled(text);
-  const { after, buttons } = usePaging(`${subscribed} ${prefix}`);
+function TopicList({ place }: { place: Place }): VNode {
+  const subscribed = place.state === "subscribed";
+  const prefix = searchedName(place.q);
+  const { after, buttons } = usePaging("topics");
   const input = { prefix, after, subscribed, limit: limits.overviewRows };
   const reading = useSlowReading((caller) => caller.call("topics.list", input, HISTORY_READ), {
     subject: input,
@@ -55,10 +53,10 @@ function TopicList(): VNode {
       : "There are no topics now. Try: mufakat topic publish news '{}'";
   const tools = (
     <>
-      <button aria-pressed={subscribed} onClick={() => setSubscribed(!subscribed)}>
+      <Switch place={place} state="subscribed">
         With subscriptions
-      </button>
-      <Search label="Name starts with" value={text} onChange={setText} />
+      </Switch>
+      <Search label="Name starts with" place={place} />
     </>
   );
   return (

@@ -60,7 +60,11 @@ export function Confirmations({ children, caller }: Parent & { caller: Caller | 
     };
     return { confirm, tell: setResult };
   });
-  useEvent(window, "hashchange", () => setResult(""));
+  // A dialog belongs to the page that opened it. Closing it stops a bulk action, which then reports how far it got.
+  useEvent(window, "popstate", () => {
+    setResult("");
+    setOpen(undefined);
+  });
   // This makes the page read again. A failed action counts too, because a conflict means that the page is outdated.
   const countAction = (): void => setActions((count) => count + 1);
   const shared = {

@@ -1,6 +1,6 @@
 import type { ComponentChildren, VNode } from "preact";
 import { linkTo } from "../data/place.ts";
-import { visible } from "../format.ts";
+import { shortName, visible } from "../format.ts";
 import type { Parent } from "./layout.tsx";
 
 interface Props extends Parent {
@@ -22,7 +22,7 @@ export function Breadcrumbs({ page, queue, item, badges, children }: Props): VNo
           name
         ) : (
           <>
-            <a href={linkTo({ page, name: queue })}>{name}</a> / <bdi>{visible(item, 300)}</bdi>
+            <a href={linkTo({ page, name: queue })}>{name}</a> / <bdi>{shortName(item, 300)}</bdi>
           </>
         )}{" "}
         {badges}

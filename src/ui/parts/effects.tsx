@@ -26,8 +26,8 @@ const COLUMNS: readonly Column<Target>[] = [
 ];
 
 /** The messages, events and jobs that a store has committed, and that have not entered their targets yet. */
-export function Effects({ stats: { store, targets } }: { stats: StoreStats }): VNode {
-  const { after, buttons } = usePaging(store);
+export function Effects({ stats: { targets } }: { stats: StoreStats }): VNode {
+  const { after, buttons } = usePaging("effects");
   if (targets.length === 0)
     return <Card title="Waiting effects" note="No message, event or job waits for its target" />;
   const start = Number(after ?? 0);

@@ -2,7 +2,7 @@ import type { VNode } from "preact";
 import { messageOf } from "../../core/kernel/thrown.ts";
 import type { Caller } from "../../library/client/caller.ts";
 import { asSeen, type Job, jobVerbs, LET_PARENT_RUN } from "../data/items/jobs.ts";
-import { visible } from "../format.ts";
+import { shortName, visible } from "../format.ts";
 import { Action } from "./actions.tsx";
 import { compactTypedJson, DataField } from "./data-field.tsx";
 import type { Submission } from "./dialog.tsx";
@@ -37,7 +37,7 @@ export function JobActions({ queue, job }: { queue: string; job: Job }): VNode {
           {...shared}
           label="Promote"
           consequence="The job's delay ends, and it runs as soon as a worker is free."
-          run={async (caller) => `Promoted job ${visible((await caller.call("jobs.promote", seen)).id, 100)}.`}
+          run={async (caller) => `Promoted job ${shortName((await caller.call("jobs.promote", seen)).id, 100)}.`}
         />
       )}
       {state === "active" && (
@@ -61,7 +61,7 @@ export function JobActions({ queue, job }: { queue: string; job: Job }): VNode {
           consequence="The job is deleted permanently, with its own children. Its parent stops waiting for it, and runs without its result."
           run={async (caller) => {
             await caller.call("jobs.remove", { ...seen, let_parent_run: true });
-            return `Removed job ${visible(id, 100)}.`;
+            return `Removed job ${shortName(id, 100)}.`;
           }}
         />
       )}

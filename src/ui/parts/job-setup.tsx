@@ -5,7 +5,7 @@ import type { Output } from "../../library/client/operations.ts";
 import { POLL } from "../data/feed.ts";
 import { useInterval, useReading, useView } from "../data/hooks.ts";
 import type { JobQueue } from "../data/listings.ts";
-import { bytes, clockTime, count, duration, exact, plural, visible } from "../format.ts";
+import { bytes, clockTime, count, duration, exact, plural, shortName } from "../format.ts";
 import { Action } from "./actions.tsx";
 import { Badge, Card, ClientName, Facts, Loaded, Name, Payload } from "./layout.tsx";
 import { type Column, Table, usePaging } from "./table.tsx";
@@ -68,7 +68,7 @@ export function JobLimits({ stats }: { stats: Stats }): VNode {
 
 export function Schedulers({ queue }: { queue: string }): VNode {
   const { caller } = useView();
-  const { after, buttons } = usePaging(queue);
+  const { after, buttons } = usePaging("schedulers");
   const reading = useReading(
     () => caller.call("jobs.schedulers", { queue, after, limit: SCHEDULER_ROWS }, POLL),
     [queue, after],
@@ -97,7 +97,7 @@ function schedulerColumns(queue: string): Column<Scheduler>[] {
       consequence="It adds no further job, until an application sets it again. Its next job is removed if it is still delayed."
       run={async (caller) => {
         await caller.call("jobs.removeScheduler", { queue, scheduler });
-        return `Removed the scheduler ${visible(scheduler, 100)}.`;
+        return `Removed the scheduler ${shortName(scheduler, 100)}.`;
       }}
     />
   );

@@ -1,7 +1,7 @@
 import type { ComponentChildren, VNode } from "preact";
 import { type Reading, useView } from "../data/hooks.ts";
 import type { Member } from "../data/live.ts";
-import { clientOf, clockTime, relativeTime, visible } from "../format.ts";
+import { clientOf, clockTime, relativeTime, shortName, visible } from "../format.ts";
 
 export type Tone = "good" | "warn" | "bad" | "accent" | "plain";
 export interface Parent {
@@ -71,11 +71,13 @@ export function ReadFailure({ error, hasFigures }: { error: string | undefined; 
   );
 }
 
-/** Shows an untrusted name from a client, with control characters spelled out. */
+const NAME_LENGTH = 160;
+
+/** Shows an untrusted name from a client, with control characters spelled out. A long one wraps, so that its end shows. */
 export function Name({ text }: { text: string }): VNode {
   return (
     <bdi class="name" title={visible(text)}>
-      {visible(text)}
+      {shortName(text, NAME_LENGTH)}
     </bdi>
   );
 }

@@ -1,7 +1,7 @@
 import type { VNode } from "preact";
 import type { Caller } from "../../library/client/caller.ts";
 import type { Semaphore } from "../data/claims.ts";
-import { clientOf, count, duration, plural, visible } from "../format.ts";
+import { clientOf, count, duration, plural, shortName } from "../format.ts";
 import { Action } from "./actions.tsx";
 import { ClientName, Name } from "./layout.tsx";
 import { type Column, Few } from "./table.tsx";
@@ -22,7 +22,7 @@ function PermitHolder({ semaphore, hold }: { semaphore: string; hold: Semaphore[
   const release = async (caller: Caller): Promise<string> => {
     // Each grant has its own fencing token, so confirming the dialog late cannot release the next holder's permits.
     const done = await caller.call("semaphores.release", { semaphore, fencing_token: hold.fencing_token });
-    return `Released the permits of ${visible(clientOf(done.released_by), 100)}.`;
+    return `Released the permits of ${shortName(clientOf(done.released_by), 100)}.`;
   };
   return (
     <>

@@ -1,7 +1,10 @@
 import type { ComponentChildren, VNode } from "preact";
 import { useState } from "preact/hooks";
+import { useTypedSearch } from "../data/hooks.ts";
+import { replacePlace, useEntryState } from "../data/navigation.ts";
+import type { Place } from "../data/place.ts";
 import { count } from "../format.ts";
-import { Empty } from "./layout.tsx";
+import { Empty, type Parent } from "./layout.tsx";
 
 /** @param align `grow` takes the remaining width, and cuts its text to it */
 export type Column<Row> = readonly [title: string, cell: (row: Row) => ComponentChildren, align?: "end" | "grow"];
@@ -69,23 +72,19 @@ export interface Paging {
   readonly buttons: (next: string | undefined) => VNode | null;
 }
 
-/** @param subject what is being paged. When it changes, the paging returns to the first page. */
-export function usePaging(subject: string): Paging {
-  const [state, setState] = useState({ subject, cursors: [] as string[] });
-  const cursors = state.subject === subject ? state.cursors : [];
+/** A change of the URL, such as a new filter, returns to the first page. @param list tells the lists of one page apart */
+export function usePaging(list: string): Paging {
+  const [cursors = [], setCursors] = useEntryState<readonly string[]>(`pages of ${list}`);
   return {
     after: cursors.at(-1),
     buttons: (next) =>
       next === undefined && cursors.length === 0 ? null : (
         <div class="row pager">
           <span class="muted">Page {cursors.length + 1}</span>
-          <button disabled={cursors.length === 0} onClick={() => setState({ subject, cursors: cursors.slice(0, -1) })}>
+          <button disabled={cursors.length === 0} onClick={() => setCursors(cursors.slice(0, -1))}>
             Previous
           </button>
-          <button
-            disabled={next === undefined}
-            onClick={() => setState({ subject, cursors: [...cursors, next ?? ""] })}
-          >
+          <button disabled={next === undefined} onClick={() => setCursors([...cursors, next ?? ""])}>
             Next
           </button>
         </div>
@@ -93,15 +92,11 @@ export function usePaging(subject: string): Paging {
   };
 }
 
-export function Search({
-  label,
-  value,
-  onChange,
-}: {
-  label: string;
-  value: string;
-  onChange: (text: string) => void;
-}): VNode {
+/** A search box for the URL's `q`. @param initial its text while the URL has none */
+export function Search({ label, place, initial = "" }: { label: string; place: Place; initial?: string }): VNode {
+  const { typed, setTyped, submit } = useTypedSearch(place.q ?? initial, (text) =>
+    replacePlace({ ...place, q: text === initial ? undefined : text }),
+  );
   return (
     <input
       type="search"
@@ -109,8 +104,19 @@ export function Search({
       placeholder={label}
       autocapitalize="off"
       spellcheck={false}
-      value={value}
-      onInput={(event) => onChange(event.currentTarget.value)}
+      value={typed}
+      onInput={(event) => setTyped(event.currentTarget.value)}
+      onKeyDown={({ key }) => key === "Enter" && submit()}
     />
+  );
+}
+
+/** A button that sets and clears the URL's `state`. */
+export function Switch({ place, state, children }: Parent & { place: Place; state: string }): VNode {
+  const isOn = place.state === state;
+  return (
+    <button aria-pressed={isOn} onClick={() => replacePlace({ ...place, state: isOn ? undefined : state })}>
+      {children}
+    </button>
   );
 }

@@ -1,7 +1,8 @@
 import type { VNode } from "preact";
-import { useMemo, useState } from "preact/hooks";
+import { useMemo } from "preact/hooks";
 import { useInterval, useReading, useView } from "../data/hooks.ts";
 import type { ItemSource } from "../data/items/source.ts";
+import { usePageState } from "../data/navigation.ts";
 import { type Range, readTimeSeries, type Slot, type TimeSeries } from "../data/time-series.ts";
 import { amount, clockTime, count, dayTimes, duration, exact } from "../format.ts";
 import { Card, Empty, Loaded } from "../parts/layout.tsx";
@@ -26,7 +27,7 @@ interface Props {
 
 export function QueueHistory({ page, queue, live }: Props): VNode {
   const { members } = useView();
-  const [chosen, setChosen] = useState<Range | "live">();
+  const [chosen, setChosen] = usePageState<Range | "live" | undefined>(`range of ${queue}`, undefined);
   const range = chosen === "live" ? undefined : chosen;
   const callers = members.flatMap(({ feed }) => feed?.caller ?? []);
   const reading = useReading(

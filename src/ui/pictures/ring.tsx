@@ -3,7 +3,7 @@ import { useMemo } from "preact/hooks";
 import { HashRing } from "../../core/ring/hash-ring.ts";
 import { hash64 } from "../../core/ring/hash64.ts";
 import { useView } from "../data/hooks.ts";
-import { count, percent, visible } from "../format.ts";
+import { count, percent, shortName } from "../format.ts";
 import { Empty, hueOf } from "../parts/layout.tsx";
 import { onCircle } from "./circle.ts";
 
@@ -56,7 +56,7 @@ export function Ring({ cacheKey }: { cacheKey: string }): VNode {
             <circle cx={x} cy={y} r={7} />
           </g>
         )}
-        <text class="figure">{home === undefined ? count(points * replicas.length) : visible(home, 10)}</text>
+        <text class="figure">{home === undefined ? count(points * replicas.length) : shortName(home, 10)}</text>
         <text y={20}>{home === undefined ? "virtual nodes" : "is the key's home"}</text>
       </svg>
       <ul class="legend">

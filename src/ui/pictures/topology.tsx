@@ -1,7 +1,7 @@
 import type { VNode } from "preact";
 import { useView } from "../data/hooks.ts";
 import type { Member } from "../data/live.ts";
-import { plural, visible } from "../format.ts";
+import { plural, shortName } from "../format.ts";
 import { NODE_STATES } from "../parts/layout.tsx";
 import { onCircle } from "./circle.ts";
 
@@ -47,7 +47,7 @@ export function Topology(): VNode {
           <circle class="halo" r={54} />
           <circle r={46} />
           <text class="strong" y={-10}>
-            {visible(member.id, 10)}
+            {shortName(member.id, 10)}
           </text>
           <text y={7}>{roleOf(member)}</text>
           {member.state !== "gone" && shards.length > 0 && (

@@ -4,6 +4,7 @@ import { useMemo, useState } from "preact/hooks";
 import { parseQuery } from "../../data/items/query.ts";
 import { groupFailures } from "../../data/items/scanners.ts";
 import { countIn, type Filter, type ItemSource } from "../../data/items/source.ts";
+import { replacePlace, usePageState } from "../../data/navigation.ts";
 import { linkTo, type Place } from "../../data/place.ts";
 import { sum } from "../../data/rates.ts";
 import { useScan } from "../../data/scan.ts";
@@ -19,7 +20,7 @@ export function ItemBrowser({ source, place }: { source: ItemSource; place: Plac
   const { noun, states } = source;
   const text = place.q ?? "";
   // Choose the initial tab only once, so that it does not jump when the counts change.
-  const [firstTab] = useState(() => mostTelling(source));
+  const [firstTab] = usePageState(`tab of ${source.queue}`, mostTelling(source));
   /** Incremented when the user presses Enter on an unchanged text, to run the same search again. */
   const [round, setRound] = useState(0);
   const query = useMemo(() => parseQuery(text, noun, Date.now()), [text, round]);
@@ -27,7 +28,7 @@ export function ItemBrowser({ source, place }: { source: ItemSource; place: Plac
   const state = isAll ? undefined : (states.find((each) => each.state === place.state)?.state ?? firstTab);
   const onSearch = (typed: string): void => {
     if (typed === text) setRound(round + 1);
-    else location.replace(linkTo({ ...place, q: typed || undefined }));
+    replacePlace({ ...place, q: typed || undefined });
   };
   const tabs = [{ state: ALL, label: "All", tone: "plain", count: countIn(source, undefined) }, ...states];
   return (

@@ -23,7 +23,7 @@ interface Props {
 /** One page of the items that match, with the actions on the selected ones and on all. */
 export function Matches(props: Props): VNode {
   const { source, filter } = props;
-  const { after, buttons } = usePaging("");
+  const { after, buttons } = usePaging("items");
   const [ids, setIds] = useSelection(after);
   const [isPointed, pointerHandlers] = usePointed();
   const scan = useScan((caller) => findPage(caller, source, filter, after), {

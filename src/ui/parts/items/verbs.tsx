@@ -3,7 +3,7 @@ import type { VNode } from "preact";
 import { planMatches, planSelected } from "../../data/items/bulk.ts";
 import { describeConditions } from "../../data/items/query.ts";
 import type { Filter, Item, ItemSource, Seen, Verb } from "../../data/items/source.ts";
-import { count, visible } from "../../format.ts";
+import { count, shortName } from "../../format.ts";
 import { Action } from "../actions.tsx";
 
 type Owner = Pick<ItemSource, "queue" | "noun" | "verbs">;
@@ -20,7 +20,7 @@ export function ItemActions({ source, item }: { source: Owner; item: Seen }): VN
       consequence={consequence}
       run={async (caller) => {
         await one.run(caller, item);
-        return `${pastTense} ${noun} ${visible(item.id, 100)}.`;
+        return `${pastTense} ${noun} ${shortName(item.id, 100)}.`;
       }}
     />
   );

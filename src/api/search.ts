@@ -129,7 +129,7 @@ export const ErrorGroups = z
   .array(
     z.strictObject({
       /**
-       * The first line of the reason. E-mail addresses, ids, times and long numbers are masked. Pass it as
+       * The first line of the reason. Ids, numbers, addresses and times are masked, but ports and codes are not. Pass it as
        * `error_group` to select these failures.
        */
       error: z.string(),

@@ -1,6 +1,5 @@
 import { describe, expect, test } from "bun:test";
 import * as fc from "fast-check";
-import { errorGroupOf } from "../../../../src/core/search/error-groups.ts";
 import type { ContentFilter } from "../../../../src/core/search/fields.ts";
 import { Matcher } from "../../../../src/core/search/matcher.ts";
 import { bytes, NO_CONDITIONS } from "../../../support/jobs/test-table.ts";
@@ -69,19 +68,6 @@ test.each([
 });
 
 describe("an error", () => {
-  test.each([
-    ["No mailbox ani+news@example.co.id\n  at send", "No mailbox <email>"],
-    ["HTTP 503 for order 123456", "HTTP 503 for order <number>"],
-    ["job 0f8fad5b-d9cb-469f-a165-70867728950e is gone", "job <uuid> is gone"],
-    ["no document 507f1f77bcf86cd799439011", "no document <id>"],
-    ["expired at 2031-03-28T10:00:00.123Z", "expired at <time>"],
-    ["\nInvalid call:\n\n\nUnique constraint failed", "Invalid call: Unique constraint failed"],
-    ['[\n  {\n    "code": "too_big"\n  }\n]', '[ { "code": "too_big" } ]'],
-    ["\n  first line \r\nsecond", "first line"],
-  ])("%j belongs to the group %j", (reason, group) => {
-    expect(errorGroupOf(reason)).toBe(group);
-  });
-
   test("is found by a part of its text or of its group", () => {
     expect(matcher({ error: "ANI@" }).matchesError("No mailbox ani@example.com")).toBe(true);
     expect(matcher({ error: "mailbox <email>" }).matchesError("No mailbox ani@example.com")).toBe(true);

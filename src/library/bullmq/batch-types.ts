@@ -32,7 +32,7 @@ export interface BatchedJob<Data = unknown, Result = unknown, Name extends strin
   getSignal(): AbortSignal;
 }
 
-/** What the processor gets. It is a copy of the batch's first job. */
+/** What the processor gets. It is a copy of the first job, but `moveToDelayed` and `moveToWait` move the whole batch. */
 export interface BatchJob<Data = unknown, Result = unknown, Name extends string = string> extends Job<
   Data,
   Result,

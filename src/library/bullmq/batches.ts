@@ -1,9 +1,9 @@
 // Gathers a Worker's concurrent calls of its processor into batches. BullMQ sees ordinary active jobs, each with a
 // pending promise, so it renews their locks and applies their retries, results and events one by one.
 import type { Job } from "bullmq";
-import { MufakatError } from "../client/errors.ts";
 import { libraryLimits } from "../limits.ts";
-import type { BatchedJob, BatchJob, BatchProcessor } from "./batch-types.ts";
+import { Member, returnUnstarted, settleBatch, toBatchJob, toError } from "./batch-members.ts";
+import type { BatchProcessor } from "./batch-types.ts";
 import { after } from "./session.ts";
 
 export interface BatchRules {
@@ -21,58 +21,6 @@ export interface BatchSource {
   defer(run: () => void): void;
   /** Resolves when the commands in flight have been answered, and the jobs they claimed have reached the processor. */
   whenFetched(): Promise<void>;
-}
-
-/** One job of a batch, tracked from the Worker's call of the processor until the end of its batch. */
-class Member {
-  readonly job: BatchedJob;
-  cancellation: { readonly reason: string | undefined } | undefined;
-  private failure: Error | undefined;
-  private result: { readonly value: unknown } | undefined;
-  /** Created on first use, because a controller for every job would cost more than the rest of the batching. */
-  private controller: AbortController | undefined;
-  private isCompleted = false;
-
-  constructor(
-    job: Job,
-    readonly arrivedMs: number,
-    private readonly resolve: (result: unknown) => void,
-    private readonly reject: (error: Error) => void,
-  ) {
-    this.job = job as BatchedJob;
-    this.job.setAsFailed = (error) => {
-      this.refuseIfCompleted("setAsFailed", error);
-      this.failure ??= toError(error);
-    };
-    this.job.setResult = (value) => {
-      this.refuseIfCompleted("setResult");
-      this.result = { value };
-    };
-    this.job.getSignal = () => {
-      this.controller ??= new AbortController();
-      if (this.cancellation !== undefined) this.controller.abort(this.cancellation.reason);
-      return this.controller.signal;
-    };
-  }
-
-  cancel(reason: string | undefined): void {
-    this.cancellation ??= { reason };
-    this.controller?.abort(reason);
-  }
-
-  /** Settles the job's promise. A failure or result that was set on this job overrides that of the batch. */
-  settle(batchFailure: Error | undefined, batchResult?: unknown): void {
-    const failure = this.failure ?? batchFailure;
-    this.isCompleted = failure === undefined;
-    if (failure !== undefined) this.reject(failure);
-    else this.resolve(this.result === undefined ? batchResult : this.result.value);
-  }
-
-  private refuseIfCompleted(method: string, cause?: unknown): void {
-    if (!this.isCompleted) return;
-    const message = `${method} came after the batch processor had returned, so job ${this.job.id} has completed without it. Await the processor's work.`;
-    throw new MufakatError("bad_request", message, { cause });
-  }
 }
 
 interface Batch {
@@ -153,12 +101,7 @@ export class Batches {
   abandon(): void {
     this.isAbandoned = true;
     this.enter("gathering");
-    // Each returned job goes to the front of the queue, so return them in reverse to keep their order.
-    for (const member of this.gathered.splice(0).reverse()) {
-      // If the return fails, the stalled check recovers the job.
-      member.job.moveToWait(member.job.token).catch(() => {});
-      member.settle(Object.assign(new Error("The worker has closed."), { name: "WaitingError" }));
-    }
+    returnUnstarted(this.gathered.splice(0));
   }
 
   private enter(phase: Batches["phase"], stopWaiting?: () => void): void {
@@ -215,11 +158,7 @@ export class Batches {
 
   private async run(members: readonly Member[]): Promise<void> {
     const batch = { members, controller: this.processor.length >= 3 ? new AbortController() : undefined };
-    const jobs = members.map(({ job }) => job);
-    // The jobs themselves get no `getBatch`: a listener that calls it for each completed job would see each batch many
-    // times.
-    const job: BatchJob = Object.assign(Object.create(Object.getPrototypeOf(jobs[0])), jobs[0]);
-    job.getBatch = () => [...jobs];
+    const job = toBatchJob(members);
     let result: unknown;
     let failure: Error | undefined;
     this.running.add(batch);
@@ -229,16 +168,7 @@ export class Batches {
       failure = toError(error);
     }
     this.running.delete(batch);
-    for (const member of members) member.settle(failure, result);
+    void settleBatch(members, failure, result);
     this.advance();
   }
-}
-
-/**
- * BullMQ reads properties of what was thrown, so it must be an object. This avoids `instanceof Error`, because an error
- * may come from another realm.
- */
-function toError(thrown: unknown): Error {
-  if (typeof thrown === "object" && thrown !== null) return thrown as Error;
-  return new Error(String((thrown as string | undefined) ?? "The job failed without an error."));
 }

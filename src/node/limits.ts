@@ -4,6 +4,8 @@ export const nodeLimits = {
   maxTraceHeaderBytes: 1024,
   /** How long a redrive from a dead-letter queue waits for its messages to arrive. */
   maxMoveWaitMs: 4_000,
+  /** The ends of jobs whose positions among their queues' events a node remembers. */
+  maxIndexedJobEnds: 100_000,
   /** A settings, ledger key or genesis file, in bytes. */
   maxSettingsFileBytes: 64 * 1024,
   /** A file of CA certificates, in bytes. The bundle of an operating system has a few hundred KiB. */

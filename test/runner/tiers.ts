@@ -65,6 +65,8 @@ const GATE_FILES = [
   "test/simulation/upgrades.test.ts",
   "test/simulation/whole-cluster.test.ts",
   // Seeded searches and other slow unit tests.
+  "test/unit/job-queue/removed-outcomes.test.ts",
+  "test/unit/library/bullmq/batch-moves.test.ts",
   "test/unit/library/bullmq/queue.test.ts",
   "test/unit/library/bullmq/worker.test.ts",
   "test/unit/core/cache/random.test.ts",

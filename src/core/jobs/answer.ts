@@ -203,6 +203,8 @@ const readers: {
     return { type, events, last: events.at(-1)?.number ?? tables.events.last(scope) };
   },
 
+  event: ({ scope, tables }, { type, after }) => ({ type, found: tables.events.after(scope, after, 1)[0] }),
+
   cancellations(queue, { type, after }) {
     const range = { scope: queue.scope, list: "all", minScore: after + 1 } as const;
     const rows = queue.tables.cancellations.range(range, { limit: queue.limits.maxJobsPerStep });

@@ -87,6 +87,8 @@ export const jobQuery = union([
   }),
   // Which of a search's matches a removal would spare because their parents wait for them.
   onQueue(112, "awaited", { ids: list(id, 0, MAX), filter: jobFilter, arrival: varint }),
+  // The first event with a number above `after`.
+  onQueue(113, "event", { after: varint }),
   // One job, with the number of the queue's latest event.
   onQueue(97, "job", { id }),
   // For the JSON API: the job, if this token holds its lock. The node needs the job's options to complete or fail the
@@ -137,6 +139,7 @@ export type JobQueueOverview = ValueOf<typeof queueOverview>;
 
 /** The name and the reason are cut to `maxReasonBytes`. */
 const failure = struct({ id, name: string, reason: string, attemptsMade: varint, finishedOn: varint });
+const numberedEvent = struct({ number: varint, event: jobEvent });
 const scheduler = struct({ id, nextMs: varint, iterations: varint, ...schedulerFields });
 
 function answer<const Type extends string, Named extends Fields>(
@@ -196,7 +199,7 @@ export const jobAnswer = union([
   // `jobs` counts those that wait or are due, even if a pause or a limit holds them back.
   answer(64, "backlog", { isReady: flag, nextDueMs: varint, jobs: varint }),
   // Event numbers increase but are not consecutive. Pass `last` as the next query's `after`.
-  answer(14, "events", { events: list(struct({ number: varint, event: jobEvent })), last: varint }),
+  answer(14, "events", { events: list(numberedEvent), last: varint }),
   answer(15, "cancellations", { jobs: list(struct({ id, token: id, reason: string })), last: varint }),
   // `jobs` is ordered and truncated as in the answer `jobs`. `latestJobId` is set if the scheduler exists.
   answer(48, "export", { jobs: list(optional(exportedJob)), lastId: varint, latestJobId: optional(string) }),
@@ -218,6 +221,7 @@ export const jobAnswer = union([
   // registration expires.
   answer(99, "upkeep", { stallsInMs: optional(varint), listedMs: varint }),
   answer(112, "awaited", { count: varint, covered: list(string) }),
+  answer(113, "event", { found: optional(numberedEvent) }),
 ]);
 
 export type JobQuery = ValueOf<typeof jobQuery>;

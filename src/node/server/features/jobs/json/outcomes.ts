@@ -3,6 +3,7 @@ import type { JobEvent } from "../../../../../core/jobs/events.ts";
 import type { FoundJob } from "../../../../../core/jobs/search-fields.ts";
 import { type CancelSignal, Interrupt } from "../../../../../core/kernel/interrupt.ts";
 import { checkFeature } from "../../../../admission.ts";
+import { type EndEvent, EndIndex, isEnd } from "./end-index.ts";
 import type { JobQueue } from "./job-queue.ts";
 import { pause } from "./pause.ts";
 
@@ -11,8 +12,6 @@ import { pause } from "./pause.ts";
  * event buffer may drop an event before it is read.
  */
 const RECHECK_MS = 5_000;
-
-type EndEvent = Extract<JobEvent, { event: "completed" | "failed" }>;
 
 /** The job's current state, or its final event if the job has been removed since it finished. */
 type Outcome = (FoundJob & { readonly lastEvent: number }) | EndEvent;
@@ -38,6 +37,7 @@ interface Listener {
 export class Outcomes {
   /** By `PREFIX:QUEUE`. Invariant: each listener has a waiter. */
   private readonly listeners = new Map<string, Listener>();
+  private readonly ends = new EndIndex();
   private count = 0;
 
   /**
@@ -63,7 +63,7 @@ export class Outcomes {
           const { latest } = waiter;
           if (cursor === undefined) return undefined;
           if (latest !== undefined && latest.number > cursor && isEnd(latest.event)) return latest.event;
-          return await findEnd(queue, id, cursor, lastEvent);
+          return await this.ends.find(queue, id, cursor, lastEvent);
         }
         const restMs = untilMs - clock.monotonicMs();
         const isFinished = job.view.state === "completed" || job.view.state === "failed";
@@ -121,21 +121,4 @@ async function listen(queue: JobQueue, listener: Listener, from: number): Promis
   } finally {
     listener.isReading = false;
   }
-}
-
-/**
- * Searches the events between two event numbers for the job's end. Each read waits for a read barrier, which lets other
- * work run.
- */
-async function findEnd(queue: JobQueue, id: string, from: number, to: number): Promise<EndEvent | undefined> {
-  for (let after = from; after < to;) {
-    const { events, last } = await queue.query({ type: "events", after });
-    for (const { event } of events) if (isEnd(event) && event.jobId === id) return event;
-    after = events.length === 0 ? to : last;
-  }
-  return undefined;
-}
-
-function isEnd(event: JobEvent): event is EndEvent {
-  return event.event === "completed" || event.event === "failed";
 }

@@ -15,7 +15,7 @@ export interface ClientSettings {
   readonly followLeaders?: boolean | undefined;
 }
 
-/** What `mufakat/bullmq` and `mufakat/keyv` need of a client besides its public methods. */
+/** What `mufakat/bullmq`, `mufakat/keyv` and `mufakat/socket.io` need of a client besides its public methods. */
 export interface BackendAccess {
   /** @returns undefined if only this process can reach the cluster, as with one in memory */
   settings(): ClientSettings | undefined;
@@ -23,6 +23,8 @@ export interface BackendAccess {
   retain(onFailure: JobFailureListener): () => void;
   /** Makes `close()` wait for the work. */
   closeAfter<Result>(work: Promise<Result>): Promise<Result>;
+  /** Calls the listener when `close()` begins, while it can still publish. @returns a function that removes it */
+  onClosing(listener: () => void): () => void;
   /** The `defer` of the client's clock. */
   defer(run: () => void): void;
   /** Sends buffered requests at once, instead of at the end of the event loop turn. */

@@ -147,6 +147,7 @@ export function connect(
     defer: (run) => caller.clock.defer(run),
     flush: () => caller.nodes.flush(),
     closeAfter: (work) => caller.closeAfter(work),
+    onClosing: (listener) => caller.on("closing", listener),
     settings: () => portableSettings(urls, options),
     retain: (onFailure) => caller.retainForJobs(onFailure),
   });

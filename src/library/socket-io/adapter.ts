@@ -7,31 +7,61 @@ import {
   MessageType,
   type Session,
 } from "socket.io-adapter";
+import { halvesOf } from "../client/batcher.ts";
+import type { RawJson } from "../client/json.ts";
 import type { Channel, Receiver } from "./channel.ts";
-import { PACKET_KEY, type SavedSession, type SentNote, sessionKey } from "./notes.ts";
-import { changedSockets, claimSession, offsetOf, recoverablePart, type Recovery } from "./recovery.ts";
+import { decodeNote, PACKET_KEY, type SavedSession, type SentNote, sessionKey } from "./notes.ts";
+import type { Client, Reservation, Write } from "./outboxes.ts";
+import {
+  type Broadcast,
+  changedSockets,
+  claimSession,
+  type EventPacket,
+  offsetOf,
+  recoverablePart,
+  type Recovery,
+} from "./recovery.ts";
 
-/** The part of Socket.IO's `Namespace` that the adapter uses. */
-interface Namespace {
-  readonly name: string;
-  readonly sockets: ReadonlyMap<string, { readonly conn: { close(): void } }>;
-  readonly server: { readonly _opts: { readonly connectionStateRecovery: { maxDisconnectionDuration: number } } };
+/** The parts of Socket.IO's `Socket` and `Namespace` that the adapter uses. */
+interface Socket {
+  readonly client: Client;
+  notifyOutgoingListeners(packet: unknown): void;
 }
 
-/** `ClusterAdapter` ignores messages with its own uid. With an empty one, the sending server acts on them too. */
-const NO_SENDER = "";
+interface Namespace {
+  readonly name: string;
+  readonly sockets: ReadonlyMap<string, Socket>;
+  readonly server: { readonly _opts: { readonly connectionStateRecovery?: { maxDisconnectionDuration: number } } };
+}
+
+/** The private methods of `Adapter` with which its `broadcast` finds the recipients and encodes the packet. */
+interface BroadcastSteps {
+  apply(options: BroadcastOptions, visit: (socket: Socket) => void): void;
+  _encode(packet: object, options: object): unknown;
+}
+
+type OwnMessage = Parameters<ClusterAdapter["publish"]>[0];
+type FetchResponse = Extract<ClusterResponse, { type: MessageType.FETCH_SOCKETS_RESPONSE }>;
+
+interface FetchedSocket {
+  readonly handshake: object;
+}
+
 /** A socket's handshake takes about 1 kB, so all sockets of a server would not fit into one event. */
 const SOCKETS_PER_NOTE = 50;
 
 /**
- * The adapter of one namespace. `ClusterAdapter` would act locally as soon as a publish is confirmed, which can be
- * ahead of an earlier packet from another server. So the methods that change sockets only publish, and take effect when
- * the message comes back from the topic (its *echo*).
+ * The adapter of one namespace. A call takes effect on this server's sockets at once: it changes their rooms, or picks
+ * the recipients of a packet. Only the write of that packet waits until it comes back from the topic (its *echo*).
+ * `ClusterAdapter` would write as soon as the publish is confirmed, which can be ahead of an earlier packet from another
+ * server.
  */
 export class TopicAdapter extends ClusterAdapter implements Receiver {
   declare readonly nsp: Namespace;
   /** The recoveries in progress, by socket id. Each is removed when its socket has connected. */
   private readonly recoveries = new Map<string, Recovery>();
+  /** The messages whose echo is still to come, each with its reservation if it is a broadcast. */
+  private readonly unechoed = new Map<ClusterMessage, Reservation | undefined>();
   /** The sockets of incomplete answers to `fetchSockets`, by server and request. */
   private readonly fetched = new Map<string, unknown[]>();
   private runningFetches = 0;
@@ -57,22 +87,41 @@ export class TopicAdapter extends ClusterAdapter implements Receiver {
 
   override async broadcast(packet: unknown, options: BroadcastOptions): Promise<void> {
     if (options.flags?.local) return super.broadcast(packet, options);
-    return this.sendToAll({ type: MessageType.BROADCAST, data: { packet, opts: listsOf(options) } });
+    const message = this.signed({ type: MessageType.BROADCAST, data: { packet, opts: listsOf(options) } });
+    const draft = this.channel.draft({ kind: "message", message }, keyOf(message));
+    if (draft === undefined) return;
+    const { outboxes } = this.channel;
+    let early: Write | undefined;
+    const reservation: Reservation = {
+      nsp: this.nsp.name,
+      places: [],
+      // Written early, the packet has no offset, so it would cost the client its recovery.
+      early: (canRecover) => (canRecover && this.hasOffset(message) ? undefined : (early ??= this.encode(draft.data))),
+    };
+    const recipients: Socket[] = [];
+    (this as unknown as BroadcastSteps).apply(options, (socket) => recipients.push(socket));
+    for (const { client } of recipients) outboxes.reserve(client, reservation);
+    this.unechoed.set(message, reservation);
+    void this.channel.post(draft, (note, position) => {
+      this.unechoed.delete(message);
+      if (reservation.places.length > 0) outboxes.fill(reservation, note && this.encode(note, position));
+    });
+    this.notify(recipients, packet);
   }
 
   override async addSockets(options: BroadcastOptions, rooms: string[]): Promise<void> {
-    if (options.flags?.local) return super.addSockets(options, rooms);
-    return this.sendToAll({ type: MessageType.SOCKETS_JOIN, data: { rooms, opts: listsOf(options) } });
+    this.publishChange(options, { type: MessageType.SOCKETS_JOIN, data: { rooms, opts: listsOf(options) } });
+    return super.addSockets(locally(options), rooms);
   }
 
   override async delSockets(options: BroadcastOptions, rooms: string[]): Promise<void> {
-    if (options.flags?.local) return super.delSockets(options, rooms);
-    return this.sendToAll({ type: MessageType.SOCKETS_LEAVE, data: { rooms, opts: listsOf(options) } });
+    this.publishChange(options, { type: MessageType.SOCKETS_LEAVE, data: { rooms, opts: listsOf(options) } });
+    return super.delSockets(locally(options), rooms);
   }
 
   override async disconnectSockets(options: BroadcastOptions, close: boolean): Promise<void> {
-    if (options.flags?.local) return super.disconnectSockets(options, close);
-    return this.sendToAll({ type: MessageType.DISCONNECT_SOCKETS, data: { close, opts: listsOf(options) } });
+    this.publishChange(options, { type: MessageType.DISCONNECT_SOCKETS, data: { close, opts: listsOf(options) } });
+    return super.disconnectSockets(locally(options), close);
   }
 
   override async fetchSockets(options: BroadcastOptions): Promise<unknown[]> {
@@ -86,12 +135,13 @@ export class TopicAdapter extends ClusterAdapter implements Receiver {
 
   override persistSession(session: SavedSession): void {
     const { position } = this.channel;
+    this.flush(session.sid, true);
     void this.channel.send({ kind: "session", nsp: this.nsp.name, session, position }, sessionKey(session.pid));
   }
 
   /** Socket.IO starts a new session if this rejects. */
   override async restoreSession(pid: string, offset: string): Promise<Session> {
-    const maxAgeMs = this.nsp.server._opts.connectionStateRecovery.maxDisconnectionDuration;
+    const maxAgeMs = this.nsp.server._opts.connectionStateRecovery?.maxDisconnectionDuration ?? 0;
     const recovery = await claimSession(this.channel, { nsp: this.nsp.name, pid, offset, maxAgeMs });
     if (recovery === undefined) throw new Error("The session is unknown, used or too old.");
     const { session } = recovery;
@@ -110,14 +160,25 @@ export class TopicAdapter extends ClusterAdapter implements Receiver {
     const socket = this.nsp.sockets.get(id);
     if (recovery === undefined || socket === undefined) return;
     this.recoveries.delete(id);
-    // If packets may be missing, close the connection. The client reconnects with its old offset, which is then
-    // refused. The microtask lets Socket.IO finish setting up the connection first.
-    if (!recovery.isComplete) return queueMicrotask(() => socket.conn.close());
-    for (const packet of recovery.packets)
-      void super.broadcast(packet, { rooms: new Set([id]), flags: { local: true } });
+    const { outboxes } = this.channel;
+    // The socket was not there when these messages took effect, and its recovery ends before their echo.
+    const missed = [...this.unechoed].filter(([message]) => recovery.concerns(message));
+    // If packets or changes may be missing, close the connection. The client reconnects with its old offset, which is
+    // then refused. The microtask lets Socket.IO finish setting up the connection first.
+    if (!recovery.isComplete || missed.some(([message]) => changedSockets(message))) {
+      return queueMicrotask(() => socket.client.conn.close());
+    }
+    outboxes.bypass(() => {
+      for (const packet of recovery.packets) void super.broadcast(packet, locally({ rooms: new Set([id]) }));
+    });
+    for (const [message, reservation] of missed) {
+      outboxes.reserve(socket.client, reservation as Reservation);
+      this.notify([socket], recoverablePart(message)?.packet);
+    }
   }
 
   override delAll(id: string): void {
+    this.flush(id, false);
     super.delAll(id);
     this.recoveries.delete(id);
   }
@@ -126,7 +187,9 @@ export class TopicAdapter extends ClusterAdapter implements Receiver {
     if (note.kind === "response" && note.to === this.uid) this.receiveResponse(note.response, note.total);
     if (note.kind !== "message") return;
     for (const recovery of this.recoveries.values()) recovery.addLive(note.message, position);
-    this.onMessage(note.message, offsetOf(position));
+    const act = (): void => this.onMessage(note.message, offsetOf(position));
+    if (note.message.type === MessageType.BROADCAST) this.channel.outboxes.bypass(act);
+    else act();
   }
 
   onGap(): void {
@@ -134,19 +197,31 @@ export class TopicAdapter extends ClusterAdapter implements Receiver {
   }
 
   protected override async doPublish(message: ClusterMessage): Promise<string> {
-    const key = (recoverablePart(message) ?? changedSockets(message)) && PACKET_KEY;
-    return offsetOf(await this.channel.send({ kind: "message", message }, key));
+    return offsetOf(await this.channel.send({ kind: "message", message }, keyOf(message)));
   }
 
   protected override async doPublishResponse(to: string, response: ClusterResponse): Promise<void> {
     if (response.type !== MessageType.FETCH_SOCKETS_RESPONSE) {
       return void this.channel.send({ kind: "response", to, response });
     }
-    const { requestId, sockets } = response.data;
+    const sockets = response.data.sockets as FetchedSocket[];
     for (let at = 0; at === 0 || at < sockets.length; at += SOCKETS_PER_NOTE) {
-      const part = { ...response, data: { requestId, sockets: sockets.slice(at, at + SOCKETS_PER_NOTE) } };
-      void this.channel.send({ kind: "response", to, response: part, total: sockets.length });
+      this.sendSockets(to, response, sockets.slice(at, at + SOCKETS_PER_NOTE));
     }
+  }
+
+  /**
+   * Sends a part of an answer to `fetchSockets`, and halves it if no event can hold it. A socket that does not fit alone
+   * is sent without the fields that are to blame, because leaving it out would hide it from a caller that disconnects it.
+   */
+  private sendSockets(to: string, whole: FetchResponse, sockets: FetchedSocket[], fallbacks?: FetchedSocket[]): void {
+    const response = { ...whole, data: { ...whole.data, sockets } };
+    void this.channel.send({ kind: "response", to, response, total: whole.data.sockets.length }, undefined, (error) => {
+      if (sockets.length > 1) return halvesOf(sockets).forEach((half) => this.sendSockets(to, whole, half));
+      if (fallbacks === undefined) this.channel.report("has left a socket's `data` or `auth` out of an answer", error);
+      const [next, ...rest] = fallbacks ?? sockets.flatMap(reducedForms);
+      if (next !== undefined) this.sendSockets(to, whole, [next], rest);
+    });
   }
 
   private receiveResponse(response: ClusterResponse, total = 0): void {
@@ -159,9 +234,64 @@ export class TopicAdapter extends ClusterAdapter implements Receiver {
     this.onResponse({ ...response, data: { requestId, sockets } });
   }
 
-  private async sendToAll(message: Parameters<ClusterAdapter["publish"]>[0]): Promise<void> {
-    await this.doPublish({ ...message, uid: NO_SENDER, nsp: this.nsp.name });
+  private signed(message: OwnMessage): ClusterMessage {
+    return { ...message, uid: this.uid, nsp: this.nsp.name };
   }
+
+  private publishChange({ flags }: BroadcastOptions, change: OwnMessage): void {
+    if (flags?.local) return;
+    const message = this.signed(change);
+    this.unechoed.set(message, undefined);
+    void this.doPublish(message).then(() => this.unechoed.delete(message));
+  }
+
+  private hasOffset(message: ClusterMessage): boolean {
+    return Boolean(this.nsp.server._opts.connectionStateRecovery && recoverablePart(message));
+  }
+
+  /** Encodes this server's own broadcast as `Adapter.broadcast` would. @returns undefined if the parser fails */
+  private encode(sent: SentNote | RawJson, position?: number): Write | undefined {
+    try {
+      const note = "text" in sent ? decodeNote(sent.text) : sent;
+      const { message } = note as { message: ClusterMessage & { data: Broadcast } };
+      const { flags } = message.data.opts;
+      const packet = { ...(message.data.packet as EventPacket), nsp: this.nsp.name };
+      if (this.hasOffset(message)) packet.data = [...packet.data, offsetOf(position)];
+      const options = { preEncoded: true, volatile: flags?.volatile, compress: flags?.compress };
+      return [(this as unknown as BroadcastSteps)._encode(packet, options), options];
+    } catch (error) {
+      this.channel.report("has failed to deliver a packet", error);
+      return undefined;
+    }
+  }
+
+  /** Calls the listeners of `onAnyOutgoing`. */
+  private notify(sockets: readonly Socket[], packet: unknown): void {
+    try {
+      for (const socket of sockets) socket.notifyOutgoingListeners(packet);
+    } catch (error) {
+      this.channel.report("has a failing listener of `onAnyOutgoing`", error);
+    }
+  }
+
+  private flush(id: string, canRecover: boolean): void {
+    const socket = this.nsp.sockets.get(id);
+    if (socket !== undefined) this.channel.outboxes.flush(socket.client, this.nsp.name, canRecover);
+  }
+}
+
+function keyOf(message: ClusterMessage): string | undefined {
+  return (recoverablePart(message) ?? changedSockets(message)) && PACKET_KEY;
+}
+
+function locally(options: BroadcastOptions): BroadcastOptions {
+  return { ...options, flags: { ...options.flags, local: true } };
+}
+
+/** The socket without its `data`, without the `auth` that its browser has sent, and without both. */
+function reducedForms(socket: FetchedSocket): FetchedSocket[] {
+  const [noData, noAuth] = [{ data: {} }, { handshake: { ...socket.handshake, auth: {} } }];
+  return [noData, noAuth, { ...noData, ...noAuth }].map((emptied) => ({ ...socket, ...emptied }));
 }
 
 function listsOf({ rooms, except = new Set(), flags = {} }: BroadcastOptions): {

@@ -1,20 +1,24 @@
 /*
  * One Socket.IO server's link to the topic. All its namespaces share one listener.
  *
- * A server acts on its own note only when the listener returns it, as its *echo*. So every client gets packets in the
- * topic's order, and the position of its last packet tells exactly what it has missed.
+ * A server writes its own packet to its clients only when the listener returns it, as its *echo*. So every client gets
+ * packets in the topic's order, and the position of its last packet tells exactly what it has missed.
  *
  * If an echo does not arrive in time, the server is *cut off*. It then serves its own clients at once and publishes
  * only probes. When one of them returns, it publishes a gap for the packets that it has kept to itself.
  */
 import { randomUUID } from "node:crypto";
+import { backendAccessOf } from "../client/backend-access.ts";
 import { sleep, systemClock } from "../client/clock.ts";
 import type { Cluster } from "../client/cluster.ts";
 import { MufakatError } from "../client/errors.ts";
 import type { RawJson } from "../client/json.ts";
+import type { BatchEvent } from "../client/topic.ts";
+import type { TopicEvent } from "../client/topic/listener.ts";
 import { failureWarning, warn } from "../client/warnings.ts";
 import { decodeNote, encodeNote, GAP_KEY, type Note, RECOVERY_KEYS, type SentNote, sessionKey } from "./notes.ts";
 import type { AdapterOptions } from "./options.ts";
+import { Outboxes } from "./outboxes.ts";
 import { RollCalls } from "./roll-calls.ts";
 import { Scanner } from "./scanner.ts";
 
@@ -26,11 +30,25 @@ export interface Receiver {
   onGap(): void;
 }
 
-interface Unechoed {
+/** An encoded note, which later changes to the application's objects do not affect. */
+export interface Draft {
+  readonly id: number;
   readonly kind: Note["kind"];
   readonly data: RawJson;
   readonly key: string | undefined;
-  readonly end: (position: number | undefined) => void;
+  readonly onDrop: (error: unknown) => void;
+}
+
+/**
+ * Is called once for a posted note, before the server acts on any later one.
+ *
+ * @param note is undefined if the cluster has refused it
+ * @param position is undefined if the server has stopped waiting for the echo
+ */
+type OnEnd = (note: SentNote | undefined, position?: number) => void;
+
+interface Unechoed extends Draft {
+  readonly end: OnEnd;
 }
 
 /** The pause before retrying a failed probe or a failed start of the listener. */
@@ -40,6 +58,7 @@ const ignore = (): void => {};
 export class Channel {
   readonly id: string = randomUUID();
   readonly namespaces = new Map<string, Receiver>();
+  readonly outboxes: Outboxes = new Outboxes();
   readonly rollCalls: RollCalls;
   readonly sessions: Scanner = new Scanner(this, [sessionKey("*")]);
   readonly packets: Scanner = new Scanner(this, RECOVERY_KEYS);
@@ -48,6 +67,8 @@ export class Channel {
   private readonly unechoed = new Map<number, Unechoed>();
   private readonly stop = new AbortController();
   private readonly warnOfFailure = failureWarning();
+  private readonly stopWatchingClient: (() => void) | undefined;
+  private closing: Promise<void> | undefined;
   private lastId = 0;
   private isListening = false;
   private isCutOff = false;
@@ -58,6 +79,8 @@ export class Channel {
     readonly settings: Settings,
   ) {
     this.rollCalls = new RollCalls(this, settings.timeoutMs);
+    // A script often closes only its client.
+    this.stopWatchingClient = backendAccessOf(cluster)?.onClosing(() => void this.close());
     this.rollCalls.discover();
     void this.listen();
   }
@@ -67,14 +90,36 @@ export class Channel {
   }
 
   /** Never rejects. @returns the note's position once the server has acted on it, or undefined after a failure */
-  async send(note: Note, key?: string): Promise<number | undefined> {
-    if (this.isClosed) return undefined;
+  async send(note: Note, key?: string, onDrop?: Draft["onDrop"]): Promise<number | undefined> {
+    const draft = this.draft(note, key, onDrop);
+    return draft && this.post(draft, ignore);
+  }
+
+  /**
+   * @param onDrop is called if no event can hold the note, which may also turn out after `post`. By default the error is
+   * reported. `emit` must not throw it, or one message from a browser could crash a server that passes it on.
+   */
+  draft(
+    note: Note,
+    key?: string,
+    onDrop = (error: unknown): void => this.report("has dropped a packet", error),
+  ): Draft | undefined {
     const id = ++this.lastId;
-    const data = this.encode({ ...note, from: this.id, id });
-    if (data === undefined) return undefined;
-    const { kind } = note;
-    if (this.isCutOff && kind !== "probe") {
-      this.keepLocal(kind, data);
+    try {
+      return { id, kind: note.kind, data: encodeNote({ ...note, from: this.id, id }), key, onDrop };
+    } catch (error) {
+      onDrop(error);
+      return undefined;
+    }
+  }
+
+  /** Never rejects. @returns the same as `send` */
+  async post(draft: Draft, onEnd: OnEnd): Promise<number | undefined> {
+    const { id, kind, data, key } = draft;
+    // Asynchronous handlers of `disconnect` still emit after `io.close()`.
+    if (this.isClosed && (kind === "message" || kind === "session")) void this.publishLast([{ data, key }]);
+    if (this.isClosed || (this.isCutOff && kind !== "probe")) {
+      this.keepLocal({ ...draft, end: onEnd });
       return undefined;
     }
     return new Promise((resolve) => {
@@ -82,34 +127,28 @@ export class Channel {
       const stopTimer = systemClock.after(timeoutMs, () =>
         this.cutOff(new MufakatError("no_connection", `The cluster did not deliver a packet within ${timeoutMs} ms.`)),
       );
-      const end = (position: number | undefined): void => {
+      const end: OnEnd = (note, position) => {
         stopTimer();
         this.unechoed.delete(id);
         resolve(position);
+        onEnd(note, position);
       };
-      const sent = { kind, data, key, end };
-      this.unechoed.set(id, sent);
-      if (this.isListening) this.publish(id, sent);
+      this.unechoed.set(id, { ...draft, end });
+      if (this.isListening) this.publish(draft);
     });
   }
 
   /** Resolves when the cluster has this server's notes, or the time limit is over. */
-  async close(): Promise<void> {
-    const { topic, timeoutMs } = this.settings;
-    const unechoed = [...this.unechoed];
-    const last: Note[] = [{ kind: "gone", server: this.id }];
-    if (this.owesGap) last.push({ kind: "gap" });
+  close(): Promise<void> {
+    if (this.closing !== undefined) return this.closing;
+    const unechoed = [...this.unechoed.values()];
+    this.stopWatchingClient?.();
     this.stop.abort();
     this.rollCalls.close();
-    for (const [id, sent] of unechoed) {
-      if (!this.isListening) this.publish(id, sent);
-      sent.end(undefined);
-    }
-    const events = last.map((note) => ({ data: encodeNote({ ...note, from: this.id, id: 0 }), key: note.kind }));
-    await this.cluster
-      .topic(topic)
-      .publishBatch(events, { timeoutMs })
-      .catch((error: unknown) => this.report("has closed, and its last packets may be lost", error));
+    if (!this.isListening) for (const sent of unechoed) this.publish(sent);
+    this.closing = this.publishLast(this.owesGap ? [this.lastEvent({ kind: "gap" })] : []);
+    for (const sent of unechoed) this.keepLocal(sent);
+    return this.closing;
   }
 
   report(what: string, error: unknown): void {
@@ -118,25 +157,43 @@ export class Channel {
     else void callHook("onError", () => onError(error));
   }
 
-  private encode(note: SentNote): RawJson | undefined {
-    try {
-      return encodeNote(note);
-    } catch (error) {
-      // Report instead of throwing from `emit`, or one large message from a browser could crash a server that passes it
-      // on.
-      this.report("has dropped a packet", error);
-      return undefined;
-    }
+  private publish({ id, data, key, onDrop }: Draft): void {
+    const published = this.cluster.topic(this.settings.topic).publish(data, { key });
+    published.catch((error: unknown) => {
+      const sent = this.unechoed.get(id);
+      // The node refuses an object with too many fields, for example. That is no outage, and later notes still arrive.
+      if (error instanceof MufakatError && (error.code === "bad_request" || error.code === "too_large")) {
+        sent?.end(undefined);
+        onDrop(error);
+      } else if (sent !== undefined) this.cutOff(error);
+    });
   }
 
-  private publish(id: number, { data, key }: Unechoed): void {
-    const published = this.cluster.topic(this.settings.topic).publish(data, { key });
-    published.catch((error: unknown) => this.unechoed.has(id) && this.cutOff(error));
+  /** Ends with `gone`, because the other servers wait for the answers of any server that has published. */
+  private async publishLast(events: readonly BatchEvent<RawJson>[]): Promise<void> {
+    const { topic, timeoutMs } = this.settings;
+    await this.cluster
+      .topic(topic)
+      .publishBatch([...events, this.lastEvent({ kind: "gone", server: this.id })], { timeoutMs })
+      .catch((error: unknown) => this.report("has closed, and its last packets may be lost", error));
+  }
+
+  private lastEvent(note: Note): BatchEvent<RawJson> {
+    return { data: encodeNote({ ...note, from: this.id, id: 0 }), key: note.kind };
   }
 
   private async listen(): Promise<void> {
     const { signal } = this.stop;
-    const onError = (error: unknown): void => this.report("has failed to receive a packet", error);
+    const report = (error: unknown): void => this.report("has failed to receive a packet", error);
+    const onEvent = ({ raw, position }: TopicEvent): void => {
+      try {
+        this.receive(decodeNote(raw), position);
+      } catch (error) {
+        report(error);
+      }
+    };
+    // An error comes with an event only if the client's `parse` has refused it, and the adapter needs just the text.
+    const onError = (error: unknown, event?: TopicEvent): void => (event ? onEvent(event) : report(error));
     const onGap = (): void => {
       this.rollCalls.discover();
       this.onGap();
@@ -145,14 +202,14 @@ export class Channel {
     const topic = this.cluster.topic(this.settings.topic);
     while (!this.isListening && !this.isClosed) {
       try {
-        await topic.listen((_, { raw, position }) => this.receive(decodeNote(raw), position), options);
+        await topic.listen((_, event) => onEvent(event), options);
         this.isListening = true;
       } catch (error) {
         this.cutOff(error);
         await sleep(systemClock, RETRY_MS, signal).catch(ignore);
       }
     }
-    for (const [id, sent] of this.unechoed) this.publish(id, sent);
+    for (const sent of this.unechoed.values()) this.publish(sent);
     // Clients may have connected while this server could not listen.
     if (this.isCutOff && !this.isClosed) this.onGap();
   }
@@ -163,7 +220,7 @@ export class Channel {
       const sent = this.unechoed.get(note.id);
       // The server gave up waiting for its own note to come back from the topic, and has already acted on it locally.
       if (sent === undefined) return;
-      sent.end(position);
+      sent.end(note, position);
     }
     this.rollCalls.receive(note);
     if (note.kind === "gap") this.onGap();
@@ -175,24 +232,24 @@ export class Channel {
     if (note.kind === "response") this.namespaces.get(note.response.nsp)?.receive(note, position);
   }
 
-  private keepLocal(kind: Note["kind"], data: RawJson): void {
+  private keepLocal({ kind, data, end }: Unechoed): void {
     this.owesGap ||= kind === "message" || kind === "gap";
+    let note: SentNote | undefined;
     try {
-      this.deliver(decodeNote(data.text), undefined);
+      note = decodeNote(data.text);
+      this.deliver(note, undefined);
     } catch (error) {
       this.report("has failed to deliver a packet", error);
     }
+    end(note);
   }
 
   private cutOff(cause: unknown): void {
     if (this.isClosed) return;
     const wasCutOff = this.isCutOff;
     this.isCutOff = true;
-    for (const { kind, data, end } of this.unechoed.values()) {
-      end(undefined);
-      this.keepLocal(kind, data);
-    }
-    // An application that has closed only the client must still be able to exit.
+    for (const sent of this.unechoed.values()) this.keepLocal(sent);
+    // The client was closed before this adapter was created. The application must still be able to exit.
     if (cause instanceof MufakatError && cause.code === "closed") this.stop.abort();
     if (wasCutOff) return;
     this.report("reaches only its own clients until the cluster answers", cause);

@@ -1,10 +1,11 @@
 // What Socket.IO servers publish to their topic. Servers of different releases share a topic, so only add to this
 // format.
 import { Buffer } from "node:buffer";
-import type { ClusterMessage, ClusterResponse, Session } from "socket.io-adapter";
+import { type ClusterMessage, type ClusterResponse, MessageType, type Session } from "socket.io-adapter";
 import { limits } from "../../core/kernel/limits.ts";
 import { MufakatError } from "../client/errors.ts";
 import { byteLength, RawJson } from "../client/json.ts";
+import { ExactValueCollector, type ExactValues, restoreExactValues } from "./exact-values.ts";
 
 export type SavedSession = Omit<Session, "missedPackets">;
 
@@ -47,25 +48,43 @@ const bytesField = (from: string): string => `$bytes:${from}`;
 
 /** @throws if the note is too large, or JSON cannot hold it */
 export function encodeNote(note: SentNote): RawJson {
-  const text = JSON.stringify(note, function (this: Record<string, unknown>, name: string, value: unknown) {
+  const exact = new ExactValueCollector();
+  let text = JSON.stringify(note, function (this: Record<string, unknown>, name: string, value: unknown) {
     // `value` is the result of `toJSON`, which has turned a Buffer into an object.
     const bytes = bytesOf(this[name]);
-    return bytes === undefined ? value : { [bytesField(note.from)]: bytes.toString("base64") };
+    const written = bytes === undefined ? value : { [bytesField(note.from)]: bytes.toString("base64") };
+    exact.visit(this, name, written);
+    // The node would refuse it too, but `JSON.stringify` takes seconds to overflow its stack.
+    if (exact.depth > limits.maxJsonDepth) {
+      throw new MufakatError("bad_request", `The packet has more than ${limits.maxJsonDepth} levels of nesting.`);
+    }
+    return written;
   });
+  // A broadcast reaches the browsers as JSON anyway.
+  const isBroadcast = note.kind === "message" && note.message.type === MessageType.BROADCAST;
+  if (exact.tree !== undefined && !isBroadcast) text = `${text.slice(0, -1)},"exact":${JSON.stringify(exact.tree)}}`;
   const size = byteLength(text);
   if (size <= limits.maxEventBytes) return new RawJson(text);
   const message = `The packet takes ${size} bytes as JSON, with binary data in Base64: the limit is ${limits.maxEventBytes}. Store the data elsewhere, and emit its id.`;
   throw new MufakatError("too_large", message, { details: { max_bytes: limits.maxEventBytes } });
 }
 
+/** @throws if the event is not from an adapter */
 export function decodeNote(text: string): SentNote {
-  const note = JSON.parse(text) as SentNote;
-  const field = bytesField(note.from);
-  if (!text.includes(field)) return note;
-  return JSON.parse(text, (_, value: Record<string, unknown> | null) => {
-    const base64 = value?.[field];
-    return typeof base64 === "string" ? Buffer.from(base64, "base64") : value;
-  }) as SentNote;
+  let note = JSON.parse(text) as (SentNote & { readonly exact?: ExactValues }) | null;
+  if (typeof note?.from !== "string") {
+    throw new MufakatError("bad_request", "Another program publishes to the topic. Give the adapter its own `topic`.");
+  }
+  const { exact, from } = note;
+  const field = bytesField(from);
+  if (text.includes(field)) {
+    note = JSON.parse(text, (_, value: Record<string, unknown> | null) => {
+      const base64 = value?.[field];
+      return typeof base64 === "string" ? Buffer.from(base64, "base64") : value;
+    }) as SentNote;
+  }
+  if (exact !== undefined) restoreExactValues(note, exact);
+  return note;
 }
 
 function bytesOf(value: unknown): Buffer | undefined {

@@ -5,6 +5,6 @@ export interface AdapterOptions {
   readonly timeoutMs?: number | undefined;
   /** Is called on each server whose clients may have missed packets. Defaults to a warning. */
   readonly onGap?: (() => unknown) | undefined;
-  /** Gets the failures that `emit` cannot report: an outage, or a packet that is too large. Defaults to a warning. */
+  /** Gets the failures that `emit` cannot report: an outage, or a packet that was dropped. Defaults to a warning. */
   readonly onError?: ((error: unknown) => unknown) | undefined;
 }

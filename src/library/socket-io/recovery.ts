@@ -9,7 +9,7 @@ import type { Channel } from "./channel.ts";
 import { RECOVERY_KEYS, type SavedSession, sessionKey } from "./notes.ts";
 import type { StoredNote } from "./scanner.ts";
 
-type Broadcast = Extract<ClusterMessage, { type: MessageType.BROADCAST }>["data"];
+export type Broadcast = Extract<ClusterMessage, { type: MessageType.BROADCAST }>["data"];
 
 export interface EventPacket {
   readonly type: number;
@@ -84,13 +84,18 @@ export class Recovery {
     this.isComplete &&= isWhole;
   }
 
-  private add(packets: EventPacket[], message: ClusterMessage, position: number | undefined): void {
-    const broadcast = recoverablePart(message);
-    const target = broadcast?.opts ?? changedSockets(message);
-    if (target === undefined || message.nsp !== this.nsp) return;
+  /** Whether the message is a packet that the client must get, or a change to its socket. */
+  concerns(message: ClusterMessage): boolean {
+    const target = recoverablePart(message)?.opts ?? changedSockets(message);
+    if (target === undefined || message.nsp !== this.nsp) return false;
     const { rooms, except } = target;
     const isJoined = (room: string): boolean => this.session.rooms.includes(room);
-    if ((rooms.length > 0 && !rooms.some(isJoined)) || except.some(isJoined)) return;
+    return (rooms.length === 0 || rooms.some(isJoined)) && !except.some(isJoined);
+  }
+
+  private add(packets: EventPacket[], message: ClusterMessage, position: number | undefined): void {
+    if (!this.concerns(message)) return;
+    const broadcast = recoverablePart(message);
     if (broadcast === undefined) {
       // The socket's rooms changed after its session was saved. Restoring the session would make the client miss a new
       // room's packets, or put it back into a room that it was removed from.

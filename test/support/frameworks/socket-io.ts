@@ -25,11 +25,14 @@ export class Sites implements AsyncDisposable {
   private readonly sites: Site[] = [];
   private readonly sockets: Socket[] = [];
 
+  /** @param adapterOf may be that of an earlier release */
+  constructor(private readonly adapterOf: typeof createAdapter = createAdapter) {}
+
   async start(cluster: Cluster, server: Partial<ServerOptions> = {}, options: AdapterOptions = {}): Promise<Site> {
     const http = createServer();
     await new Promise<void>((resolve) => http.listen(0, "127.0.0.1", resolve));
     const errors: unknown[] = [];
-    const adapter = createAdapter(cluster, {
+    const adapter = this.adapterOf(cluster, {
       timeoutMs: 30_000,
       onError: (error) => errors.push(error),
       onGap: () => site.gaps++,

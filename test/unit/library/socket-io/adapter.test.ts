@@ -1,6 +1,8 @@
 import { afterEach, beforeEach, describe, expect, mock, spyOn, test } from "bun:test";
+import { Server, type Socket } from "socket.io";
 import type { Cluster, Topic } from "../../../../src/library/client/index.ts";
 import { libraryLimits } from "../../../../src/library/limits.ts";
+import { createAdapter } from "../../../../src/library/socket-io/index.ts";
 import { type MemoryCluster, memoryCluster } from "../../../../src/testing/index.ts";
 import { eventually } from "../../../support/eventually.ts";
 import { dropOut, hears, type Site, Sites, type Visitor } from "../../../support/frameworks/socket-io.ts";
@@ -51,6 +53,29 @@ async function counts({ io }: Site, servers: number): Promise<void> {
 }
 
 const published = async (): Promise<number> => (await cluster.topic("socket.io").stats()).published;
+
+const socketOf = ({ io }: Site, { socket }: Visitor): Socket => io.sockets.sockets.get(socket.id!)!;
+const nested = (depth: number): unknown => JSON.parse("[".repeat(depth) + "]".repeat(depth));
+const circular: Record<string, unknown> = {};
+circular["self"] = circular;
+
+/** Values that no event can hold. */
+const BAD_VALUES: [string, unknown][] = [
+  ["995 levels of nesting, which only the node refuses", nested(995)],
+  ["100,000 levels of nesting", nested(100_000)],
+  ["50,001 fields", Object.fromEntries(Array.from({ length: 50_001 }, (_, field) => [field, 0]))],
+  ["800,000 bytes", "x".repeat(800_000)],
+  ["a cycle", circular],
+  ["a BigInt", 1n],
+];
+/** Values that JSON changes and MessagePack, which the Redis streams adapter uses, does not. */
+const BEYOND_JSON = {
+  expires: new Date(1_000),
+  bytes: Buffer.from([1]),
+  list: [0, { at: new Date(2_000) }],
+  numbers: [Infinity, -Infinity, NaN],
+  text: new Date(3_000).toISOString(),
+};
 
 describe("a broadcast", () => {
   test("reaches the clients of all servers once, in one order", async () => {
@@ -117,13 +142,255 @@ describe("a broadcast", () => {
   });
 });
 
+describe.each([
+  ["without recovery", {}],
+  ["with recovery", RECOVERY],
+])("a server %s keeps the order of a broadcast and a following", (_, options) => {
+  let site: Site;
+  let visitor: Visitor;
+  let socket: Socket;
+  beforeEach(async () => {
+    site = await sites.start(cluster.connect(), options);
+    visitor = await sites.visit(site);
+    socket = socketOf(site, visitor);
+  });
+
+  async function allNews(): Promise<unknown[]> {
+    site.io.emit("news", "end");
+    await hears(visitor, "end");
+    return visitor.news.slice(0, -1);
+  }
+
+  test.each<[string, () => unknown]>([
+    ["socket.emit", () => socket.emit("news", 4)],
+    ["local broadcast", () => site.io.local.emit("news", 4)],
+    ["broadcast with an acknowledgement", () => site.io.timeout(1).emit("news", 4, () => {})],
+  ])("%s", async (_, follow) => {
+    site.io.emit("news", 5);
+    follow();
+    expect(await allNews()).toEqual([5, 4]);
+  });
+
+  test("acknowledgement", async () => {
+    socket.on("ask", (answer) => {
+      site.io.emit("news", 5);
+      answer();
+    });
+    const newsAtAnswer = new Promise((resolve) => visitor.socket.emit("ask", () => resolve([...visitor.news])));
+    expect(await newsAtAnswer).toEqual([5]);
+  });
+
+  test("socket.leave", async () => {
+    void socket.join("kitchen");
+    site.io.to("kitchen").emit("news", "inside");
+    void socket.leave("kitchen");
+    expect(await allNews()).toEqual(["inside"]);
+  });
+
+  test("socket.join", async () => {
+    site.io.to("kitchen").emit("news", "outside");
+    void socket.join("kitchen");
+    expect(await allNews()).toEqual([]);
+  });
+
+  test("change of the packet's object", async () => {
+    const item = { count: 1 };
+    site.io.emit("news", item);
+    item.count++;
+    expect(await allNews()).toEqual([{ count: 1 }]);
+  });
+
+  test.each<[string, () => unknown]>([
+    ["socket.disconnect()", () => socket.disconnect()],
+    ["socket.disconnect(true)", () => socket.disconnect(true)],
+    ["disconnectSockets", () => site.io.disconnectSockets()],
+  ])("%s", async (_, disconnect) => {
+    site.io.emit("news", 5);
+    socket.emit("news", 4);
+    disconnect();
+    site.io.emit("news", "too late");
+    await eventually(() => visitor.socket.disconnected, { what: "the disconnection" });
+    expect(visitor.news).toEqual([5, 4]);
+  });
+
+  test("socket.emit, also for `onAnyOutgoing`", async () => {
+    const seen: unknown[] = [];
+    socket.onAnyOutgoing((_, item) => seen.push(item));
+    site.io.emit("news", 5);
+    socket.emit("news", 4);
+    await hears(visitor, 4);
+    expect(seen).toEqual([5, 4]);
+  });
+
+  test("socket.emit, and still the order that all servers share", async () => {
+    const other = await sites.start(cluster.connect(), options);
+    await counts(other, 2);
+    const far = await sites.visit(other);
+    for (let item = 0; item < 60; item++) {
+      (item % 2 === 0 ? site : other).io.emit("news", item);
+      socket.emit("news", "direct");
+      socketOf(other, far).emit("news", "direct");
+      if (item % 10 === 0) await new Promise(setImmediate);
+    }
+    await eventually(() => visitor.news.length + far.news.length === 240, { what: "all packets" });
+    const broadcasts = ({ news }: Visitor): unknown[] => news.filter((item) => item !== "direct");
+    expect(broadcasts(visitor)).toEqual(broadcasts(far));
+  });
+});
+
+describe("a broadcast that has not returned from the cluster", () => {
+  test("does not delay the clients that it is not for", async () => {
+    const { client, faults } = faultyClient();
+    const site = await sites.start(client);
+    const visitor = await sites.visit(site);
+    faults.isMute = true;
+    site.io.to("garden").emit("news", "stuck");
+    socketOf(site, visitor).emit("news", "direct");
+    await hears(visitor, "direct");
+    expect(site.errors).toEqual([]);
+  });
+
+  test.each<[string, (site: Site, socket: Socket) => unknown]>([
+    ["the server", ({ io }) => io.close()],
+    ["the connection", (_, socket) => socket.conn.close()],
+  ])("reaches its clients before %s closes", async (_, close) => {
+    const site = await sites.start(cluster.connect());
+    const visitor = await sites.visit(site);
+    site.io.emit("news", "bye");
+    await close(site, socketOf(site, visitor));
+    await eventually(() => visitor.socket.disconnected, { what: "the disconnection" });
+    expect(visitor.news).toEqual(["bye"]);
+  });
+});
+
+describe("a bad packet fails alone", () => {
+  test.each(BAD_VALUES)("with %s", async (_, value) => {
+    const [one, other] = await twoSites();
+    const [near, far] = [await sites.visit(one), await sites.visit(other)];
+    one.io.emit("news", "before");
+    one.io.emit("news", value);
+    socketOf(one, near).emit("news", "direct");
+    one.io.emit("news", "after");
+    await Promise.all([hears(near, "after"), hears(far, "after")]);
+    await cluster.idle();
+    expect(near.news.length).toBe(3);
+    expect(far.news).toEqual(["before", "after"]);
+    expect(one.errors).toHaveLength(1);
+    expect(one.gaps + other.gaps).toBe(0);
+  });
+
+  test.each(BAD_VALUES)("in `fetchSockets`, if one socket's data has %s", async (_, value) => {
+    const [one, other] = await twoSites();
+    const [good, bad] = [await sites.visit(other), await sites.visit(other, "/", { token: "kept" })];
+    socketOf(other, good).data = { user: "ann" };
+    socketOf(other, bad).data = { value };
+    const fetched = new Map((await one.io.fetchSockets()).map((socket) => [socket.id, socket]));
+    expect(fetched.get(good.socket.id!)?.data).toEqual({ user: "ann" });
+    expect(fetched.get(bad.socket.id!)?.handshake.auth).toEqual({ token: "kept" });
+    expect(other.errors).toHaveLength(1);
+  });
+
+  test("without walking through all of its nesting", async () => {
+    const site = await sites.start(cluster.connect());
+    let levels = 0;
+    const endless = (): object => ({ toJSON: () => ({ level: ++levels, inner: endless() }) });
+    site.io.emit("news", endless());
+    expect(levels).toBeLessThanOrEqual(1_000);
+  });
+
+  test("in `fetchSockets`, if a browser has sent a deeply nested `auth`", async () => {
+    const [one, other] = await twoSites();
+    socketOf(other, await sites.visit(other, "/", { deep: nested(1_500) })).data = { user: "ann" };
+    expect((await one.io.fetchSockets()).map(({ data }) => data)).toEqual([{ user: "ann" }]);
+  });
+
+  test("if the client's `parse` refuses it", async () => {
+    const parse = (text: string): unknown => {
+      if (text.includes("__proto__")) throw new Error("Forbidden property.");
+      return JSON.parse(text);
+    };
+    const one = await sites.start(cluster.connect({ parse }), {}, SHORT);
+    const visitor = await sites.visit(one);
+    one.io.emit("news", "__proto__");
+    await hears(visitor, "__proto__");
+    expect(one.errors).toEqual([]);
+  });
+
+  test("if another program has published it", async () => {
+    const [one] = await twoSites();
+    await cluster.topic("socket.io").publish({ id: 42 });
+    await eventually(() => one.errors.length > 0, { what: "the error" });
+    expect(await one.io.sockets.adapter.serverCount()).toBe(2);
+  });
+});
+
+describe("a script", () => {
+  const closings: [string, (io: Server, client: Cluster) => Promise<unknown>][] = [
+    ["only its client", (_, client) => client.close()],
+    ["its adapter and its client", async (io, client) => [await io.sockets.adapter.close(), await client.close()]],
+    ["its client and its adapter", async (io, client) => [await client.close(), await io.sockets.adapter.close()]],
+  ];
+
+  test.each(closings)("that emits and at once closes %s loses nothing", async (_, close) => {
+    const visitor = await sites.visit((await twoSites())[0]);
+    const client = cluster.connect();
+    const io = new Server({ adapter: createAdapter(client) });
+    for (const item of [1, 2, 3]) io.emit("news", item);
+    await close(io, client);
+    await hears(visitor, 3);
+    expect(visitor.news).toEqual([1, 2, 3]);
+  });
+
+  test.each(closings)("that has closed %s is not waited for", async (_, close) => {
+    const site = await sites.start(cluster.connect(), {}, SHORT);
+    const client = cluster.connect();
+    const io = new Server({ adapter: createAdapter(client) });
+    await counts(site, 2);
+    await close(io, client);
+    expect(await site.io.sockets.adapter.serverCount()).toBe(1);
+    expect(site.errors).toEqual([]);
+  });
+
+  test("can still emit after `io.close`, as an asynchronous handler of `disconnect` does", async () => {
+    const [one, other] = await twoSites();
+    const visitor = await sites.visit(other);
+    await one.io.close();
+    one.io.emit("news", "left");
+    await hears(visitor, "left");
+    expect(await other.io.sockets.adapter.serverCount()).toBe(1);
+    expect(other.errors).toEqual([]);
+  });
+
+  test("is told of a packet that it emits after closing its client", async () => {
+    const client = cluster.connect();
+    const site = await sites.start(client);
+    await client.close();
+    site.io.emit("news", "lost");
+    await eventually(() => site.errors.length > 0, { what: "the error" });
+    expect(site.errors).toMatchObject([{ code: "closed" }]);
+  });
+});
+
 describe("a request to the servers", () => {
+  test("keeps dates and infinite numbers in the data of `fetchSockets`", async () => {
+    const [one, other] = await twoSites();
+    socketOf(other, await sites.visit(other)).data = BEYOND_JSON;
+    expect((await one.io.fetchSockets())[0]?.data).toEqual(BEYOND_JSON);
+  });
+
+  test("keeps dates and infinite numbers in `serverSideEmit` and in its answer", async () => {
+    const [one, other] = await twoSites();
+    other.io.on("echo", (value, answer) => answer(value));
+    expect(await one.io.serverSideEmitWithAck("echo", BEYOND_JSON)).toEqual([BEYOND_JSON]);
+  });
+
   test("fetches more sockets than one event could hold", async () => {
     const [one, other] = await twoSites();
-    other.io.on("connection", (socket) => (socket.data = "x".repeat(10_000)));
-    const visitors = await Promise.all(Array.from({ length: 80 }, () => sites.visit(other)));
+    other.io.on("connection", (socket) => (socket.data = "x".repeat(16_000)));
+    const visitors = await Promise.all(Array.from({ length: 60 }, () => sites.visit(other)));
     const fetched = await one.io.timeout(30_000).fetchSockets();
     expect(new Set(fetched.map(({ id }) => id))).toEqual(new Set(visitors.map(({ socket }) => socket.id!)));
+    expect(fetched.filter(({ data }) => data.length === 16_000)).toHaveLength(60);
   });
 
   test("gets an answer to `serverSideEmit` from each other server", async () => {
@@ -248,9 +515,9 @@ describe("an outage", () => {
 
 describe("connection state recovery", () => {
   /** A visitor in the room `kitchen` gets one packet, and loses its connection. @returns its `auth` */
-  async function leave(site: Site): Promise<{ pid: string; offset: string }> {
+  async function leave(site: Site, data: object = { user: "ann" }): Promise<{ pid: string; offset: string }> {
     site.io.once("connection", (socket) => {
-      socket.data = { user: "ann" };
+      socket.data = data;
       void socket.join("kitchen");
       socket.emit("news", "welcome");
     });
@@ -261,7 +528,7 @@ describe("connection state recovery", () => {
     return auth;
   }
 
-  const isRecovered = ({ io }: Site, { socket }: Visitor): boolean => io.sockets.sockets.get(socket.id!)!.recovered;
+  const isRecovered = (site: Site, visitor: Visitor): boolean => socketOf(site, visitor).recovered;
   const recovers = async (site: Site, auth: object): Promise<boolean> =>
     isRecovered(site, await sites.visit(site, "/", auth));
 
@@ -280,6 +547,50 @@ describe("connection state recovery", () => {
     await hears(visitor, "live");
     expect(visitor.news).toEqual([Buffer.from("all"), "room", "live"]);
     expect(other.io.sockets.sockets.get(visitor.socket.id!)).toMatchObject({ recovered: true, data: { user: "ann" } });
+  });
+
+  test("keeps dates and infinite numbers in the socket's data", async () => {
+    const [one, other] = await twoSites(RECOVERY);
+    const visitor = await sites.visit(other, "/", await leave(one, BEYOND_JSON));
+    expect(socketOf(other, visitor).data).toEqual(BEYOND_JSON);
+  });
+
+  test("includes a packet of the new server that is still on its way to the cluster", async () => {
+    const site = await sites.start(cluster.connect(), { connectionStateRecovery: { skipMiddlewares: false } });
+    const auth = await leave(site);
+    site.io.use((_, next) => {
+      site.io.to("garden").emit("news", "other room");
+      site.io.to("kitchen").emit("news", "on its way");
+      next();
+    });
+    const visitor = await sites.visit(site, "/", auth);
+    site.io.emit("news", "end");
+    await hears(visitor, "end");
+    expect(visitor.news).toEqual(["on its way", "end"]);
+  });
+
+  test("closes the connection if the new server has changed the client's rooms while the middleware ran", async () => {
+    const site = await sites.start(cluster.connect(), { connectionStateRecovery: { skipMiddlewares: false } });
+    const auth = await leave(site);
+    site.io.use((_, next) => {
+      site.io.in("kitchen").socketsLeave("kitchen");
+      next();
+    });
+    const { socket } = await sites.visit(site, "/", auth);
+    await eventually(() => socket.disconnected, { what: "the disconnection" });
+  });
+
+  test("delivers a packet once that was emitted just before its server closed", async () => {
+    const [one, other] = await twoSites(RECOVERY);
+    const visitor = await sites.visit(one);
+    one.io.emit("news", "first");
+    await hears(visitor, "first");
+    one.io.emit("news", 2);
+    await one.io.close();
+    const returned = await sites.visit(other, "/", await dropOut(visitor, one));
+    other.io.emit("news", "end");
+    await hears(returned, "end");
+    expect([...visitor.news, ...returned.news]).toEqual(["first", 2, "end"]);
   });
 
   test("includes the packets that arrive while the middleware runs", async () => {

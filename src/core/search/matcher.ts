@@ -5,6 +5,9 @@ import type { ContentFilter } from "./fields.ts";
 
 const SHORT_ESCAPES: Readonly<Record<string, string>> = { b: "\b", f: "\f", n: "\n", r: "\r", t: "\t" };
 
+/** A member's name, or an opening bracket, marks a text as a piece of JSON. */
+const JSON_FRAGMENT = /"\s*:|^[[{]/;
+
 const JSON_NUMBER = /^-?(0|[1-9]\d*)(\.\d+)?([eE][+-]?\d+)?$/;
 
 /**
@@ -24,7 +27,7 @@ export class Matcher {
   constructor(private readonly filter: ContentFilter) {
     const { anywhere, text, field, error, errorGroup } = filter;
     this.byteFilters = [text, field && commonSpelling(field.value)].flatMap((each) =>
-      each === undefined ? [] : [new ByteFilter(each)],
+      each === undefined ? [] : [byteFilterFor(each)],
     );
     this.readsData = this.byteFilters.length > 0;
     this.readsError = error !== undefined || errorGroup !== undefined;
@@ -32,7 +35,7 @@ export class Matcher {
     this.error = error && foldCase(error);
     this.path = field?.path.split(".") ?? [];
     this.anywhere =
-      anywhere === undefined ? undefined : { folded: foldCase(anywhere), byteFilter: new ByteFilter(anywhere) };
+      anywhere === undefined ? undefined : { folded: foldCase(anywhere), byteFilter: byteFilterFor(anywhere) };
   }
 
   /**
@@ -94,17 +97,36 @@ function foldCase(text: string): string {
 
 function hasError(reason: string, folded: string): boolean {
   if (foldCase(reason).includes(folded)) return true;
+  // Lists show a reason on one line, and a search box turns pasted line breaks into spaces.
+  if (reason.includes("\n") && oneLine(foldCase(reason)).includes(oneLine(folded))) return true;
   // Users paste the text of an error group, which has masks such as `<email>` in place of the original values.
   return folded.includes("<") && foldCase(errorGroupOf(reason)).includes(folded);
 }
 
+function oneLine(text: string): string {
+  return text.replaceAll(/\s+/g, " ");
+}
+
+/** Removes the white space around JSON's punctuation, which differs between stored and printed data. */
+function withoutLayout(text: string): string {
+  return oneLine(text).replaceAll(/ ?([{}[\],:]) ?/g, "$1");
+}
+
+function byteFilterFor(text: string): ByteFilter {
+  // The filter looks for one run without quotes. In a piece of JSON, a run must not span the layout either.
+  return new ByteFilter(JSON_FRAGMENT.test(text) ? text.replaceAll(/[\s{}[\],:]/g, '"') : text);
+}
+
 function hasText(source: string, folded: string): boolean {
+  const isJson = JSON_FRAGMENT.test(folded);
+  const occursIn = (text: string): boolean =>
+    foldCase(text).includes(folded) || (isJson && withoutLayout(foldCase(text)).includes(withoutLayout(folded)));
   // Text that was copied from printed JSON still has its escapes.
-  if (folded.includes("\\") && foldCase(source).includes(folded)) return true;
+  if (folded.includes("\\") && occursIn(source)) return true;
   const unescaped = source.replace(/\\(?:u([\da-fA-F]{4})|(.))/g, (_, code: string | undefined, char: string) =>
     code === undefined ? (SHORT_ESCAPES[char] ?? char) : String.fromCharCode(Number.parseInt(code, 16)),
   );
-  return foldCase(unescaped).includes(folded);
+  return occursIn(unescaped);
 }
 
 /** Parses JSON, but keeps integers beyond 2⁵³ as strings of digits. @returns undefined if the text is not JSON */

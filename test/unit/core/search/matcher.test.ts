@@ -11,6 +11,12 @@ describe("a text", () => {
   test.each([
     ["ANI@example", '{"to":"ani@Example.com"}', true],
     ['"to":"ani"', '{"to":"ani"}', true],
+    ['"to": "ani"', '{"to":"ani"}', true],
+    ['"id":7', '{"id": 7}', true],
+    ['"n": 12345678,   "tags": [     "a"', '{"n":12345678,"tags":["a"]}', true],
+    ['"say": "\\"hi\\""', '{"say":"\\"hi\\""}', true],
+    ['"to": "ani"', '{"to":"budi","cc":"ani"}', false],
+    ["a, b", '"a,b"', false],
     ["josé", '"JOS\\u00c9"', true],
     ["😀", '"\\ud83d\\ude00"', true],
     ["a&b", '"a\\u0026b"', true],
@@ -71,6 +77,10 @@ describe("an error", () => {
   test("is found by a part of its text or of its group", () => {
     expect(matcher({ error: "ANI@" }).matchesError("No mailbox ani@example.com")).toBe(true);
     expect(matcher({ error: "mailbox <email>" }).matchesError("No mailbox ani@example.com")).toBe(true);
+  });
+
+  test("is found by text that spans its lines", () => {
+    expect(matcher({ error: "call: Unique" }).matchesError("Invalid call:\n\n  Unique constraint")).toBe(true);
   });
 
   test("is not found in a job that has never failed", () => {

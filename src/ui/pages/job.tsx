@@ -4,6 +4,7 @@ import { HISTORY_READ } from "../data/feed.ts";
 import { unlessGone } from "../data/flow.ts";
 import { useInterval } from "../data/hooks.ts";
 import { type Job, JOB_STATES, percentOf } from "../data/items/jobs.ts";
+import { isReasonInTrace, tracesByAttempt } from "../data/items/traces.ts";
 import { TICK_MS } from "../data/live.ts";
 import { linkTo } from "../data/place.ts";
 import { useSlowReading } from "../data/scan.ts";
@@ -85,24 +86,19 @@ function JobCards({ queue, job }: { queue: string; job: Job }): VNode {
   );
 }
 
-function Failures({ job: { state, reason, stack = [] } }: { job: Job }): VNode | null {
-  if (reason === undefined && stack.length === 0) return null;
-  // A job that stalled, or whose child failed, has a reason without a trace.
-  const isInTrace = reason === undefined || stack.at(-1)?.includes(reason) === true;
+function Failures({ job }: { job: Job }): VNode | null {
+  const { state, reason } = job;
+  const traces = tracesByAttempt(job);
+  if (reason === undefined && traces.length === 0) return null;
   return (
     <Card title={state === "failed" ? "Error" : "Earlier failures"}>
-      {!isInTrace && <Code text={reason} />}
-      {stack
-        .map((trace, at) => (
-          <details key={at} class="trace" open={at === stack.length - 1}>
-            <summary>
-              Stack trace {at + 1} of {stack.length}
-              {at === stack.length - 1 && stack.length > 1 && ", the latest"}
-            </summary>
-            <Code text={trace} />
-          </details>
-        ))
-        .reverse()}
+      {reason !== undefined && !isReasonInTrace(job) && <Code text={reason} />}
+      {traces.map(({ title, text }, at) => (
+        <details key={traces.length - at} class="trace" open={at === 0}>
+          <summary>{title}</summary>
+          <Code text={text} />
+        </details>
+      ))}
     </Card>
   );
 }

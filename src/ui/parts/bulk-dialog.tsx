@@ -29,7 +29,7 @@ export function BulkDialog({ action, caller, onResult, onClose }: DialogProps<Bu
     return () => run.stop();
   }, []);
   const { phase, plan, changed, skipped } = run;
-  const { awaited = 0 } = plan;
+  const { awaited = 0, leftText } = plan;
   const hasBegun = phase !== "counting" && phase !== "counted";
   const request = `${action.verb} ${plural(plan.total, action.noun)}`;
   const labels = { counting: "Counting…", counted: request, running: "Working…", failed: "Continue", ended: "Done" };
@@ -53,8 +53,10 @@ export function BulkDialog({ action, caller, onResult, onClose }: DialogProps<Bu
         {phase === "counted" &&
           plan.step !== undefined &&
           plan.total + awaited === 0 &&
+          leftText === undefined &&
           `No ${action.noun} matches now.`}
         {phase === "counted" && awaited > 0 && `This leaves ${awaitedText(awaited)}`}
+        {phase === "counted" && leftText !== undefined && ` ${leftText}`}
         {hasBegun && `${action.pastTense} ${count(changed)} of ${count(plan.total)}. Keep this tab open.`}
       </p>
     </DialogFrame>

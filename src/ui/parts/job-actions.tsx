@@ -1,6 +1,8 @@
 import type { VNode } from "preact";
+import { capability, supports } from "../../core/kernel/feature-level.ts";
 import { messageOf } from "../../core/kernel/thrown.ts";
 import type { Caller } from "../../library/client/caller.ts";
+import { useView } from "../data/hooks.ts";
 import { asSeen, type Job, jobVerbs, LET_PARENT_RUN } from "../data/items/jobs.ts";
 import { shortName, visible } from "../format.ts";
 import { Action } from "./actions.tsx";
@@ -12,12 +14,17 @@ export function JobActions({ queue, job }: { queue: string; job: Job }): VNode {
   const { id, state } = job;
   const seen = asSeen(queue, job);
   const shared = { subject: `The job ${id} of ${queue}`, needs: "writer" } as const;
+  const level = useView().figures.cluster.feature_level?.current ?? 0;
+  const ending = supports(level, capability.finalCancellations)
+    ? "The job fails and is not retried, even if it has attempts left."
+    : "Until the cluster's upgrade is complete, a job with attempts left may run again.";
   const fields = (
     <div class="fields">
       <DataField json={job.data.text} />
       {(state === "failed" || state === "completed") && (
         <label class="identity">
-          <input type="checkbox" name="retry" defaultChecked={state === "failed"} /> Retry the job after saving
+          <input type="checkbox" name="retry" defaultChecked={state === "failed"} />{" "}
+          {state === "failed" ? "Retry the job after saving" : "Run the completed job again after saving"}
         </label>
       )}
     </div>
@@ -45,10 +52,10 @@ export function JobActions({ queue, job }: { queue: string; job: Job }): VNode {
           {...shared}
           label="Cancel job"
           isDestructive
-          consequence="The worker is asked to stop. The job ends only if its processor heeds the abort signal. A BullMQ worker gets that signal only with acceptCancellations(worker)."
+          consequence={`${ending} Its worker is asked to stop. A processor that ignores the abort signal runs to its end, and may still complete the job. A BullMQ worker gets that signal only with acceptCancellations(worker).`}
           run={async (caller) => {
             await caller.call("jobs.cancel", { ...seen, reason: "Cancelled in the dashboard" });
-            return "The worker has been asked to stop.";
+            return "Cancelled the job. Its worker has been asked to stop.";
           }}
         />
       )}

@@ -2,19 +2,17 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import type { Output } from "../../library/client/operations.ts";
-import { POLL } from "../data/feed.ts";
 import { useInterval, useReading, useView } from "../data/hooks.ts";
+import { listSchedulers, type Scheduler } from "../data/items/schedulers.ts";
 import type { JobQueue } from "../data/listings.ts";
 import { bytes, clockTime, count, duration, exact, plural, shortName } from "../format.ts";
 import { Action } from "./actions.tsx";
-import { Badge, Card, ClientName, Facts, Loaded, Name, Payload } from "./layout.tsx";
+import { Badge, Card, ClientName, Facts, Loaded, Name, Payload, when } from "./layout.tsx";
 import { type Column, Table, usePaging } from "./table.tsx";
 
 type Stats = Output<"jobs.stats">;
-type Scheduler = Output<"jobs.schedulers">["schedulers"][number];
 
 const FIRST_WORKERS = 6;
-const SCHEDULER_ROWS = 20;
 const SLOW_POLL_MS = 5_000;
 
 export function JobQueueBadges({ queue }: { queue: JobQueue | undefined }): VNode {
@@ -69,11 +67,7 @@ export function JobLimits({ stats }: { stats: Stats }): VNode {
 export function Schedulers({ queue }: { queue: string }): VNode {
   const { caller } = useView();
   const { after, buttons } = usePaging("schedulers");
-  const reading = useReading(
-    () => caller.call("jobs.schedulers", { queue, after, limit: SCHEDULER_ROWS }, POLL),
-    [queue, after],
-    useInterval(SLOW_POLL_MS),
-  );
+  const reading = useReading(() => listSchedulers(caller, queue, after), [queue, after], useInterval(SLOW_POLL_MS));
   if (reading.value?.total === 0) return <Card title="Schedulers" note="This queue has none" />;
   return (
     <Card title="Schedulers" note="Times are shown in this browser's time zone">
@@ -114,7 +108,7 @@ function schedulerColumns(queue: string): Column<Scheduler>[] {
     ],
     ["Job", ({ name, data }) => <Payload text={`${name} ${data.text}`} />],
     ["Jobs added", ({ iterations, limit }) => count(iterations) + (limit ? ` of ${count(limit)}` : ""), "end"],
-    ["Next job", (scheduler) => clockTime(scheduler.next_at_ms), "end"],
+    ["Next job", ({ hasEnded, next_at_ms: atMs }) => (hasEnded ? <Badge>Ended</Badge> : when(atMs)), "end"],
     ["Actions", remove, "end"],
   ];
 }

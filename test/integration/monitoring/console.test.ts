@@ -96,7 +96,7 @@ describe.if(has("chromium"))("the dashboard's pages for jobs and messages", () =
     await page.keyboard.type("SARI.wijaya");
     await shows(main(), "1 job containing “SARI.wijaya”");
     await rows().locator("a").press("Enter");
-    await shows(card(page, "Error").locator("details[open]"), /2 of 2.*Invalid recipient.*at sendMail/s);
+    await shows(card(page, "Error").locator("details[open]"), /Attempt 2.*Invalid recipient.*at sendMail/s);
     await shows(card(page, "Logs"), "Rendering");
     await expectBothLooksAccessible();
     await button("Edit data").press("Enter");

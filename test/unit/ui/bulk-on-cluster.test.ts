@@ -6,7 +6,8 @@ import { type Planner, planMatches, planSelected } from "../../../src/ui/data/it
 import { jobSource } from "../../../src/ui/data/items/jobs.ts";
 import { messageSource } from "../../../src/ui/data/items/messages.ts";
 import { parseQuery } from "../../../src/ui/data/items/query.ts";
-import type { Filter, ItemSource } from "../../../src/ui/data/items/source.ts";
+import { listSchedulers } from "../../../src/ui/data/items/schedulers.ts";
+import { type Filter, type ItemSource, matchesFor } from "../../../src/ui/data/items/source.ts";
 import { JsonJobs } from "../../support/jobs/json-jobs.ts";
 import { deadLetter } from "../../support/telemetry/sample-data.ts";
 
@@ -25,7 +26,7 @@ async function counted({ cluster }: JsonJobs, planner: Planner) {
 const removal =
   (source: ItemSource, filter: Filter): Planner =>
   (caller) =>
-    planMatches(caller, source, source.verbs[1]!, filter);
+    planMatches(caller, source, source.verbs.at(-1)!, filter);
 const messagesOf = async ({ cluster }: JsonJobs) => messageSource(await cluster.call("queues.stats", { queue: "q" }));
 
 test("a removal leaves the older jobs that enter the state after the count", async () => {
@@ -77,6 +78,43 @@ test("a removal says before and afterwards how many children it leaves to their 
   const { run, confirm } = await counted(jobs, removal(jobSource(await jobs.call("stats")), { state: "waiting" }));
   expect(run.plan).toMatchObject({ total: 1, awaited: 1 });
   expect(await confirm()).toStartWith("Changed 1 item. Left 1 job for which a parent waits");
+});
+
+test.each([
+  [{ anywhere: "ani" }, { Retry: "failed", Remove: "all" }],
+  [{ error: "timeout" }, { Retry: "failed", Remove: "failed" }],
+  [{ state: "delayed", error: "timeout" }, { Remove: "delayed" }],
+  [{ state: "completed" }, { Rerun: "completed", Remove: "completed" }],
+  [{}, {}],
+])("the actions on the matches of %j take the states %j", async (filter: Filter, states) => {
+  await using jobs = new JsonJobs();
+  const source = jobSource(await jobs.call("stats"));
+  const taken = source.verbs.flatMap((verb) => {
+    const matches = matchesFor(verb, source, filter);
+    return matches === undefined ? [] : [[verb.label, matches.state ?? "all"]];
+  });
+  expect(Object.fromEntries(taken)).toEqual(states);
+});
+
+test("a removal says beforehand that it skips a running job", async () => {
+  await using jobs = new JsonJobs();
+  for (const id of ["a", "b"]) await jobs.call("add", { id, data: "ani" });
+  await jobs.take();
+  const { run } = await counted(jobs, removal(jobSource(await jobs.call("stats")), { anywhere: "ani" }));
+  expect(run.plan).toMatchObject({ total: 1, leftText: expect.stringContaining("skips 1 ") });
+});
+
+test.each([
+  [{ limit: 1 }, 0, false],
+  [{ limit: 1 }, 1, true],
+  [{ limit: 2 }, 1, false],
+  [{}, 1, false],
+])("a scheduler with %j has ended after %d jobs: %p", async (options, runs, hasEnded) => {
+  await using jobs = new JsonJobs();
+  await jobs.call("setScheduler", { scheduler: "s", every: 60, ...options });
+  if (runs > 0) await jobs.call("complete", await jobs.take());
+  const { schedulers } = await listSchedulers(jobs.cluster as unknown as Caller, "mail", undefined);
+  expect(schedulers).toMatchObject([{ hasEnded }]);
 });
 
 test("a quoted phrase beside a term loses its quotes", () => {

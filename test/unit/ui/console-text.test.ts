@@ -26,6 +26,8 @@ describe("the search box", () => {
     ["id:repeat:daily:17", { id: "repeat:daily:17" }],
     ["since:1h30m", { since_ms: NOW_MS - 5_400_000 }],
     ["until:2027-01-31T07:00+07:00", { until_ms: NOW_MS }],
+    ['"note": "see id:7"', { anywhere: '"note": "see id:7"' }],
+    ["…of an excerpt…", { anywhere: "of an excerpt" }],
     ["", {}],
   ])("reads %j", (text, conditions) => {
     expect(parseQuery(text, "job", NOW_MS)).toEqual({ conditions });
@@ -41,6 +43,13 @@ describe("the search box", () => {
     ["é".repeat(600), "1024 bytes"],
   ])("refuses %j", (text, cause) => {
     expect(parseQuery(text, "job", NOW_MS)).toEqual({ fault: expect.stringContaining(cause) });
+  });
+
+  test.each([
+    ["#order-41", { id: "order-41" }],
+    ["send mail #order-41", { name: "send mail", id: "order-41" }],
+  ])("takes %j for a job's title, or else for text", (text, named) => {
+    expect(parseQuery(text, "job", NOW_MS)).toEqual({ named, conditions: { anywhere: text } });
   });
 
   test("says that messages have no name", () => {

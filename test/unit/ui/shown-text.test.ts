@@ -1,4 +1,6 @@
 import { afterEach, describe, expect, setSystemTime, test } from "bun:test";
+import { RawJson } from "../../../src/library/client/json.ts";
+import { tracesByAttempt } from "../../../src/ui/data/items/traces.ts";
 import { clockTime, searchedName, shortName, visible } from "../../../src/ui/format.ts";
 
 describe("a time", () => {
@@ -36,4 +38,20 @@ test.each([
   [String.raw`caf\u00e9`, String.raw`caf\u00e9`],
 ])("a list that is searched for %j looks for %j", (typed, name) => {
   expect(searchedName(typed)).toBe(name);
+});
+
+test.each([
+  ["every attempt has one", { attempts_made: 2 }, ["Attempt 2", "Attempt 1"]],
+  ["the job has completed since", { attempts_made: 3, state: "completed" }, ["Attempt 2", "Attempt 1"]],
+  [
+    "older ones were dropped",
+    { attempts_made: 9, options: new RawJson('{"stackTraceLimit":2}') },
+    ["Attempt 9", "Attempt 8"],
+  ],
+  ["the last attempt has none", { attempts_made: 3, reason: "stalled" }, ["Attempt 2", "Attempt 1"]],
+  ["some attempt has none", { attempts_made: 3 }, ["Attempt 3", "Attempt 2 or earlier"]],
+  ["the attempts were reset", { attempts_made: 1 }, ["Attempt 1", "Before the attempts were reset"]],
+] as const)("stack traces are numbered by attempt if %s", (_, facts, titles) => {
+  const job = { state: "failed", reason: "b", stack: ["Error: a", "Error: b"], options: new RawJson("{}") } as const;
+  expect(tracesByAttempt({ ...job, ...facts }).map(({ title }) => title)).toEqual([...titles]);
 });

@@ -3,6 +3,7 @@
  */
 import type { Caller } from "../../../library/client/caller.ts";
 import { MufakatError } from "../../../library/client/errors.ts";
+import { count } from "../../format.ts";
 import { countIn, type Filter, hasConditions, type ItemSource, type Seen, type Verb } from "./source.ts";
 
 /** The largest `max` that `queues.redrive` accepts. */
@@ -32,6 +33,8 @@ export interface BulkPlan {
   readonly total: number;
   /** The matches outside `total` for which a parent waits, as far as they were counted. */
   readonly awaited?: number;
+  /** A sentence about the other matches outside `total`, if there are any. */
+  readonly leftText?: string | undefined;
   /** Runs the next step. Absent until the count is complete. After a failure, the next call repeats the same step. */
   readonly step?: (caller: Caller) => Promise<BulkStep>;
   /** Counts the matches again. Present if more items than `total` may match by the time that the user confirms. */
@@ -49,13 +52,14 @@ export async function* planMatches(
 ): AsyncIterable<BulkPlan> {
   let total = 0;
   let awaited = 0;
+  let skipped = 0;
   /**
    * The cursor at which the count began. The action itself starts from this cursor, and so skips items that arrive
    * later.
    */
   let start: string | undefined;
   for await (const counted of countMatches(caller, source, verb, filter, undefined)) {
-    ({ total, awaited, start } = counted);
+    ({ total, awaited, skipped, start } = counted);
     yield { total };
   }
   const recount = async (node: Caller): Promise<number> =>
@@ -71,7 +75,11 @@ export async function* planMatches(
       isLast: after === undefined,
     };
   };
-  yield { total, awaited, step, recount: verb.matches.canGrow?.(filter.state) ? recount : undefined };
+  const leftText =
+    skipped > awaited
+      ? `This skips ${count(skipped - awaited)} of the matches. They ${verb.matches.skipReason}.`
+      : undefined;
+  yield { total, awaited, leftText, step, recount: verb.matches.canGrow?.(filter.state) ? recount : undefined };
 }
 
 async function* countMatches(
@@ -80,21 +88,23 @@ async function* countMatches(
   verb: Verb,
   filter: Filter,
   from: string | undefined,
-): AsyncIterable<{ total: number; awaited: number; start: string | undefined }> {
+): AsyncIterable<{ total: number; awaited: number; skipped: number; start: string | undefined }> {
   let total = 0;
+  let skipped = 0;
   let awaited = 0;
   let after = from;
   do {
     const { start, next, ...found } = await verb.matches.run(caller, filter, { after, dry_run: true });
     total += found.count;
     awaited += found.awaited ?? 0;
+    skipped += found.skipped;
     after = next;
     // If the filter has no conditions, use the queue's counter, which is much faster than a scan. The counter is read
     // after `start` was fixed, so it includes every item that the action can affect. It cannot tell a flow's children.
-    const isPlain = !hasConditions(filter) && awaited === 0 && verb.matches.canGrow?.(filter.state) !== true;
+    const isPlain = !hasConditions(filter) && skipped === 0 && verb.matches.canGrow?.(filter.state) !== true;
     if (after !== undefined && isPlain)
-      return yield { total: countIn(await source.readAgain(caller), filter.state), awaited, start };
-    yield { total, awaited, start };
+      return yield { total: countIn(await source.readAgain(caller), filter.state), awaited, skipped, start };
+    yield { total, awaited, skipped, start };
   } while (after !== undefined);
 }
 

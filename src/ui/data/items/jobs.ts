@@ -47,7 +47,7 @@ export function jobVerbs(queue: string): Verb[] {
   const retry: Verb = {
     label: "Retry",
     pastTense: "Retried",
-    states: ["failed", "completed"],
+    states: ["failed"],
     consequence: "A retried job runs again. If it has used up its attempts, it gets one more.",
     isDestructive: false,
     one: { needs: "writer", run: (caller, job) => caller.call("jobs.retry", asSeen(queue, job)) },
@@ -57,6 +57,13 @@ export function jobVerbs(queue: string): Verb[] {
       run: (caller, filter, request) =>
         caller.call("jobs.retryMatches", { queue, ...(filter as Filter & { state: "failed" }), ...request }),
     },
+  };
+  const rerun: Verb = {
+    ...retry,
+    label: "Rerun",
+    pastTense: "Reran",
+    states: ["completed"],
+    consequence: "A completed job runs again, and repeats what it did, such as sending a mail. Its result is lost.",
   };
   const remove: Verb = {
     label: "Remove",
@@ -73,7 +80,7 @@ export function jobVerbs(queue: string): Verb[] {
         caller.call("jobs.removeMatches", { queue, ...(filter as JobFilter), all: true, ...request }),
     },
   };
-  return [retry, remove];
+  return [retry, rerun, remove];
 }
 
 /** The node's refusal names a field of the API. */

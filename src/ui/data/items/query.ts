@@ -2,24 +2,31 @@
 import { durationMsOf } from "../../../api/text/duration.ts";
 import { limits } from "../../../core/kernel/limits.ts";
 import { utf8Length } from "../../../core/kernel/utf8.ts";
-import { clockTime } from "../../format.ts";
+import { clockTime, unshown } from "../../format.ts";
 import type { Conditions, ItemSource } from "./source.ts";
 
-export type Query = { readonly conditions: Conditions } | { readonly fault: string };
+export type Query =
+  | {
+      readonly conditions: Conditions;
+      /** The job that the text may name, as in `send #order-41`. If that job exists, the text means only it. */
+      readonly named?: Conditions;
+    }
+  | { readonly fault: string };
 
 /** A colon that is followed by a space is ordinary text, as in a pasted `Error: timeout`. */
 const TERM = /(?<=^|\s)(id|name|error|since|until|data\.[^\s:="]+)[:=](?:"([^"]+)"|(\S+))/g;
+/** A piece of JSON is all text, even if one of its strings looks like a term. */
+const JSON_START = /^(?:[[{]\s*)*"[^"]*"\s*:/;
 const LOCAL_TIME = /^\d{4}-\d\d-\d\d(T\d\d:\d\d(:\d\d(\.\d+)?)?(Z|[+-]\d\d:\d\d)?)?$/;
 
 export function parseQuery(typed: string, noun: ItemSource["noun"], nowMs: number): Query {
   // Phones and chat programs turn straight quotes into curly ones.
-  const text = typed.trim().replace(/(?<=^|[\s:=])[“„]([^“”]*)[”“]/g, '"$1"');
+  const text = unshown(typed).replace(/(?<=^|[\s:=])[“„]([^“”]*)[”“]/g, '"$1"');
   if (utf8Length(text) > limits.maxSearchTextBytes)
     return { fault: `The search is longer than ${limits.maxSearchTextBytes} bytes.` };
   const phrase = /^"([^"]+)"$/.exec(text)?.[1];
   if (phrase !== undefined) return { conditions: { anywhere: phrase } };
-  // The lists show a job's id as `#123`, so accept that form.
-  if (noun === "job" && /^#\d+$/.test(text)) return { conditions: { id: text.slice(1) } };
+  if (JSON_START.test(text)) return { conditions: { anywhere: text } };
   const conditions: Conditions = {};
   for (const [, key = "", quoted, bare = ""] of text.matchAll(TERM)) {
     const term = readTerm(key, quoted ?? bare, noun, nowMs);
@@ -30,11 +37,12 @@ export function parseQuery(typed: string, noun: ItemSource["noun"], nowMs: numbe
   }
   if ((conditions.since_ms ?? 0) > (conditions.until_ms ?? Infinity))
     return { fault: "The time of until: is before that of since:." };
-  const rest = text
-    .replace(new RegExp(`${TERM.source}\\s*`, "g"), "")
-    .trim()
-    .replace(/^"([^"]+)"$/, "$1");
-  return { conditions: rest === "" ? conditions : { ...conditions, anywhere: rest } };
+  const rest = text.replace(new RegExp(`${TERM.source}\\s*`, "g"), "").trim();
+  if (rest === "") return { conditions };
+  const asText = { conditions: { ...conditions, anywhere: rest.replace(/^"([^"]+)"$/, "$1") } };
+  const [, name, id] = /^(?:([^"].*?)\s+)?#(.+)$/.exec(rest) ?? [];
+  if (noun !== "job" || id === undefined) return asText;
+  return { ...asText, named: { ...(name !== undefined && { name }), id, ...conditions } };
 }
 
 /** @returns a message if the term is wrong */

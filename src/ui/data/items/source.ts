@@ -111,6 +111,18 @@ export function hasConditions({ state: _, ...conditions }: Filter): boolean {
   return Object.values(conditions).some((value) => value !== undefined);
 }
 
+/**
+ * The matches of a list that a verb takes, or undefined if it takes none. Among all states, a verb that cannot span them
+ * takes the failed items. So does the node's removal by error, because other items that had the error may yet succeed.
+ */
+export function matchesFor(verb: Verb, source: ItemSource, filter: Filter): Filter | undefined {
+  const isSpanning = verb.matches.spansStates && filter.error === undefined && filter.error_group === undefined;
+  if (filter.state === undefined && !hasConditions(filter)) return undefined;
+  if (filter.state === undefined && isSpanning) return filter;
+  const state = filter.state ?? source.failedState;
+  return verb.states.includes(state) ? { ...filter, state } : undefined;
+}
+
 /** The number of items in a state, or in all of them. */
 export function countIn({ states }: ItemSource, state: string | undefined): number {
   return states.reduce((total, each) => total + ((state ?? each.state) === each.state ? each.count : 0), 0);

@@ -1,15 +1,16 @@
 /** The jobs or messages of one queue: tabs by state, the search, the failures by error, and the matches. */
 import type { VNode } from "preact";
 import { useMemo, useState } from "preact/hooks";
-import { parseQuery } from "../../data/items/query.ts";
+import { useReading, useView } from "../../data/hooks.ts";
+import { parseQuery, type Query } from "../../data/items/query.ts";
 import { groupFailures } from "../../data/items/scanners.ts";
-import { countIn, type Filter, type ItemSource } from "../../data/items/source.ts";
+import { type Conditions, countIn, type Filter, type ItemSource } from "../../data/items/source.ts";
 import { replacePlace, usePageState } from "../../data/navigation.ts";
 import { linkTo, type Place } from "../../data/place.ts";
 import { sum } from "../../data/rates.ts";
 import { useScan } from "../../data/scan.ts";
 import { count } from "../../format.ts";
-import { Notice } from "../layout.tsx";
+import { Empty, Notice } from "../layout.tsx";
 import { ErrorGroups } from "./error-groups.tsx";
 import { Matches } from "./matches.tsx";
 import { SearchBox } from "./search-box.tsx";
@@ -24,6 +25,7 @@ export function ItemBrowser({ source, place }: { source: ItemSource; place: Plac
   /** Incremented when the user presses Enter on an unchanged text, to run the same search again. */
   const [round, setRound] = useState(0);
   const query = useMemo(() => parseQuery(text, noun, Date.now()), [text, round]);
+  const conditions = useConditions(source, query);
   const isAll = place.state === ALL || (place.state === undefined && text.trim() !== "");
   const state = isAll ? undefined : (states.find((each) => each.state === place.state)?.state ?? firstTab);
   const onSearch = (typed: string): void => {
@@ -46,13 +48,22 @@ export function ItemBrowser({ source, place }: { source: ItemSource; place: Plac
         ))}
       </nav>
       <SearchBox noun={noun} text={text} onSearch={onSearch} />
-      {"fault" in query ? (
-        <Notice tone="bad">{query.fault}</Notice>
-      ) : (
-        <Results source={source} place={place} filter={{ ...query.conditions, state }} round={round} />
-      )}
+      {"fault" in query && <Notice tone="bad">{query.fault}</Notice>}
+      {!("fault" in query) && conditions === undefined && <Empty>Searching…</Empty>}
+      {conditions && <Results source={source} place={place} filter={{ ...conditions, state }} round={round} />}
     </section>
   );
+}
+
+/** `#general` may be a job's id or text in its data. @returns undefined until a lookup has told which */
+function useConditions(source: ItemSource, query: Query): Conditions | undefined {
+  const { caller } = useView();
+  const named = "named" in query ? query.named : undefined;
+  // Look only once. Otherwise removing the job would turn the list into that of a different search.
+  const lookup = useReading(async () => named && source.find(caller, named, undefined, 1), [named], "once");
+  if ("fault" in query) return undefined;
+  if (named === undefined || lookup.error !== undefined) return query.conditions;
+  return lookup.value && (lookup.value.items.length > 0 ? named : query.conditions);
 }
 
 function Results(props: { source: ItemSource; place: Place; filter: Filter; round: number }): VNode {

@@ -3,7 +3,15 @@ import { useContext, useState } from "preact/hooks";
 import { ActionCount, usePointed } from "../../data/hooks.ts";
 import { describeConditions } from "../../data/items/query.ts";
 import { findPage, type Matches as Found } from "../../data/items/scanners.ts";
-import { countIn, type Filter, hasConditions, type Item, type ItemSource } from "../../data/items/source.ts";
+import {
+  countIn,
+  type Filter,
+  hasConditions,
+  type Item,
+  type ItemSource,
+  matchesFor,
+  type Verb,
+} from "../../data/items/source.ts";
 import { linkTo, type Place } from "../../data/place.ts";
 import { type Scan, useScan } from "../../data/scan.ts";
 import { count, plural, visible } from "../../format.ts";
@@ -100,44 +108,31 @@ function Summary(props: Props & { scan: Scan<Found>; isFirstPage: boolean }): VN
 function Actions({ source, filter, items, selected }: Props & Record<"items" | "selected", readonly Item[]>): VNode {
   if (selected.length > 0) return <SelectionActions source={source} items={selected} />;
   if (filter.id !== undefined) return <></>;
-  const isSearch = hasConditions(filter);
-  const buttons = source.verbs.map((verb) => {
-    const { label, states, matches } = verb;
-    if (filter.state !== undefined) {
-      if (!states.includes(filter.state)) return false;
-      return (
-        <MatchesAction
-          key={label}
-          source={source}
-          verb={verb}
-          filter={filter}
-          label={`${label} all${isSearch ? " matches" : ""}`}
-        />
-      );
-    }
-    if (!isSearch) return false;
-    if (matches.spansStates)
-      return <MatchesAction key={label} source={source} verb={verb} filter={filter} label={`${label} all matches`} />;
-    const failed = { ...filter, state: source.failedState };
+  const button = (verb: Verb): VNode | false => {
+    const taken = matchesFor(verb, source, filter);
+    if (taken === undefined) return false;
+    const isNarrower = taken.state !== filter.state;
+    const which = isNarrower ? `${taken.state} matches` : hasConditions(filter) ? "all matches" : "all";
     return (
-      items.some(({ state }) => state === failed.state) && (
-        <MatchesAction
-          key={label}
-          source={source}
-          verb={verb}
-          filter={failed}
-          label={`${label} ${failed.state} matches`}
-        />
+      (!isNarrower || items.some(({ state }) => state === taken.state)) && (
+        <MatchesAction key={verb.label} source={source} verb={verb} filter={taken} label={`${verb.label} ${which}`} />
       )
     );
-  });
-  return <>{buttons}</>;
+  };
+  return <>{source.verbs.map(button)}</>;
 }
 
 function NoMatch({ source: { noun }, place, filter, isFirstPage }: Props & { isFirstPage: boolean }): VNode {
   if (!isFirstPage) return <>There are no further {noun}s.</>;
-  if (filter.state === undefined)
-    return <>{hasConditions(filter) ? `No ${noun} matches.` : `The queue has no ${noun}s.`}</>;
+  const { state, anywhere, ...terms } = filter;
+  // Copied text can contain something like `id=7`, which reads as a term.
+  if (state === undefined && anywhere !== undefined && hasConditions(terms) && !place.q?.includes('"'))
+    return (
+      <>
+        No {noun} matches. <a href={linkTo({ ...place, q: `"${place.q?.trim()}"` })}>Search for it as plain text</a>
+      </>
+    );
+  if (state === undefined) return <>{hasConditions(filter) ? `No ${noun} matches.` : `The queue has no ${noun}s.`}</>;
   if (!place.q) return <>{hasConditions(filter) ? `No ${noun} has this error now.` : `No ${noun} is in this state.`}</>;
   return (
     <>

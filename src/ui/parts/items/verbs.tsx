@@ -3,7 +3,7 @@ import type { VNode } from "preact";
 import { planMatches, planSelected } from "../../data/items/bulk.ts";
 import { describeConditions } from "../../data/items/query.ts";
 import type { Filter, Item, ItemSource, Seen, Verb } from "../../data/items/source.ts";
-import { count, shortName } from "../../format.ts";
+import { count, plural, shortName } from "../../format.ts";
 import { Action } from "../actions.tsx";
 
 type Owner = Pick<ItemSource, "queue" | "noun" | "verbs">;
@@ -36,7 +36,10 @@ export function SelectionActions({ source, items }: { source: ItemSource; items:
           key={verb.label}
           {...wordsOf(source, verb)}
           label={`${verb.label} ${count(chosen.length)} selected`}
-          subject={`The selected ${source.noun}s of ${source.queue}`}
+          subject={`${source.queue}, ${statesText(
+            source,
+            chosen.map(({ state }) => state),
+          )}: ${count(chosen.length)} of ${plural(items.length, `selected ${source.noun}`)}`}
           consequence={verb.consequence}
           needs={verb.one.needs}
           plan={() => planSelected(verb, chosen)}
@@ -49,7 +52,7 @@ export function SelectionActions({ source, items }: { source: ItemSource; items:
 
 export function MatchesAction(props: { source: ItemSource; verb: Verb; filter: Filter; label: string }): VNode {
   const { source, verb, filter, label } = props;
-  const state = source.states.find((each) => each.state === filter.state)?.label ?? "All states";
+  const state = statesText(source, filter.state === undefined ? verb.states : [filter.state]);
   const conditions = describeConditions(filter);
   return (
     <Action
@@ -61,6 +64,14 @@ export function MatchesAction(props: { source: ItemSource; verb: Verb; filter: F
       plan={(caller) => planMatches(caller, source, verb, filter)}
     />
   );
+}
+
+/** Names the states that an action takes. */
+function statesText({ states }: ItemSource, taken: readonly string[]): string {
+  const labels = (isTaken: boolean): string[] =>
+    states.filter(({ state }) => taken.includes(state) === isTaken).map(({ label }) => label);
+  const left = labels(false);
+  return left.length === 1 ? `All states but ${left.join("")}` : labels(true).join(" and ");
 }
 
 function wordsOf({ noun }: ItemSource, { label, pastTense, isDestructive }: Verb) {

@@ -20,7 +20,6 @@ import type { Route } from "../../src/library/client/transport.ts";
 import { limits } from "../../src/core/kernel/limits.ts";
 import { libraryLimits } from "../../src/library/limits.ts";
 import { root } from "./command.ts";
-import { QUEUE_SETTINGS } from "../../src/core/queue/queue-settings.ts";
 
 /** The operations of each generated file, by the prefix of their names. */
 const FILES = {
@@ -75,7 +74,33 @@ function shapesFile(): string {
     "export const inputShapes: Readonly<Record<string, Shape>> = {",
     ...lines,
     "};\n",
+    "/** The fields that hold seconds, in any operation and at any depth. */",
+    "// oxfmt-ignore",
+    `export const durationFields: readonly string[] = ${JSON.stringify(durationFields()).replaceAll(",", ", ")};\n`,
   ].join("\n");
+}
+
+function durationFields(): string[] {
+  const numbers = registry.flatMap(({ operation }) => numberFields(schemaOf(operation.input)));
+  const names = new Set(numbers.flatMap(([name, field]) => (isDuration(field) ? [name] : [])));
+  const clash = numbers.find(([name, field]) => names.has(name) && !isDuration(field));
+  if (clash !== undefined) throw new Error(`The field ${clash[0]} must hold seconds in all operations, or in none.`);
+  return [...names].sort();
+}
+
+function numberFields(schema: Schema): [name: string, field: Schema][] {
+  const fields = Object.entries(schema.properties ?? {});
+  const inner = [...partsOf(schema), ...fields.map(([, field]) => field)];
+  return [...fields.filter(([, field]) => shapeOf(field) === "number"), ...inner.flatMap(numberFields)];
+}
+
+function isDuration(field: Schema): boolean {
+  return String(field["description"]).startsWith("Seconds");
+}
+
+/** The variants of a union, or the elements of a list. */
+function partsOf(schema: Schema): Schema[] {
+  return variantsOf(schema) ?? (schema["items"] ? [schema["items"] as Schema] : []);
 }
 
 function shapeOf(schema: Schema): Shape {
@@ -105,9 +130,7 @@ function limitsFile(): string {
   );
   const head =
     "// Generated from src/core/kernel/limits.ts and src/library/limits.ts by `npm run openapi`. Do not edit.";
-  const counts = QUEUE_SETTINGS.flatMap(({ name, unit }) => (unit === "count" ? [`  "${name}",\n`] : []));
-  const settings = `/** The queue settings that are not durations. */\n// oxfmt-ignore\nexport const countSettings: readonly string[] = [\n${counts.join("")}];\n`;
-  return `${head}\nexport const limits = {\n${lines.join("")}};\n\n${settings}`;
+  return `${head}\nexport const limits = {\n${lines.join("")}};\n`;
 }
 
 function pythonLimitsFile(): string {
@@ -189,8 +212,7 @@ function isAnyJson(schema: Schema): boolean {
 }
 
 function placesOf(schema: Schema): JsonPlaces | undefined {
-  const inner = variantsOf(schema) ?? (schema["items"] ? [schema["items"] as Schema] : []);
-  const places = inner.flatMap((variant) => Object.entries(placesOf(variant) ?? {}));
+  const places = partsOf(schema).flatMap((variant) => Object.entries(placesOf(variant) ?? {}));
   for (const [name, field] of Object.entries(schema.properties ?? {})) {
     const place = name === "content" ? undefined : isAnyJson(field) ? true : placesOf(field);
     if (place !== undefined) places.push([name, place]);
@@ -227,7 +249,7 @@ function objectType({ properties = {}, required = [], additionalProperties }: Sc
   const members = Object.entries(properties).map(([name, field]) => {
     const plain = side === "output" && isAnyJson(field) ? "RawJson" : typeOf(field, side);
     const type = name === "content" ? "{ type: string; base64: string }" : plain;
-    const unit = side === "input" && String(field["description"]).startsWith("Seconds") ? "\n/** In seconds. */\n" : "";
+    const unit = side === "input" && isDuration(field) ? "\n/** In seconds. */\n" : "";
     if (required.includes(name)) return `${unit}${name}: ${type}`;
     return `${unit}${name}?: ${type}${side === "input" && type !== "unknown" ? " | undefined" : ""}`;
   });

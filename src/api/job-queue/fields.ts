@@ -47,11 +47,11 @@ export const StartLimit = z.strictObject(
 );
 export const groupLimitInputs = { concurrency: PositiveCount.optional(), limit: StartLimit.optional() };
 
-const retentionError = 'must be true, false, a count of jobs to keep, or an object with "count" or "age"';
+const retentionError = "must be true, false, a count of jobs to keep, or an object with `count` or `age`";
 const Retention = z.union(
   [
     z.boolean(),
-    z.int().min(0).max(MAX_COUNT),
+    z.int({ error: retentionError }).min(0).max(MAX_COUNT),
     z
       .strictObject({ count: Count.optional(), age: JobDelay.optional() })
       .refine((rule) => Object.keys(rule).length > 0),

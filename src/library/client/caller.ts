@@ -5,6 +5,7 @@ import type { JobFailureListener } from "./backend-access.ts";
 import { type Clock, type NetworkClock, networkClockOf, sleep } from "./clock.ts";
 import { type ConnectionState, ConnectionWatch, PROBE_MS } from "./connection-watch.ts";
 import { abortError, closedError, connectionError, inRange, MufakatError } from "./errors.ts";
+import { inClientTerms } from "./field-names.ts";
 import { type RawJson, toRawJson } from "./json.ts";
 import { type NodeOptions, Nodes } from "./nodes.ts";
 import { type Input, type OperationName, type Output, routes } from "./operations.ts";
@@ -43,6 +44,8 @@ interface InnerOptions extends CallOptions {
   readonly key?: string | undefined;
   /** Replaces the operation's route, for a call that needs less of its reply. */
   readonly route?: Route | undefined;
+  /** The user wrote the API's own fields, so an error names those and not the client's options. */
+  readonly isVerbatim?: boolean | undefined;
   /** Ends the call at a temporary refusal that its caller handles better, unless an attempt may have taken effect. */
   readonly isFinal?: ((error: MufakatError) => boolean) | undefined;
 }
@@ -196,7 +199,7 @@ export class Caller {
   async callUntilClosing<Name extends OperationName>(
     name: Name,
     input: Input<Name>,
-    options: CallOptions,
+    options: InnerOptions,
   ): Promise<Output<Name>> {
     if (waitOf(routeOf(name, options), input ?? {}) === 0) return this.call(name, input, options);
     const { signal } = options;
@@ -376,16 +379,23 @@ export class Caller {
 }
 
 /**
- * Adds the operation and its subject to the message. It copies the error first, because all attempts on a broken link
+ * Puts a node's message into the client's terms, and adds the operation and its subject. It copies the error first, because all attempts on a broken link
  * share one error object.
  */
-function naming(error: MufakatError, name: OperationName, input: Fields, { queue }: InnerOptions): MufakatError {
+function naming(
+  error: MufakatError,
+  name: OperationName,
+  input: Fields,
+  { queue, isVerbatim }: InnerOptions,
+): MufakatError {
   const locks = Array.isArray(input["locks"]) ? input["locks"].map((lock?: Fields) => lock?.["name"]).join() : queue;
   // Do not show a rate limit's key, which may be a person's address or API key.
   const fields = name.startsWith("rateLimits.") ? ["name"] : SUBJECTS;
   const subject = fields.map((field) => input[field]).find((value) => value !== undefined) ?? locks;
   const shown = typeof subject === "string" ? ` ${JSON.stringify(subject.slice(0, limits.maxShownName))}` : "";
-  return new MufakatError(error.code, `${error.message} (${name}${shown})`, error);
+  const message =
+    isVerbatim || error.status === undefined ? error.message : inClientTerms(error.message, error.details);
+  return new MufakatError(error.code, `${message} (${name}${shown})`, error);
 }
 
 function isJsonJobRoute({ path }: Route): boolean {

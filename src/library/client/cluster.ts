@@ -4,7 +4,8 @@ import type { ConnectionState } from "./connection-watch.ts";
 import { bindContext, deferCallback } from "./context.ts";
 import { MufakatError } from "./errors.ts";
 import { readInput } from "./inputs.ts";
-import { type JobQueueMethods, jobQueueMethods } from "./job-queue.ts";
+import { jobQueueMethods } from "./job-queue.ts";
+import type { JobQueueMethods } from "./job-queue/types.ts";
 import { type LedgerMethods, ledgerMethods } from "./ledger.ts";
 import { type LockMethods, lockMethods } from "./locks.ts";
 import type { NearCacheOptions } from "./near-cache.ts";
@@ -114,7 +115,12 @@ export function clusterOver(caller: Caller, nearCache?: NearCacheOptions): Clust
         if (options.idempotencyKey !== undefined) refuseIgnoredKey(name);
         const onSend = bindContext(options.onSend);
         const onWaiting = options.onWaiting && deferCallback(options.onWaiting);
-        return caller.callUntilClosing(name, readInput(name, input) as typeof input, { ...options, onSend, onWaiting });
+        return caller.callUntilClosing(name, readInput(name, input) as typeof input, {
+          ...options,
+          onSend,
+          onWaiting,
+          isVerbatim: true,
+        });
       } catch (error) {
         return Promise.reject(error);
       }

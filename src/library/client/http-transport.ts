@@ -91,9 +91,10 @@ async function exchange(
   const { status, headers } = response;
   if (headers.has("mufakat-served-by")) return contentOutput(call.input["key"], headers, bytes);
   const output = parseObject(bytes, call.route.returns);
-  // A node without stores calls their paths unknown, and would blame the name.
-  if (status === 404 && call.route.path.startsWith("/store") && output?.error?.message?.startsWith("Unknown path")) {
-    throw unsupportedError(url, "stores");
+  // A node without stores or flows calls their paths unknown, and would blame the name.
+  if (status === 404 && output?.error?.message?.startsWith("Unknown path")) {
+    if (call.route.path.startsWith("/store")) throw unsupportedError(url, "stores");
+    if (call.route.path.endsWith("/flows")) throw unsupportedError(url, "flows");
   }
   if (status !== 200 || output === undefined) throw replyFailure(url, response, bytes);
   return output;

@@ -32,8 +32,27 @@ export { DeadLetterError, RetryLaterError } from "./queue/failures.ts";
 export type { PushOptions, PushStatus } from "./queue/push.ts";
 export { handlePush, type PushedJob, type PushedOptions } from "./push/handle.ts";
 export type { Worker, WorkerHealth, WorkOptions } from "./queue/worker-types.ts";
-export type { AddedJob, JobInfo, JobQueue, JobResultOptions, JobSearchOptions, JobState } from "./job-queue.ts";
-export type { BatchJob, JobOptions } from "./job-queue/job-options.ts";
+export type {
+  AddedFlow,
+  AddedJob,
+  JobBulkOptions,
+  JobBulkResult,
+  JobChangeOptions,
+  JobChild,
+  JobErrorGroup,
+  JobFilter,
+  JobHistoryStep,
+  JobInfo,
+  JobQueue,
+  JobQueueStats,
+  JobQueueSummary,
+  JobRef,
+  JobResultOptions,
+  JobScheduler,
+  JobSearchOptions,
+  JobState,
+} from "./job-queue/types.ts";
+export type { BatchJob, FlowChild, FlowJob, JobOptions, JobSchedulerOptions } from "./job-queue/job-options.ts";
 export type { BatchEvent, Topic, TopicSettings, TopicStats } from "./topic.ts";
 export type { Gap, Listener, ListenOptions, TopicEvent } from "./topic/listener.ts";
 export type { Store, StoreEntry, StoreListOptions, StoreStats } from "./store.ts";

@@ -1,146 +1,46 @@
-/** Adds, reads and searches the jobs that BullMQ's Workers run. */
-import { limits } from "./api/limits.ts";
+/** Adds, reads and manages the jobs that BullMQ's Workers and the workers of other languages run. */
+import { ErrorGroupTotals } from "../../api/error-groups.ts";
 import type { Caller, RequestOptions } from "./caller.ts";
-import { inRange, MufakatError } from "./errors.ts";
-import { type BatchJob, jobInput, type JobOptions, jobOptions } from "./job-queue/job-options.ts";
-import { waitForJob } from "./job-queue/wait.ts";
+import { MufakatError } from "./errors.ts";
+import { toFields } from "./field-names.ts";
+import { batchJobInput, flowInput, jobInput, jobOptions, schedulerOptions } from "./job-queue/job-options.ts";
+import type {
+  JobBulkOptions,
+  JobBulkResult,
+  JobChangeOptions,
+  JobChild,
+  JobFilter,
+  JobInfo,
+  JobQueue,
+  JobQueueMethods,
+  JobQueueStats,
+  JobRef,
+  ShownJob,
+} from "./job-queue/types.ts";
+import { resultOf } from "./job-queue/wait.ts";
 import { toRawJson } from "./json.ts";
-import type { Output } from "./operations.ts";
+import type { Input, OperationName, Output } from "./operations.ts";
 import { type OptionReaders, readIteratorOptions, readOptions, requestOptions, refuseOptions } from "./options.ts";
-import { type Fields, fieldsOf, nameOrGiven } from "./queue.ts";
-import { keepAsGiven, readForHandle, readLimit, readList, readNumber, readObject, readText } from "./values.ts";
+import { fieldsOf, nameOrGiven } from "./queue.ts";
+import {
+  keepAsGiven,
+  readFlag,
+  readForHandle,
+  readLimit,
+  readList,
+  readNumber,
+  readText,
+  wrongValue,
+} from "./values.ts";
 
-type ShownJob = Output<"jobs.search">["jobs"][number];
+type Verb = OperationName extends infer Name ? (Name extends `jobs.${infer Rest}` ? Rest : never) : never;
+type Reply<Name extends Verb> = Output<`jobs.${Name}`>;
 
-export type JobState = ShownJob["state"];
-
-export type JobInfo<Data = unknown, Result = unknown> = Fields<
-  Omit<ShownJob, "data" | "result" | "progress" | "options">
-> & {
-  readonly data: Data;
-  /** Only a completed job has it. */
-  readonly result?: Result;
-  readonly progress?: unknown;
-  /** All its options, with BullMQ's names and units. */
-  readonly options: Readonly<Record<string, unknown>>;
-};
-
-/** Plain JSON, so that another process can wait for the job. */
-export interface AddedJob {
-  /** For a duplicate, the id of the existing job. */
-  readonly id: string;
-  /** An opaque cursor with which `result` can find the outcome even if the job was removed when it finished. */
-  readonly after: string;
-}
-
-export interface JobResultOptions extends RequestOptions {
-  /** Defaults to 60,000. `Infinity` means no limit. */
-  readonly waitMs?: number | undefined;
-}
-
-/** A job must meet all given conditions. `timeoutMs` applies to each request of the search. */
-export interface JobSearchOptions extends RequestOptions {
-  readonly state?: JobState | undefined;
-  readonly id?: string | undefined;
-  readonly name?: string | undefined;
-  /** Text that the job's data contains, ignoring case. */
-  readonly text?: string | undefined;
-  /** Text that equals the id, or occurs in the data, the name or the last error, as in the dashboard's search box. */
-  readonly anywhere?: string | undefined;
-  /** A dotted path into the data, such as `customer.id`. A list matches if one of its elements does. */
-  readonly field?: string | undefined;
-  /** The exact value of `field`. The number 7 and the string "7" match alike. */
-  readonly value?: string | number | bigint | boolean | null | undefined;
-  /** Text that the reason of the last failure contains, ignoring case. */
-  readonly error?: string | undefined;
-  /** Only the jobs whose failure is in this error group, as `mufakat jobs errors` prints it. */
-  readonly errorGroup?: string | undefined;
-  /** In ms since 1970. A job's time is when it finished, or else when it was added. */
-  readonly sinceMs?: number | undefined;
-  readonly untilMs?: number | undefined;
-}
-
-export interface JobQueue<Data = unknown, Result = unknown> {
-  readonly name: string;
-
-  /**
-   * Adds a job, exactly once in spite of retries.
-   *
-   * @example
-   * ```ts
-   * const { id } = await cluster.jobQueue("mail").add("welcome", { to: "ani" }, { attempts: 3 });
-   * console.log(id);
-   * ```
-   */
-  add(name: string, data: Data, options?: JobOptions & RequestOptions): Promise<AddedJob>;
-
-  /**
-   * Adds up to 1,000 jobs of about 1 MB in total: all of them, or none.
-   *
-   * @example
-   * ```ts
-   * await cluster.jobQueue("mail").addBatch([
-   *   { name: "welcome", data: { to: "ani" } },
-   *   { name: "reminder", data: { to: "ani" }, delayMs: 60_000 },
-   * ]);
-   * ```
-   */
-  addBatch(jobs: readonly BatchJob<Data>[], options?: RequestOptions): Promise<AddedJob[]>;
-
-  /**
-   * Returns a job, or undefined if the queue has none with that id.
-   *
-   * @example
-   * ```ts
-   * console.log((await cluster.jobQueue("mail").get("1"))?.state);
-   * ```
-   */
-  get(id: string, options?: RequestOptions): Promise<JobInfo<Data, Result> | undefined>;
-
-  /**
-   * Waits for a job to complete, and returns its result. It throws `job_failed` once the last attempt has failed, and
-   * `job_pending` after `waitMs`. If the job is removed when it finishes, pass what `add` returned instead of the id.
-   *
-   * @example
-   * ```ts
-   * const reports = cluster.jobQueue<{ month: number }, string>("reports");
-   * const job = await reports.add("monthly", { month: 1 });
-   * console.log(await reports.result(job, { waitMs: 100 }).catch(() => "not yet"));
-   * ```
-   */
-  result(job: AddedJob | string, options?: JobResultOptions): Promise<Result>;
-
-  /**
-   * Lists the matching jobs, each once, fetching a part at a time. Without a condition, it lists all jobs.
-   *
-   * @example
-   * ```ts
-   * for await (const job of cluster.jobQueue("mail").search({ field: "to", value: "ani" })) console.log(job.id);
-   * ```
-   */
-  search(options?: JobSearchOptions): AsyncIterable<JobInfo<Data, Result>>;
-}
-
-export interface JobQueueMethods {
-  /**
-   * Returns a handle on a job queue, without a request. The name is that of BullMQ's queue, or `PREFIX:NAME` if its
-   * prefix is not `bull`.
-   *
-   * @example
-   * ```ts
-   * const mail = cluster.jobQueue<{ to: string }, { messageId: string }>("mail");
-   * await mail.add("welcome", { to: "ani" });
-   * ```
-   */
-  jobQueue<Data = unknown, Result = unknown>(name: string): JobQueue<Data, Result>;
-}
-
-const DEFAULT_WAIT_MS = 60_000;
+/** Runs an operation on one job queue. The options become fields of its input, beside `fields`. */
+type Call = <Name extends Verb>(verb: Name, options: RequestOptions, fields?: object) => Promise<Reply<Name>>;
 
 const addOptions = { ...jobOptions, ...requestOptions };
-const batchJob = { ...jobOptions, name: keepAsGiven, data: keepAsGiven };
-const resultOptions = { ...requestOptions, waitMs: readLimit };
-const searchOptions: OptionReaders<JobSearchOptions> = {
+const filterOptions: OptionReaders<JobFilter> = {
   ...requestOptions,
   state: readText,
   id: readText,
@@ -154,117 +54,256 @@ const searchOptions: OptionReaders<JobSearchOptions> = {
   sinceMs: readNumber,
   untilMs: readNumber,
 };
+const bulkOptions = { ...filterOptions, dryRun: readFlag, after: readText };
+const retryOptions = { resetAttempts: readFlag };
+// Nodes of 0.7.0 refuse this field, even if it is false.
+const removeOptions = { letParentRun: (value: unknown, name: string) => readFlag(value, name) || undefined };
 
 export function jobQueueMethods(caller: Caller): JobQueueMethods {
   return {
-    jobQueue(name, extra?: unknown) {
+    jobQueue<Data, Result>(name: string, extra?: unknown): JobQueue<Data, Result> {
       refuseOptions("jobQueue", extra);
-      return jobQueueOf(caller, name);
+      const queue = readForHandle(readText, name, "The job queue's name");
+      const call = callOf(caller, queue);
+      return {
+        name: nameOrGiven(queue, name),
+        result: async (job, given, next?: unknown) => {
+          const options = read("result", given, { waitMs: readLimit }, next);
+          const after = (job as { readonly after?: string } | undefined)?.after;
+          return resultOf(caller, { queue: queue(), ...idOf(job), after }, options) as Promise<Result>;
+        },
+        ...addMethods(caller, call),
+        ...singleJobMethods(caller, call),
+        ...searchMethods(caller, call),
+        ...controlMethods(caller, call),
+      } as JobQueue<Data, Result>;
+    },
+    async jobQueues(given) {
+      const options = readOptions("jobQueues", given, { ...requestOptions, prefix: readText });
+      const replies = await Array.fromAsync(pages(callOf(caller), "list", options));
+      return replies.flatMap(({ queues }) => queues.map((each) => ({ name: each.queue, ...fieldsOf(each) })));
     },
   };
 }
 
-function jobQueueOf<Data, Result>(caller: Caller, givenName: string): JobQueue<Data, Result> {
-  const queue = readForHandle(readText, givenName, "The job queue's name");
+function callOf(caller: Caller, queue?: () => string): Call {
+  return (verb, options, fields) => {
+    const input = Object.assign(toFields(options), fields, queue && { queue: queue() });
+    const { signal, timeoutMs } = options;
+    return caller.call(`jobs.${verb}`, input as Input<`jobs.${typeof verb}`>, { signal, timeoutMs });
+  };
+}
+
+function addMethods(caller: Caller, call: Call): Pick<JobQueue, "add" | "addBatch" | "addFlow"> {
   return {
-    name: nameOrGiven(queue, givenName),
     async add(name, data, given) {
       const options = readOptions("jobQueue.add", given, addOptions);
-      const input = { queue: queue(), ...jobInput(caller, { ...options, name, data }) };
-      const { id, after } = await caller.closeAfter(caller.call("jobs.add", input, request(options)));
-      return { id, after };
+      const { signal, timeoutMs } = options;
+      const job = jobInput(caller, { ...options, name, data });
+      const { id, after, duplicate } = await caller.closeAfter(call("add", { signal, timeoutMs }, job));
+      return { id, after, duplicate };
     },
     async addBatch(batch, given, next?: unknown) {
-      const options = readOptions("jobQueue.addBatch", given, requestOptions, next);
-      const input = { queue: queue(), jobs: readList(batch, "jobs").map((job) => jobInput(caller, readJob(job))) };
-      if (input.jobs.length === 0) return [];
-      const { ids, after } = await caller.closeAfter(caller.call("jobs.addBatch", input, options));
-      return ids.map((id) => ({ id, after }));
+      const options = read("addBatch", given, {}, next);
+      const jobs = readList(batch, "jobs").map((job) => batchJobInput(caller, job));
+      if (jobs.length === 0) return [];
+      const { ids, after, duplicates } = await caller.closeAfter(call("addBatch", options, { jobs }));
+      const known = duplicates && new Set(duplicates);
+      return ids.map((id, at) => ({ id, after, duplicate: known?.has(at) }));
     },
-    async get(id, given, next?: unknown) {
-      const options = readOptions("jobQueue.get", given, requestOptions, next);
-      const job = await caller
-        .call("jobs.get", { queue: queue(), id: readJobId(id) }, options)
-        .catch((error: MufakatError) => (error.code === "not_found" ? undefined : Promise.reject(error)));
+    addFlow: async (flow, given, next?: unknown) =>
+      fieldsOf(await caller.closeAfter(call("addFlow", read("addFlow", given, {}, next), flowInput(caller, flow)))),
+  };
+}
+
+type SingleJobMethod = "get" | "children" | "logs" | "log" | "setData" | "retry" | "promote" | "cancel" | "remove";
+
+function singleJobMethods(caller: Caller, call: Call): Pick<JobQueue, SingleJobMethod> {
+  return {
+    async get(ref, given, next?: unknown) {
+      const job = await ifFound(call("get", read("get", given, {}, next), idOf(ref)));
       return job === undefined || "removed" in job ? undefined : infoOf(caller, job);
     },
-    result: async (job, given, next?: unknown) =>
-      resultOf(caller, queue(), job, readOptions("jobQueue.result", given, resultOptions, next)) as Promise<Result>,
+    async children(job, given, next?: unknown) {
+      const options = read("children", given, { kind: readText }, next);
+      const children = (await Array.fromAsync(pages(call, "children", options, idOf(job)))).flatMap(
+        (page) => page.children,
+      );
+      return children.map(({ result, ...child }): JobChild =>
+        result ? { ...child, result: caller.parse(result) } : child,
+      );
+    },
+    logs: async (job, given, next?: unknown) =>
+      (await Array.fromAsync(pages(call, "logs", read("logs", given, {}, next), idOf(job)))).flatMap(
+        ({ rows }) => rows,
+      ),
+    log: async (job, row, given) =>
+      void (await call("log", read("log", given, {}), { ...idOf(job), row: readText(row, "The row") })),
+    setData: async (job, data, given) =>
+      void (await call("setData", readChange("setData", given, {}), { ...idOf(job), data: caller.stringify(data) })),
+    retry: async (job, given, next?: unknown) =>
+      void (await call("retry", readChange("retry", given, retryOptions, next), idOf(job))),
+    promote: async (job, given, next?: unknown) =>
+      void (await call("promote", readChange("promote", given, {}, next), idOf(job))),
+    cancel: async (job, given, next?: unknown) =>
+      void (await call("cancel", readChange("cancel", given, { reason: readText }, next), idOf(job))),
+    remove: async (job, given, next?: unknown) =>
+      (await ifFound(call("remove", readChange("remove", given, removeOptions, next), idOf(job)))) !== undefined,
+  };
+}
+
+function searchMethods(
+  caller: Caller,
+  call: Call,
+): Pick<JobQueue, "search" | "errors" | "retryMatches" | "removeMatches"> {
+  return {
     search(given) {
-      const options = readIteratorOptions("jobQueue.search", given, searchOptions);
+      const options = readIteratorOptions("jobQueue.search", given, { ...filterOptions, order: readText });
       return (async function* () {
-        for await (const job of search(caller, queue(), options())) yield infoOf<Data, Result>(caller, job);
+        // A job that moves during the search can appear in more than one reply.
+        const seen = new Set<string>();
+        for await (const { jobs } of pages(call, "search", withJsonValue(options()))) {
+          for (const job of jobs) {
+            if (seen.has(job.id)) continue;
+            seen.add(job.id);
+            yield infoOf(caller, job);
+          }
+        }
       })();
     },
+    async errors(given) {
+      const totals = new ErrorGroupTotals();
+      for await (const { groups } of pages(call, "errors", withJsonValue(read("errors", given, filterOptions)))) {
+        for (const group of groups) totals.add(group);
+      }
+      return totals.sorted().map(fieldsOf) as Awaited<ReturnType<JobQueue["errors"]>>;
+    },
+    retryMatches: async (given) =>
+      actOnMatches(call, "retryMatches", read("retryMatches", given, { ...bulkOptions, ...retryOptions })),
+    removeMatches: async (given) =>
+      actOnMatches(
+        call,
+        "removeMatches",
+        read("removeMatches", given, { ...bulkOptions, ...removeOptions, all: readFlag }),
+      ),
   };
 }
 
-function request({ signal, timeoutMs }: RequestOptions): RequestOptions {
-  return { signal, timeoutMs };
-}
+type ControlMethod = "pause" | "resume" | "stats" | "history" | "setScheduler" | "schedulers" | "removeScheduler";
 
-function readJob(job: unknown): BatchJob<unknown> {
-  const name = "A job of addBatch";
-  return readOptions(name, readObject(job, name) as unknown as BatchJob<unknown>, batchJob);
-}
-
-function readJobId(id: unknown): string {
-  return readText(id, "The job's id");
-}
-
-async function resultOf(
-  caller: Caller,
-  queue: string,
-  given: AddedJob | string,
-  options: JobResultOptions,
-): Promise<unknown> {
-  const isAdded = typeof given === "object" && given !== null && "after" in given;
-  const id = readJobId(isAdded ? given.id : given);
-  const waitMs = inRange("waitMs", options.waitMs ?? DEFAULT_WAIT_MS, 0, Infinity);
-  const job = await waitForJob(
-    caller,
-    { queue, id, after: isAdded ? given.after : undefined },
-    waitMs,
-    request(options),
-  );
-  const { state, reason } = job;
-  if (state === "completed") return job.result && caller.parse(job.result);
-  const subject = `The job ${JSON.stringify(id.slice(0, limits.maxShownName))} of ${job.queue}`;
-  const facts = { details: { id, state, reason } };
-  if (state === "failed") throw new MufakatError("job_failed", `${subject} has failed: ${reason ?? ""}`, facts);
-  throw new MufakatError("job_pending", `${subject} is still ${state} after ${waitMs} ms.`, facts);
-}
-
-async function* search(caller: Caller, queue: string, options: JobSearchOptions): AsyncIterable<ShownJob> {
-  const { state, id, name, anywhere, text, field, value, error } = options;
-  const filter = { queue, state, id, name, anywhere, text, field, error, error_group: options.errorGroup };
-  const input = {
-    ...filter,
-    // `JSON.stringify` refuses a bigint, so send its digits as a string, which matches the same jobs.
-    value: value === undefined ? undefined : toRawJson(typeof value === "bigint" ? String(value) : value),
-    since_ms: options.sinceMs,
-    until_ms: options.untilMs,
+function controlMethods(caller: Caller, call: Call): Pick<JobQueue, ControlMethod> {
+  const schedulerOf = (id: unknown): object => ({ scheduler: readText(id, "The scheduler's id") });
+  return {
+    pause: async (given) => void (await call("pause", read("pause", given, {}))),
+    resume: async (given) => void (await call("resume", read("resume", given, {}))),
+    async stats(given) {
+      const { rate_limit: limit, ...others } = await call("stats", read("stats", given, {}));
+      return { ...fieldsOf(others), ...(limit && { rateLimit: fieldsOf(limit) }) } satisfies JobQueueStats;
+    },
+    history: async (given) =>
+      (await call("timeSeries", read("history", given, { range: readText }))).points.map(fieldsOf),
+    async setScheduler(id, given) {
+      const { data, ...options } = read("setScheduler", given, schedulerOptions);
+      const fields = { ...schedulerOf(id), data: data === undefined ? data : caller.stringify(data) };
+      const { next_job: nextJob, next_at_ms: nextAtMs } = await call("setScheduler", options, fields);
+      return { nextJob, nextAtMs };
+    },
+    async schedulers(given) {
+      const replies = await Array.fromAsync(pages(call, "schedulers", read("schedulers", given, {})));
+      return replies.flatMap((page) =>
+        page.schedulers.map((each) => ({ ...fieldsOf(each), data: caller.parse(each.data) })),
+      );
+    },
+    removeScheduler: async (id, given, next?: unknown) =>
+      (await ifFound(call("removeScheduler", read("removeScheduler", given, {}, next), schedulerOf(id)))) !== undefined,
   };
-  // A job that moves during the search can appear in more than one reply.
-  const seen = new Set<string>();
-  let after: string | undefined;
-  do {
-    const reply = await caller.call("jobs.search", { ...input, after }, request(options));
-    for (const job of reply.jobs) {
-      if (seen.has(job.id)) continue;
-      seen.add(job.id);
-      yield job;
+}
+
+/** @param own the readers of the options beyond `RequestOptions` */
+function read<Options extends RequestOptions>(
+  method: string,
+  given: Options | undefined,
+  own: OptionReaders<Omit<NoInfer<Options>, keyof RequestOptions>>,
+  next?: unknown,
+): Options {
+  return readOptions(`jobQueue.${method}`, given, { ...own, ...requestOptions } as OptionReaders<Options>, next);
+}
+
+/** Refuses an `ifVersion` without a value. Nodes of 0.7.0 report no version, and the change would be unconditional. */
+function readChange<Options extends JobChangeOptions>(
+  method: string,
+  given: Options | undefined,
+  own: OptionReaders<Omit<NoInfer<Options>, keyof JobChangeOptions>>,
+  next?: unknown,
+): JobChangeOptions {
+  const options = read<JobChangeOptions>(method, given, { ...own, ifVersion: readText }, next);
+  if ("ifVersion" in options && options.ifVersion === undefined)
+    throw wrongValue("ifVersion", "a job's version", undefined);
+  return options;
+}
+
+function idOf(job: JobRef): { id: string } {
+  // An id may be an object too, such as a database's.
+  const id = typeof job === "object" && job !== null && "id" in job && typeof job.id === "string" ? job.id : job;
+  return { id: readText(id, "The job's id") };
+}
+
+function ifFound<Found>(reply: Promise<Found>): Promise<Found | undefined> {
+  return reply.catch((error: MufakatError) => (error.code === "not_found" ? undefined : Promise.reject(error)));
+}
+
+/** Repeats an operation with each reply's `next`, until a reply has none. */
+async function* pages<Name extends Verb>(
+  call: Call,
+  verb: Name,
+  options: RequestOptions,
+  fields?: object,
+): AsyncIterable<Reply<Name>> {
+  for (let cursor = {}; ;) {
+    const reply = await call(verb, options, { ...fields, ...cursor });
+    yield reply;
+    const { next } = reply as { readonly next?: string };
+    if (next === undefined) return;
+    cursor = { after: next };
+  }
+}
+
+function withJsonValue({ value, ...others }: JobFilter): RequestOptions & { readonly value?: unknown } {
+  // `JSON.stringify` refuses a bigint, so send its digits as a string, which matches the same jobs.
+  return value === undefined
+    ? others
+    : { ...others, value: toRawJson(typeof value === "bigint" ? String(value) : value) };
+}
+
+async function actOnMatches(
+  call: Call,
+  verb: "retryMatches" | "removeMatches",
+  options: JobBulkOptions,
+): Promise<JobBulkResult> {
+  const total = { count: 0, skipped: 0, awaited: 0, start: undefined as string | undefined };
+  try {
+    for await (const reply of pages(call, verb, withJsonValue(options))) {
+      total.count += reply.count;
+      total.skipped += reply.skipped;
+      total.awaited += reply.awaited ?? 0;
+      total.start ??= reply.start;
     }
-    after = reply.next;
-  } while (after !== undefined);
+    return total;
+  } catch (error) {
+    if (total.count === 0 || options.dryRun === true || !(error instanceof MufakatError)) throw error;
+    // The call has had an effect, so its failure is not definite.
+    const { code, message, retryable, status, url } = error;
+    const facts = { retryable, status, url, cause: error, details: { ...error.details, count: total.count } };
+    throw new MufakatError(code, `After ${total.count} jobs: ${message}`, { ...facts, outcome: "unknown" });
+  }
 }
 
-function infoOf<Data, Result>(caller: Caller, job: ShownJob): JobInfo<Data, Result> {
+function infoOf(caller: Caller, job: ShownJob): JobInfo {
   const { data, result, progress, options, ...others } = job;
   return {
     ...fieldsOf(others),
-    data: caller.parse(data) as Data,
-    ...(result && { result: caller.parse(result) as Result }),
+    data: caller.parse(data),
+    ...(result && { result: caller.parse(result) }),
     ...(progress && { progress: progress.toJSON() }),
     options: options.toJSON() as JobInfo["options"],
   };

@@ -1,6 +1,7 @@
-import { countSettings, limits } from "./api/limits.ts";
+import { limits } from "./api/limits.ts";
 import type { Caller, RequestOptions } from "./caller.ts";
 import type { MufakatError } from "./errors.ts";
+import { camelCase, toFields } from "./field-names.ts";
 import type { Input, Output } from "./operations.ts";
 import { type OptionReaders, readIteratorOptions, readOptions, refuseOptions, requestOptions } from "./options.ts";
 import { type BatchDelivery, workBatch, type WorkBatchOptions } from "./queue/batches.ts";
@@ -388,7 +389,7 @@ async function* deadLetters<Data>(
 export function fieldsOf<Reply extends object>(reply: Reply): Fields<Reply> {
   const fields = Object.entries(reply)
     .filter(([name]) => !/^(queue|node|durability)$/.test(name))
-    .map(([name, value]) => [name.replace(/_(.)/g, (_, letter: string) => letter.toUpperCase()), value]);
+    .map(([name, value]) => [camelCase(name), value]);
   return Object.fromEntries(fields) as Fields<Reply>;
 }
 
@@ -413,14 +414,11 @@ const unbounded: Readonly<Record<string, number>> = {
 };
 
 /** The node checks each setting's own range. */
-function settingsInput(given: Partial<QueueSettings>): Record<string, number | undefined> {
+function settingsInput(given: Partial<QueueSettings>): Record<string, unknown> {
   const settings = readOptions("queue.configure", given ?? readObject(given, "The settings"), settingReaders);
-  return Object.fromEntries(
-    Object.entries(settings).flatMap(([name, value]: [string, number | undefined]) => {
-      if (value === undefined) return [];
-      const field = name.replace(/Ms$/, "").replace(/[A-Z]/g, "_$&").toLowerCase();
-      if (!countSettings.includes(name)) return [[field, seconds(name, value, 0, limits.maxExpiresMs)]];
-      return [[field, value === Infinity ? (unbounded[name] ?? 0) : value]];
-    }),
-  );
+  const finite = Object.entries(settings).map(([name, value]) => [
+    name,
+    value === Infinity ? (unbounded[name] ?? 0) : value,
+  ]);
+  return toFields(Object.fromEntries(finite) as object);
 }

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import type { JobQueue, JobSearchOptions } from "../../../src/library/client/index.ts";
+import type { FlowChild, JobQueue, JobSearchOptions } from "../../../src/library/client/index.ts";
 import { completeNextJob, failJobs } from "../../support/jobs/settle-jobs.ts";
 import { type ClientSubject, uniqueName } from "./subject.ts";
 
@@ -147,5 +147,133 @@ export function describeArea(subject: Pick<ClientSubject, "connect">): void {
     expect(await idsOf(jobs, { sinceMs: addedAtMs, untilMs: addedAtMs })).toEqual(["1"]);
     expect(await idsOf(jobs, { sinceMs: addedAtMs + 1 })).toEqual([]);
     expect(await idsOf(jobs, { untilMs: addedAtMs - 1 })).toEqual([]);
+  });
+
+  describeChanges(subject);
+  describeQueue(subject);
+}
+
+function describeChanges(subject: Pick<ClientSubject, "connect">): void {
+  test("add and addBatch report duplicates", async () => {
+    await using cluster = subject.connect();
+    const jobs = cluster.jobQueue(uniqueName());
+    expect((await jobs.add("a", {}, { id: "a" })).duplicate).toBe(false);
+    expect((await jobs.add("a", {}, { id: "a" })).duplicate).toBe(true);
+    const added = await jobs.addBatch(["b", "a"].map((id) => ({ name: "a", data: {}, id })));
+    expect(added.map(({ duplicate }) => duplicate)).toEqual([false, true]);
+  });
+
+  test("a flow's parent gets the outcomes of its children", async () => {
+    await using cluster = subject.connect();
+    const [books, pages] = [cluster.jobQueue(uniqueName()), cluster.jobQueue(uniqueName())];
+    const page = { queue: pages.name, name: "page", data: {} };
+    const flow = await books.addFlow({ name: "book", data: {}, children: [page, { ...page, onFailure: "ignore" }] });
+    await completeNextJob(cluster, pages.name, { words: 7 });
+    await failJobs(cluster, pages.name, () => "no paper");
+    const queue = `bull:${pages.name}`;
+    expect(await books.children(flow)).toEqual([{ queue, id: flow.ids[1]!, result: { words: 7 } }]);
+    expect(await books.children(flow, { kind: "ignored" })).toEqual([{ queue, id: flow.ids[2]!, reason: "no paper" }]);
+    expect((await books.get(flow))?.state).toBe("waiting");
+  });
+
+  test("a flow that contains itself is refused", async () => {
+    await using cluster = subject.connect();
+    const flow = { name: "a", data: {}, children: [] as FlowChild[] };
+    flow.children.push(flow, flow);
+    expect(await failure(cluster.jobQueue(uniqueName()).addFlow(flow))).toMatchObject({ code: "bad_request" });
+  });
+
+  test("a job is edited, promoted, retried and removed", async () => {
+    await using cluster = subject.connect();
+    const jobs = cluster.jobQueue(uniqueName());
+    const job = await jobs.add("a", { to: "ani" }, { delayMs: 600_000 });
+    await jobs.setData(job, { to: "budi" });
+    await jobs.promote(job);
+    expect(await jobs.get(job)).toMatchObject({ state: "waiting", data: { to: "budi" } });
+    await failJobs(cluster, jobs.name, () => "no paper");
+    await jobs.retry(job.id, { resetAttempts: true });
+    expect(await jobs.get(job)).toMatchObject({ state: "waiting", attemptsMade: 0 });
+    expect(await jobs.remove(job)).toBe(true);
+    expect(await jobs.remove(job)).toBe(false);
+  });
+
+  test("a change with ifVersion spares a job that has changed", async () => {
+    await using cluster = subject.connect();
+    const jobs = cluster.jobQueue(uniqueName());
+    const seen = (await jobs.get(await jobs.add("a", 1)))!;
+    await jobs.setData(seen, 2, { ifVersion: seen.version });
+    expect(await failure(jobs.remove(seen, { ifVersion: seen.version }))).toMatchObject({ code: "version_mismatch" });
+    expect(await failure(jobs.remove(seen, { ifVersion: undefined }))).toMatchObject({ code: "bad_request" });
+  });
+
+  test("cancel tells the worker its reason", async () => {
+    await using cluster = subject.connect();
+    const jobs = cluster.jobQueue(uniqueName());
+    await jobs.add("a", {});
+    const { id, token } = (await cluster.call("jobs.claim", { queue: jobs.name })).jobs[0]!;
+    await jobs.cancel(id, { reason: "withdrawn" });
+    expect((await cluster.call("jobs.extend", { queue: jobs.name, id, token })).reason).toBe("withdrawn");
+  });
+
+  test("logs reads all pages", async () => {
+    await using cluster = subject.connect();
+    const jobs = cluster.jobQueue(uniqueName());
+    const job = await jobs.add("a", {});
+    await Promise.all(Array.from({ length: 101 }, () => jobs.log(job, "row")));
+    expect(await jobs.logs(job)).toHaveLength(101);
+  });
+}
+
+function describeQueue(subject: Pick<ClientSubject, "connect">): void {
+  test("stats and jobQueues show the counts and the pause", async () => {
+    await using cluster = subject.connect();
+    const jobs = cluster.jobQueue(`shop:${uniqueName()}`);
+    await jobs.add("a", {});
+    await jobs.pause();
+    expect(await jobs.stats()).toMatchObject({ paused: true, waiting: 1, waitingChildren: 0 });
+    await jobs.resume();
+    expect(await cluster.jobQueues({ prefix: jobs.name })).toMatchObject([
+      { name: jobs.name, paused: false, waiting: 1 },
+    ]);
+  });
+
+  test("a scheduler is set, listed and removed", async () => {
+    await using cluster = subject.connect();
+    const jobs = cluster.jobQueue(uniqueName());
+    const startAtMs = Date.UTC(2100, 0);
+    const { nextJob } = await jobs.setScheduler("s", {
+      everyMs: 1_500,
+      startAtMs,
+      data: [7],
+      backoff: { delayMs: 20 },
+    });
+    expect(await jobs.schedulers()).toMatchObject([{ scheduler: "s", everyMs: 1_500, startAtMs, data: [7] }]);
+    expect((await jobs.get(nextJob))?.options).toMatchObject({ backoff: { delay: 20 } });
+    expect(await jobs.removeScheduler("s")).toBe(true);
+    expect(await jobs.removeScheduler("s")).toBe(false);
+  });
+
+  test("failures are counted by their error, and retried by it", async () => {
+    await using cluster = subject.connect();
+    const jobs = cluster.jobQueue(uniqueName());
+    await jobs.addBatch([1, 2, 3].map((data) => ({ name: "a", data })));
+    await failJobs(cluster, jobs.name, (id) => (id === "1" ? "refused" : "timeout"));
+    expect(await jobs.errors()).toMatchObject([
+      { error: "timeout", count: 2 },
+      { error: "refused", count: 1 },
+    ]);
+    expect((await jobs.retryMatches({ errorGroup: "timeout" })).count).toBe(2);
+    expect(await idsOf(jobs, { state: "failed" })).toEqual(["1"]);
+  });
+
+  test("removeMatches takes several requests, and spares what has arrived since its dry run", async () => {
+    await using cluster = subject.connect();
+    const jobs = cluster.jobQueue(uniqueName());
+    for (const length of [1_000, 200]) await jobs.addBatch(Array.from({ length }, () => ({ name: "a", data: {} })));
+    const { count, start } = await jobs.removeMatches({ name: "a", dryRun: true });
+    expect(count).toBe(1_200);
+    const late = await jobs.add("a", {});
+    expect((await jobs.removeMatches({ name: "a", after: start })).count).toBe(1_200);
+    expect(await idsOf(jobs)).toEqual([late.id]);
   });
 }

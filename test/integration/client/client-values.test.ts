@@ -117,6 +117,10 @@ const ofCluster: Rows<api.Cluster> = {
     always: { limit: 5, windowMs: 20_000 },
     call: (cluster, { a, b }, options) => cluster.rateLimit(a, options).take(b, { cost: 0 }),
   },
+  jobQueues: {
+    options: { ...request, prefix: optional(name) },
+    call: (cluster, _, options) => ignoreResult(cluster.jobQueues(options)),
+  },
   status: { options: request, call: (cluster, _, options) => ignoreResult(cluster.status(options)) },
   call: {
     // The fields of all operations have a test below.
@@ -385,7 +389,64 @@ const load: Places<api.LoadOptions> = {
   loaderTimeoutMs: limit,
 };
 const newJob = { delayMs: duration, priority: optional(number(5)), attempts: optional(number(3)) };
+/** A method whose first argument is the id of a job or a scheduler, which need not exist. */
+function onJob(
+  call: (jobs: api.JobQueue, args: Untyped, options: never) => Promise<unknown>,
+  options = {},
+  c?: Place,
+): Row {
+  return {
+    takes: { a: name, b: name, ...(c && { c }) },
+    options: { ...request, ...options },
+    call: (cluster, args, given) =>
+      call(cluster.jobQueue(args.a), args, given).catch((error: MufakatError) =>
+        error.code === "not_found" ? error.code : Promise.reject(error),
+      ),
+  };
+}
+function onJobQueue(
+  method: "errors" | "retryMatches" | "removeMatches" | "pause" | "resume" | "stats" | "history" | "schedulers",
+  options = {},
+): Row {
+  return {
+    takes: { a: name },
+    options: { ...request, ...options },
+    call: (cluster, { a }, given) => ignoreResult(cluster.jobQueue(a)[method](given)),
+  };
+}
 const ofJobQueue: Rows<api.JobQueue> = {
+  addFlow: onJob(
+    (jobs, { b, c }, options) =>
+      ignoreResult(
+        jobs.addFlow({ id: "root", name: b, data: c, children: [{ id: "child", name: b, data: c }] }, options),
+      ),
+    {},
+    json,
+  ),
+  children: onJob((jobs, { b }, options) => jobs.children(b, options), { kind: optional(word("ignored")) }),
+  logs: onJob((jobs, { b }, options) => jobs.logs(b, options)),
+  log: onJob((jobs, { b, c }, options) => jobs.log(b, c, options), {}, name),
+  setData: onJob((jobs, { b, c }, options) => jobs.setData(b, c, options), {}, json),
+  retry: onJob((jobs, { b }, options) => jobs.retry(b, options), { resetAttempts: toggle }),
+  promote: onJob((jobs, { b }, options) => jobs.promote(b, options)),
+  cancel: onJob((jobs, { b }, options) => jobs.cancel(b, options), { reason: optional(name) }),
+  remove: onJob((jobs, { b }, options) => jobs.remove(b, options), { letParentRun: toggle }),
+  setScheduler: {
+    ...onJob((jobs, { b }, options) => ignoreResult(jobs.setScheduler(b, options)), {
+      limit: optional(number(3)),
+      name: optional(name),
+    }),
+    always: { everyMs: 20_000 },
+  },
+  removeScheduler: onJob((jobs, { b }, options) => jobs.removeScheduler(b, options)),
+  errors: onJobQueue("errors", { error: optional(name) }),
+  retryMatches: onJobQueue("retryMatches", { dryRun: toggle, resetAttempts: toggle }),
+  removeMatches: { ...onJobQueue("removeMatches", { dryRun: toggle, all: toggle }), always: { text: "needle" } },
+  pause: onJobQueue("pause"),
+  resume: onJobQueue("resume"),
+  stats: onJobQueue("stats"),
+  history: onJobQueue("history", { range: optional(word("hour")) }),
+  schedulers: onJobQueue("schedulers"),
   add: {
     takes: { a: name, b: name, c: json },
     options: { ...request, ...newJob },

@@ -1,6 +1,7 @@
 /** Follows a search to its end. A node examines a bounded part of the queue in each request. */
 import type { z } from "zod";
-import { type ErrorGroups, ErrorGroupTotals } from "../../../api/search.ts";
+import { ErrorGroupTotals } from "../../../api/error-groups.ts";
+import type { ErrorGroups } from "../../../api/search.ts";
 import type { CliContext } from "../../context.ts";
 import { progressBar, tableText } from "../../support/streams/output.ts";
 

@@ -158,3 +158,7 @@ export const inputShapes: Readonly<Record<string, Shape>> = {
   "queues.history": { prefix: "text", after: "text", until: "text" },
   "cache.line": { key: "text" },
 };
+
+/** The fields that hold seconds, in any operation and at any depth. */
+// oxfmt-ignore
+export const durationFields: readonly string[] = ["age", "backoff", "dedupe_window", "delay", "duration", "every", "expires", "lease", "max_backoff", "rate_interval", "request_timeout", "retention", "timeout", "ttl", "visibility", "wait", "window"];

@@ -18,7 +18,8 @@ export const limits = {
   maxPushTimeoutMs: 3600000,
   minScheduleIntervalMs: 500,
   maxScheduleIntervalMs: 31536000000,
-  maxJobDelayMs: 315360000000,
+  maxFlowJobs: 1000,
+  maxFlowDepth: 20,
   minTopicRetentionMs: 1000,
   maxTopicRetentionMs: 86400000,
   maxStoreKeyBytes: 512,
@@ -60,13 +61,3 @@ export const limits = {
   maxReplayedBytes: 524288,
   maxRecordingMs: 600000,
 };
-
-/** The queue settings that are not durations. */
-// oxfmt-ignore
-export const countSettings: readonly string[] = [
-  "maxDeliveries",
-  "maxInFlight",
-  "rateLimit",
-  "maxMessages",
-  "maxBytes",
-];

@@ -1,10 +1,11 @@
-/** The options of a new job, and their conversion to the API's names and units. */
+/** The options of new jobs, flows and schedulers. */
 import { limits } from "../api/limits.ts";
-import type { Caller } from "../caller.ts";
-import { inRange, MufakatError } from "../errors.ts";
+import type { Caller, RequestOptions } from "../caller.ts";
+import { MufakatError } from "../errors.ts";
+import { toFields } from "../field-names.ts";
 import type { Input } from "../operations.ts";
-import { nestedOptions, type OptionReaders } from "../options.ts";
-import { readFlag, readNumber, readText } from "../values.ts";
+import { nestedOptions, type OptionReaders, readOptions, requestOptions } from "../options.ts";
+import { keepAsGiven, readFlag, readList, readNumber, readObject, readText } from "../values.ts";
 
 /** `true` removes the job when it finishes. A count or an age limits the jobs that the queue keeps in that state. */
 type Retention = boolean | number | { readonly count?: number | undefined; readonly ageMs?: number | undefined };
@@ -58,6 +59,40 @@ export interface BatchJob<Data> extends JobOptions {
   readonly data: Data;
 }
 
+/** A job that waits for its children. */
+export interface FlowJob<Data = unknown> extends Omit<BatchJob<Data>, "deduplication"> {
+  readonly children?: readonly FlowChild[] | undefined;
+}
+
+export interface FlowChild extends FlowJob {
+  /** The name of its queue, which has the root's prefix. Defaults to the parent's queue. */
+  readonly queue?: string | undefined;
+  /**
+   * What the parent does once this child has failed its last attempt: `wait` until it is retried, which is the default,
+   * `fail` too, `ignore` it, `remove` it from its children, or `continue` at once without waiting for the others.
+   */
+  readonly onFailure?: "wait" | "fail" | "ignore" | "remove" | "continue" | undefined;
+}
+
+export interface JobSchedulerOptions<Data>
+  extends Omit<JobOptions, "id" | "delayMs" | "deduplication">, RequestOptions {
+  /** Five fields, or six with seconds first. Give either this or `everyMs`. */
+  readonly cron?: string | undefined;
+  /** The interval between jobs. The first job is due at once. */
+  readonly everyMs?: number | undefined;
+  /** An IANA time zone for `cron`. Defaults to UTC. */
+  readonly zone?: string | undefined;
+  /** The scheduler ends after this many jobs. */
+  readonly limit?: number | undefined;
+  /** In ms since 1970. */
+  readonly startAtMs?: number | undefined;
+  readonly endAtMs?: number | undefined;
+  /** The name of its jobs. Defaults to "job". */
+  readonly name?: string | undefined;
+  /** Defaults to `{}`. */
+  readonly data?: Data | undefined;
+}
+
 type JobInput = Input<"jobs.addBatch">["jobs"][number];
 
 function readRetention(value: unknown, name: string): unknown {
@@ -67,13 +102,10 @@ function readRetention(value: unknown, name: string): unknown {
     : readNumber(value, name);
 }
 
-export const jobOptions: OptionReaders<JobOptions> = {
-  id: readText,
-  delayMs: readNumber,
+const sharedOptions = {
   priority: readNumber,
   attempts: readNumber,
   backoff: nestedOptions({ type: readText, delayMs: readNumber, jitter: readNumber }),
-  deduplication: nestedOptions({ id: readText, ttlMs: readNumber, extend: readFlag, replace: readFlag }),
   group: nestedOptions({
     id: readText,
     concurrency: readNumber,
@@ -82,51 +114,55 @@ export const jobOptions: OptionReaders<JobOptions> = {
   removeOnComplete: readRetention,
   removeOnFail: readRetention,
 };
+const singleOptions = { id: readText, delayMs: readNumber, ...sharedOptions };
+const content = { name: keepAsGiven, data: keepAsGiven };
+
+export const jobOptions: OptionReaders<JobOptions> = {
+  ...singleOptions,
+  deduplication: nestedOptions({ id: readText, ttlMs: readNumber, extend: readFlag, replace: readFlag }),
+};
+export const schedulerOptions: OptionReaders<JobSchedulerOptions<unknown>> = {
+  cron: readText,
+  everyMs: readNumber,
+  zone: readText,
+  limit: readNumber,
+  startAtMs: readNumber,
+  endAtMs: readNumber,
+  name: readText,
+  data: keepAsGiven,
+  ...sharedOptions,
+  ...requestOptions,
+};
+const batchJob = { ...jobOptions, ...content };
+const flowJob = { ...singleOptions, ...content, children: readList };
+const flowChild = { ...flowJob, queue: readText, onFailure: readText };
 
 /** Serialises the data, so that a later change to its object is not sent. @throws {MufakatError} `bad_request` */
 export function jobInput(caller: Caller, job: BatchJob<unknown>): JobInput {
-  const { backoff, deduplication, group } = job;
   const name = readText(job.name, "The job's name");
   if (job.data === undefined) throw new MufakatError("bad_request", "A job needs data: pass {} for none.");
-  return {
-    name,
-    data: caller.stringify(job.data),
-    id: job.id,
-    delay: secondsIfSet("delayMs", job.delayMs),
-    priority: job.priority,
-    attempts: job.attempts,
-    backoff: backoff && {
-      type: backoff.type,
-      delay: seconds("backoff.delayMs", backoff.delayMs),
-      jitter: backoff.jitter,
-    },
-    deduplication: deduplication && {
-      id: deduplication.id,
-      ttl: secondsIfSet("deduplication.ttlMs", deduplication.ttlMs, 1),
-      extend: deduplication.extend,
-      replace: deduplication.replace,
-    },
-    group: group && {
-      id: group.id,
-      concurrency: group.concurrency,
-      limit: group.limit && {
-        max: group.limit.max,
-        duration: seconds("group.limit.durationMs", group.limit.durationMs, 1),
-      },
-    },
-    remove_on_complete: retentionInput("removeOnComplete", job.removeOnComplete),
-    remove_on_fail: retentionInput("removeOnFail", job.removeOnFail),
+  return toFields({ ...job, name, data: caller.stringify(job.data) });
+}
+
+export function batchJobInput(caller: Caller, given: unknown): JobInput {
+  const name = "A job of addBatch";
+  return jobInput(caller, readOptions(name, readObject(given, name) as unknown as BatchJob<unknown>, batchJob));
+}
+
+/** The limits of the flow also end the recursion if an object is its own descendant. */
+export function flowInput(caller: Caller, root: unknown): JobInput {
+  const name = "A job of addFlow";
+  let count = 0;
+  const convert = (given: unknown, level: number): JobInput => {
+    if (level > limits.maxFlowDepth || ++count > limits.maxFlowJobs) {
+      throw new MufakatError(
+        "bad_request",
+        `A flow has at most ${limits.maxFlowJobs} jobs in ${limits.maxFlowDepth} levels.`,
+      );
+    }
+    const job = readOptions(name, readObject(given, name) as unknown as FlowJob, level === 1 ? flowJob : flowChild);
+    const children = job.children?.map((child) => convert(child, level + 1));
+    return jobInput(caller, { ...job, children } as BatchJob<unknown>);
   };
-}
-
-function retentionInput(name: string, rule: Retention | undefined): JobInput["remove_on_fail"] {
-  return typeof rule === "object" ? { count: rule.count, age: secondsIfSet(`${name}.ageMs`, rule.ageMs) } : rule;
-}
-
-function seconds(name: string, ms: number, minMs = 0): number {
-  return inRange(name, ms, minMs, limits.maxJobDelayMs) / 1000;
-}
-
-function secondsIfSet(name: string, ms: number | undefined, minMs = 0): number | undefined {
-  return ms === undefined ? undefined : seconds(name, ms, minMs);
+  return convert(root, 1);
 }

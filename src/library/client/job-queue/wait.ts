@@ -1,12 +1,30 @@
 import { limits } from "../api/limits.ts";
 import type { Caller, CallOptions } from "../caller.ts";
+import { inRange, MufakatError } from "../errors.ts";
 import type { Output } from "../operations.ts";
+import type { JobResultOptions } from "./types.ts";
+
+const DEFAULT_WAIT_MS = 60_000;
 
 interface AwaitedJob {
   readonly queue: string;
   readonly id: string;
   /** The cursor that `add` returned. It lets the node find the outcome of a job that has been removed. */
   readonly after?: string | undefined;
+}
+
+/** @throws {MufakatError} `job_failed` or `job_pending` unless the job completes in time */
+export async function resultOf(caller: Caller, awaited: AwaitedJob, options: JobResultOptions): Promise<unknown> {
+  const { id } = awaited;
+  const { signal, timeoutMs } = options;
+  const waitMs = inRange("waitMs", options.waitMs ?? DEFAULT_WAIT_MS, 0, Infinity);
+  const job = await waitForJob(caller, awaited, waitMs, { signal, timeoutMs });
+  const { state, reason } = job;
+  if (state === "completed") return job.result && caller.parse(job.result);
+  const subject = `The job ${JSON.stringify(id.slice(0, limits.maxShownName))} of ${job.queue}`;
+  const facts = { details: { id, state, reason } };
+  if (state === "failed") throw new MufakatError("job_failed", `${subject} has failed: ${reason ?? ""}`, facts);
+  throw new MufakatError("job_pending", `${subject} is still ${state} after ${waitMs} ms.`, facts);
 }
 
 /**

@@ -1,8 +1,8 @@
 import { limits } from "../api/limits.ts";
 import type { Caller, RequestOptions } from "../caller.ts";
 import { MufakatError } from "../errors.ts";
-import type { JobQueue } from "../job-queue.ts";
 import { jobInput, type JobOptions, jobOptions } from "../job-queue/job-options.ts";
+import type { JobQueue } from "../job-queue/types.ts";
 import { byteLength, type RawJson } from "../json.ts";
 import { type OptionReaders, readOptions, requestOptions } from "../options.ts";
 import type { Queue } from "../queue.ts";

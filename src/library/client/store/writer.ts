@@ -14,6 +14,7 @@ import {
 } from "../batcher.ts";
 import type { Caller } from "../caller.ts";
 import { MufakatError } from "../errors.ts";
+import { inClientTerms } from "../field-names.ts";
 import { byteLength, type RawJson } from "../json.ts";
 import type { Output } from "../operations.ts";
 import { type Operation, reworded } from "./operations.ts";
@@ -100,7 +101,7 @@ function settle(call: Call, result: Result): void {
     // first of them still has to wait, the whole request is refused, and is retried with the usual pauses.
     if (limit === "maxLanes" || limit === "maxLaneBytes") return;
     const facts = { status: STATUSES[code] ?? 409, details, retryable: limit === "spaceShortage" };
-    return call.end(new MufakatError(code as ErrorCode, message, facts));
+    return call.end(new MufakatError(code as ErrorCode, inClientTerms(message, details), facts));
   }
   call.results.push(result);
   call.end();

@@ -85,3 +85,9 @@ test.each([
   await using cluster = memoryCluster();
   await expect(cluster.jobQueue("q").add(...(args as [string, unknown]))).rejects.toThrow(words);
 });
+
+test("add leaves `duplicate` undefined if the node does not report it", async () => {
+  const { cluster, end, outputs } = scripted({ ...HEALTHY });
+  outputs["jobs.add"] = { id: "1", after: "0" };
+  expect(await end(cluster.jobQueue("q").add("n", {}))).toHaveProperty("duplicate", undefined);
+});

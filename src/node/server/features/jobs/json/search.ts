@@ -11,7 +11,8 @@ import {
   searchJobs,
 } from "../../../../../api/job-queue/search.ts";
 import type { OperationOutput } from "../../../../../api/operation.ts";
-import { ErrorGroupTotals, toContentFilter } from "../../../../../api/search.ts";
+import { ErrorGroupTotals } from "../../../../../api/error-groups.ts";
+import { toContentFilter } from "../../../../../api/search.ts";
 import { base64UrlOf } from "../../../../../api/text/base64.ts";
 import type { CommandOf } from "../../../../../core/jobs/commands.ts";
 import type { AnswerOf, QueryOf } from "../../../../../core/jobs/queries.ts";

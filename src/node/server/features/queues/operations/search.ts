@@ -9,7 +9,8 @@ import {
   redriveMatches,
   searchMessages,
 } from "../../../../../api/queues/search.ts";
-import { ErrorGroupTotals, type FilterInput, toContentFilter } from "../../../../../api/search.ts";
+import { ErrorGroupTotals } from "../../../../../api/error-groups.ts";
+import { type FilterInput, toContentFilter } from "../../../../../api/search.ts";
 import { assert } from "../../../../../core/kernel/assert.ts";
 import { limits } from "../../../../../core/kernel/limits.ts";
 import type { SearchCursor } from "../../../../../core/search/message-cursor.ts";

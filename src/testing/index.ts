@@ -1,5 +1,11 @@
 // The public interface of `mufakat/testing`.
 import "../library/client/node.ts";
+import {
+  type BackendAccess,
+  backendAccessOf,
+  type MemoryAccess,
+  withBackendAccess,
+} from "../library/client/backend-access.ts";
 import type { Cluster } from "../library/client/cluster.ts";
 import { connect, type ConnectOptions, connectOptions } from "../library/client/connect.ts";
 import { inRange, MufakatError } from "../library/client/errors.ts";
@@ -8,6 +14,7 @@ import { readNumber } from "../library/client/values.ts";
 import { formatHostPort } from "../api/text/addresses.ts";
 import { limits } from "../core/kernel/limits.ts";
 import { libraryLimits } from "../library/limits.ts";
+import { MAX_PAUSE_MS } from "../node/server/plumbing/shards/delivery-turns.ts";
 import { MemoryClock } from "./memory-clock.ts";
 import { memoryEndpoints, type PushFetch } from "./memory-endpoints.ts";
 import { ADDRESS, type MemoryNode, startMemoryNode } from "./memory-node.ts";
@@ -60,8 +67,8 @@ export interface MemoryCluster extends Cluster {
   now(): number;
 
   /**
-   * Lets time pass for the cluster and its clients, without waiting for it. Messages become due, keys expire and
-   * schedules fire in order, workers handle them, and holders keep their locks.
+   * Lets time pass for the cluster and its clients, without waiting for it. Messages and jobs become due, keys
+   * expire and schedules fire in order, workers handle them, and holders keep their locks.
    *
    * @example
    * ```ts
@@ -99,6 +106,13 @@ export function memoryCluster(options?: MemoryClusterOptions): MemoryCluster {
   const handlers = new RunningHandlers();
   const node = startMemoryNode(clock, memoryEndpoints(fetch, clock, handlers));
   const network = { transport: "connection", WebSocket: socketsTo(node, clock), token: "", discover: false } as const;
+  const memory: MemoryAccess = {
+    clock,
+    get skippedMs() {
+      return clock.skippedMs;
+    },
+    begin: (queue) => handlers.begin(queue),
+  };
   const closers: Cluster["close"][] = [];
   let closing: Promise<void> | undefined;
   const stop = async (): Promise<void> => {
@@ -124,7 +138,7 @@ export function memoryCluster(options?: MemoryClusterOptions): MemoryCluster {
       nearCache: undefined,
     });
     closers.push(client.close.bind(client));
-    return handlers.watch(client);
+    return handlers.watch(withBackendAccess(client, { ...(backendAccessOf(client) as BackendAccess), memory }));
   };
   try {
     return Object.assign(addClient(firstOptions), {
@@ -149,15 +163,19 @@ export function memoryCluster(options?: MemoryClusterOptions): MemoryCluster {
 }
 
 /**
- * Advances the clock by `ms`, skipping from one due event to the next. While a handler is running, each skip also stops
- * at the next timer, because that timer may be the handler's time limit.
+ * Advances the clock by `ms`, skipping from one due event or client timer to the next. Routine timers run late, except
+ * while a handler is running, because the node's timers may then keep its delivery alive.
  */
 async function advance(clock: MemoryClock, node: MemoryNode, handlers: RunningHandlers, ms: number): Promise<void> {
-  for (let restMs = Math.ceil(ms); ;) {
+  for (let restMs = Math.ceil(ms), endings = -1; ;) {
     do await clock.settled();
     while (await handlers.waitBriefly());
     if (restMs === 0 || !clock.isRunning) return;
-    const nextMs = Math.min(node.leapMs(), handlers.queues.length > 0 ? clock.timerInMs : Infinity);
+    // The test or a handler may have made room in a full queue. Topics and stores try it again after a pause.
+    const retryMs = endings === handlers.endings ? Infinity : MAX_PAUSE_MS;
+    const timerMs = handlers.queues.length > 0 ? clock.timerInMs : clock.exactTimerInMs;
+    const nextMs = Math.min(node.leapMs(), timerMs, retryMs);
+    if (nextMs === retryMs) ({ endings } = handlers);
     const stepMs = Math.min(restMs, Math.max(1, Math.ceil(nextMs)));
     clock.skip(stepMs);
     restMs -= stepMs;

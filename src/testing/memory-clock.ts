@@ -8,6 +8,8 @@ interface Timer extends HeapElement {
   readonly run: () => void;
 }
 
+const isEarlier = (a: Timer, b: Timer): boolean => (a.atMs - b.atMs || a.serial - b.serial) < 0;
+
 /** The node that the clock drives. */
 export interface Driven {
   /** Lets the node notice the time. */
@@ -34,15 +36,17 @@ const MAX_DELAY_MS = 2 ** 30;
  * promises would starve the test's own timers. When there is no work, one global timer waits for the next due time.
  */
 export class MemoryClock implements Clock {
+  skippedMs = 0;
   private readonly channel = new MessageChannel();
-  private readonly timers = new Heap<Timer>((a, b) => (a.atMs - b.atMs || a.serial - b.serial) < 0);
+  /** The timers at which a skip must stop. */
+  private readonly exactTimers = new Heap<Timer>(isEarlier);
+  private readonly routineTimers = new Heap<Timer>(isEarlier);
   private node: Driven | undefined;
   private readonly deferred: (() => void)[] = [];
   private readonly onSettled: (() => void)[] = [];
   private serial = 0;
   private elapsedMs = 0;
   private readAtMs = Date.now();
-  private skippedMs = 0;
   private tickedAtMs = 0;
   private stepsSinceTimers = 0;
   private isStopped = false;
@@ -81,12 +85,13 @@ export class MemoryClock implements Clock {
     return Date.now() + this.skippedMs;
   }
 
-  after(delayMs: number, run: () => void): () => void {
+  after(delayMs: number, run: () => void, isRoutine = false): () => void {
+    const timers = isRoutine ? this.routineTimers : this.exactTimers;
     const timer = { atMs: this.monotonicMs() + delayMs, serial: this.serial++, run, heapIndex: -1 };
-    this.timers.push(timer);
+    timers.push(timer);
     this.wake();
     return () => {
-      if (timer.heapIndex !== -1) this.timers.remove(timer);
+      if (timer.heapIndex !== -1) timers.remove(timer);
     };
   }
 
@@ -106,7 +111,12 @@ export class MemoryClock implements Clock {
 
   /** The time until the next timer of a client or a subsystem. */
   get timerInMs(): number {
-    return (this.timers.peek()?.atMs ?? Infinity) - this.monotonicMs();
+    return (this.nextTimers.peek()?.atMs ?? Infinity) - this.monotonicMs();
+  }
+
+  /** The time until the next timer that is not routine. */
+  get exactTimerInMs(): number {
+    return (this.exactTimers.peek()?.atMs ?? Infinity) - this.monotonicMs();
   }
 
   skip(ms: number): void {
@@ -118,6 +128,14 @@ export class MemoryClock implements Clock {
     if (this.node === undefined) return Promise.resolve();
     this.wake();
     return new Promise((resolve) => this.onSettled.push(resolve));
+  }
+
+  /** The heap that has the earliest timer. */
+  private get nextTimers(): Heap<Timer> {
+    const [exact, routine] = [this.exactTimers.peek(), this.routineTimers.peek()];
+    return routine === undefined || (exact !== undefined && isEarlier(exact, routine))
+      ? this.exactTimers
+      : this.routineTimers;
   }
 
   private wake(): void {
@@ -133,7 +151,7 @@ export class MemoryClock implements Clock {
     const nowMs = this.monotonicMs();
     if (nowMs > this.tickedAtMs) node.tick();
     this.tickedAtMs = nowMs;
-    const isTimerDue = (this.timers.peek()?.atMs ?? Infinity) <= nowMs;
+    const isTimerDue = (this.nextTimers.peek()?.atMs ?? Infinity) <= nowMs;
     if (this.deferred.length === 0 && !isTimerDue) return this.rest(node);
     // The callbacks of the promises that this step resolves run before the next step.
     this.wake();
@@ -149,10 +167,13 @@ export class MemoryClock implements Clock {
    * cancel them.
    */
   private runTimers(nowMs: number): void {
-    const { timers, serial } = this;
-    const untilMs = Math.min(nowMs, (timers.peek()?.atMs ?? 0) + TIMER_BATCH_MS);
+    const { serial } = this;
+    const untilMs = Math.min(nowMs, (this.nextTimers.peek()?.atMs ?? 0) + TIMER_BATCH_MS);
     this.stepsSinceTimers = 0;
-    for (let next = timers.peek(); next && next.atMs <= untilMs && next.serial < serial; next = timers.peek()) {
+    for (;;) {
+      const timers = this.nextTimers;
+      const next = timers.peek();
+      if (next === undefined || next.atMs > untilMs || next.serial >= serial) return;
       timers.pop()?.run();
     }
   }

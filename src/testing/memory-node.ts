@@ -2,7 +2,9 @@ import type { AnyGroup } from "../node/engine/consensus/group-host.ts";
 import type { EngineEvents } from "../node/engine/engine-host.ts";
 import type { Engine } from "../node/engine/engine.ts";
 import { SyncTimes } from "../node/engine/sync-times.ts";
+import type { Clock } from "../library/client/clock.ts";
 import { assert } from "../core/kernel/assert.ts";
+import type { JobReader } from "../core/jobs/reader.ts";
 import { FEATURE_LEVEL } from "../core/kernel/feature-level.ts";
 import { finished, runAtOnce } from "../core/kernel/steps.ts";
 import { ShardMachine } from "../core/shard/shard-machine.ts";
@@ -71,8 +73,8 @@ export interface MemoryNode {
   readonly status: () => NodeStatus;
   readonly genesis: string;
   /**
-   * How far the clock may skip in one step: not past the due time of any message or key, and not so far that a lock's holder
-   * misses its renewal. The timeouts of idle long polls do not limit it.
+   * How far the clock may skip in one step: not past the due time of any message, job or key, and not so far that a
+   * lock's holder misses its renewal. The timeouts of idle long polls do not limit it.
    */
   leapMs(): number;
   stop(): Promise<void>;
@@ -81,15 +83,23 @@ export interface MemoryNode {
 /** Runs the subsystems of a real node as a one-node cluster, on ports that need no socket or file. */
 export function startMemoryNode(clock: MemoryClock, endpoints: Endpoints): MemoryNode {
   let genesis = "";
+  // Most of the node's timers end idle long polls. `leapMs` reads the times that matter from the state instead.
+  const nodeClock: Clock = {
+    monotonicMs: () => clock.monotonicMs(),
+    wallMs: () => clock.wallMs(),
+    after: (delayMs, run) => clock.after(delayMs, run, true),
+    defer: (run) => clock.defer(run),
+    random: () => clock.random(),
+  };
   const { context, subsystems, opened } = runAtOnce(
     assembleNode({
-      ...baseDependencies(clock),
+      ...baseDependencies(nodeClock),
       services({ engine, groups }) {
         const made = openMemoryLedger(engine, clock, CLUSTER, NODE, () => groups.control.followMembers().replicas);
         genesis = made.genesis;
         // The cache requests its lease only once, so the control group must have a leader before the cache opens.
         boot(engine, groups, () => true);
-        const push = { endpoints, clock };
+        const push = { endpoints, clock: nodeClock };
         return finished({
           cacheLeaseMs: CACHE_LEASE_MS,
           effectSettleMs: 0,
@@ -126,7 +136,7 @@ export function startMemoryNode(clock: MemoryClock, endpoints: Endpoints): Memor
     cache: cache.api,
     status: group.status,
     genesis,
-    leapMs: () => Math.min(tickInMs(), ...groups.all.map(leapMsOf)),
+    leapMs: () => Math.min(tickInMs(), ...groups.all.map((host) => leapMsOf(host, clock.wallMs()))),
     async stop() {
       await subsystems.refuse();
       engine.stop();
@@ -139,13 +149,25 @@ function deadlineInMs({ raft }: AnyGroup, deadlineMs: number = Infinity): number
   return deadlineMs - raft.leaseTime.nowMs;
 }
 
-function leapMsOf(host: AnyGroup): number {
+function leapMsOf(host: AnyGroup, wallMs: number): number {
   const { machine } = host;
   if (!(machine instanceof ShardMachine)) return halfwayMs(deadlineInMs(host, machine.nextDeadlineMs()));
   // A listener must renew its position before an unused topic expires, just as a lock's holder must renew its lease.
   const topicMs = halfwayMs(deadlineInMs(host, machine.topics.nextDueMs));
   const storeMs = deadlineInMs(host, machine.stores.nextDueMs);
-  return Math.min(topicMs, storeMs, deadlineInMs(host, machine.nextMessageDeadlineMs()));
+  const jobMs = jobLeapMs(machine.jobs, wallMs, host.raft.leaseTime.nowMs);
+  return Math.min(topicMs, storeMs, jobMs, deadlineInMs(host, machine.nextMessageDeadlineMs()));
+}
+
+function jobLeapMs(jobs: JobReader, wallMs: number, nowMs: number): number {
+  let leapMs = Infinity;
+  for (const { dueMs, lockEndMs, windowEndMs } of jobs.nextTimes(wallMs, nowMs)) {
+    // A job whose lock has ended waits for a worker's next check for stalled jobs. There may be no such worker, so the
+    // skips grow with the time that has passed.
+    const stalledMs = lockEndMs > nowMs ? lockEndMs - nowMs : Math.max(NEAR_MS, (nowMs - lockEndMs) / 10);
+    leapMs = Math.min(leapMs, dueMs - wallMs, windowEndMs - nowMs, stalledMs);
+  }
+  return leapMs;
 }
 
 function halfwayMs(leftMs: number): number {
@@ -163,7 +185,7 @@ function boot(engine: Engine, { all }: HostedGroups, isReady: () => boolean): vo
   engine.tick();
 }
 
-function baseDependencies(clock: MemoryClock): Omit<AssemblyDependencies<undefined>, "services"> {
+function baseDependencies(clock: Clock): Omit<AssemblyDependencies<undefined>, "services"> {
   let engine: Engine | undefined;
   let isTurnDue = false;
   const turn = (): void => {

@@ -47,6 +47,7 @@ export const snapshotLimits = {
   ...nodeLimits,
   snapshotEveryEntries: Infinity,
   snapshotEveryBytes: Infinity,
+  maxReplayWork: Infinity,
 };
 
 export function emptySnapshots(): SnapshotDependencies {

@@ -1,6 +1,5 @@
 import type { Cluster } from "../library/client/cluster.ts";
 import type { Queue } from "../library/client/queue.ts";
-import type { Job } from "../library/client/queue/delivery.ts";
 import type { Store } from "../library/client/store.ts";
 import type { Topic } from "../library/client/topic.ts";
 import { refuseGenerator } from "../library/client/values.ts";
@@ -18,6 +17,8 @@ const MAX_WAIT_MS = 250;
 
 /** The handlers that are running in the workers and listeners of an in-memory cluster. */
 export class RunningHandlers {
+  /** Counts the handlers that have ended. */
+  endings = 0;
   private readonly all = new Set<Running>();
 
   get queues(): string[] {
@@ -31,8 +32,21 @@ export class RunningHandlers {
       const queue = open<Data>(...args);
       return {
         ...queue,
-        work: (handler, options) => queue.work(this.track(queue.name, handler), options),
-        drain: (handler, options) => queue.drain(this.track(queue.name, handler), options),
+        work: (handler, options) =>
+          queue.work(
+            this.track(queue.name, handler, (_, delivery) => [delivery]),
+            options,
+          ),
+        workBatch: (handler, options) =>
+          queue.workBatch(
+            this.track(queue.name, handler, (batch) => batch),
+            options,
+          ),
+        drain: (handler, options) =>
+          queue.drain(
+            this.track(queue.name, handler, (_, delivery) => [delivery]),
+            options,
+          ),
       };
     };
     const openTopic = client.topic.bind(client);
@@ -58,22 +72,25 @@ export class RunningHandlers {
     const running = { queue, ended, isSlow: false };
     this.all.add(running);
     return () => {
-      this.all.delete(running);
+      if (this.all.delete(running)) this.endings++;
       resolve();
     };
   }
 
-  /** @typeParam Args a worker's handler gets a job as its second argument, and only a job has a signal */
+  /** @param deliveriesOf picks a call's deliveries. Once all their signals have aborted, the worker has given it up. */
   private track<Args extends unknown[]>(
     queue: string,
     handler: (...args: Args) => unknown,
+    deliveriesOf: (...args: Args) => readonly { readonly signal: AbortSignal }[] = () => [],
   ): (...args: Args) => unknown {
     // Pass an invalid handler on unwrapped, so that the worker refuses it with its usual error.
     if (typeof handler !== "function") return handler;
     refuseGenerator(handler, "The handler");
     return async (...args) => {
       const end = this.begin(queue);
-      (args[1] as Partial<Job> | undefined)?.signal?.addEventListener("abort", end);
+      const deliveries = deliveriesOf(...args);
+      let unaborted = deliveries.length;
+      for (const { signal } of deliveries) signal.addEventListener("abort", () => --unaborted === 0 && end());
       try {
         return await handler(...args);
       } finally {

@@ -67,6 +67,7 @@ const GATE_FILES = [
   // Seeded searches and other slow unit tests.
   "test/unit/job-queue/removed-outcomes.test.ts",
   "test/unit/library/bullmq/batch-moves.test.ts",
+  "test/unit/library/bullmq/memory-time.test.ts",
   "test/unit/library/bullmq/queue.test.ts",
   "test/unit/library/bullmq/worker.test.ts",
   "test/unit/core/cache/random.test.ts",
@@ -77,6 +78,7 @@ const GATE_FILES = [
   "test/unit/cli/restore.test.ts",
   "test/unit/cli/unknown-queues.test.ts",
   "test/unit/library/client/ledger-receipts.test.ts",
+  "test/unit/library/client/memory-volume.test.ts",
   "test/unit/library/client/namespace-random.test.ts",
   "test/unit/library/client/queues.test.ts",
   "test/unit/node/engine/consistent-snapshots.test.ts",

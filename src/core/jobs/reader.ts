@@ -38,6 +38,21 @@ export class JobReader {
     return this.table.deps.jobBoundBytes;
   }
 
+  /**
+   * For each queue, the times at which its jobs change without a command, where Infinity means never. It visits all
+   * queues, which is acceptable because only the in-memory test cluster calls it.
+   *
+   * @returns `dueMs` in wall time, and the end of the first lock and of the first group's window in lease time
+   */
+  nextTimes(wallMs: number, nowMs: number): { dueMs: number; lockEndMs: number; windowEndMs: number }[] {
+    const { queues, jobs, groups } = this.table.tables;
+    return queues.range({ scope: 0 }, { limit: Infinity }).map(({ head: { serial: scope } }) => ({
+      dueMs: jobs.firstScore({ scope, list: "delayed", minScore: wallMs + 1 }) ?? Infinity,
+      lockEndMs: jobs.firstScore({ scope, list: "active" }) ?? Infinity,
+      windowEndMs: groups.firstScore({ scope, list: "ready", minScore: nowMs + 1 }) ?? Infinity,
+    }));
+  }
+
   /** The job queues whose events take more than `bytes`. */
   eventRings(bytes: number): EventRing[] {
     const { queues, events } = this.table.tables;

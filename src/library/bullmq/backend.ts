@@ -60,6 +60,8 @@ export class JobBackend extends EventEmitter implements IQueueBackend {
   readonly queue: RemoteQueue;
   /** Set by `acceptCancellations`. */
   acceptsCancellations = false;
+  /** Set by `batchWorker`, whose started jobs may still be waiting for their batch. */
+  gathersJobs = false;
   private readonly reads: Reads;
   private readonly writes: Writes;
   private readonly schedulers: Schedulers;
@@ -75,7 +77,7 @@ export class JobBackend extends EventEmitter implements IQueueBackend {
   constructor(
     session: Session,
     queueName: string,
-    private readonly options: BackendOptions,
+    protected readonly options: BackendOptions,
     private readonly ownsSession = true,
   ) {
     super();

@@ -55,7 +55,7 @@ export class BatchClaims {
     if (this.isInUse) return;
     const { session, prefix, name: queue } = this.queue;
     try {
-      this.seen = (await session.wait(prefix, { type: "backlog", queue, wallMs: Date.now() }, 0, signal)).jobs;
+      this.seen = (await session.wait(prefix, { type: "backlog", queue, wallMs: session.wallMs() }, 0, signal)).jobs;
       this.isInUse = true;
     } catch (error) {
       if (!signal.aborted) throw error;
@@ -80,7 +80,8 @@ export class BatchClaims {
     const sentMs = performance.now();
     let batch: ResultOf<"batch">;
     try {
-      const command = { type: "claimBatch", queue: queue.name, wallMs: Date.now(), terms, slots, seen } as const;
+      const wallMs = queue.session.wallMs();
+      const command = { type: "claimBatch", queue: queue.name, wallMs, terms, slots, seen } as const;
       batch = await queue.run("batch", { ...command, ...first });
     } catch (error) {
       end();
@@ -125,6 +126,8 @@ export class BatchClaims {
     const restMs = this.yieldUntilMs - performance.now();
     this.yieldUntilMs = 0;
     if (restMs <= 0 || !this.mayYield) return;
+    // Jobs are waiting, so an in-memory cluster is not idle.
+    const end = this.queue.session.memory?.begin(this.queue.name);
     await new Promise<void>((resolve) => {
       const stopTimer = after(Math.min(restMs, MAX_YIELD_MS), resolve);
       this.stopYielding = () => {
@@ -132,6 +135,7 @@ export class BatchClaims {
         resolve();
       };
     });
+    end?.();
   }
 
   /**

@@ -1,4 +1,5 @@
 import type { BackendFactory, IQueueBackend, Job, Worker, WorkerOptions } from "bullmq";
+import { systemClock } from "../client/clock.ts";
 import { inRange, MufakatError } from "../client/errors.ts";
 import { integerInRange, readNumber, readObject, refuseGenerator, wrongValue } from "../client/values.ts";
 import { warnOnce } from "../client/warnings.ts";
@@ -6,6 +7,7 @@ import { libraryLimits } from "../limits.ts";
 import type { JobBackend } from "./backend.ts";
 import type { BatchProcessor, BatchWorkerOptions } from "./batch-types.ts";
 import { Batches, type BatchRules } from "./batches.ts";
+import { beginHandler } from "./memory/worker.ts";
 import { OWN_FACTORY } from "./preload/copies.ts";
 import { allCopies } from "./all-copies.ts";
 
@@ -83,7 +85,9 @@ export function batchWorker<Data = unknown, Result = unknown, Name extends strin
 
   const slotOptions = { connection: {}, ...workerOptions, concurrency: concurrency * rules.size };
   const worker = new BatchWorker(name, (job: Job) => batches.add(job), slotOptions, factory as undefined);
-  const { session, prefix } = (worker.getBackend() as unknown as JobBackend).queue;
+  const backend = worker.getBackend() as unknown as JobBackend;
+  const { session, prefix } = backend.queue;
+  backend.gathersJobs = true;
   const batches: Batches = new Batches(processor as BatchProcessor, rules, {
     get concurrency() {
       return concurrency;
@@ -91,6 +95,8 @@ export function batchWorker<Data = unknown, Result = unknown, Name extends strin
     get isStopping() {
       return worker.closing !== undefined || worker.isPaused();
     },
+    clock: session.memory?.clock ?? systemClock,
+    begin: () => session.memory && beginHandler(session.memory, name, session.signal),
     defer: (run) => session.defer(run),
     whenFetched: () => session.whenAnswered(prefix),
   });

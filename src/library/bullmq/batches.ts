@@ -1,6 +1,7 @@
 // Gathers a Worker's concurrent calls of its processor into batches. BullMQ sees ordinary active jobs, each with a
 // pending promise, so it renews their locks and applies their retries, results and events one by one.
 import type { Job } from "bullmq";
+import type { Clock } from "../client/clock.ts";
 import { libraryLimits } from "../limits.ts";
 import { Member, returnUnstarted, settleBatch, toBatchJob, toError } from "./batch-members.ts";
 import type { BatchProcessor } from "./batch-types.ts";
@@ -15,12 +16,16 @@ export interface BatchRules {
 /** The parts of the Worker that the batching uses. */
 export interface BatchSource {
   readonly concurrency: number;
+  /** Times the wait for `minSize`. It follows an application's fake timers, so that they can end the wait. */
+  readonly clock: Clock;
   /** The Worker is closing or paused, so it fetches no further jobs. */
   readonly isStopping: boolean;
   /** Calls `run` at the end of this turn of the event loop. */
   defer(run: () => void): void;
   /** Resolves when the commands in flight have been answered, and the jobs they claimed have reached the processor. */
   whenFetched(): Promise<void>;
+  /** Called when the processor starts. @returns a function to call when it has ended */
+  begin(): (() => void) | undefined;
 }
 
 interface Batch {
@@ -49,7 +54,7 @@ export class Batches {
   /** The function that the Worker calls for each job. Its promise settles when the job's batch has ended. */
   add(job: Job): Promise<unknown> {
     return new Promise((resolve, reject) => {
-      const arrivedMs = this.rules.timeoutMs === undefined ? 0 : performance.now();
+      const arrivedMs = this.rules.timeoutMs === undefined ? 0 : this.source.clock.monotonicMs();
       this.gathered.push(new Member(job, arrivedMs, resolve, reject));
       this.arrivals++;
       if (this.isAbandoned) this.abandon();
@@ -113,15 +118,12 @@ export class Batches {
   private startTimeout(oldest: Member): void {
     const { timeoutMs } = this.rules;
     if (timeoutMs === undefined) return;
-    // This is the global timer, so that an application's fake timers can end the wait.
-    const timer = setTimeout(
-      () => {
-        this.enter("timedOut");
-        this.advance();
-      },
-      Math.max(0, Math.ceil(oldest.arrivedMs + timeoutMs - performance.now())),
-    );
-    this.enter("timing", () => clearTimeout(timer));
+    const { clock } = this.source;
+    const stopTimer = clock.after(Math.ceil(oldest.arrivedMs + timeoutMs - clock.monotonicMs()), () => {
+      this.enter("timedOut");
+      this.advance();
+    });
+    this.enter("timing", stopTimer);
   }
 
   /**
@@ -162,11 +164,13 @@ export class Batches {
     let result: unknown;
     let failure: Error | undefined;
     this.running.add(batch);
+    const end = this.source.begin();
     try {
       result = await this.processor(job, job.token, batch.controller?.signal);
     } catch (error) {
       failure = toError(error);
     }
+    end?.();
     this.running.delete(batch);
     void settleBatch(members, failure, result);
     this.advance();

@@ -2,7 +2,7 @@
 import { randomUUID } from "node:crypto";
 import { processName } from "../client/process-name.ts";
 import type { RunQuery } from "./listing.ts";
-import { pause, type Session } from "./session.ts";
+import type { Session } from "./session.ts";
 
 /** A worker stays listed this long after its process has died. A live one renews its entry after half this time. */
 const LISTED_MS = 60_000;
@@ -37,7 +37,7 @@ export class ClientEntry {
   private async stayListed(): Promise<void> {
     const { signal } = this.session;
     for (let checks = 1; !signal.aborted; checks++) {
-      await pause(CHECK_MS, signal);
+      await this.session.pauseRoutine(CHECK_MS);
       const isDue = checks % CHECKS_PER_RENEWAL === 0 || (await this.isMissing());
       if (isDue && !signal.aborted) await this.announce(LISTED_MS);
     }

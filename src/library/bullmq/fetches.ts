@@ -97,7 +97,7 @@ export class Fetches {
   private async wait(mostMs: number, signal: AbortSignal): Promise<AnswerOf<"work" | "backlog">> {
     const { session, prefix, name: queue } = this.queue;
     const { batchClaims } = this;
-    const wallMs = Date.now();
+    const wallMs = session.wallMs();
     const timeoutMs = Math.min(mostMs, limits.maxWaitMs);
     if (!batchClaims.isInUse)
       return session.wait(prefix, { type: "work", queue, wallMs, knownDueMs: 0 }, timeoutMs, signal);
@@ -145,7 +145,8 @@ export class Fetches {
         return batchClaims.claim(ofLoop, toClaimTerms(options), isAbandoned);
       }
       batchClaims.seen = 0;
-      const command = { type: "claim", queue: queue.name, wallMs: Date.now(), claim: toClaim(options, token) } as const;
+      const wallMs = queue.session.wallMs();
+      const command = { type: "claim", queue: queue.name, wallMs, claim: toClaim(options, token) } as const;
       const { jobs, limitedMs } = await queue.run("claimed", command);
       const [job] = jobs;
       if (!isAbandoned() || job === undefined) return toNextJob(queue.prefix, job, limitedMs);

@@ -7,6 +7,8 @@ import { MufakatError } from "../client/errors.ts";
 import { refuseOptions } from "../client/options.ts";
 import { allCopies } from "./all-copies.ts";
 import { JobBackend } from "./backend.ts";
+import { MemoryBackend } from "./memory/backend.ts";
+import { followMemoryCluster } from "./memory/worker.ts";
 import type { BackendOptions } from "./options.ts";
 import { OWN_FACTORY } from "./preload/copies.ts";
 import { prepareSandboxes } from "./preload/sandbox.ts";
@@ -59,17 +61,20 @@ export function backend(cluster: Cluster, extra?: unknown): BackendFactory<IQueu
     throw new MufakatError("bad_request", "backend takes a client, as in `backend(connect(urls))`.");
   }
   refuseOptions("backend", extra, "connect, or to BullMQ's constructors");
-  const factory: BackendFactory<IQueueBackend, unknown> = (
+  // BullMQ calls the factory as a method of the Queue or Worker that it is constructing.
+  const factory: BackendFactory<IQueueBackend, unknown> = function (
+    this: unknown,
     queue,
     options: BackendOptions,
     { blocking: isListener = false, withBlockingConnection: isWorker = false } = {},
-  ) => {
+  ) {
     if (isWorker) checkWorkerOptions(options);
     const session = new Session(cluster, isWorker || isListener, (error) => made.emit("error", error));
-    const made: JobBackend = new JobBackend(session, queue, options);
+    const made: JobBackend = new (session.memory === undefined ? JobBackend : MemoryBackend)(session, queue, options);
     if (isListener) closeDuplicateClient(options);
     if (isWorker) {
       checkLoopTokens(bullmq.Worker);
+      if (session.memory !== undefined) followMemoryCluster(this, made, session.memory);
       for (const { Job } of allCopies()) if (Job !== undefined) extendRetries(Job);
       prepareSandboxes(options, import.meta.url, () =>
         isDefault(factory) ? { settings: backendAccessOf(cluster)?.settings() } : undefined,

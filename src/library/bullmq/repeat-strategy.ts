@@ -3,6 +3,9 @@ import type { RepeatOptions } from "bullmq";
 import { nextInZone } from "../../api/job-options/repeat-times.ts";
 import type { BackendOptions } from "./options.ts";
 
+/** The strategies whose times a node can compute too. */
+const defaultStrategies = new WeakSet<object>([repeatStrategy]);
+
 export function zoneOf({ tz }: Pick<RepeatOptions, "tz">): string {
   return tz || Intl.DateTimeFormat().resolvedOptions().timeZone;
 }
@@ -28,6 +31,15 @@ export function ensureRepeatStrategy(options: BackendOptions): void {
   if (!options.settings?.repeatStrategy) options.settings = { ...options.settings, repeatStrategy };
 }
 
+/** Makes the options' strategy start at `nowMs()` at the earliest, where BullMQ would start at `Date.now()`. */
+export function repeatFrom(options: BackendOptions, nowMs: () => number): void {
+  const given = options.settings?.repeatStrategy ?? repeatStrategy;
+  const strategy: typeof given = (afterMs, repeat, name) =>
+    given(repeat.immediately ? afterMs : Math.max(afterMs, nowMs()), repeat, name);
+  if (!hasCustomStrategy(options)) defaultStrategies.add(strategy);
+  options.settings = { ...options.settings, repeatStrategy: strategy };
+}
+
 export function hasCustomStrategy({ settings }: BackendOptions): boolean {
-  return (settings?.repeatStrategy ?? repeatStrategy) !== repeatStrategy;
+  return !defaultStrategies.has(settings?.repeatStrategy ?? repeatStrategy);
 }

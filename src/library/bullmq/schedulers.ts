@@ -106,7 +106,7 @@ export class Schedulers {
 
   /** BullMQ has picked the first time of a pattern with `H` at random. @returns the time with the scheduler's seed */
   private seededTime(id: string, pickedMs: number, { repeat }: WithRepeat): number | undefined {
-    const nowMs = Date.now();
+    const nowMs = this.queue.session.wallMs();
     // With `immediately`, the first job is due at once.
     if (hasCustomStrategy(this.options) || !repeat || !hasHash(repeat.pattern) || pickedMs <= nowMs) return undefined;
     return repeatStrategy(nowMs, withHashSeed(repeat, this.queue.qualifiedName, id));
@@ -116,7 +116,7 @@ export class Schedulers {
     return {
       queue: this.queue.name,
       id: String(id),
-      wallMs: Date.now(),
+      wallMs: this.queue.session.wallMs(),
       nextMs: toNonNegativeInteger(nextMillis),
       options: encodeText(stringifyOptions(this.withMethod(id, opts))),
       priority: toPriority(opts.priority),

@@ -1,5 +1,5 @@
 import * as bullmq from "bullmq";
-import { backendAccessOf, deferFor } from "../client/backend-access.ts";
+import { backendAccessOf, deferFor, type MemoryAccess } from "../client/backend-access.ts";
 import type { Cluster } from "../client/cluster.ts";
 import { deferCallback } from "../client/context.ts";
 import type { MufakatError } from "../client/errors.ts";
@@ -33,7 +33,7 @@ export function after(delayMs: number, run: () => void): () => void {
 }
 
 /** Resolves after the delay, or as soon as the signal has aborted. */
-export function pause(delayMs: number, signal: AbortSignal): Promise<void> {
+export function pause(delayMs: number, signal: AbortSignal, setTimer: typeof after = after): Promise<void> {
   return new Promise((resolve) => {
     if (signal.aborted) return resolve();
     const end = (): void => {
@@ -41,7 +41,7 @@ export function pause(delayMs: number, signal: AbortSignal): Promise<void> {
       signal.removeEventListener("abort", end);
       resolve();
     };
-    const cancel = after(delayMs, end);
+    const cancel = setTimer(delayMs, end);
     signal.addEventListener("abort", end);
   });
 }
@@ -49,6 +49,8 @@ export function pause(delayMs: number, signal: AbortSignal): Promise<void> {
 /** Replaces the Redis connection of a Queue, Worker or other BullMQ object. It has a `JobLink` per key prefix. */
 export class Session {
   readonly turns: TurnWatch = new TurnWatch((run) => this.defer(run));
+  /** Set if the cluster is in memory. */
+  readonly memory: MemoryAccess | undefined;
   private readonly links = new Map<string, JobLink>();
   private readonly prefixes = new Set<string>();
   private readonly closer = new AbortController();
@@ -69,11 +71,23 @@ export class Session {
     private readonly onOutage: (error: Error) => void = () => {},
   ) {
     this.outageReports = new OutageReports(cluster);
+    this.memory = backendAccessOf(cluster)?.memory;
   }
 
   /** Aborts when the session begins to close. */
   get signal(): AbortSignal {
     return this.closer.signal;
+  }
+
+  /** The time of day that commands carry. It decides which jobs are due. */
+  wallMs(): number {
+    return Date.now() + (this.memory?.skippedMs ?? 0);
+  }
+
+  /** Waits between two rounds of periodic work, or until the session closes. It follows an in-memory cluster's clock. */
+  pauseRoutine(delayMs: number): Promise<void> {
+    const clock = this.memory?.clock;
+    return pause(delayMs, this.signal, clock && ((ms, run) => clock.after(ms, run, true)));
   }
 
   defer(run: () => void): void {

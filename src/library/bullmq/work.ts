@@ -76,7 +76,7 @@ export class Work {
       id,
       token,
       ...encodeFailure(opts.fieldsToUpdate),
-      wallMs: Date.now(),
+      wallMs: this.queue.session.wallMs(),
       lifo: Boolean(lifo),
     });
   }
@@ -91,7 +91,7 @@ export class Work {
   async moveToWaitingChildren(id: string, token = "0", opts: MoveToWaitingChildrenOpts = {}): Promise<boolean> {
     const child = opts.child && toRelatedKey(this.queue.prefix, opts.child.queue, opts.child.id);
     const waits = await this.queue.count(
-      { type: "awaitChildren", queue: this.queue.name, id, token, wallMs: Date.now(), child },
+      { type: "awaitChildren", queue: this.queue.name, id, token, wallMs: this.queue.session.wallMs(), child },
       { command: "moveToWaitingChildren", jobId: id },
     );
     return waits === 1;
@@ -138,7 +138,7 @@ export class Work {
     retention: Retention,
     fetchNext: boolean,
   ): Finished {
-    const finishedOn = Date.now();
+    const finishedOn = this.queue.session.wallMs();
     const { session, prefix } = this.queue;
     const isOverdue = this.slots.areSeveral && session.turns.isOverdue();
     // If this job has stalled before, the next job has probably stalled in the same crash, and may have caused it. So

@@ -62,7 +62,11 @@ export class Writes {
     const execute = (command: JobCommand): Promise<JobResult> => this.queue.session.execute(prefix, command);
     const outcomes =
       splitIntoBatches(jobs).length > 1
-        ? toOutcomes(prefix, jobs, await addInParts(execute, splitIntoBatches(jobs, MAX_PART_BYTES)))
+        ? toOutcomes(
+            prefix,
+            jobs,
+            await addInParts(execute, splitIntoBatches(jobs, MAX_PART_BYTES), this.queue.session.wallMs()),
+          )
         : await this.tryToAdd(prefix, jobs);
     return outcomes.map((outcome) => (outcome instanceof Error ? [outcome, ""] : [null, outcome]));
   }
@@ -106,7 +110,13 @@ export class Writes {
   async changeDelay(id: string, delay: number): Promise<void> {
     warnOfNonNumbers("A job's", { delay });
     await this.queue.count(
-      { type: "setDelay", queue: this.queue.name, id, wallMs: Date.now(), delayMs: toNonNegativeInteger(delay) },
+      {
+        type: "setDelay",
+        queue: this.queue.name,
+        id,
+        wallMs: this.queue.session.wallMs(),
+        delayMs: toNonNegativeInteger(delay),
+      },
       { command: "changeDelay", jobId: id, state: "delayed" },
     );
   }
@@ -162,7 +172,11 @@ export class Writes {
   }
 
   /** Retries all matching jobs in this call, and returns 0 to tell BullMQ that none remain. */
-  async retryFinishedJobs(state: FinishedState = "failed", _count?: number, timestamp = Date.now()): Promise<number> {
+  async retryFinishedJobs(
+    state: FinishedState = "failed",
+    _count?: number,
+    timestamp: number = this.queue.session.wallMs(),
+  ): Promise<number> {
     if (Number.isNaN(Number(timestamp)))
       warnOnce("The timestamp of retryJobs is not a number, so it retries nothing. Pass milliseconds since 1970.");
     await this.sweep("retry", state, toNonNegativeInteger(timestamp));
@@ -231,7 +245,7 @@ export class Writes {
   }
 
   private async tryToAdd(prefix: string, jobs: readonly NewJob[]): Promise<(string | Error)[]> {
-    const result = await this.queue.session.execute(prefix, { type: "add", wallMs: Date.now(), jobs });
+    const result = await this.queue.session.execute(prefix, { type: "add", wallMs: this.queue.session.wallMs(), jobs });
     return toOutcomes(prefix, jobs, expected("added", result, { command: "addJob" }).jobs);
   }
 
@@ -310,6 +324,7 @@ function splitIntoBatches(jobs: readonly NewJob[], maxBytes = MAX_ADDED_BYTES): 
 async function addInParts(
   execute: (command: JobCommand) => Promise<JobResult>,
   parts: readonly (readonly NewJob[])[],
+  wallMs: number,
 ): Promise<ResultOf<"added">["jobs"]> {
   const all = parts.flat();
   if (all.length > limits.maxLargeFlowJobs) throw overLimit("maxLargeFlowJobs");
@@ -317,7 +332,6 @@ async function addInParts(
   if (bytes > limits.maxLargeFlowBytes) throw overLimit("maxLargeFlowBytes");
 
   const key = { queue: all[0]?.queue ?? "", flow: randomUUID() };
-  const wallMs = Date.now();
   const attempt = { command: "addJob" };
   const staging = Promise.allSettled(
     parts.map(async (jobs, index) => {

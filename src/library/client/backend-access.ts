@@ -1,4 +1,4 @@
-import { systemClock } from "./clock.ts";
+import { type Clock, systemClock } from "./clock.ts";
 import type { MufakatError } from "./errors.ts";
 
 /** Called after each failed attempt at a job request, even if a retry follows. It must not throw. */
@@ -15,8 +15,19 @@ export interface ClientSettings {
   readonly followLeaders?: boolean | undefined;
 }
 
-/** What `mufakat/bullmq`, `mufakat/keyv` and `mufakat/socket.io` need of a client besides its public methods. */
+/** What code outside the client needs to follow the `advance` and `idle` of an in-memory cluster. */
+export interface MemoryAccess {
+  readonly clock: Clock;
+  /** How far `advance` has moved the cluster's time ahead of `Date.now()`. */
+  readonly skippedMs: number;
+  /** Makes `idle` and `advance` wait for a handler of the queue. @returns a function to call when it has ended */
+  begin(queue: string): () => void;
+}
+
+/** What the adapters, such as `mufakat/bullmq`, need of a client besides its public methods. */
 export interface BackendAccess {
+  /** Only the clients of `memoryCluster` have it. */
+  readonly memory?: MemoryAccess;
   /** @returns undefined if only this process can reach the cluster, as with one in memory */
   settings(): ClientSettings | undefined;
   /** Counts one of BullMQ's objects as a user of the client. @returns a function to call when it has closed */

@@ -8,8 +8,12 @@ export interface Clock {
   monotonicMs(): number;
   /** Keeps running while the machine sleeps, but may jump. */
   wallMs(): number;
-  /** @returns a function that cancels the timer */
-  after(delayMs: number, run: () => void): () => void;
+  /**
+   * @param isRoutine marks a timer that repeats while nothing happens, such as a health check. A clock that skips time
+   * stops at every other timer, but may run a routine one late.
+   * @returns a function that cancels the timer
+   */
+  after(delayMs: number, run: () => void, isRoutine?: boolean): () => void;
   /** Calls `run` at the end of this turn of the event loop, so that the calls of one turn can share a frame. */
   defer(run: () => void): void;
   /** In [0, 1). Only for jitter. */
@@ -78,8 +82,8 @@ export function networkClockOf(given: Clock): NetworkClock {
   return {
     monotonicMs: () => clock.monotonicMs() + monotonicShiftMs,
     wallMs: () => clock.wallMs() + wallShiftMs,
-    after(delayMs, run) {
-      if (clock !== systemClock || setTimeout === firstSetTimeout) return clock.after(delayMs, run);
+    after(delayMs, run, isRoutine) {
+      if (clock !== systemClock || setTimeout === firstSetTimeout) return clock.after(delayMs, run, isRoutine);
       let stop = clock.after(delayMs, () => restarts.delete(restart) && run());
       const restart = (): void => {
         stop();

@@ -55,10 +55,11 @@ export class ConnectionWatch {
   /** Checks until the client is closed, so that the state of an idle client stays current. */
   keepChecking(): void {
     if (this.state === "closed") return;
-    this.stopTimer ??= this.clock.after(PROBE_EVERY_MS, () => {
+    const checkAgain = (): void => {
       this.stopTimer = undefined;
       this.keepChecking();
-    });
+    };
+    this.stopTimer ??= this.clock.after(PROBE_EVERY_MS, checkAgain, true);
     this.check();
   }
 }

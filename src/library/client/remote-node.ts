@@ -219,7 +219,7 @@ export class RemoteNode {
     const pending = { fail, route, timeoutMs, dueMs: nowMs + timeoutMs, slot: 0, stopTimer: undefined };
     pending.slot = this.pending.add(pending);
     this.timeIfDue(pending, nowMs);
-    this.stopTicking ??= this.clock.after(TICK_MS, this.tick);
+    this.stopTicking ??= this.clock.after(TICK_MS, this.tick, true);
     return pending;
   }
 
@@ -238,7 +238,7 @@ export class RemoteNode {
     const nowMs = this.clock.monotonicMs();
     const isWatched = this.pending.size > 0 && !this.link?.isInMemory;
     if (isWatched) for (const pending of this.pending.items) if (pending) this.timeIfDue(pending, nowMs);
-    this.stopTicking = this.pending.size === 0 ? undefined : this.clock.after(TICK_MS, this.tick);
+    this.stopTicking = this.pending.size === 0 ? undefined : this.clock.after(TICK_MS, this.tick, true);
     this.silentTicks = isWatched ? this.silentTicks + 1 : 0;
     if (this.silentTicks >= MAX_SILENT_TICKS) {
       this.avoid();

@@ -7,7 +7,7 @@
  * was only paused cannot overwrite its successor's response, and a late renewal cannot bring a lease back.
  */
 import { limits } from "../api/limits.ts";
-import { sleep, systemClock } from "../clock.ts";
+import { type Clock, sleep, systemClock } from "../clock.ts";
 import { MufakatError } from "../errors.ts";
 import type { Store } from "../store.ts";
 import { warnOfOutage, warnOnce } from "../warnings.ts";
@@ -26,6 +26,8 @@ interface RequestRecord {
 
 export interface ClaimSettings {
   readonly store: Store;
+  /** Times the renewals of a lease. */
+  readonly clock: Clock;
   readonly ttlMs: number;
   readonly leaseMs: number;
   readonly timeoutMs: number | undefined;
@@ -161,7 +163,7 @@ export class Claim {
   }
 
   private renewAfter(delayMs: number): void {
-    if (!this.isFinished) this.stopTimer = systemClock.after(delayMs, () => void this.renew());
+    if (!this.isFinished) this.stopTimer = this.settings.clock.after(delayMs, () => void this.renew());
   }
 
   private async renew(): Promise<void> {

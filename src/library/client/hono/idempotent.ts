@@ -1,5 +1,6 @@
 import type { Context, MiddlewareHandler, Next } from "./types.ts";
 import { limits } from "../api/limits.ts";
+import { backendAccessOf } from "../backend-access.ts";
 import { settles, systemClock } from "../clock.ts";
 import type { Cluster } from "../cluster.ts";
 import { inRange, MufakatError } from "../errors.ts";
@@ -79,6 +80,7 @@ export function idempotent(
   const maxBodyBytes = option("maxBodyBytes", 0, Number.MAX_SAFE_INTEGER);
   const settings: ClaimSettings = {
     store: cluster.store(store),
+    clock: backendAccessOf(cluster)?.memory?.clock ?? systemClock,
     ttlMs: option("ttlMs", MIN_TTL_MS, limits.maxStoreTtlMs),
     leaseMs: option("leaseMs", MIN_TTL_MS, limits.maxTtlMs),
     timeoutMs: timeoutMs === undefined ? undefined : inRange("timeoutMs", timeoutMs, 1, limits.maxRetryMs),

@@ -40,11 +40,17 @@ export async function waitForJob(
   options: CallOptions,
 ): Promise<Output<"jobs.get">> {
   const untilMs = caller.clock.monotonicMs() + waitMs;
-  for (let restMs = waitMs; ;) {
-    const wait = Math.ceil(Math.min(restMs, limits.maxJobWaitStepMs)) / 1000;
-    const job = await caller.callUntilClosing("jobs.get", { queue, id, after, wait }, options);
-    restMs = untilMs - caller.clock.monotonicMs();
-    if ("removed" in job || job.state === "completed" || job.state === "failed" || restMs <= 0) return job;
-    ({ after } = job);
+  // The node ends the wait. This timer only makes a clock that skips time stop at that moment.
+  const stopTimer = caller.clock.after(Math.min(waitMs, limits.maxTtlMs), () => {});
+  try {
+    for (let restMs = waitMs; ;) {
+      const wait = Math.ceil(Math.min(restMs, limits.maxJobWaitStepMs)) / 1000;
+      const job = await caller.callUntilClosing("jobs.get", { queue, id, after, wait }, options);
+      restMs = untilMs - caller.clock.monotonicMs();
+      if ("removed" in job || job.state === "completed" || job.state === "failed" || restMs <= 0) return job;
+      ({ after } = job);
+    }
+  } finally {
+    stopTimer();
   }
 }

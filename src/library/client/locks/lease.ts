@@ -262,10 +262,11 @@ export class Lease {
       if (!(this.isLeadership && this.caller.isClosing)) this.renewal ??= this.renew();
       delayMs = Math.min(this.remainingMs, this.usableMs / 10);
     }
-    this.stopTimer = this.caller.clock.after(Math.min(Math.ceil(delayMs), CHECK_MS), () => {
+    const tickAgain = (): void => {
       this.caller.verifyCluster((error) => this.lose(this.error("cannot be renewed", error)));
       this.tick();
-    });
+    };
+    this.stopTimer = this.caller.clock.after(Math.min(Math.ceil(delayMs), CHECK_MS), tickAgain, true);
   }
 
   private async renew(): Promise<void> {

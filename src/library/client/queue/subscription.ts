@@ -268,10 +268,11 @@ export class Subscription {
     this.describedAtMs = nowMs;
     this.mustDescribe = false;
     this.stopDescribing?.();
-    this.stopDescribing = this.caller.clock.after(limits.workerReportMs, () => {
+    const report = (): void => {
       this.mustDescribe = true;
       this.flush();
-    });
+    };
+    this.stopDescribing = this.caller.clock.after(limits.workerReportMs, report, true);
     return { name: this.caller.name, capacity: this.options.capacity, stopping: this.isStopping };
   }
 

@@ -303,6 +303,17 @@ describe("while the first request runs", () => {
     expect(await (await send()).text()).toBe("run 1");
   });
 
+  test("keeps its lease while an in-memory cluster advances", async () => {
+    const route = slowRoute();
+    const send = shop(route.handler);
+    const first = send();
+    await route.started;
+    await cluster.advance(120_000);
+    expect((await send()).status).toBe(409);
+    route.end();
+    await first;
+  });
+
   test("a crash frees the key after the lease, but only for the same request", async () => {
     const route = slowRoute();
     const client = cluster.connect();
@@ -322,10 +333,10 @@ describe("while the first request runs", () => {
     ["does not overwrite the response of its successor", true, "run 2"],
   ])("a process that has missed its renewals %s", async (_, isRetried, replayed) => {
     const route = slowRoute();
-    const send = shop(route.handler);
+    // With only this part of the client, the middleware times its renewals in real time, which `advance` does not move.
+    const send = shop(route.handler, { client: { store: cluster.store.bind(cluster) } as Cluster });
     const first = send();
     await route.started;
-    // This moves the cluster's clock, but not the timer of the renewals.
     await cluster.advance(31_000);
     if (isRetried) await send();
     route.end();

@@ -102,6 +102,36 @@ describe("advance", () => {
     expect([runs, errors, (await cluster.queue("stuck").stats()).acked]).toEqual([[0], [], 1]);
   });
 
+  test.each([200, MINUTE])("starts a partial batch after a waitMs of %d, and acks it", async (waitMs) => {
+    const [startMs, runs] = [cluster.now(), [] as number[]];
+    cluster.queue("q").workBatch(() => runs.push(cluster.now() - startMs), { size: 10, waitMs, onError });
+    await cluster.queue("q").publishBatch([{ data: 1 }, { data: 2 }]);
+    await cluster.advance(DAY);
+    expect(runs).toEqual([waitMs]);
+    expect(await cluster.queue("q").stats()).toMatchObject({ acked: 2, dead: 0 });
+  });
+
+  test("stops at a timer of the client, such as a loader's time limit", async () => {
+    const startMs = cluster.now();
+    const loading = cluster.cache("key").getOrLoad(() => new Promise(() => {}), { loaderTimeoutMs: 20 * SECOND });
+    const failedAt = loading.catch(() => cluster.now() - startMs);
+    await cluster.advance(DAY);
+    expect(await failedAt).toBe(20 * SECOND);
+  });
+
+  test.each<[string, (n: number) => Promise<unknown>]>([
+    ["a topic's events", (n) => cluster.topic("t").publish(n)],
+    ["a store's effects", (n) => cluster.store("s").transaction().publish(cluster.queue("q"), n).commit()],
+  ])("moves %s into a full queue as its worker makes room", async (_, send) => {
+    await cluster.queue("q").configure({ maxMessages: 1 });
+    await cluster.topic("t").subscribe("q");
+    for (let n = 0; n < 10; n++) await send(n);
+    await cluster.advance(HOUR);
+    const runs = runsOf("q");
+    await cluster.advance(HOUR);
+    expect(runs).toHaveLength(10);
+  });
+
   test.each([-1, Number.NaN, "5s" as never])("refuses %p", async (ms) => {
     await expect(cluster.advance(ms)).rejects.toThrow(/^ms must be a .*number/);
   });
@@ -118,6 +148,22 @@ test("idle waits for the messages that handlers publish, in any client", async (
   await cluster.queue("first").publish(9, { delayMs: HOUR });
   await cluster.idle();
   expect(seen).toEqual([2, 3]);
+});
+
+test("idle waits for a batch handler", async () => {
+  const gate = Promise.withResolvers<void>();
+  cluster.queue("q").workBatch(() => gate.promise, { size: 10 });
+  await cluster.queue("q").publish(1);
+  await expect(cluster.idle({ timeoutMs: 50 })).rejects.toThrow('Handlers of "q" are still running.');
+  gate.resolve();
+  await cluster.idle();
+  expect((await cluster.queue("q").stats()).acked).toBe(1);
+});
+
+test("expect(call).rejects gets the error of a call that follows another", async () => {
+  await cluster.lock("held");
+  await cluster.idle();
+  await expect(cluster.connect().lock("held", { waitMs: 0 })).rejects.toMatchObject({ code: "lock_held" });
 });
 
 test("the cluster follows a jump of the fake clock", async () => {

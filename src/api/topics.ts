@@ -4,7 +4,7 @@ import { utf8Length } from "../core/kernel/utf8.ts";
 import { AnyJson } from "./json-text.ts";
 import { duration, integer, Name, NamePart, PageLimit, Switch, text } from "./names.ts";
 import { operation } from "./operation.ts";
-import { numbered, numberedErrors, QueueName, readErrors, ReceiveMax, ReceiveWait } from "./queues/fields.ts";
+import { DedupeId, numbered, numberedErrors, QueueName, readErrors, ReceiveMax, ReceiveWait } from "./queues/fields.ts";
 
 const DEFAULT_PAGE = 100;
 const ofTopic = { scope: "topics", names: ({ topic }: { readonly topic: string }) => [topic] } as const;
@@ -13,9 +13,16 @@ const ofQueue = { scope: "queues", names: ({ queue }: { readonly queue: string }
 export const TopicName = Name.regex(/^[^*]*$/, {
   error: "must not contain *, because topics have no wildcards: use one topic, and filter its events by key",
 });
-export const EventKey = text(limits.maxEventKeyBytes).regex(/^[^*,]*$/, {
+const EventKey = text(limits.maxEventKeyBytes).regex(/^[^*,]*$/, {
   error: "must not contain * or a comma, because filters use them",
 });
+
+export const eventFields = {
+  data: AnyJson,
+  key: EventKey.optional(),
+  /** Publishes with the same id within the topic's dedupe window create one event. */
+  dedupe_id: DedupeId.optional(),
+};
 
 function isFilter(filter: string): boolean {
   const key = filter.replace(/\*$/, "");
@@ -41,8 +48,13 @@ const After = z.union([z.literal("start"), integer(0, Number.MAX_SAFE_INTEGER, a
 export const publishEvent = operation({
   name: "topics.publish",
   summary: "Publish any JSON value to a topic's listeners and subscribed queues.",
-  input: z.strictObject({ topic: TopicName, data: AnyJson, key: EventKey.optional(), ...numbered }),
-  output: z.strictObject({ topic: z.string(), position: z.int() }),
+  input: z.strictObject({ topic: TopicName, ...eventFields, ...numbered }),
+  output: z.strictObject({
+    topic: z.string(),
+    position: z.int(),
+    /** True if the dedupe id was already known. `position` is then that of the original event. */
+    duplicate: z.boolean(),
+  }),
   errors: numberedErrors,
   access: { role: "writer", ...ofTopic },
   retry: "request_id",
@@ -59,12 +71,17 @@ export const publishEventBatch = operation({
   input: z.strictObject({
     topic: TopicName,
     events: z
-      .array(z.strictObject({ data: AnyJson, key: EventKey.optional() }), { error: eventsError })
+      .array(z.strictObject(eventFields), { error: eventsError })
       .min(1, { error: eventsError })
       .max(limits.maxPublishMessages, { error: eventsError }),
     ...numbered,
   }),
-  output: z.strictObject({ topic: z.string(), positions: z.array(z.int()).readonly() }),
+  output: z.strictObject({
+    topic: z.string(),
+    positions: z.array(z.int()).readonly(),
+    /** Zero-based indexes of the events whose dedupe ids were already known. */
+    duplicates: z.array(z.int()).readonly(),
+  }),
   errors: numberedErrors,
   access: { role: "writer", ...ofTopic },
   retry: "request_id",
@@ -110,8 +127,15 @@ export const readTopic = operation({
 
 export const subscribeToTopic = operation({
   name: "topics.subscribe",
-  summary: "Copy each later event whose key matches into a queue. A repeat with other keys changes the filter.",
-  input: z.strictObject({ topic: TopicName, queue: QueueName, keys: KeyList.default(["*"]), ...numbered }),
+  summary: "Copy each later event whose key matches into a queue. A repeat replaces the options.",
+  input: z.strictObject({
+    topic: TopicName,
+    queue: QueueName,
+    keys: KeyList.default(["*"]),
+    /** Makes each event's key, or else the topic's name, the group of its message. A `.fifo` queue always does that. */
+    group_by_key: Switch.default(false),
+    ...numbered,
+  }),
   output: z.strictObject({
     status: z.literal("subscribed"),
     topic: z.string(),
@@ -142,15 +166,22 @@ export const unsubscribeFromTopic = operation({
   audit: ["topic", "queue", "drop_backlog"],
 });
 
-const settings = { retention_ms: z.int(), max_bytes: z.int() };
+const settings = {
+  retention_ms: z.int(),
+  max_bytes: z.int(),
+  /** Nodes of 0.7.0 leave it out. */
+  dedupe_window_ms: z.int().optional(),
+};
 
 export const configureTopic = operation({
   name: "topics.configure",
-  summary: "Change how long a topic keeps its events, or how many bytes of them.",
+  summary: "Change how long a topic keeps its events and their dedupe ids, or how many bytes of events.",
   input: z.strictObject({
     topic: TopicName,
     retention: duration(limits.minTopicRetentionMs, limits.maxTopicRetentionMs).optional(),
     max_bytes: integer(limits.minTopicBytes, limits.maxTopicBytes).optional(),
+    /** How long the topic remembers a dedupe id. */
+    dedupe_window: duration(0, limits.maxDedupeWindowMs).optional(),
     ...numbered,
   }),
   output: z.strictObject({ topic: z.string(), ...settings }),
@@ -193,6 +224,8 @@ export const topicStatistics = operation({
         z.strictObject({
           queue: z.string(),
           keys: z.array(z.string()).readonly(),
+          /** Whether each event's key is the group of its message. Nodes of 0.7.0 leave it out. */
+          group_by_key: z.boolean().optional(),
           /** True if the queue has unsubscribed, but is still receiving its backlog. */
           ending: z.boolean(),
           ...backlog,

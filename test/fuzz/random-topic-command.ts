@@ -9,6 +9,7 @@ import type { TopicTable } from "../../src/core/topics/table.ts";
 export const TOPICS = ["t", "u"];
 const QUEUES = ["a", "b"];
 const KEYS = ["", "paid", "refund.card"];
+const DEDUPE_IDS = [undefined, "x", "y", "z"];
 const FILTERS = [["*"], ["*"], ["paid"], ["paid", "refund.*"]];
 
 /**
@@ -25,12 +26,16 @@ export function topicCommand(random: Prng, table: TopicTable, nowMs: number): Sh
       key: random.pick(KEYS),
       body: new TextEncoder().encode(String(random.int(1_000_000))),
     }));
-    return { type: "publishEvents", topic, wallMs, events };
+    if (random.chance(0.6)) return { type: "publishEvents", topic, wallMs, events };
+    const unique = events.map((event) => ({ ...event, dedupeId: random.pick(DEDUPE_IDS) }));
+    return { type: "publishUniqueEvents", topic, wallMs, events: unique };
   }
   if (draw < 30) {
     const retentionMs = random.pick([undefined, limits.minTopicRetentionMs, DEFAULT_TOPIC_SETTINGS.retentionMs]);
     const maxBytes = random.pick([undefined, limits.minTopicBytes, DEFAULT_TOPIC_SETTINGS.maxBytes]);
-    return { type: "configureTopic", topic, retentionMs, maxBytes };
+    if (random.chance(0.5)) return { type: "configureTopic", topic, retentionMs, maxBytes };
+    const dedupeWindowMs = random.pick([0, 1_000, DEFAULT_TOPIC_SETTINGS.dedupeWindowMs]);
+    return { type: "configureTopicWindow", topic, retentionMs, maxBytes, dedupeWindowMs };
   }
   if (draw < 32) return { type: "setClock", wallMs };
   if (draw < 34) return { type: "deleteQueue", queue };
@@ -41,13 +46,17 @@ export function topicCommand(random: Prng, table: TopicTable, nowMs: number): Sh
   const head = table.find(topic);
   const subscription = head && findSubscription(table, head, queue);
   if (head === undefined || subscription === undefined || draw < 50) {
-    return { type: "subscribeQueue", ...key, inbox, version, keys: random.pick([...FILTERS, undefined]) };
+    const type = random.pick(["subscribeQueue", "subscribeQueueByKey"] as const);
+    return { type, ...key, inbox, version, keys: random.pick([...FILTERS, undefined]) };
   }
   if (draw < 58) return { type: "unsubscribeQueue", ...key, dropsBacklog: random.chance(0.3) };
   if (draw < 66) return { type: "forgetSubscription", ...key, version, isQueueDeleted: random.chance(0.5) };
   const due = nextDelivery(table, head, subscription, 0);
-  const events = due?.events.map(({ position, body }) => ({ position, body })) ?? [];
-  if (events.length > 0 && draw < 88) return { type: "deliverEvents", ...key, inbox, wallMs, events };
+  const events = due?.events ?? [];
+  const delivery = { ...key, inbox, wallMs, events };
+  if (events.length > 0 && draw < 73) return { type: "deliverEvents", ...delivery };
+  if (events.length > 0 && draw < 88)
+    return { type: "deliverKeyedEvents", ...delivery, groupByKey: subscription.groupByKey };
   const through = events.length > 0 ? mark : (due?.next ?? 0);
   return { type: "advanceSubscriptions", topic, cursors: [{ queue, through }] };
 }

@@ -2,13 +2,16 @@ import asyncio
 import functools
 import json
 import threading
+import time
 from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 
 import pytest
 
 from mufakat import Gap, MufakatError, TopicSettings
+from mufakat._caller import Caller
 from mufakat._nodes import Nodes
+from mufakat._routes import READ_TOPIC
 from mufakat._settings import Settings
 from mufakat._shards import shard_of
 from support import DEADLINE, cancel, eventually, stats
@@ -283,8 +286,49 @@ def test_only_an_operator_drops_a_backlog(topic, other, name):
 
 def test_configure_changes_only_the_given_settings(topic):
     topic.configure(retention=timedelta(hours=1))
-    assert topic.configure(max_bytes=100_000) == TopicSettings(3600, 100_000)
+    assert topic.configure(max_bytes=100_000) == TopicSettings(3600, 100_000, 300)
+    assert topic.configure(dedupe_window=60) == TopicSettings(3600, 100_000, 60)
     assert topic.stats().retention == 3600
+
+
+def test_a_dedupe_id_adds_no_second_event(topic):
+    first = topic.publish(1, dedupe_id="a")
+    repeat, new = topic.publish_batch([{"data": 1, "dedupe_id": "a"}, {"data": 2, "dedupe_id": "b"}])
+    assert repeat == first
+    assert [each.duplicate for each in (first, repeat, new)] == [False, True, False]
+    assert topic.publish(2, dedupe_id="b").duplicate
+
+
+def test_the_event_of_a_transaction_takes_a_dedupe_id(topic, store):
+    store.transaction().publish(topic, 1, dedupe_id="a").commit()
+    eventually(lambda: topic.stats().published == 1)
+    assert topic.publish(1, dedupe_id="a").duplicate
+
+
+def test_a_delivery_has_the_topic_and_key_of_its_event(cluster, topic, name, work):
+    seen = []
+    topic.subscribe(name, group_by_key=True)
+    topic.publish(1, key="paid")
+    work(cluster, lambda delivery: seen.append({"topic": delivery.topic, "key": delivery.key, "group": delivery.group}))
+    eventually(lambda: seen)
+    assert seen == [{"topic": name, "key": "paid", "group": "paid"}]
+    assert topic.stats().subscriptions[0].group_by_key
+
+
+def test_a_listener_reports_a_node_that_has_no_room_for_it(monkeypatch, topic, other, name, background, caplog):
+    attempt = Caller._attempt
+
+    async def refusing(self, waiter, call, node, wait_end, *rest):
+        if call.route is READ_TOPIC and wait_end > time.monotonic():
+            raise MufakatError("limit", "Too many requests are waiting.", retryable=True)
+        return await attempt(self, waiter, call, node, wait_end, *rest)
+
+    monkeypatch.setattr(Caller, "_attempt", refusing)
+    waiting = background(next, topic.listen())
+    eventually(lambda: "Too many requests are waiting" in caplog.text)
+    monkeypatch.undo()
+    other.topic(name).publish(1)
+    assert waiting.result(DEADLINE).data == 1
 
 
 @pytest.mark.parametrize(
@@ -302,6 +346,7 @@ def test_configure_changes_only_the_given_settings(topic):
         lambda topic: topic.publish_batch([1]),
         lambda topic: topic.publish_batch([{"data": 1, "kye": "a"}]),
         lambda topic: topic.unsubscribe("a", drop_backlog="no"),
+        lambda topic: topic.subscribe("a", group_by_key="yes"),
         lambda topic: topic.configure(retention=0),
     ],
 )

@@ -20,7 +20,7 @@ def blocking(cluster: mufakat.Cluster) -> None:
     jobs.add("b", {}, atempts=3)  # type: ignore[call-arg]
     jobs.add_many([{"name": "b", "delay": "1"}])  # type: ignore[typeddict-item]
     topic = cluster.topic("a")
-    assert_type(topic.publish_batch([{"data": 1, "key": "b"}, {"data": 2}]), list[int])
+    assert_type(topic.publish_batch([{"data": 1, "key": "b"}, {"data": 2}]), list[mufakat.Position])
     with topic.listen(after=topic.publish(1), keys=["b"], on_gap=lambda gap: assert_type(gap.after, int)) as listener:
         for event in listener:
             assert_type(event, mufakat.Event)

@@ -71,6 +71,8 @@ const GATE_FILES = [
   "test/unit/library/bullmq/queue.test.ts",
   "test/unit/library/bullmq/worker.test.ts",
   "test/unit/core/cache/random.test.ts",
+  "test/unit/library/client/hono-topics.test.ts",
+  "test/unit/topics/identity.test.ts",
   "test/unit/job-queue/flows.test.ts",
   "test/unit/cli/command-tree.test.ts",
   "test/unit/cli/lock-commands.test.ts",

@@ -5,8 +5,8 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { serve } from "@hono/node-server";
 import { Hono } from "hono";
 import { bodyLimit } from "hono/body-limit";
-import { streamSSE } from "hono/streaming";
 import { connect } from "mufakat";
+import { streamTopic } from "mufakat/hono";
 
 const { PORT = "3000", STALL_MS = "60000" } = process.env;
 const page = readFileSync(new URL("page.html", import.meta.url), "utf8");
@@ -21,53 +21,11 @@ async function* model(question) {
 
 async function write(topic, question) {
   try {
-    for await (const token of model(question)) await topic.publish(token, { key: "token" });
-    await topic.publish("complete", { key: "end" });
+    for await (const token of model(question)) await topic.publish(token);
+    await topic.publish("Done.", { key: "end" });
   } catch (error) {
     console.error(error);
-    await topic.publish("failed", { key: "end" }).catch(console.error);
-  }
-}
-
-/** Sends the tokens after `lastId`, or else all of them. Returns why the answer has ended, or nothing if the browser has left. */
-async function relay(topic, lastId, stream) {
-  let end;
-  const ended = new Promise((resolve) => (end = resolve));
-  stream.onAbort(() => end());
-  // A topic vanishes five minutes after its last event.
-  if ((await topic.stats()).events === 0) return "unknown";
-
-  const stop = new AbortController();
-  const finish = (reason) => {
-    stop.abort();
-    end(reason);
-  };
-  // If the server that writes the answer crashes, the topic never gets an end.
-  const stall = setTimeout(finish, Number(STALL_MS), "stalled");
-  // Most proxies close a silent connection.
-  const ping = setInterval(() => stream.write(":\n\n"), 5_000);
-  let hasBeginning = Boolean(lastId);
-  const onEvent = async (data, { key, position }) => {
-    stall.refresh();
-    hasBeginning ||= key === "begin";
-    if (!hasBeginning) finish("gap");
-    else if (key === "end") finish(data);
-    // As JSON, a token keeps its line breaks. The browser sends the last id back when it reconnects.
-    else if (key === "token") await stream.writeSSE({ id: String(position), data: JSON.stringify(data) });
-  };
-  try {
-    await topic.listen(onEvent, {
-      after: lastId || "start",
-      signal: stop.signal,
-      onGap: () => finish("gap"),
-      // An outage has no event. If a token cannot be sent, the stream closes, and the browser resumes before that token.
-      onError: (_error, event) => event && finish(),
-    });
-    return await ended;
-  } finally {
-    stop.abort();
-    clearTimeout(stall);
-    clearInterval(ping);
+    await topic.publish("The answer has failed. Ask again.", { key: "end" }).catch(console.error);
   }
 }
 
@@ -77,19 +35,14 @@ const app = new Hono()
     // Whoever knows the id can read the answer. A real application also checks the user.
     const id = crypto.randomUUID();
     const question = await c.req.text();
-    // This event makes the answer known before its first token, and shows a reader that no token has expired.
-    await topicOf(id).publish("", { key: "begin" });
+    // The page reads from this position, so it gets a gap if the first tokens have expired.
+    const { position } = await topicOf(id).publish("");
     void write(topicOf(id), question);
-    return c.json({ id }, 201);
+    return c.json({ id, position }, 201);
   })
-  .get("/answers/:id{[0-9a-f-]{36}}", (c) => {
-    const lastId = c.req.header("Last-Event-ID") ?? "";
-    if (!/^\d{0,16}$/.test(lastId)) return c.text("Last-Event-ID must be the id of an event.", 400);
-    // If the cluster is down, the stream closes without an `end`, and the browser tries again.
-    return streamSSE(c, async (stream) => {
-      const reason = await relay(topicOf(c.req.param("id")), lastId, stream);
-      if (reason) await stream.writeSSE({ event: "end", data: reason });
-    });
-  });
+  // If the server that writes the answer crashes, the topic never gets an end, and the stream ends as idle.
+  .get("/answers/:id{[0-9a-f-]{36}}", (c) =>
+    streamTopic(c, topicOf(c.req.param("id")), { endKey: "end", idleMs: Number(STALL_MS) }),
+  );
 
 serve({ hostname: "127.0.0.1", port: Number(PORT), fetch: app.fetch });

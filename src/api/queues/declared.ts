@@ -19,6 +19,7 @@ type SnakeCase<Name extends string> = Name extends `${infer First}${infer Rest}`
   : Name;
 type SettingField = SnakeCase<DeclaredSetting["name"]>;
 export type AttributeFields = { [Field in DeclaredAttribute["field"]]?: string | undefined };
+type OriginFields = { [Field in keyof typeof originOutputs]?: string | undefined };
 
 /** `maxDeliveries` → `max_deliveries`. */
 export function snakeCase<Name extends string>(name: Name): SnakeCase<Name> {
@@ -67,6 +68,13 @@ export const attributeOutputs = Object.fromEntries(
   MESSAGE_ATTRIBUTES.map(({ field }) => [field, z.string().optional()]),
 ) as Record<keyof AttributeFields, z.ZodOptional<z.ZodString>>;
 
+export const originOutputs = {
+  /** For a message that a subscription has made of an event: the topic. */
+  topic: z.string().optional(),
+  /** The key of that event, if it has one. */
+  key: z.string().optional(),
+};
+
 /** Copies the attributes in a request's `fields` to `message`. */
 export function withAttributeFields<Message extends object>(
   message: Message,
@@ -77,8 +85,10 @@ export function withAttributeFields<Message extends object>(
 }
 
 /** The attributes that a message has, for a reply. */
-export function attributeFields(message: MessageAttributes): AttributeFields {
-  const fields: AttributeFields = {};
+export function attributeFields(message: MessageAttributes): AttributeFields & OriginFields {
+  const { origin } = message;
+  const fields: AttributeFields & OriginFields =
+    origin === undefined ? {} : { topic: origin.topic, key: origin.key || undefined };
   for (const { name, field } of MESSAGE_ATTRIBUTES) if (message[name] !== undefined) fields[field] = message[name];
   return fields;
 }

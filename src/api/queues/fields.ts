@@ -3,7 +3,7 @@ import { limits } from "../../core/kernel/limits.ts";
 import { utf8Prefix } from "../../core/kernel/utf8.ts";
 import { AnyJson } from "../json-text.ts";
 import { duration, integer, Name, PageLimit, text } from "../names.ts";
-import { attributeInputs, attributeOutputs } from "./declared.ts";
+import { attributeInputs, attributeOutputs, originOutputs } from "./declared.ts";
 
 /** Names that would collide with other `/queue/…` routes. */
 const RESERVED: ReadonlySet<string> = new Set(["ack", "nack", "extend"]);
@@ -62,6 +62,7 @@ export const shownMessage = {
   failures: z.int(),
   priority: z.int(),
   ...attributeOutputs,
+  ...originOutputs,
   published_at_ms: z.int(),
   /** Time until the delay or visibility timeout ends; otherwise 0. */
   due_in_ms: z.int(),

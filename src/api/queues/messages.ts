@@ -18,7 +18,7 @@ import {
   ReceiveWait,
   Visibility,
 } from "./fields.ts";
-import { attributeOutputs } from "./declared.ts";
+import { attributeOutputs, originOutputs } from "./declared.ts";
 
 export const publishMessage = operation({
   name: "queues.publish",
@@ -94,6 +94,7 @@ const delivery = {
   data: z.unknown(),
   priority: z.int(),
   ...attributeOutputs,
+  ...originOutputs,
   published_at_ms: z.int(),
   /** How long the ack_token is valid. */
   visibility_ms: z.int(),

@@ -7,7 +7,7 @@ import { AnyJson } from "../json-text.ts";
 import { duration } from "../names.ts";
 import { operation } from "../operation.ts";
 import { DedupeId, messageOptions, numbered, outlivesDelay, QueueName } from "../queues/fields.ts";
-import { EventKey, TopicName } from "../topics.ts";
+import { eventFields, TopicName } from "../topics.ts";
 import {
   incrementOptions,
   Key,
@@ -39,7 +39,7 @@ const Step = z.discriminatedUnion(
         dedupe_id: DedupeId.optional(),
       })
       .refine(outlivesDelay.check, outlivesDelay.params),
-    z.strictObject({ op: z.literal("publish_event"), topic: TopicName, data: AnyJson, key: EventKey.optional() }),
+    z.strictObject({ op: z.literal("publish_event"), topic: TopicName, ...eventFields }),
     z.strictObject({ op: z.literal("add_job"), queue: JobQueueName, ...newJobInputs }),
     z.strictObject({ op: z.literal("ack"), ack_token: AckToken }),
   ],

@@ -171,6 +171,12 @@ export class ByteReader {
     return this.bytes[this.offset++] ?? 0;
   }
 
+  /** The next byte, which stays unread. */
+  peek(): number {
+    this.need(1);
+    return this.bytes[this.offset] ?? 0;
+  }
+
   u32(): number {
     // Creating a DataView per reader would cost more than decoding a whole command.
     return (this.u8() | (this.u8() << 8) | (this.u8() << 16) | (this.u8() << 24)) >>> 0;

@@ -44,6 +44,10 @@ export const capability = {
   noIdleCreation: 18,
   /** Stores: shard commands and queries from code 80 on, and deliveries that a transaction has handled. */
   stores: 18,
+  /** Shard commands 53 to 56: dedupe ids of events, `groupByKey`, and messages that keep their event's topic and key. */
+  eventIdentity: 18,
+  /** A message keeps the time at which an SQS receiver first got it. */
+  firstReceiveTimes: 18,
 } as const;
 
 /** Whether a group, a cluster or a peer at `level` has the capability. */

@@ -233,6 +233,35 @@ export function joined<A extends object, B extends object, C extends object>(
   };
 }
 
+/**
+ * Adds a member to a released format whose first byte is never 0. A value whose member equals `usual` keeps its
+ * released bytes. Any other begins with a 0 and the member. In a snapshot, the value must fit into one block.
+ */
+export function extended<Base extends object, const Key extends string, Added>(
+  base: Field<Base>,
+  key: Key,
+  added: Field<Added>,
+  usual: NoInfer<Added>,
+): Field<Base & Readonly<Record<Key, Added>>> {
+  return {
+    write(writer, value) {
+      if (value[key] !== usual) {
+        writer.u8(0);
+        added.write(writer, value[key]);
+      }
+      base.write(writer, value);
+    },
+    read(reader, level) {
+      let member = usual;
+      if (reader.peek() === 0) {
+        reader.skip(1);
+        member = added.read(reader, level);
+      }
+      return Object.assign(base.read(reader, level), { [key]: member } as Record<Key, Added>);
+    },
+  };
+}
+
 /** Adds a rule that the value must follow. In a snapshot, the value must fit into one block. */
 export function checked<Value>(field: Field<Value>, holds: (value: Value) => boolean, rule: string): Field<Value> {
   return {

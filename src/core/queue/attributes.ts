@@ -1,10 +1,10 @@
 import { assert } from "../kernel/assert.ts";
 import { type ByteReader, type ByteWriter, demand } from "../kernel/bytes.ts";
-import { FIRST_FEATURE_LEVEL } from "../kernel/feature-level.ts";
+import { capability, FIRST_FEATURE_LEVEL, supports } from "../kernel/feature-level.ts";
 import type { Hash } from "../kernel/hash.ts";
 import { limits } from "../kernel/limits.ts";
 import { MESSAGE_ATTRIBUTES, type MessageAttributes, withAttributes } from "./message-attributes.ts";
-import { type Field, storedAs, string, text } from "../machine/fields.ts";
+import { type Field, name as nameField, storedAs, string, struct, text } from "../machine/fields.ts";
 import { introduced } from "../migrate/introduced.ts";
 
 // The format of a message's attributes: a byte with one presence bit for each, then the values that are present.
@@ -14,6 +14,10 @@ import { introduced } from "../migrate/introduced.ts";
  * No attribute uses this bit. A paged-out message sets it in its attribute byte to say that a nack's reason follows.
  */
 export const REASON_BIT = 2;
+const FIRST_RECEIVE_BIT = 64;
+const ORIGIN_BIT = 128;
+
+const origin = struct({ topic: nameField, key: text(0, limits.maxEventKeyBytes) });
 
 const ATTRIBUTES = MESSAGE_ATTRIBUTES.map(({ name, since, maxBytes }, index) => ({
   name,
@@ -21,8 +25,9 @@ const ATTRIBUTES = MESSAGE_ATTRIBUTES.map(({ name, since, maxBytes }, index) => 
   bit: index === 0 ? 1 : REASON_BIT << index,
   bounded: text(1, maxBytes),
 }));
-const ALL_BITS = ATTRIBUTES.reduce((bits, { bit }) => bits | bit, 0);
-assert(ALL_BITS <= 0xff, "the attributes' bits must fit into one byte");
+const DECLARED_BITS = ATTRIBUTES.reduce((bits, { bit }) => bits | bit, 0);
+assert(DECLARED_BITS < FIRST_RECEIVE_BIT, "the attributes' bits must fit into one byte");
+const ALL_BITS = DECLARED_BITS | FIRST_RECEIVE_BIT | ORIGIN_BIT;
 const LATER = ATTRIBUTES.filter(({ since }) => since > FIRST_FEATURE_LEVEL);
 
 /** Shared by all messages that have no attribute. */
@@ -51,7 +56,8 @@ function attributesField(isBounded: boolean): Field<MessageAttributes> {
 export function attributeBits(message: MessageAttributes): number {
   let bits = 0;
   for (const { name, bit } of ATTRIBUTES) if (message[name] !== undefined) bits |= bit;
-  return bits;
+  if (message.firstReceivedAtMs !== undefined) bits |= FIRST_RECEIVE_BIT;
+  return message.origin === undefined ? bits : bits | ORIGIN_BIT;
 }
 
 export function writeAttributes(writer: ByteWriter, message: MessageAttributes, isBounded: boolean): void {
@@ -59,6 +65,8 @@ export function writeAttributes(writer: ByteWriter, message: MessageAttributes, 
     const value = message[name];
     if (value !== undefined) (isBounded ? bounded : string).write(writer, value);
   }
+  if (message.firstReceivedAtMs !== undefined) writer.varint(message.firstReceivedAtMs);
+  if (message.origin !== undefined) origin.write(writer, message.origin);
 }
 
 export function readAttributes(
@@ -74,11 +82,30 @@ export function readAttributes(
     demand(since <= level, "unknown message attribute");
     found[name] = (isBounded ? bounded : string).read(reader);
   }
+  if ((bits & FIRST_RECEIVE_BIT) !== 0) {
+    demand(supports(level, capability.firstReceiveTimes), "unknown message attribute");
+    found.firstReceivedAtMs = reader.varint();
+  }
+  if ((bits & ORIGIN_BIT) !== 0) {
+    demand(supports(level, capability.eventIdentity), "unknown message attribute");
+    found.origin = origin.read(reader);
+  }
   return found;
 }
 
 export function haveSameAttributes(a: MessageAttributes, b: MessageAttributes): boolean {
-  return ATTRIBUTES.every(({ name }) => a[name] === b[name]);
+  return (
+    a.firstReceivedAtMs === b.firstReceivedAtMs &&
+    a.origin?.topic === b.origin?.topic &&
+    a.origin?.key === b.origin?.key &&
+    ATTRIBUTES.every(({ name }) => a[name] === b[name])
+  );
+}
+
+/** The feature level that a shard needs to store the attributes that another shard has added to a message. */
+export function levelOfAdded(message: MessageAttributes): number {
+  const ofOrigin = message.origin === undefined ? FIRST_FEATURE_LEVEL : capability.eventIdentity;
+  return message.firstReceivedAtMs === undefined ? ofOrigin : Math.max(ofOrigin, capability.firstReceiveTimes);
 }
 
 /** Copies a message's attributes, so that the caller can keep them without keeping the message. */

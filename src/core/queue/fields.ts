@@ -30,7 +30,7 @@ export const MAX_NONCE = 2 ** 48 - 1;
 export const nodeId: Field<string> = text(0, limits.maxNameBytes);
 export const nonce: Field<number> = upTo(MAX_NONCE);
 export const visibility: Field<number> = between(limits.minVisibilityMs, limits.maxVisibilityMs);
-const dedupeId = optional(text(1, limits.maxDedupeIdBytes));
+export const dedupeId = optional(text(1, limits.maxDedupeIdBytes));
 
 export const workerReport: Field<WorkerReport> = struct({
   name: text(1, limits.maxClientNameBytes),

@@ -19,7 +19,7 @@ export interface MessageAttribute {
   readonly brief: string;
 }
 
-/** The order is part of the stored and wire formats: append only. The formats have room for seven attributes. */
+/** The order is part of the stored and wire formats: append only. The formats have room for five attributes. */
 export const MESSAGE_ATTRIBUTES = [
   {
     name: "groupKey",
@@ -32,16 +32,32 @@ export const MESSAGE_ATTRIBUTES = [
 
 export type DeclaredAttribute = (typeof MESSAGE_ATTRIBUTES)[number];
 
+/** The event from which a subscription has made a message. An event without a key has the empty string as its key. */
+export interface EventOrigin {
+  readonly topic: string;
+  readonly key: string;
+}
+
+/** The attributes that the shard adds. They are absent rather than undefined, so that other messages do not grow. */
+interface AddedAttributes {
+  readonly origin?: EventOrigin | undefined;
+  /** The wall time at which an SQS receiver first got the message. */
+  readonly firstReceivedAtMs?: number | undefined;
+}
+
 /** Attributes other than `groupKey` are optional, so that declaring one changes no code that builds a message. */
-export type MessageAttributes = { readonly groupKey: string | undefined } & {
-  readonly [Name in DeclaredAttribute["name"]]?: string | undefined;
-};
+export type MessageAttributes = { readonly groupKey: string | undefined } & AddedAttributes & {
+    readonly [Name in DeclaredAttribute["name"]]?: string | undefined;
+  };
 
 /** Copies the attributes of `source` to `target`. */
 export function withAttributes<Target extends object>(
   target: Target,
   source: MessageAttributes,
 ): Target & MessageAttributes {
-  for (const { name } of MESSAGE_ATTRIBUTES) (target as Record<string, unknown>)[name] = source[name];
+  const copy = target as Record<string, unknown>;
+  for (const { name } of MESSAGE_ATTRIBUTES) copy[name] = source[name];
+  if (source.origin !== undefined) copy["origin"] = source.origin;
+  if (source.firstReceivedAtMs !== undefined) copy["firstReceivedAtMs"] = source.firstReceivedAtMs;
   return target as Target & MessageAttributes;
 }

@@ -2,6 +2,7 @@ import { assert } from "../kernel/assert.ts";
 import { limits } from "../kernel/limits.ts";
 import { list, name, optional, positive, struct, text, upTo, varint } from "../machine/fields.ts";
 import { limitReached } from "../machine/types.ts";
+import { levelOfAdded } from "./attributes.ts";
 import { command } from "./command.ts";
 import { purgeInFlight } from "./delete.ts";
 import { newMessage } from "./fields.ts";
@@ -90,6 +91,7 @@ export const offerMove = command({
     /** An empty list withdraws the move: the target refuses it, unless it has already accepted it. */
     arrivals: list(arrival, 0, limits.maxMoveMessages),
   },
+  levelOf: ({ arrivals }) => Math.max(0, ...arrivals.map(({ message }) => levelOfAdded(message))),
   result: verdict,
   execute(state, { queue: key, wallMs, shard, slot, id, arrivals }) {
     const known = state.moves.verdicts.get(verdictKey(shard, slot));

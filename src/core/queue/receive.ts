@@ -13,6 +13,7 @@ import type { ShardRefusal } from "../tenant/results.ts";
 import { type QueueResult, received, type Received, type TakenMessage } from "./results.ts";
 import { isRetry, retryOrder } from "./retries.ts";
 import { DEFAULT_SETTINGS, isLastAttempt } from "./settings.ts";
+import { noteFirstReceive } from "./sqs.ts";
 import type { QueueState } from "./state.ts";
 import { isHeldBack, needsNewRequest } from "./suspects.ts";
 import { changes } from "../tenant/transitions.ts";
@@ -186,6 +187,7 @@ function takeUpTo(state: QueueState, queue: Queue, parameters: ReceiveParameters
     deliver(state, message, parameters.nonce, visibilityMs, batch);
     assignDelivery(message, parameters.subscriber);
     message.isWithSqs = parameters.isSqs;
+    if (parameters.isSqs) noteFirstReceive(state, message);
     countDelivery(state, queue);
     bytes += message.body.length;
     const { number, attempt, failures, nonce, priority, attributes, publishedAtMs } = message;

@@ -181,7 +181,7 @@ export interface SqsFigures extends Omit<QueueRecord, "content"> {
 
 /** What the SQS protocol stores about a queue. A queue that has a record is never evicted as idle. */
 export interface QueueRecord {
-  /** Opaque to the queue. At most `maxQueueRecordBytes` bytes. */
+  /** JSON, of which the queue reads only `attributes.DelaySeconds`. At most `maxQueueRecordBytes` bytes. */
   readonly content: string;
   /** A message that has been in the queue for this long is dropped. 0 means no limit. */
   readonly retentionMs: number;

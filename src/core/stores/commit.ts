@@ -5,8 +5,8 @@
 import { encodeUtf8, readUtf8 } from "../kernel/utf8.ts";
 import { ackInTransaction, checkUnhandled } from "../queue/handled.ts";
 import type { QueueState } from "../queue/state.ts";
+import { sweepTimeMs } from "../topics/table.ts";
 import { effectBytes, enter } from "./effects.ts";
-import { idSweepTimeMs } from "./expiry.ts";
 import { ABSENT, NEVER, type Outcome, type StoreOperation, type Transaction } from "./fields.ts";
 import {
   createStore,
@@ -229,7 +229,7 @@ function apply(
   if (dedupe !== undefined) {
     const deadlineMs = shard.nowMs + dedupe.windowMs;
     table.tables.ids.set((scope ||= createStore(table, store)), dedupe.id, "all", deadlineMs, version);
-    dueMs = Math.min(dueMs, idSweepTimeMs(deadlineMs));
+    dueMs = Math.min(dueMs, sweepTimeMs(deadlineMs));
   }
   sweepBy(table, store, dueMs);
   if (hasDeleted) forgetIfEmpty(table, store, scope);

@@ -2,7 +2,7 @@
 import { payloadBytes } from "../jobs/add.ts";
 import { execute } from "../jobs/execute.ts";
 import { publishAdmitted } from "../queue/publish.ts";
-import { appendEvents } from "../topics/publish.ts";
+import { appendUniqueEvents } from "../topics/publish.ts";
 import type { Effect } from "./fields.ts";
 import type { NumberedEffect } from "./outbox.ts";
 import type { StoreHost } from "./table.ts";
@@ -61,8 +61,8 @@ export function enter(
     case "queue":
       return publishAdmitted(tables.queues, target, effect.message, batchLength, wallMs);
     case "topic": {
-      const first = appendEvents(tables.topics, target, [effect.event], wallMs);
-      return typeof first === "number" ? undefined : first;
+      const appended = appendUniqueEvents(tables.topics, target, [effect.event], wallMs);
+      return typeof appended === "string" ? appended : undefined;
     }
     case "jobs": {
       const jobs = [{ ...effect.job, timestamp: wallMs }];

@@ -1,17 +1,11 @@
 /** Removes what has expired or was deleted, a step in each time entry (rule D10). */
+import { sweepTimeMs } from "../topics/table.ts";
 import { NEVER } from "./fields.ts";
 import { forgetIfEmpty, NO_VALUE, removeKey } from "./keys.ts";
 import type { StoreHost, StoreTable } from "./table.ts";
 
-/** Dedupe ids are swept at multiples of this, so that those of one second need one log entry. */
-const ID_SWEEP_STEP_MS = 1_000;
-
 /** Removing a key can read two pages and rewrites a block, so it counts as this many dedupe ids. */
 const KEY_WORK = 4;
-
-export function idSweepTimeMs(deadlineMs: number): number {
-  return Math.min(NEVER, Math.ceil(deadlineMs / ID_SWEEP_STEP_MS) * ID_SWEEP_STEP_MS);
-}
 
 export function expireStores(shard: StoreHost): void {
   const table = shard.tables.stores;
@@ -24,7 +18,7 @@ export function expireStores(shard: StoreHost): void {
     budget -= 1 + KEY_WORK * expireKeys(shard, due.id, scope, Math.ceil(budget / KEY_WORK));
     budget -= ids.deleteFirst({ scope, list: "all", maxScore: shard.nowMs }, Math.max(0, budget));
     if (forgetIfEmpty(table, due.id, scope)) continue;
-    const dueMs = Math.min(keys.firstScore({ scope }) ?? NEVER, idSweepTimeMs(ids.firstScore({ scope }) ?? NEVER));
+    const dueMs = Math.min(keys.firstScore({ scope }) ?? NEVER, sweepTimeMs(ids.firstScore({ scope }) ?? NEVER));
     stores.move(due, "all", dueMs);
   }
   clearDeleted(table, table.deps.limits.maxStoreStep);

@@ -20,7 +20,7 @@ import {
 } from "../machine/fields.ts";
 import { union, variant } from "../machine/variants.ts";
 import { deliveryId, newMessage } from "../queue/fields.ts";
-import { newEvent } from "../topics/fields.ts";
+import { uniqueEvent } from "../topics/fields.ts";
 
 // The formats of stores that commands, queries and rows share.
 
@@ -46,7 +46,7 @@ const integer = converted(struct({ isNegative: flag, size: varint }), {
 /** A message, an event or a job, without the name of its target. */
 export const effect = union([
   variant({ type: "queue", code: 0, fields: { message: newMessage } }),
-  variant({ type: "topic", code: 1, fields: { event: newEvent } }),
+  variant({ type: "topic", code: 1, fields: { event: uniqueEvent } }),
   variant({
     type: "jobs",
     code: 2,

@@ -1,27 +1,36 @@
 import { crc32c } from "../kernel/crc32c.ts";
+import { capability } from "../kernel/feature-level.ts";
+import type { Hash } from "../kernel/hash.ts";
 import { limits } from "../kernel/limits.ts";
-import { flag, list, name, optional, positive, struct, varint } from "../machine/fields.ts";
+import { flag, list, name, optional, positive, struct, type Values, varint } from "../machine/fields.ts";
 import { commandsOf } from "../machine/commands.ts";
 import { variant } from "../machine/variants.ts";
 import { limitReached } from "../machine/types.ts";
-import { capacity, eventBody, inboxFields, keyFilters, newEvents, retention, topicSettings } from "./fields.ts";
+import { deliver, keyedMessages, plainMessage } from "./delivery.ts";
+import {
+  capacity,
+  dedupeWindow,
+  eventBody,
+  eventKey,
+  inboxFields,
+  keyFilters,
+  type NewEvent,
+  newEvents,
+  retention,
+  topicSettings,
+  uniqueEvent,
+} from "./fields.ts";
 import * as inboxes from "./inboxes.ts";
-import { appendEvents } from "./publish.ts";
+import { appendEvents, appendUniqueEvents } from "./publish.ts";
 import { configureTopic as configure } from "./retention.ts";
 import * as subscriptions from "./subscriptions.ts";
-import { boundsInForce, countAdmitted } from "../queue/bounds.ts";
-import { changeQueue } from "../queue/command.ts";
-import { checkCapacity, sendOne } from "../queue/publish.ts";
-import type { QueueState } from "../queue/state.ts";
+import { published } from "../queue/results.ts";
 import { counted, done } from "../tenant/results.ts";
-import type { Shard, TenantContext } from "../tenant/tenant.ts";
-import type { TopicTable } from "./table.ts";
-import { noteWallTime } from "../queue/wall-clock.ts";
+import type { TenantContext } from "../tenant/tenant.ts";
+import type { TopicHost } from "./table.ts";
 import { introduced } from "../migrate/introduced.ts";
 
 // The commands of topics, and their results. `subscriptions.ts` explains the protocol of subscriptions.
-
-export type TopicHost = Shard<{ readonly topics: TopicTable; readonly queues: QueueState }>;
 
 const command = commandsOf<TenantContext<TopicHost>>();
 
@@ -35,7 +44,10 @@ export const topicConfigured = variant({
 const since = introduced.topics;
 const DONE = { type: "done" } as const;
 const subscriptionKey = { topic: name, queue: name };
-const PLAIN_MESSAGE = { delayMs: 0, priority: 0, expiresMs: 0, dedupeId: undefined, groupKey: undefined };
+
+function hashEvent(hash: Hash, { key, body }: NewEvent): Hash {
+  return hash.text(key).integer(crc32c(body, 0, body.length) >>> 0);
+}
 
 /** The result's `count` is the position of the first event. The others have consecutive positions. */
 export const publishEvents = command({
@@ -46,13 +58,35 @@ export const publishEvents = command({
   fields: { topic: name, wallMs: varint, events: newEvents },
   result: counted,
   // Omit `wallMs` from the fingerprint, because it differs in a retry.
-  fingerprint: (hash, { topic, events }) =>
-    events.reduce((sum, { key, body }) => sum.text(key).integer(crc32c(body, 0, body.length) >>> 0), hash.text(topic)),
+  fingerprint: (hash, { topic, events }) => events.reduce(hashEvent, hash.text(topic)),
   execute(state, { topic, wallMs, events }) {
     const first = appendEvents(state.tables.topics, topic, events, wallMs);
     return typeof first === "number" ? { type: "counted", count: first } : limitReached(first);
   },
 });
+
+/** A publish in which an event has a dedupe id. In the result, each `message` is an event's position. */
+export const publishUniqueEvents = command({
+  type: "publishUniqueEvents",
+  code: 53,
+  since: capability.eventIdentity,
+  keyed: true,
+  fields: { topic: name, wallMs: varint, events: list(uniqueEvent, 1, limits.maxPublishMessages) },
+  result: published,
+  fingerprint: (hash, { topic, events }) =>
+    events.reduce((sum, event) => hashEvent(sum, event).value(event.dedupeId), hash.text(topic)),
+  execute(state, { topic, wallMs, events }) {
+    const messages = appendUniqueEvents(state.tables.topics, topic, events, wallMs);
+    return typeof messages === "string" ? limitReached(messages) : { type: "published", messages };
+  },
+});
+
+const settingFields = { topic: name, retentionMs: optional(retention), maxBytes: optional(capacity) };
+
+function executeConfigure(state: TopicHost, request: Values<typeof settingFields>) {
+  const settings = configure(state.tables.topics, request.topic, request);
+  return typeof settings === "string" ? limitReached(settings) : { type: "topicConfigured" as const, settings };
+}
 
 /** It may use reserved capacity, because shortening the retention frees space on a full disk. */
 export const configureTopic = command({
@@ -61,13 +95,35 @@ export const configureTopic = command({
   since,
   keyed: true,
   reserved: true,
-  fields: { topic: name, retentionMs: optional(retention), maxBytes: optional(capacity) },
+  fields: settingFields,
   result: topicConfigured,
-  execute(state, request) {
-    const settings = configure(state.tables.topics, request.topic, request);
-    return typeof settings === "string" ? limitReached(settings) : { type: "topicConfigured", settings };
-  },
+  execute: executeConfigure,
 });
+
+/** Like {@link configureTopic}, and also sets the dedupe window. */
+export const configureTopicWindow = command({
+  type: "configureTopicWindow",
+  code: 54,
+  since: capability.eventIdentity,
+  keyed: true,
+  reserved: true,
+  fields: { ...settingFields, dedupeWindowMs: dedupeWindow },
+  result: topicConfigured,
+  execute: executeConfigure,
+});
+
+const subscribeFields = { ...subscriptionKey, inbox: positive, version: positive, keys: optional(keyFilters) };
+type SubscribeRequest = Values<typeof subscribeFields>;
+
+/** Omits `inbox` and `version`, because a retry has another version. */
+function hashSubscribe(hash: Hash, { topic, queue, keys }: SubscribeRequest): Hash {
+  return hash.text(topic).text(queue).value(keys);
+}
+
+function executeSubscribe(state: TopicHost, request: SubscribeRequest, groupByKey: boolean) {
+  const limit = subscriptions.subscribe(state.tables.topics, request, request, request.keys, groupByKey);
+  return limit === undefined ? DONE : limitReached(limit);
+}
 
 /**
  * Subscribes a queue to a topic. It follows {@link openInbox} in the queue's shard, and carries the id and `version`
@@ -78,14 +134,22 @@ export const subscribeQueue = command({
   code: 45,
   since,
   keyed: true,
-  fields: { ...subscriptionKey, inbox: positive, version: positive, keys: optional(keyFilters) },
+  fields: subscribeFields,
   result: done,
-  // Omit `inbox` and `version` from the fingerprint, because a retry has another version.
-  fingerprint: (hash, { topic, queue, keys }) => hash.text(topic).text(queue).value(keys),
-  execute(state, request) {
-    const limit = subscriptions.subscribe(state.tables.topics, request, request, request.keys);
-    return limit === undefined ? DONE : limitReached(limit);
-  },
+  fingerprint: hashSubscribe,
+  execute: (state, request) => executeSubscribe(state, request, false),
+});
+
+/** Like {@link subscribeQueue}, with `groupByKey`. */
+export const subscribeQueueByKey = command({
+  type: "subscribeQueueByKey",
+  code: 55,
+  since: capability.eventIdentity,
+  keyed: true,
+  fields: subscribeFields,
+  result: done,
+  fingerprint: hashSubscribe,
+  execute: (state, request) => executeSubscribe(state, request, true),
 });
 
 /** The result's `count` is 1 if the queue was subscribed. */
@@ -150,44 +214,34 @@ export const openInbox = command({
   },
 });
 
-/**
- * Publishes a topic's events to a subscribed queue, in order. It skips those that the queue already has (up to the
- * inbox's `mark`), and stops at the queue's size limits (rules E4, U9).
- */
+const deliveryFields = { ...subscriptionKey, inbox: positive, wallMs: varint };
+
+/** The delivery of the base level, whose messages have only the events' data. */
 export const deliverEvents = command({
   type: "deliverEvents",
   code: 50,
   since,
   keyed: false,
   fields: {
-    ...subscriptionKey,
-    inbox: positive,
-    wallMs: varint,
+    ...deliveryFields,
     events: list(struct({ position: positive, body: eventBody }), 1, limits.maxPublishMessages),
   },
   result: inbox,
-  execute(state, request) {
-    const known = inboxes.findInbox(state.tables.topics, request);
-    if (known.id !== request.inbox) return { type: "inbox", ...inboxes.MISSING_INBOX };
-    const fresh = request.events.filter(({ position }) => position > known.mark);
-    if (known.state !== "open" || fresh.length === 0) return { type: "inbox", ...known };
-    const { queues } = state.tables;
-    return changeQueue(queues, request.queue, (queue) => {
-      const bounds = boundsInForce(queue.settings, queues.defaultBounds);
-      const admitted = fresh.slice(
-        0,
-        countAdmitted(bounds, { messages: queue.messageCount, bytes: queue.bytes }, fresh),
-      );
-      const messages = admitted.map(({ body }) => ({ ...PLAIN_MESSAGE, body }));
-      const refusal = checkCapacity(queues, messages, queue);
-      if (refusal !== undefined) return refusal;
-      noteWallTime(queues, request.wallMs);
-      for (const message of messages) sendOne(queues, queue, message, messages.length, request.wallMs);
-      const updated = { ...known, mark: admitted.at(-1)?.position ?? known.mark };
-      inboxes.setMark(state.tables.topics, request, updated);
-      return { type: "inbox" as const, ...updated };
-    });
+  execute: (state, request) => deliver(state, request, plainMessage),
+});
+
+export const deliverKeyedEvents = command({
+  type: "deliverKeyedEvents",
+  code: 56,
+  since: capability.eventIdentity,
+  keyed: false,
+  fields: {
+    ...deliveryFields,
+    groupByKey: flag,
+    events: list(struct({ position: positive, key: eventKey, body: eventBody }), 1, limits.maxPublishMessages),
   },
+  result: inbox,
+  execute: (state, request) => deliver(state, request, keyedMessages(request)),
 });
 
 export const removeInbox = command({
@@ -214,4 +268,8 @@ export const topicCommands = [
   openInbox,
   deliverEvents,
   removeInbox,
+  publishUniqueEvents,
+  configureTopicWindow,
+  subscribeQueueByKey,
+  deliverKeyedEvents,
 ];

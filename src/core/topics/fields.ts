@@ -3,6 +3,7 @@ import {
   between,
   blob,
   checked,
+  extended,
   flag,
   list,
   oneOf,
@@ -10,9 +11,11 @@ import {
   string,
   struct,
   text,
+  upTo,
   type ValueOf,
   varint,
 } from "../machine/fields.ts";
+import { dedupeId } from "../queue/fields.ts";
 
 // The formats of topics that commands, queries and rows share.
 
@@ -21,9 +24,13 @@ export const NEVER = Number.MAX_SAFE_INTEGER;
 
 export const eventBody = checked(blob, (body) => body.length <= limits.maxEventBytes, "an event is too large");
 /** An event without a key has the empty string as its key. */
-export const newEvent = struct({ key: text(0, limits.maxEventKeyBytes), body: eventBody });
+export const eventKey = text(0, limits.maxEventKeyBytes);
+const newEvent = struct({ key: eventKey, body: eventBody });
 export const newEvents = list(newEvent, 1, limits.maxPublishMessages);
 export type NewEvent = ValueOf<typeof newEvent>;
+/** An event that may have a dedupe id. */
+export const uniqueEvent = struct({ key: eventKey, body: eventBody, dedupeId });
+export type UniqueEvent = ValueOf<typeof uniqueEvent>;
 
 /** Each filter is a key, or a prefix followed by `*`. */
 export const keyFilters = list(text(1, limits.maxEventKeyBytes + 1), 1, limits.maxKeyFilters);
@@ -34,10 +41,16 @@ export function matchesKey(filters: readonly string[], key: string): boolean {
 
 export const retention = between(limits.minTopicRetentionMs, limits.maxTopicRetentionMs);
 export const capacity = between(limits.minTopicBytes, limits.maxTopicBytes);
-export const topicSettings = struct({ retentionMs: retention, maxBytes: capacity });
-export type TopicSettings = ValueOf<typeof topicSettings>;
+export const dedupeWindow = upTo(limits.maxDedupeWindowMs);
 /** Replicas use these defaults while applying the log, so changing them needs a feature level (rule R7). */
-export const DEFAULT_TOPIC_SETTINGS: TopicSettings = { retentionMs: 300_000, maxBytes: 64 * 1024 * 1024 };
+export const DEFAULT_TOPIC_SETTINGS = { retentionMs: 300_000, maxBytes: 64 * 1024 * 1024, dedupeWindowMs: 300_000 };
+export const topicSettings = extended(
+  struct({ retentionMs: retention, maxBytes: capacity }),
+  "dedupeWindowMs",
+  dedupeWindow,
+  DEFAULT_TOPIC_SETTINGS.dedupeWindowMs,
+);
+export type TopicSettings = ValueOf<typeof topicSettings>;
 
 export const readRequest = {
   topic: string,
@@ -79,13 +92,14 @@ export const topicView = struct({
 });
 export type TopicView = ValueOf<typeof topicView>;
 
-export const subscriptionView = struct({
+const subscriptionFigures = struct({
   queue: string,
   keys: list(string),
   /** The queue has unsubscribed, but still gets the events that were published before it did so. */
   isEnding: flag,
   backlog,
 });
+export const subscriptionView = extended(subscriptionFigures, "groupByKey", flag, false);
 export type SubscriptionView = ValueOf<typeof subscriptionView>;
 
 /**

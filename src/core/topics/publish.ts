@@ -1,5 +1,6 @@
 import { ByteWriter } from "../kernel/bytes.ts";
-import { DEFAULT_TOPIC_SETTINGS, type NewEvent, newEvents } from "./fields.ts";
+import type { PublishedMessage } from "../queue/results.ts";
+import { DEFAULT_TOPIC_SETTINGS, type NewEvent, newEvents, type UniqueEvent } from "./fields.ts";
 import { backlogAfter, batchAfter, lowestCursor, openTopic, saveTopic, settingsOf } from "./retention.ts";
 import type { TopicHead, TopicLimit, TopicTable } from "./table.ts";
 
@@ -41,6 +42,40 @@ export function appendEvents(
   saveTopic(table, topic, { ...head, last, keepUntilMs, published });
   table.touched.add(topic);
   return last - events.length + 1;
+}
+
+/**
+ * Like {@link appendEvents}, but skips each event whose dedupe id the topic has seen within its window. Duplicates need
+ * no room, so the retry of a publish is not refused.
+ *
+ * @returns for each event its position, or that of the event which it repeats
+ */
+export function appendUniqueEvents(
+  table: TopicTable,
+  topic: string,
+  events: readonly UniqueEvent[],
+  wallMs: number,
+): PublishedMessage[] | TopicLimit | "topicMaxBytes" {
+  const { limits, nowMs } = table.deps;
+  const { ids } = table.tables;
+  const { dedupeWindowMs } = settingsOf(table.find(topic));
+  const fresh: UniqueEvent[] = [];
+  /** The index in `fresh` of the event that brings each new id. */
+  const newIds = new Map<string, number>();
+  const places = events.map((event) => {
+    const id = event.dedupeId === undefined ? undefined : `${topic.length}:${topic}${event.dedupeId}`;
+    const row = id === undefined ? undefined : ids.get(0, id);
+    if (row !== undefined && row.score > nowMs) return { position: row.head, index: 0, duplicate: true };
+    const earlier = id === undefined ? undefined : newIds.get(id);
+    if (earlier !== undefined) return { index: earlier, duplicate: true };
+    if (id !== undefined && dedupeWindowMs > 0) newIds.set(id, fresh.length);
+    return { index: fresh.push(event) - 1, duplicate: false };
+  });
+  if (ids.size + newIds.size > limits.maxDedupeIds) return "maxDedupeIds";
+  const first = fresh.length === 0 ? 0 : appendEvents(table, topic, fresh, wallMs);
+  if (typeof first !== "number") return first;
+  for (const [id, index] of newIds) ids.set(0, id, "all", nowMs + dedupeWindowMs, first + index);
+  return places.map(({ position, index, duplicate }) => ({ message: position ?? first + index, duplicate }));
 }
 
 /**

@@ -1,8 +1,6 @@
 import { type Backlog, DEFAULT_TOPIC_SETTINGS, NEVER, type TopicSettings } from "./fields.ts";
-import { type Batch, keptBytes, type TopicHead, type TopicTable } from "./table.ts";
+import { type Batch, keptBytes, sweepTimeMs, type TopicHead, type TopicTable } from "./table.ts";
 
-/** Due times are rounded up to this, so that the events of one second expire in one log entry. */
-const DUE_STEP_MS = 1_000;
 const NOTHING = { events: 0, bytes: 0 };
 
 export function settingsOf(head: TopicHead | undefined): TopicSettings {
@@ -77,7 +75,7 @@ export function saveTopic(
     table.sizes?.delete(topic);
   } else {
     const dueMs = oldest === undefined ? vanishesAtMs : dropTimeMs(head, oldest, cursor);
-    const score = dueMs <= nowMs ? nowMs : Math.min(NEVER, Math.ceil(dueMs / DUE_STEP_MS) * DUE_STEP_MS);
+    const score = dueMs <= nowMs ? nowMs : sweepTimeMs(dueMs);
     topics.put({ scope: 0, id: topic, list: isSubscribed ? "subscribed" : "plain", score, head });
     table.sizes?.set(topic, keptBytes(head));
   }
@@ -92,10 +90,11 @@ function dropTimeMs(head: TopicHead, oldest: Batch, cursor: number): number {
   return isTooLarge ? 0 : oldest.head.leaseTimeMs + retentionMs;
 }
 
-/** Applies the retention of the topics that are due, up to one log entry's work budget. */
+/** Applies the retention of the topics that are due and expires dedupe ids, up to one log entry's work budget. */
 export function expireTopics(table: TopicTable): void {
-  const { topics } = table.tables;
+  const { topics, ids } = table.tables;
   let budget = table.deps.limits.maxTopicStep;
+  ids.deleteFirst({ scope: 0, list: "all", maxScore: table.deps.nowMs }, budget);
   for (const list of ["subscribed", "plain"] as const) {
     while (budget > 0) {
       const due = topics.first({ scope: 0, list, maxScore: table.deps.nowMs });
@@ -112,13 +111,18 @@ export function expireTopics(table: TopicTable): void {
 export function configureTopic(
   table: TopicTable,
   topic: string,
-  changes: { readonly [Name in keyof TopicSettings]: number | undefined },
+  changes: { readonly [Name in keyof TopicSettings]?: number | undefined },
 ): TopicSettings | "maxTopics" {
   const head = openTopic(table, topic);
   if (head === undefined) return "maxTopics";
   const current = settingsOf(head);
-  const { retentionMs = current.retentionMs, maxBytes = current.maxBytes } = changes;
-  const isDefault = retentionMs === DEFAULT_TOPIC_SETTINGS.retentionMs && maxBytes === DEFAULT_TOPIC_SETTINGS.maxBytes;
-  saveTopic(table, topic, { ...head, settings: isDefault ? undefined : { retentionMs, maxBytes } });
-  return { retentionMs, maxBytes };
+  const settings = {
+    retentionMs: changes.retentionMs ?? current.retentionMs,
+    maxBytes: changes.maxBytes ?? current.maxBytes,
+    dedupeWindowMs: changes.dedupeWindowMs ?? current.dedupeWindowMs,
+  };
+  const names = Object.keys(settings) as (keyof TopicSettings)[];
+  const isDefault = names.every((name) => settings[name] === DEFAULT_TOPIC_SETTINGS[name]);
+  saveTopic(table, topic, { ...head, settings: isDefault ? undefined : settings });
+  return settings;
 }

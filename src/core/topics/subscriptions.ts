@@ -45,12 +45,14 @@ export function isFinished({ periods }: Subscription): boolean {
  * Starts a subscription, or changes its filter for the events that are published from now on.
  *
  * @param keys if undefined, the call only binds an existing subscription to another inbox
+ * @param isGrouped the subscription's `groupByKey`, which also applies to its backlog
  */
 export function subscribe(
   table: TopicTable,
   { topic, queue }: SubscriptionKey,
   given: Binding,
   keys: readonly string[] | undefined,
+  isGrouped: boolean,
 ): TopicLimit | undefined {
   const { subscriptions } = table.tables;
   const { maxSubscriptionsPerTopic, maxShardSubscriptions, maxFilterChanges } = table.deps.limits;
@@ -70,7 +72,8 @@ export function subscribe(
   }
   const { inbox, version } = bindingOf(known, given);
   const cursor = known === undefined || isFinished(known) ? head.last : known.cursor;
-  saveSubscription(table, head, { queue, inbox, version, periods, cursor });
+  const groupByKey = keys === undefined ? known?.groupByKey === true : isGrouped;
+  saveSubscription(table, head, { queue, inbox, version, periods, cursor, groupByKey });
   changed(table, topic, head);
   return undefined;
 }
@@ -158,10 +161,11 @@ function endedAt(periods: readonly Period[], position: number): Period[] {
  * `NEVER`, so that the topic retains no event for it.
  */
 function saveSubscription(table: TopicTable, { serial }: TopicHead, subscription: Subscription): void {
-  const { queue, inbox, version, cursor } = subscription;
+  const { queue, inbox, version, cursor, groupByKey } = subscription;
   const periods = subscription.periods.filter(({ after, through }) => through > Math.max(cursor, after));
   const score = Math.max(cursor, periods[0]?.after ?? NEVER);
-  table.tables.subscriptions.put({ scope: serial, id: queue, list: "all", score, head: { inbox, version, periods } });
+  const head = { inbox, version, periods, groupByKey };
+  table.tables.subscriptions.put({ scope: serial, id: queue, list: "all", score, head });
 }
 
 function changed(table: TopicTable, topic: string, head: TopicHead): void {

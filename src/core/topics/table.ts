@@ -19,12 +19,15 @@
 import type { Row } from "../rows/rows.ts";
 import { RowStore, type StoreDependencies } from "../rows/row-store.ts";
 import { ChurnMap } from "../kernel/churn.ts";
+import { capability } from "../kernel/feature-level.ts";
 import type { limits } from "../kernel/limits.ts";
 import type { BlockReader, Frozen } from "../kernel/snapshot-blocks.ts";
 import type { SnapshotPiece } from "../kernel/snapshot-pages.ts";
 import type { Steps } from "../kernel/steps.ts";
 import { numberAt } from "../machine/clock-numbers.ts";
-import { flag, list, optional, string, struct, type ValueOf, varint } from "../machine/fields.ts";
+import { extended, flag, list, optional, string, struct, type ValueOf, varint } from "../machine/fields.ts";
+import type { QueueState } from "../queue/state.ts";
+import type { Shard } from "../tenant/tenant.ts";
 import { keyFilters, NEVER, topicSettings } from "./fields.ts";
 
 export type TopicLimit =
@@ -34,7 +37,8 @@ export type TopicLimit =
   | "maxSubscriptionsPerTopic"
   | "maxSubscriptionsPerQueue"
   | "maxShardSubscriptions"
-  | "maxFilterChanges";
+  | "maxFilterChanges"
+  | "maxDedupeIds";
 
 export interface TopicTableDependencies extends StoreDependencies {
   readonly limits: StoreDependencies["limits"] &
@@ -42,6 +46,8 @@ export interface TopicTableDependencies extends StoreDependencies {
   /** The lease time of the entry that is being applied. */
   readonly nowMs: number;
 }
+
+export type TopicHost = Shard<{ readonly topics: TopicTable; readonly queues: QueueState }>;
 
 /** Totals since the topic was created. */
 const totals = struct({ events: varint, bytes: varint });
@@ -77,7 +83,12 @@ export type Batch = Row<ValueOf<typeof batchHead>>;
  */
 const period = struct({ after: varint, through: varint, keys: keyFilters });
 export type Period = ValueOf<typeof period>;
-const subscriptionHead = struct({ inbox: varint, version: varint, periods: list(period) });
+const subscriptionHead = extended(
+  struct({ inbox: varint, version: varint, periods: list(period) }),
+  "groupByKey",
+  flag,
+  false,
+);
 export type SubscriptionHead = ValueOf<typeof subscriptionHead>;
 
 const inboxHead = struct({ queue: string, topic: string, id: varint, version: varint, mark: varint });
@@ -90,6 +101,13 @@ const counters = struct({
   isInterrupted: flag,
   generation: varint,
 });
+
+/** Due times are rounded up to this, so that the events and dedupe ids of one second expire in one log entry. */
+const DUE_STEP_MS = 1_000;
+
+export function sweepTimeMs(dueMs: number): number {
+  return Math.min(NEVER, Math.ceil(dueMs / DUE_STEP_MS) * DUE_STEP_MS);
+}
 
 /** The order of these tables is part of the snapshot's format. */
 function declareTables(store: RowStore) {
@@ -114,6 +132,11 @@ function declareTables(store: RowStore) {
      * in other shards.
      */
     inboxes: store.table(inboxHead, ["open", "closed"]),
+    /**
+     * The dedupe ids of all topics, with the position of their events. The score is the end of the id's window. An id
+     * can outlast its event and its topic.
+     */
+    ids: store.table(varint, ["all"], capability.eventIdentity),
   };
 }
 
@@ -152,10 +175,11 @@ export class TopicTable {
 
   /** The lease time at which `expireTopics` has work. */
   get nextDueMs(): number | undefined {
-    const { topics } = this.tables;
-    if (topics.size === 0) return undefined;
+    const { topics, ids } = this.tables;
+    if (topics.size === 0 && ids.size === 0) return undefined;
     const plainMs = topics.firstScore({ scope: 0, list: "plain" }) ?? NEVER;
-    const dueMs = Math.min(plainMs, topics.firstScore({ scope: 0, list: "subscribed" }) ?? NEVER);
+    const idsMs = ids.size === 0 ? NEVER : sweepTimeMs(ids.firstScore({ scope: 0 }) ?? NEVER);
+    const dueMs = Math.min(plainMs, idsMs, topics.firstScore({ scope: 0, list: "subscribed" }) ?? NEVER);
     return dueMs === NEVER ? undefined : dueMs;
   }
 

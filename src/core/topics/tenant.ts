@@ -5,12 +5,12 @@ import { variant, type VariantValue } from "../machine/variants.ts";
 import { generationOf } from "../raft/group-generation.ts";
 import type { Tenant } from "../tenant/tenant.ts";
 import { changes, type Transitions } from "../tenant/transitions.ts";
-import { inbox, topicCommands, topicConfigured, type TopicHost } from "./commands.ts";
+import { inbox, topicCommands, topicConfigured } from "./commands.ts";
 import { eventPage, readRequest, subscriptionView, topicView } from "./fields.ts";
 import { closeInboxes } from "./inboxes.ts";
 import { readEvents } from "./read.ts";
 import { expireTopics } from "./retention.ts";
-import { TopicTable, type TopicTableDependencies } from "./table.ts";
+import { type TopicHost, TopicTable, type TopicTableDependencies } from "./table.ts";
 import { listTopics, viewSubscriptions, viewTopic } from "./views.ts";
 import { introduced } from "../migrate/introduced.ts";
 
@@ -64,7 +64,9 @@ export const topicTenant = {
   answer,
 
   shapeOf: (command: VariantValue<(typeof topicCommands)[number]>): number | undefined =>
-    command.type === "publishEvents" ? (hashText(command.topic) + command.events.length) & 0x7fff_ffff : undefined,
+    command.type === "publishEvents" || command.type === "publishUniqueEvents"
+      ? (hashText(command.topic) + command.events.length) & 0x7fff_ffff
+      : undefined,
   noteResult(notes: Transitions, result: VariantValue<typeof inbox | typeof topicConfigured>): void {
     if (result.type === "inbox") notes.note(changes.result, result.version, result.mark);
     else notes.note(changes.result, result.settings.retentionMs, result.settings.maxBytes);

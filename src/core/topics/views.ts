@@ -32,9 +32,10 @@ export function viewSubscriptions(table: TopicTable, topic: string): Subscriptio
   if (head === undefined) return [];
   return subscriptionsOf(table, head)
     .filter((subscription) => !isFinished(subscription))
-    .map(({ queue, periods, cursor }) => ({
+    .map(({ queue, periods, cursor, groupByKey }) => ({
       queue,
       keys: periods.at(-1)?.keys ?? [],
+      groupByKey,
       isEnding: periods.at(-1)?.through !== NEVER,
       backlog: backlogAfter(table, head, cursor),
     }))

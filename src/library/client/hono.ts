@@ -20,6 +20,7 @@ export { idempotent, type IdempotentOptions } from "./hono/idempotent.ts";
 export { pushed } from "./hono/pushed.ts";
 export { rateLimit, type RateLimitMiddlewareOptions } from "./hono/rate-limit.ts";
 export { sessionStore, type SessionStoreOptions } from "./hono/session-store.ts";
+export { streamTopic, type StreamTopicOptions } from "./hono/stream-topic.ts";
 
 /** After an aborted wait, the request is kept alive this long, to release a lock that was granted as it aborted. */
 const WITHDRAW_MS = 1_000;

@@ -53,7 +53,7 @@ export type {
   JobState,
 } from "./job-queue/types.ts";
 export type { BatchJob, FlowChild, FlowJob, JobOptions, JobSchedulerOptions } from "./job-queue/job-options.ts";
-export type { BatchEvent, Topic, TopicSettings, TopicStats } from "./topic.ts";
+export type { BatchEvent, PublishedEvent, SubscribeOptions, Topic, TopicSettings, TopicStats } from "./topic.ts";
 export type { Gap, Listener, ListenOptions, TopicEvent } from "./topic/listener.ts";
 export type { Store, StoreEntry, StoreListOptions, StoreStats } from "./store.ts";
 export type { StoreChange, StoreListener, StoreListenOptions } from "./store/listener.ts";

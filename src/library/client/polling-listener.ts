@@ -4,6 +4,7 @@ import type { Caller } from "./caller.ts";
 import { sleep } from "./clock.ts";
 import { MufakatError } from "./errors.ts";
 import { readClosingOptions } from "./options.ts";
+import { isPermanent } from "./retries.ts";
 import { failureWarning, warn } from "./warnings.ts";
 
 /** The pause after a read has failed with all its retries. */
@@ -46,15 +47,29 @@ export class PollingListener {
     return closed;
   }
 
-  /** Retries through any outage. @returns undefined once the listener is closed */
-  protected async persist<Result>(read: (signal: AbortSignal) => Promise<Result>): Promise<Result | undefined> {
+  /**
+   * Retries through any outage.
+   *
+   * @returns undefined once the listener is closed
+   * @throws {MufakatError} if the read is refused for good, such as after its token was revoked
+   */
+  protected persist<Result>(read: (signal: AbortSignal) => Promise<Result>): Promise<Result | undefined> {
+    const reading = this.retry(read);
+    // A listener reads ahead, and awaits the result only after its handlers have ended.
+    reading.catch(() => {});
+    return reading;
+  }
+
+  private async retry<Result>(read: (signal: AbortSignal) => Promise<Result>): Promise<Result | undefined> {
     const { signal } = this.stop;
     while (!signal.aborted) {
       try {
         return await read(signal);
       } catch (error) {
         if (signal.aborted || (error instanceof MufakatError && error.code === "closed")) break;
-        void this.reportOutage(error);
+        const isFinal = error instanceof MufakatError && isPermanent(error);
+        if (!isFinal || this.onOutage !== undefined) void this.reportOutage(error);
+        if (isFinal) throw error;
         await sleep(this.caller.clock, PAUSE_MS, signal).catch(() => {});
       }
     }

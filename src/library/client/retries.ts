@@ -83,3 +83,11 @@ export class Retries {
       : Object.assign(new MufakatError(error.code, error.message, error), { outcome });
   }
 }
+
+/**
+ * Whether the error ends a worker or a listener, as a revoked token does. Some errors are not marked retryable, but can
+ * be temporary: a full shard, or a proxy's reply.
+ */
+export function isPermanent({ retryable, code }: MufakatError): boolean {
+  return !retryable && !/^(limit|bad_reply|wrong_cluster)$/.test(code);
+}

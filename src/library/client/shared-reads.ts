@@ -1,13 +1,25 @@
 import { onAbort } from "./abort.ts";
 import { limits } from "./api/limits.ts";
 import type { Caller } from "./caller.ts";
-import { abortError } from "./errors.ts";
+import { abortError, type MufakatError } from "./errors.ts";
 import type { Input, Output } from "./operations.ts";
 
 interface SharedRead<Page> {
   readonly page: Promise<Page>;
   readonly withdrawal: AbortController;
   listeners: number;
+}
+
+/** A listener's read fails at this many refusals at a limit. Fewer can be a burst of other requests. */
+const MAX_REFUSALS = 3;
+
+/**
+ * The call options of a listener's read. Its usual retries would hide a node that has no room for more listeners: each
+ * asks only for the rest of the wait, and the last succeeds because it does not wait.
+ */
+export function waitingRead(signal: AbortSignal): { signal: AbortSignal; isFinal: (error: MufakatError) => boolean } {
+  let refusals = 0;
+  return { signal, isFinal: ({ code }) => code === "limit" && ++refusals >= MAX_REFUSALS };
 }
 
 /**
@@ -42,7 +54,7 @@ export class SharedReads<Name extends "topics.read" | "stores.changes"> {
   private start(id: string, given: Input<Name>): SharedRead<Output<Name>> {
     const withdrawal = new AbortController();
     const input = { ...given, wait: limits.maxListenStepMs / 1000 };
-    const page = this.caller.call(this.operation, input, { signal: withdrawal.signal });
+    const page = this.caller.call(this.operation, input, waitingRead(withdrawal.signal));
     const read = { page: page.finally(() => this.forget(id, withdrawal)), withdrawal, listeners: 0 };
     this.reads.set(id, read);
     return read;

@@ -1,13 +1,14 @@
 import { limits } from "./api/limits.ts";
 import type { Caller, RequestOptions } from "./caller.ts";
-import { MufakatError } from "./errors.ts";
+import type { MufakatError } from "./errors.ts";
 import type { Input, Output } from "./operations.ts";
 import { type OptionReaders, readOptions, requestOptions, refuseOptions } from "./options.ts";
 import { type Fields, fieldsOf, nameOrGiven } from "./queue.ts";
-import { eventInput, seconds, split } from "./queue/messages.ts";
+import { eventInput, type EventOptions, eventOptions, seconds, split } from "./queue/messages.ts";
 import { type Destination, Publisher } from "./queue/publisher.ts";
 import { SharedReads } from "./shared-reads.ts";
 import { type EventHandler, listen, type Listener, type ListenOptions } from "./topic/listener.ts";
+import { readKeys, readPosition } from "./topic/options.ts";
 import {
   keepAsGiven,
   readForHandle,
@@ -19,13 +20,24 @@ import {
   readSwitch,
   readText,
   refuseGenerator,
-  wrongValue,
 } from "./values.ts";
 
-export interface BatchEvent<Data> {
+export interface BatchEvent<Data> extends EventOptions {
   readonly data: Data;
-  /** What the filters of listeners and subscriptions match. It must not contain `*` or a comma. */
-  readonly key?: string | undefined;
+}
+
+export interface PublishedEvent {
+  readonly position: number;
+  /** The topic already knew the `dedupeId`, and `position` is the original event's. */
+  readonly duplicate: boolean;
+}
+
+export interface SubscribeOptions extends RequestOptions, Pick<ListenOptions, "keys"> {
+  /**
+   * Makes each event's key the group of its message, so that the events of one key are handled one at a time, in order.
+   * An event without a key has the topic's name as its group.
+   */
+  readonly groupByKey?: boolean | undefined;
 }
 
 export interface TopicSettings {
@@ -33,6 +45,8 @@ export interface TopicSettings {
   readonly retentionMs: number;
   /** How many bytes of events it keeps. Defaults to 64 MiB. */
   readonly maxBytes: number;
+  /** How long it remembers a dedupe id. Defaults to five minutes. */
+  readonly dedupeWindowMs: number;
 }
 
 type StatsReply = Output<"topics.stats">;
@@ -54,7 +68,7 @@ export interface Topic<Data = unknown> {
    * console.log(position);
    * ```
    */
-  publish(data: Data, options?: RequestOptions & Pick<BatchEvent<Data>, "key">): Promise<{ readonly position: number }>;
+  publish(data: Data, options?: RequestOptions & EventOptions): Promise<PublishedEvent>;
 
   /**
    * Publishes events in their order. Up to 1,000 events and 1 MB are published together or not at all.
@@ -64,7 +78,7 @@ export interface Topic<Data = unknown> {
    * await cluster.topic("orders").publishBatch([{ data: { id: 42 }, key: "paid" }, { data: { id: 43 } }]);
    * ```
    */
-  publishBatch(events: readonly BatchEvent<Data>[], options?: RequestOptions): Promise<{ readonly position: number }[]>;
+  publishBatch(events: readonly BatchEvent<Data>[], options?: RequestOptions): Promise<PublishedEvent[]>;
 
   /**
    * Calls the handler for each event, one at a time and in the order that all listeners see. Once this resolves, the
@@ -84,14 +98,14 @@ export interface Topic<Data = unknown> {
   listen(handler: EventHandler<Data>, options?: ListenOptions): Promise<Listener>;
 
   /**
-   * Makes each later event whose key matches enter the queue once, as a message. A repeat only changes the keys.
+   * Makes each later event whose key matches enter the queue once, as a message. A repeat only replaces the options.
    *
    * @example
    * ```ts
    * await cluster.topic("orders").subscribe("billing", { keys: ["paid", "refund.*"] });
    * ```
    */
-  subscribe(queue: string, options?: RequestOptions & Pick<ListenOptions, "keys">): Promise<void>;
+  subscribe(queue: string, options?: SubscribeOptions): Promise<void>;
 
   /**
    * Ends a subscription, and returns whether it existed. The queue still gets the events that were published so far,
@@ -143,26 +157,31 @@ export interface TopicMethods {
 }
 
 type EventInput = Input<"topics.publishBatch">["events"][number];
-type EventDestination = Destination<BatchEvent<unknown>, EventInput, { position: number }>;
+type EventDestination = Destination<BatchEvent<unknown>, EventInput, PublishedEvent>;
 
 /** What the handles of one client share. */
 interface Shared {
   readonly caller: Caller;
-  readonly publisher: Publisher<BatchEvent<unknown>, EventInput, { position: number }>;
+  readonly publisher: Publisher<BatchEvent<unknown>, EventInput, PublishedEvent>;
   readonly reads: SharedReads<"topics.read">;
 }
 
 /** All events of a topic count as one ordering group, so a later event cannot overtake the retry of an earlier one. */
 const ONE_GROUP = [""];
 
-const publishOptions = { ...requestOptions, key: readText };
-const batchEvent = { data: keepAsGiven, key: readText };
-const subscribeOptions = { ...requestOptions, keys: readKeys };
+const publishOptions = { ...requestOptions, ...eventOptions };
+const batchEvent = { data: keepAsGiven, ...eventOptions };
+const subscribeOptions = { ...requestOptions, keys: readKeys, groupByKey: readSwitch };
 const unsubscribeOptions = { ...requestOptions, dropBacklog: readSwitch };
-const settingReaders: OptionReaders<TopicSettings> = { retentionMs: readNumber, maxBytes: readNumber };
+const settingReaders: OptionReaders<TopicSettings> = {
+  retentionMs: readNumber,
+  maxBytes: readNumber,
+  dedupeWindowMs: readNumber,
+};
 const listenOptions: OptionReaders<ListenOptions> = {
-  ...subscribeOptions,
-  after: readAfter,
+  ...requestOptions,
+  keys: readKeys,
+  after: readPosition,
   onGap: readHook,
   onError: readHook,
 };
@@ -186,13 +205,14 @@ function destinationOf(caller: Caller): EventDestination {
     kind: "topic",
     split: (events) =>
       split(
-        events.map((event) => eventInput(caller, event)),
-        ({ key = "" }) => key,
+        events.map((event) => eventInput(caller, event.data, event)),
+        ({ key = "", dedupe_id: id = "" }) => key + id,
       ),
     groupsOf: () => ONE_GROUP,
     async send(topic, events, options) {
-      const { positions } = await caller.call("topics.publishBatch", { topic, events }, options);
-      return positions.map((position) => ({ position }));
+      const { positions, duplicates } = await caller.call("topics.publishBatch", { topic, events }, options);
+      const known = new Set(duplicates);
+      return positions.map((position, at) => ({ position, duplicate: known.has(at) }));
     },
   };
 }
@@ -205,7 +225,8 @@ function topicOf<Data>({ caller, publisher, reads }: Shared, givenName: string):
     name: nameOrGiven(topic, givenName),
     async publish(data, given, next?: unknown) {
       const options = readOptions("topic.publish", given, publishOptions, next);
-      return (await publisher.publish(topic(), [{ data, key: options.key }], options))[0] as { position: number };
+      const { key, dedupeId } = options;
+      return (await publisher.publish(topic(), [{ data, key, dedupeId }], options))[0] as PublishedEvent;
     },
     publishBatch: async (events, options, next?: unknown) =>
       publisher.publish(topic(), readList(events, "events").map(readEvent), checked("publishBatch", options, next)),
@@ -218,7 +239,8 @@ function topicOf<Data>({ caller, publisher, reads }: Shared, givenName: string):
     async subscribe(queue, given, next?: unknown) {
       const options = readOptions("topic.subscribe", given, subscribeOptions, next);
       const input = { topic: topic(), queue: readText(queue, "The queue's name"), keys: options.keys };
-      await caller.call("topics.subscribe", input, options);
+      // A node of 0.7.0 would refuse the field even if it is false.
+      await caller.call("topics.subscribe", { ...input, group_by_key: options.groupByKey || undefined }, options);
     },
     async unsubscribe(queue, given, next?: unknown) {
       const options = readOptions("topic.unsubscribe", given, unsubscribeOptions, next);
@@ -230,11 +252,16 @@ function topicOf<Data>({ caller, publisher, reads }: Shared, givenName: string):
     },
     async configure(given, options) {
       const settings = readOptions("topic.configure", readObject(given, "The settings"), settingReaders);
-      const { retentionMs, maxBytes } = settings as Partial<TopicSettings>;
+      const { retentionMs, maxBytes, dedupeWindowMs } = settings as Partial<TopicSettings>;
       const retention = seconds("retentionMs", retentionMs, limits.minTopicRetentionMs, limits.maxTopicRetentionMs);
-      const input = { topic: topic(), retention, max_bytes: maxBytes };
+      const window = seconds("dedupeWindowMs", dedupeWindowMs, 0, limits.maxDedupeWindowMs);
+      const input = { topic: topic(), retention, max_bytes: maxBytes, dedupe_window: window };
       const reply = await caller.call("topics.configure", input, checked("configure", options));
-      return { retentionMs: reply.retention_ms, maxBytes: reply.max_bytes };
+      return {
+        retentionMs: reply.retention_ms,
+        maxBytes: reply.max_bytes,
+        dedupeWindowMs: reply.dedupe_window_ms ?? 0,
+      };
     },
     async stats(options) {
       const reply = await caller.call("topics.stats", { topic: topic() }, checked("stats", options));
@@ -250,19 +277,4 @@ function topicOf<Data>({ caller, publisher, reads }: Shared, givenName: string):
 function readEvent(event: unknown): BatchEvent<unknown> {
   const name = "An event of publishBatch";
   return readOptions(name, readObject(event, name) as unknown as BatchEvent<unknown>, batchEvent);
-}
-
-/** A single key needs no list. An empty list would match nothing, which is never meant. */
-function readKeys(value: unknown, name: string): string[] {
-  const keys = (typeof value === "string" ? [value] : readList(value, name)).map((key) => readText(key, name));
-  if (keys.length > 0 && !keys.some((key) => key.includes(","))) return keys;
-  throw new MufakatError("bad_request", `${name} must be a list of at least one key, without commas.`);
-}
-
-/** A position often arrives as text, such as a `Last-Event-ID` header. An empty header stands for none. */
-function readAfter(value: unknown, name: string): number | "start" | undefined {
-  if (value === "start" || value === "") return value || undefined;
-  const position = typeof value === "string" && /^\d+$/.test(value) ? Number(value) : value;
-  if (Number.isSafeInteger(position) && (position as number) >= 0) return position as number;
-  throw wrongValue(name, 'the position of an event, or "start"', value);
 }

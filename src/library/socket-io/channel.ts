@@ -202,8 +202,14 @@ export class Channel {
     const topic = this.cluster.topic(this.settings.topic);
     while (!this.isListening && !this.isClosed) {
       try {
-        await topic.listen((_, event) => onEvent(event), options);
+        const { closed } = await topic.listen((_, event) => onEvent(event), options);
         this.isListening = true;
+        // A refusal, such as that of a revoked token, ends the listener. The server goes on serving its own clients.
+        closed.catch((error: unknown) => {
+          this.isListening = false;
+          this.cutOff(error);
+          void this.listen();
+        });
       } catch (error) {
         this.cutOff(error);
         await sleep(systemClock, RETRY_MS, signal).catch(ignore);

@@ -45,7 +45,7 @@ from ._queue import Published
 from ._rate_limit import RateDecision
 from ._store import UNCHANGED, Entry, StoreStats
 from ._store_listener import Change
-from ._topic import NewEvent, TopicSettings, TopicStats
+from ._topic import NewEvent, Position, TopicSettings, TopicStats
 from ._transaction import Committed
 
 __all__ = [
@@ -80,6 +80,7 @@ __all__ = [
     "NewEvent",
     "NewJob",
     "OutOfRangeError",
+    "Position",
     "Published",
     "Queue",
     "RateDecision",

@@ -37,7 +37,7 @@ from ._settings import Settings
 from ._store import UNCHANGED, Entry, StoreStats
 from ._store_access import ANY_VERSION
 from ._store_listener import LiveValues, OnChanges
-from ._topic import Keys, NewEvent, TopicSettings, TopicStats
+from ._topic import Keys, NewEvent, Position, TopicSettings, TopicStats
 from ._transaction import Committed
 from ._values import Duration, Name
 from ._waiting import BLOCKING, run
@@ -374,11 +374,11 @@ class Listener(_Facade[aio.Listener]):
 
 
 class Topic(_Facade[aio.Topic]):
-    def publish(self, data: Any, *, key: Name | None = None) -> int:
+    def publish(self, data: Any, *, key: Name | None = None, dedupe_id: Name | None = None) -> Position:
         """Stores an event once, however often the client has to retry, and returns its position."""
-        return run(self._twin.publish(data, key=key))
+        return run(self._twin.publish(data, key=key, dedupe_id=dedupe_id))
 
-    def publish_batch(self, events: Iterable[NewEvent]) -> list[int]:
+    def publish_batch(self, events: Iterable[NewEvent]) -> list[Position]:
         """Stores all of up to 1,000 events in their order, or none. Each is a dict with the arguments of `publish`."""
         return run(self._twin.publish_batch(events))
 
@@ -391,17 +391,22 @@ class Topic(_Facade[aio.Topic]):
         """
         return Listener(run(self._twin.listen(after=after, keys=keys, on_gap=on_gap)))
 
-    def subscribe(self, queue: str, *, keys: Keys | None = None) -> None:
-        """Makes each later event whose key matches enter the queue once, as a message. A repeat changes the keys."""
-        run(self._twin.subscribe(queue, keys=keys))
+    def subscribe(self, queue: str, *, keys: Keys | None = None, group_by_key: bool = False) -> None:
+        """Makes each later event whose key matches enter the queue once, as a message. A repeat replaces the options.
+
+        With `group_by_key`, the events of one key are handled one at a time, in order.
+        """
+        run(self._twin.subscribe(queue, keys=keys, group_by_key=group_by_key))
 
     def unsubscribe(self, queue: str, *, drop_backlog: bool = False) -> bool:
         """Returns whether the queue was subscribed. It still gets the earlier events, unless an operator drops them."""
         return run(self._twin.unsubscribe(queue, drop_backlog=drop_backlog))
 
-    def configure(self, *, retention: Duration | None = None, max_bytes: int | None = None) -> TopicSettings:
+    def configure(
+        self, *, retention: Duration | None = None, max_bytes: int | None = None, dedupe_window: Duration | None = None
+    ) -> TopicSettings:
         """Changes the given settings, and returns all of them."""
-        return run(self._twin.configure(retention=retention, max_bytes=max_bytes))
+        return run(self._twin.configure(retention=retention, max_bytes=max_bytes, dedupe_window=dedupe_window))
 
     def stats(self) -> TopicStats:
         """Returns what the topic keeps, and how far each subscribed queue is behind."""

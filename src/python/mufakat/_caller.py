@@ -55,6 +55,8 @@ SERVICES = {
     "ledger": "ledger",
 }
 """Splits the lane `calls` by the first word of a route's name, because one service can fail while the others work."""
+MAX_REFUSALS = 3
+"""A listener's read fails at a limit after this many attempts. Fewer refusals can be a burst of other requests."""
 
 
 @dataclass(slots=True)
@@ -231,6 +233,9 @@ class Caller:
                 if error.retryable and error.code != "limit" and not lacks_socket:
                     self.nodes.fail(node)
                 retries.record(error, node, monotonic() - began)
+                # A listener must learn that the node has no room for it. The last retry would succeed, without a wait.
+                if followed is not None and call.wait > 0 and error.code == "limit" and retries.count >= MAX_REFUSALS:
+                    raise
             if lacks_socket and call.wait > 0 and not call.socket_wait:
                 # A poll can share the connection that is kept for renewals.
                 await waiter.wait(call.stop or self.closing, min(call.wait, MIN_POLL))

@@ -78,6 +78,10 @@ class Job:
         self.is_last_attempt: bool = message.get("last_attempt", False)
         """If this delivery fails, the message becomes a dead letter."""
         self.group: str | None = message.get("group")
+        self.topic: str | None = message.get("topic")
+        """The topic, if a subscription has made this message of an event."""
+        self.key: str | None = message.get("key")
+        """The key of that event."""
         self.priority: int = message["priority"]
         self.published_at = datetime.fromtimestamp(message["published_at_ms"] / 1000, UTC)
 

@@ -23,6 +23,14 @@ class _EventData(TypedDict):
 
 class NewEvent(_EventData, total=False):
     key: Name | None
+    dedupe_id: Name | None
+
+
+class Position(int):
+    """The position of a published event."""
+
+    duplicate = False
+    """The topic already knew the `dedupe_id`, and this is the original event's position."""
 
 
 @dataclass(frozen=True)
@@ -30,6 +38,8 @@ class TopicSettings:
     retention: float
     """How long the topic keeps an event for listeners, in seconds."""
     max_bytes: int
+    dedupe_window: float
+    """How long the topic remembers a dedupe id, in seconds."""
 
 
 @dataclass(frozen=True)
@@ -46,6 +56,7 @@ class Backlog:
 class Subscription:
     queue: str
     keys: list[str]
+    group_by_key: bool
     ending: bool
     """The queue has unsubscribed, and still gets its backlog."""
     backlog: Backlog
@@ -67,17 +78,20 @@ class Topic:
         self._client = client
         self._name = text("The topic's name", name)
 
-    async def publish(self, data: Any, *, key: Name | None = None) -> int:
+    async def publish(self, data: Any, *, key: Name | None = None, dedupe_id: Name | None = None) -> Position:
         """Stores an event once, however often the client has to retry, and returns its position."""
-        fields = {"data": self._client.serializer.dump(data), "key": None if key is None else text("key", key)}
-        return int((await self._call(routes.PUBLISH_EVENT, fields))["position"])
+        fields = {"data": self._client.serializer.dump(data), **event_fields(key, dedupe_id)}
+        reply = await self._call(routes.PUBLISH_EVENT, fields)
+        return _to_position(reply["position"], reply.get("duplicate", False))
 
-    async def publish_batch(self, events: Iterable[NewEvent]) -> list[int]:
+    async def publish_batch(self, events: Iterable[NewEvent]) -> list[Position]:
         """Stores all of up to 1,000 events in their order, or none. Each is a dict with the arguments of `publish`."""
         batch = [self._to_fields(event) for event in events]
         if not batch:
             return []
-        return list((await self._call(routes.PUBLISH_EVENTS, {"events": batch}))["positions"])
+        reply = await self._call(routes.PUBLISH_EVENTS, {"events": batch})
+        duplicates = set(reply.get("duplicates", ()))
+        return [_to_position(position, index in duplicates) for index, position in enumerate(reply["positions"])]
 
     def listen(
         self, *, after: int | str | None = None, keys: Keys | None = None, on_gap: OnGap | None = None
@@ -91,10 +105,16 @@ class Topic:
         key = None if keys is None else ",".join(_to_filters(keys))
         return Listening(listen(self._client, self._name, to_start(after), key, on_gap))
 
-    async def subscribe(self, queue: str, *, keys: Keys | None = None) -> None:
-        """Makes each later event whose key matches enter the queue once, as a message. A repeat changes the keys."""
+    async def subscribe(self, queue: str, *, keys: Keys | None = None, group_by_key: bool = False) -> None:
+        """Makes each later event whose key matches enter the queue once, as a message. A repeat replaces the options.
+
+        With `group_by_key`, the events of one key are handled one at a time, in order.
+        """
+        if not isinstance(group_by_key, bool):
+            raise bad_request("group_by_key must be True or False.")
         fields = {"queue": text("The queue's name", queue), "keys": None if keys is None else _to_filters(keys)}
-        await self._call(routes.SUBSCRIBE_QUEUE, fields)
+        # A node of 0.7.0 would refuse the field even if it is false.
+        await self._call(routes.SUBSCRIBE_QUEUE, {**fields, "group_by_key": group_by_key or None})
 
     async def unsubscribe(self, queue: str, *, drop_backlog: bool = False) -> bool:
         """Returns whether the queue was subscribed. It still gets the earlier events, unless an operator drops them."""
@@ -109,7 +129,9 @@ class Topic:
             return False
         return True
 
-    async def configure(self, *, retention: Duration | None = None, max_bytes: int | None = None) -> TopicSettings:
+    async def configure(
+        self, *, retention: Duration | None = None, max_bytes: int | None = None, dedupe_window: Duration | None = None
+    ) -> TopicSettings:
         """Changes the given settings, and returns all of them."""
         fields: Fields = {}
         if retention is not None:
@@ -117,21 +139,23 @@ class Topic:
             fields["retention"] = seconds("retention", retention, *bounds)
         if max_bytes is not None:
             fields["max_bytes"] = integer("max_bytes", max_bytes, limits.MIN_TOPIC_BYTES, limits.MAX_TOPIC_BYTES)
-        reply = await self._call(routes.CONFIGURE_TOPIC, fields)
-        return TopicSettings(reply["retention_ms"] / 1000, reply["max_bytes"])
+        if dedupe_window is not None:
+            fields["dedupe_window"] = seconds("dedupe_window", dedupe_window, 0, limits.MAX_DEDUPE_WINDOW_MS)
+        return _to_settings(await self._call(routes.CONFIGURE_TOPIC, fields))
 
     async def stats(self) -> TopicStats:
         """Returns what the topic keeps, and how far each subscribed queue is behind."""
         reply = await self._call(routes.TOPIC_STATS, {})
         return TopicStats(
-            retention=reply["retention_ms"] / 1000,
-            max_bytes=reply["max_bytes"],
+            **vars(_to_settings(reply)),
             events=reply["events"],
             bytes=reply["bytes"],
             published=reply["published"],
             backlog=_to_backlog(reply),
             subscriptions=[
-                Subscription(each["queue"], each["keys"], each["ending"], _to_backlog(each))
+                Subscription(
+                    each["queue"], each["keys"], each.get("group_by_key", False), each["ending"], _to_backlog(each)
+                )
                 for each in reply["subscriptions"]
             ],
         )
@@ -141,10 +165,25 @@ class Topic:
         return await self._client.call(call)
 
     def _to_fields(self, event: NewEvent) -> Fields:
-        if not isinstance(event, Mapping) or set(event) - {"key"} != {"data"}:
-            raise bad_request('Each event must be a dict with "data", and optionally "key".')
-        fields = {"data": self._client.serializer.to_data(event["data"])}
-        return fields if (key := event.get("key")) is None else {**fields, "key": text("key", key)}
+        if not isinstance(event, Mapping) or set(event) - {"key", "dedupe_id"} != {"data"}:
+            raise bad_request('Each event must be a dict with "data", and optionally "key" and "dedupe_id".')
+        fields = event_fields(event.get("key"), event.get("dedupe_id"))
+        return {"data": self._client.serializer.to_data(event["data"]), **fields}
+
+
+def event_fields(key: Name | None, dedupe_id: Name | None) -> Fields:
+    given = {"key": key, "dedupe_id": dedupe_id}
+    return {name: text(name, value) for name, value in given.items() if value is not None}
+
+
+def _to_position(number: int, duplicate: bool) -> Position:
+    position = Position(number)
+    position.duplicate = duplicate
+    return position
+
+
+def _to_settings(reply: Fields) -> TopicSettings:
+    return TopicSettings(reply["retention_ms"] / 1000, reply["max_bytes"], reply.get("dedupe_window_ms", 0) / 1000)
 
 
 def _to_filters(keys: Keys) -> list[str]:

@@ -13,7 +13,7 @@ from ._job_types import JobOptions, NewJob, to_fields
 from ._queue import Queue, message_fields
 from ._routes import COMMIT, Fields
 from ._store_access import ANY_VERSION, StoreAccess, increment_fields, to_condition, to_key, to_ttl, to_version
-from ._topic import Topic
+from ._topic import Topic, event_fields
 from ._values import Duration, Name, text
 
 
@@ -85,9 +85,9 @@ class Transaction[T = Any]:
         with self._adding("publish_event" if isinstance(target, Topic) else "publish") as fields:
             options = message_fields(delay, priority, group, dedupe_id, expires)
             if isinstance(target, Topic):
-                if given := [name for name, value in options.items() if value is not None]:
-                    raise bad_request(f"A topic's event has no {given[0]}. Its only option is key.")
-                fields.update(topic=target._name, key=None if key is None else text("key", key))
+                if given := [name for name, value in options.items() if value is not None and name != "dedupe_id"]:
+                    raise bad_request(f"A topic's event has no {given[0]}. Its options are key and dedupe_id.")
+                fields.update(event_fields(key, dedupe_id), topic=target._name)
             elif not isinstance(target, Queue):
                 raise bad_request(f"publish needs cluster.queue(…) or cluster.topic(…), not {type(target).__name__}.")
             elif key is not None:

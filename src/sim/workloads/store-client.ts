@@ -153,7 +153,8 @@ export class StoreClient implements CommandSource {
       return { type: "effect", target, isLocal: random.chance(0.3), effect };
     };
     const dice = random.next();
-    if (dice < 0.15) return to(simTargets.topic, { type: "topic", event: { key: "", body } });
+    const dedupeId = dice < 0.05 ? `e${this.id}-${this.effects}` : undefined;
+    if (dice < 0.15) return to(simTargets.topic, { type: "topic", event: { key: "", body, dedupeId } });
     if (dice < 0.3) return to(`${simTargets.jobPrefix}:${simTargets.jobQueue}`, jobEffect(body));
     const groupKey = random.pick([undefined, "red"]);
     // A delayed message does not hold up its group, but the judge expects each group in order.

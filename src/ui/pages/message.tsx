@@ -68,6 +68,8 @@ function MessageCards({ message }: { message: Message }): VNode {
             ["Failures", count(message.failures)],
             ["Priority", count(message.priority)],
             ["Group", group !== undefined && <Name text={group} />],
+            ["From topic", message.topic !== undefined && <Name text={message.topic} />],
+            ["Key", message.key !== undefined && <Name text={message.key} />],
           ]}
         />
       </Card>

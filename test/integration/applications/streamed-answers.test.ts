@@ -11,9 +11,15 @@ import { projectRoot } from "../../support/source-files.ts";
 import { launchBrowser } from "../../support/telemetry/browser.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
 
+interface Answer {
+  readonly id: string;
+  readonly position: number;
+}
+
 interface Streamed {
   readonly text: string;
   readonly lastId: string;
+  /** The type of the first event that is neither a token nor a heartbeat. */
   readonly ending: string | undefined;
 }
 
@@ -44,63 +50,55 @@ afterAll(() => stack.disposeAsync());
 const answerTo = (question: string): string =>
   `You asked: ${question}\nThis answer is slow, so you have time to reload the page, or to open it on another server.`;
 
-/** Reads a stream to its end, or disconnects after some tokens. */
-async function read(server: Server, id: string, lastId = "", tokens = Infinity): Promise<Streamed> {
+/** Reads a stream to its end or its first gap, or disconnects after some tokens. */
+async function read(server: Server, { id, position }: Answer, lastId = "", tokens = Infinity): Promise<Streamed> {
   const leave = new AbortController();
   const headers = lastId === "" ? {} : { "Last-Event-ID": lastId };
-  const { body } = await fetch(`${server.url}/answers/${id}`, { headers, signal: leave.signal });
+  const { body } = await fetch(`${server.url}/answers/${id}?lastEventId=${position}`, {
+    headers,
+    signal: leave.signal,
+  });
   let received = "";
-  const events = (): RegExpExecArray[] => [...received.matchAll(/^data: (.*)\nid: (\d+)\n\n/gm)];
+  const events = (): RegExpExecArray[] => [...received.matchAll(/\n\nid: (\d+)\ndata: (.*)(?=\n\n)/g)];
+  const ending = (): string | undefined => /^event: (end|idle|gap)$/m.exec(received)?.[1];
   for await (const chunk of body!.pipeThrough(new TextDecoderStream())) {
     received += chunk;
-    if (events().length >= tokens) break;
+    if (events().length >= tokens || ending() === "gap") break;
   }
   leave.abort();
-  const text = events().reduce((sum, [, data]) => sum + String(JSON.parse(data!)), "");
-  return { text, lastId: events().at(-1)?.[2] ?? lastId, ending: /^event: end\ndata: (.*)$/m.exec(received)?.[1] };
+  const text = events().reduce((sum, [, , data]) => sum + (JSON.parse(data!) as { data: string }).data, "");
+  return { text, lastId: events().at(-1)?.[1] ?? lastId, ending: ending() };
 }
 
 /** An answer that the test writes itself. It has one token so far. */
-async function begin(): Promise<{ id: string; topic: Topic }> {
+async function begin(): Promise<Answer & { topic: Topic }> {
   const id = crypto.randomUUID();
   const topic = cluster.topic(`answer.${id}`);
-  await topic.publish("", { key: "begin" });
-  await topic.publish("first", { key: "token" });
-  return { id, topic };
+  const { position } = await topic.publish("");
+  await topic.publish("first");
+  return { id, position, topic };
 }
 
 test("another server resumes an answer where it stopped, and a reload gets all of it", async () => {
   const question = "why\r\n\ndata: é?";
-  const asked = await fetch(`${one.url}/answers`, { method: "POST", body: question });
-  const { id } = (await asked.json()) as { id: string };
-  const head = await read(one, id, "", 2);
-  const tail = await read(other, id, head.lastId);
+  const answer = (await (await fetch(`${one.url}/answers`, { method: "POST", body: question })).json()) as Answer;
+  const head = await read(one, answer, "", 2);
+  const tail = await read(other, answer, head.lastId);
   expect(head.text + tail.text).toBe(answerTo(question));
-  expect(tail.ending).toBe("complete");
-  expect(await read(other, id)).toMatchObject({ text: answerTo(question), ending: "complete" });
-  expect(await read(one, id, tail.lastId)).toMatchObject({ text: "", ending: "complete" });
+  expect(tail.ending).toBe("end");
+  expect(await read(other, answer)).toMatchObject({ text: answerTo(question), ending: "end" });
 });
 
-test("an unknown answer ends at once, and so does an expired one", async () => {
-  expect((await read(one, crypto.randomUUID())).ending).toBe("unknown");
-  const { id, topic } = await begin();
-  await topic.configure({ retentionMs: 1_000 });
-  await eventually(async () => (await topic.stats()).events === 0, { what: "the answer to expire" });
-  expect((await read(one, id)).ending).toBe("unknown");
+test("an answer that has expired begins with a gap", async () => {
+  const answer = await begin();
+  await answer.topic.configure({ retentionMs: 1_000 });
+  await eventually(async () => (await answer.topic.stats()).events === 0, { what: "the answer to expire" });
+  expect(await read(one, answer)).toMatchObject({ text: "", ending: "gap" });
 });
 
-test("an answer that has lost tokens ends with a gap, after a reconnect and after a reload", async () => {
-  const { id, topic } = await begin();
-  const { lastId } = await read(one, id, "", 1);
-  await topic.configure({ maxBytes: 65_536 });
-  for (const letter of "ab") await topic.publish(letter.repeat(60_000), { key: "token" });
-  expect(await read(other, id, lastId)).toMatchObject({ text: "", ending: "gap" });
-  expect(await read(other, id)).toMatchObject({ text: "", ending: "gap" });
-});
-
-test("an answer whose writer has crashed ends as stalled", async () => {
+test("an answer whose writer has crashed ends as idle", async () => {
   await using impatient = await start({ STALL_MS: "2000" });
-  expect((await read(impatient, (await begin()).id)).ending).toBe("stalled");
+  expect((await read(impatient, await begin())).ending).toBe("idle");
 });
 
 test("a browser that disconnects leaves no listener", async () => {
@@ -121,13 +119,8 @@ test("a browser that disconnects leaves no listener", async () => {
   await waits(0);
 });
 
-test("a Last-Event-ID that is no position is refused", async () => {
-  const reply = await fetch(`${one.url}/answers/${crypto.randomUUID()}`, { headers: { "Last-Event-ID": "start" } });
-  expect(reply.status).toBe(400);
-});
-
 describe.if(has("chromium"))("in Chromium", () => {
-  test("the page shows an answer once and as text, after a reload and after a restart of its server", async () => {
+  test("the page shows an answer once and as text, after a reload and after a restart of its server behind a proxy", async () => {
     await using browser = await launchBrowser();
     const page = await browser.newPage();
     const shown = (): Promise<string | null> => page.locator("#answer").textContent();
@@ -140,16 +133,17 @@ describe.if(has("chromium"))("in Chromium", () => {
     await page.getByText("Done.").waitFor();
     expect(await shown()).toBe(answerTo(question));
 
-    const { id, topic } = await begin();
+    const { id, position, topic } = await begin();
     const first = await start();
     try {
-      await page.goto(`${first.url}/#${id}`);
+      await page.goto(`${first.url}/#${id}/${position}`);
       await page.getByText("first").waitFor();
+      await page.route("**/answers/**", (route) => route.fulfill({ status: 502, body: "Bad Gateway" }), { times: 2 });
     } finally {
       await first[Symbol.asyncDispose]();
     }
-    await topic.publish(" second", { key: "token" });
-    await topic.publish("complete", { key: "end" });
+    await topic.publish(" second");
+    await topic.publish("Done.", { key: "end" });
     await using _second = await start({}, Number(new URL(first.url).port));
     await page.getByText("Done.").waitFor();
     expect(await shown()).toBe("first second");

@@ -73,6 +73,19 @@ describe("publish", () => {
     expect((await run("listen T --after start --count 2500")).stdout).toBe(numbers(2_500));
   });
 
+  test("with --dedupe-id adds no second event, also for the lines of --ndjson", async () => {
+    const position = Number((await run("publish T 1 --dedupe-id a")).stdout);
+    expect((await run("publish T 1 --dedupe-id a")).stdout).toBe(`${position} was already published\n`);
+    await run("publish T --ndjson --dedupe-id b", input(numbers(2)));
+    expect((await run("publish T --ndjson --dedupe-id b", input(numbers(3)))).stdout).toContain("2 were duplicates");
+    expect((await topic.stats()).published).toBe(4);
+  });
+
+  test("names the line of an event that is too large", async () => {
+    const { stderr } = await run("publish T --ndjson", input(`${numbers(1_499)}"${"x".repeat(750_000)}"\n`));
+    expect(stderr).toContain("line 1500 ");
+  });
+
   test("says how many events it had published before an invalid line", async () => {
     const { code, stderr } = await run("publish T --ndjson --json", input(`${numbers(1_001)}oops\n`));
     expect(code).toBe(65);
@@ -93,6 +106,24 @@ describe("publish", () => {
     expect(attempts).toBe(2);
     expect((await topic.stats()).published).toBe(1);
   });
+});
+
+test("subscribe --group-by-key shows in the statistics, and the queue's listings show topic and key", async () => {
+  const queueCommand = (...words: string[]) => cli(["queue", ...words, "--url", nodes.url("node1")]);
+  await run("subscribe T T --group-by-key --create");
+  await topic.publish(1, { key: HOSTILE });
+  await eventually(async () => (await cluster.queue(topic.name).stats()).ready === 1, { what: "the message" });
+  expect((await run("stats T")).stdout).toContain("grouped by key");
+  const listed = (await queueCommand("peek", topic.name)).stdout;
+  const { id } = JSON.parse((await queueCommand("peek", topic.name, "--json")).stdout) as { id: string };
+  const shown = (await queueCommand("show", topic.name, id)).stdout;
+  expect(listed).toContain(topic.name);
+  expect(shown).toMatch(/^key +a/m);
+  expect(listed + shown).not.toMatch(CONTROLS);
+});
+
+test("configure sets the dedupe window", async () => {
+  expect(await json("configure T --dedupe-window 60")).toMatchObject({ dedupe_window_ms: 60_000 });
 });
 
 describe("listen", () => {
@@ -176,7 +207,8 @@ describe("a subscription", () => {
 test("configure changes only the given settings, and shows them without a flag", async () => {
   await run("configure T --retention 1h");
   await run("configure T --max-bytes 100000");
-  expect(await json("configure T")).toEqual({ topic: topic.name, retention_ms: 3_600_000, max_bytes: 100_000 });
+  const settings = { retention_ms: 3_600_000, max_bytes: 100_000, dedupe_window_ms: 300_000 };
+  expect(await json("configure T")).toEqual({ topic: topic.name, ...settings });
 });
 
 test("ls lists the topics with a prefix, beyond one page", async () => {

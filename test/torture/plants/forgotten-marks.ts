@@ -4,7 +4,7 @@ import { findInbox, setMark } from "../../../src/core/topics/inboxes.ts";
 import { rewriteQueueCommands } from "./rewrite-queue-commands.ts";
 
 rewriteQueueCommands((command, { shard }) => {
-  if (command.type !== "deliverEvents") return command;
+  if (command.type !== "deliverKeyedEvents") return command;
   const { topics } = (shard as ShardState).tables;
   const inbox = findInbox(topics, command);
   if (inbox.state === "open") setMark(topics, command, { ...inbox, mark: 0 });

@@ -72,6 +72,12 @@ function* readersOfRun(seed: number): Generator<{ reader: Reader; table: TopicTa
       const { due } = readers.find(({ topic }) => topic === command.topic)!;
       due.push(...command.events.map((event, at) => `${result.count + at} ${bodyOf(event)}`));
     }
+    if (command.type === "publishUniqueEvents" && result?.type === "published") {
+      const { due } = readers.find(({ topic }) => topic === command.topic)!;
+      for (const [at, { message, duplicate }] of result.messages.entries()) {
+        if (!duplicate) due.push(`${message} ${bodyOf(command.events[at]!)}`);
+      }
+    }
     for (const reader of readers) yield { reader, table, random };
     if (random.chance(0.1)) shard.pass(random.pick([100, 2_000, 400_000]));
   }

@@ -36,6 +36,7 @@ export const peekCommand = clientCommand({
     if (output.messages.length === 0)
       return context.process.stdout.write(`no message is ${output.state.replace("_", " ")}\n`);
     const hasReasons = output.messages.some(({ reason }) => reason !== undefined);
+    const hasEvents = output.messages.some(({ topic }) => topic !== undefined);
     const rows = output.messages.map((message) => [
       message.id,
       String(message.attempt),
@@ -43,6 +44,7 @@ export const peekCommand = clientCommand({
       String(message.priority),
       message.due_in_ms === 0 ? "" : shortDuration(message.due_in_ms),
       message.dead_reason ?? "",
+      ...(hasEvents ? [message.topic ?? "", message.key ?? ""].map(truncateCell) : []),
       ...(hasReasons ? [truncateCell(onOneLine(message.reason ?? ""))] : []),
       truncateCell(jsonLine(message.data)),
     ]);
@@ -53,6 +55,7 @@ export const peekCommand = clientCommand({
       "priority",
       "due in",
       "dead reason",
+      ...(hasEvents ? ["topic", "key"] : []),
       ...(hasReasons ? ["reason"] : []),
       "data",
     ];
@@ -76,6 +79,8 @@ export const showCommand = clientCommand({
       failed: output.failures,
       priority: output.priority,
       ...(output.group !== undefined && { group: output.group }),
+      ...(output.topic !== undefined && { topic: output.topic }),
+      ...(output.key !== undefined && { key: output.key }),
       published: new Date(output.published_at_ms).toISOString(),
       ...(output.due_in_ms > 0 && { "due in": shortDuration(output.due_in_ms) }),
       ...(output.dead_reason !== undefined && { "dead reason": output.dead_reason }),

@@ -1,6 +1,7 @@
 import { shownName } from "../../../api/names.ts";
 import { readChanges } from "../../../api/stores/keys.ts";
 import { limits } from "../../../library/client/api/limits.ts";
+import { waitingRead } from "../../../library/client/shared-reads.ts";
 import {
   countFlag,
   LISTENING_EXIT_CODES,
@@ -65,7 +66,7 @@ async function watch(
     if (!(await context.outputTaken(signal)) || remaining <= 0) return;
     position = page.next;
     const input = { store, prefix, after: position, wait: limits.maxListenStepMs / 1000 };
-    page = await throughOutages(context, signal, () => context.call("stores.changes", input, { signal }));
+    page = await throughOutages(context, signal, () => context.call("stores.changes", input, waitingRead(signal)));
   }
 }
 

@@ -3,20 +3,27 @@ import { once } from "../../support/cluster/cluster-client.ts";
 import { checkQueueName, createFlag } from "../../support/cluster/unknown-queues.ts";
 import { clientCommand } from "../../support/definition/client-command.ts";
 import { numberFlag, switchFlag } from "../../support/definition/flags.ts";
-import { plain, shortDuration } from "../../support/streams/output.ts";
+import { plain } from "../../support/streams/output.ts";
 import { columns } from "../queue/inspect.ts";
 import { queueParameter } from "../queue/queue-flags.ts";
+import { settingRows } from "./inspect.ts";
 import { callTopics, keysFlag, topicParameter } from "./requests.ts";
 
 export const subscribeCommand = clientCommand({
   brief: "Subscribe a queue to a topic",
-  details: ["Each later event whose key matches enters the queue once, as a message. A repeat replaces the keys."],
+  details: ["Each later event whose key matches enters the queue once, as a message. A repeat replaces the options."],
   args: [topicParameter, queueParameter],
-  flags: { keys: keysFlag, create: createFlag },
+  flags: {
+    keys: keysFlag,
+    groupByKey: switchFlag("Deliver the events of one key one at a time, in order; a .fifo queue always does"),
+    create: createFlag,
+  },
   async run(context, topic, queue) {
-    const { keys, create } = context.flags;
+    const { keys, groupByKey, create } = context.flags;
     await checkQueueName(context, queue, { expects: "new", create });
-    const result = await callTopics(context, "topics.subscribe", { topic, queue, keys: keys?.split(",") }, once());
+    // A node of 0.7.0 would refuse `group_by_key` even if it is false.
+    const input = { topic, queue, keys: keys?.split(","), group_by_key: groupByKey || undefined };
+    const result = await callTopics(context, "topics.subscribe", input, once());
     const filter = keys === undefined ? "" : ` with the keys ${keys}`;
     context.print(result, plain`${queue} is subscribed to ${topic}${filter}\n`);
   },
@@ -43,13 +50,16 @@ export const configureCommand = clientCommand({
   flags: {
     retention: numberFlag(configureTopic.input, "retention", "Seconds to keep an event for listeners", "SECONDS"),
     maxBytes: numberFlag(configureTopic.input, "max_bytes", "Maximum bytes of events to keep", "N"),
+    dedupeWindow: numberFlag(configureTopic.input, "dedupe_window", "Seconds to remember dedupe ids", "SECONDS"),
   },
   async run(context, topic) {
-    const { retention, maxBytes } = context.flags;
-    const { retention_ms, max_bytes } =
-      (retention ?? maxBytes) === undefined
+    const { retention, maxBytes, dedupeWindow } = context.flags;
+    const changes = { topic, retention, max_bytes: maxBytes, dedupe_window: dedupeWindow };
+    const settings =
+      (retention ?? maxBytes ?? dedupeWindow) === undefined
         ? await callTopics(context, "topics.stats", { topic })
-        : await callTopics(context, "topics.configure", { topic, retention, max_bytes: maxBytes }, once());
-    context.print({ topic, retention_ms, max_bytes }, columns({ retention: shortDuration(retention_ms), max_bytes }));
+        : await callTopics(context, "topics.configure", changes, once());
+    const { retention_ms, max_bytes, dedupe_window_ms } = settings;
+    context.print({ topic, retention_ms, max_bytes, dedupe_window_ms }, columns(settingRows(settings)));
   },
 });

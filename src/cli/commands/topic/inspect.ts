@@ -39,16 +39,24 @@ export const topicLsCommand = clientCommand({
   },
 });
 
+export function settingRows({
+  retention_ms,
+  max_bytes,
+  dedupe_window_ms: windowMs,
+}: Omit<Output<"topics.configure">, "topic">): Record<string, string | number> {
+  const window = windowMs !== undefined && { dedupe_window: shortDuration(windowMs) };
+  return { retention: shortDuration(retention_ms), max_bytes, ...window };
+}
+
 function statisticsText(context: CliContext, statistics: Statistics): string {
-  const { topic, events, bytes, published, retention_ms, max_bytes, subscriptions } = statistics;
-  const retention = shortDuration(retention_ms);
-  const figures = columns({ topic, events, bytes, published, retention, max_bytes });
+  const { topic, events, bytes, published, subscriptions } = statistics;
+  const figures = columns({ topic, events, bytes, published, ...settingRows(statistics) });
   if (subscriptions.length === 0) return `${figures}\nno queue is subscribed\n`;
   const rows = subscriptions.map((each) => [
     each.queue,
     each.keys.join(),
     ...backlogCells(each),
-    each.ending ? "ending" : "",
+    [each.group_by_key === true && "grouped by key", each.ending && "ending"].filter(Boolean).join(", "),
   ]);
   return `${figures}\n${tableText(context, ["queue", "keys", ...BACKLOG_HEAD, ""], rows)}`;
 }

@@ -2,6 +2,7 @@ import { shownName } from "../../../api/names.ts";
 import { readTopic } from "../../../api/topics.ts";
 import { limits } from "../../../library/client/api/limits.ts";
 import type { Output } from "../../../library/client/operations.ts";
+import { waitingRead } from "../../../library/client/shared-reads.ts";
 import {
   countFlag,
   LISTENING_EXIT_CODES,
@@ -68,7 +69,7 @@ async function listen(context: ListenContext, topic: string, signal: AbortSignal
 
 function readAfter(context: ListenContext, topic: string, after: number, signal: AbortSignal): Promise<Page> {
   const input = { topic, key: context.flags.keys, after, wait: limits.maxListenStepMs / 1000 };
-  return throughOutages(context, signal, () => callTopics(context, "topics.read", input, { signal }));
+  return throughOutages(context, signal, () => callTopics(context, "topics.read", input, waitingRead(signal)));
 }
 
 function gapText(topic: string, after: number): string {

@@ -14,7 +14,7 @@ export const publishCommand = clientCommand({
   brief: "Publish events to a topic",
   details: [
     `Prints the event's position. Events are JSON and are stored byte for byte. ${BATCHES_HELP}`,
-    "Automatic retries add no second event, but rerunning the command does.",
+    "Automatic retries add no second event, but rerunning the command does, unless it has --dedupe-id. With --ndjson, line N gets the id ID-N.",
   ],
   exitCodes: "0 published, 1 refused, 65 invalid JSON, 69 cluster unavailable",
   args: [
@@ -23,33 +23,52 @@ export const publishCommand = clientCommand({
   ],
   flags: {
     key: fieldFlag(publishEvent.input, "key", "Key that the filters of listeners and subscriptions match", "KEY"),
+    dedupeId: fieldFlag(
+      publishEvent.input,
+      "dedupe_id",
+      "Publish at most once per id within the topic's dedupe window",
+      "ID",
+    ),
     ndjson: switchFlag("Publish each line of standard input as an event"),
   },
   async run(context, topic, event) {
-    const { key, ndjson } = context.flags;
+    const { key, dedupeId, ndjson } = context.flags;
     if (ndjson && event !== undefined) {
       throw new CliError("usage", "with --ndjson the events come from standard input, not from the command line.");
     }
     validName("topic", topic);
-    if (ndjson) return publishLines(context, topic, key);
+    if (ndjson) return publishLines(context, topic, key, dedupeId);
     const given = event === undefined ? await readAll(context.input(), "the event") : new TextEncoder().encode(event);
-    const input = { topic, key, data: jsonOf(given, "the event") };
+    const input = { topic, key, dedupe_id: dedupeId, data: jsonOf(given, "the event") };
     const published = await callTopics(context, "topics.publish", input, once());
-    context.print(published, `${published.position}\n`);
+    context.print(published, `${published.position}${published.duplicate ? " was already published" : ""}\n`);
   },
 });
 
-async function publishLines(context: ClientContext, topic: string, key: string | undefined): Promise<void> {
+async function publishLines(
+  context: ClientContext,
+  topic: string,
+  key: string | undefined,
+  dedupePrefix: string | undefined,
+): Promise<void> {
   const batches = batchesOf(context.input(), {
     noun: "event",
     signals: context.signals,
     maxItems: limits.maxPublishMessages,
-    toItem: (data) => ({ data, key }),
+    toItem(data, line) {
+      // The node would name the event's place in its batch, and not its line.
+      if (Buffer.byteLength(data.text) > limits.maxEventBytes) {
+        throw new CliError("too_large", `line ${line} exceeds the event size limit of ${limits.maxEventBytes} bytes.`);
+      }
+      return { data, key, dedupe_id: dedupePrefix && `${dedupePrefix}-${line}` };
+    },
   });
   let published = 0;
+  let duplicates = 0;
   try {
     for await (const { items: events } of batches) {
-      await callTopics(context, "topics.publishBatch", { topic, events }, once());
+      const reply = await callTopics(context, "topics.publishBatch", { topic, events }, once());
+      if (dedupePrefix !== undefined) duplicates += reply.duplicates.length;
       published += events.length;
     }
   } catch (error) {
@@ -59,5 +78,6 @@ async function publishLines(context: ClientContext, topic: string, key: string |
       exitCode: error.exitCode,
     });
   }
-  context.print({ topic, published }, plain`published ${published} events to ${topic}\n`);
+  const note = duplicates === 0 ? "" : `, of which ${duplicates} were duplicates`;
+  context.print({ topic, published, duplicates }, plain`published ${published} events to ${topic}${note}\n`);
 }

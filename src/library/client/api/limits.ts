@@ -10,6 +10,7 @@ export const limits = {
   maxExpiresMs: 2592000000,
   minVisibilityMs: 100,
   maxVisibilityMs: 43200000,
+  maxDedupeWindowMs: 86400000,
   maxReasonBytes: 1024,
   maxPublishMessages: 1000,
   maxMessages: 20000000,

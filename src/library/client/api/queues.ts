@@ -9,6 +9,8 @@ type DeliveredMessages = readonly {
   data: RawJson;
   priority: number;
   group?: string;
+  topic?: string;
+  key?: string;
   published_at_ms: number;
   visibility_ms: number;
   failures?: number;
@@ -27,6 +29,8 @@ type MessagePage = {
     failures: number;
     priority: number;
     group?: string;
+    topic?: string;
+    key?: string;
     published_at_ms: number;
     due_in_ms: number;
     dead_reason?: "deliveries" | "expired";
@@ -214,6 +218,8 @@ export interface QueueOperations {
           data: RawJson;
           priority: number;
           group?: string;
+          topic?: string;
+          key?: string;
           published_at_ms: number;
           visibility_ms: number;
           failures?: number;
@@ -558,6 +564,8 @@ export interface QueueOperations {
         failures: number;
         priority: number;
         group?: string;
+        topic?: string;
+        key?: string;
         published_at_ms: number;
         due_in_ms: number;
         dead_reason?: "deliveries" | "expired";
@@ -779,6 +787,8 @@ export interface QueueOperations {
       failures: number;
       priority: number;
       group?: string;
+      topic?: string;
+      key?: string;
       published_at_ms: number;
       due_in_ms: number;
       dead_reason?: "deliveries" | "expired";

@@ -86,7 +86,13 @@ export interface StoreOperations {
             group?: string | undefined;
             dedupe_id?: string | undefined;
           }
-        | { op: "publish_event"; topic: string; data: unknown; key?: string | undefined }
+        | {
+            op: "publish_event";
+            topic: string;
+            data: unknown;
+            key?: string | undefined;
+            dedupe_id?: string | undefined;
+          }
         | {
             op: "add_job";
             queue: string;
@@ -193,7 +199,13 @@ export interface StoreOperations {
               group?: string | undefined;
               dedupe_id?: string | undefined;
             }
-          | { op: "publish_event"; topic: string; data: unknown; key?: string | undefined }
+          | {
+              op: "publish_event";
+              topic: string;
+              data: unknown;
+              key?: string | undefined;
+              dedupe_id?: string | undefined;
+            }
           | {
               op: "add_job";
               queue: string;

@@ -5,17 +5,23 @@ import type { Route } from "../transport.ts";
 export interface TopicOperations {
   /** Publish any JSON value to a topic's listeners and subscribed queues. */
   "topics.publish": {
-    input: { topic: string; data: unknown; key?: string | undefined; request_id?: string | undefined };
-    output: { topic: string; position: number };
+    input: {
+      topic: string;
+      data: unknown;
+      key?: string | undefined;
+      dedupe_id?: string | undefined;
+      request_id?: string | undefined;
+    };
+    output: { topic: string; position: number; duplicate: boolean };
   };
   /** Publish several events atomically, in their order. */
   "topics.publishBatch": {
     input: {
       topic: string;
-      events: readonly { data: unknown; key?: string | undefined }[];
+      events: readonly { data: unknown; key?: string | undefined; dedupe_id?: string | undefined }[];
       request_id?: string | undefined;
     };
-    output: { topic: string; positions: readonly number[] };
+    output: { topic: string; positions: readonly number[]; duplicates: readonly number[] };
   };
   /** Read a topic's events after a position, waiting up to `wait` seconds for the first. */
   "topics.read": {
@@ -35,9 +41,15 @@ export interface TopicOperations {
       more: boolean;
     };
   };
-  /** Copy each later event whose key matches into a queue. A repeat with other keys changes the filter. */
+  /** Copy each later event whose key matches into a queue. A repeat replaces the options. */
   "topics.subscribe": {
-    input: { topic: string; queue: string; keys?: readonly string[] | undefined; request_id?: string | undefined };
+    input: {
+      topic: string;
+      queue: string;
+      keys?: readonly string[] | undefined;
+      group_by_key?: boolean | undefined;
+      request_id?: string | undefined;
+    };
     output: { status: "subscribed"; topic: string; queue: string; keys: readonly string[] };
   };
   /** End a subscription. The queue still gets the events published so far, unless `drop_backlog` is set. */
@@ -45,16 +57,18 @@ export interface TopicOperations {
     input: { topic: string; queue: string; drop_backlog?: boolean | undefined; request_id?: string | undefined };
     output: { status: "unsubscribed"; topic: string; queue: string };
   };
-  /** Change how long a topic keeps its events, or how many bytes of them. */
+  /** Change how long a topic keeps its events and their dedupe ids, or how many bytes of events. */
   "topics.configure": {
     input: {
       topic: string;
       /** In seconds. */
       retention?: number | undefined;
       max_bytes?: number | undefined;
+      /** In seconds. */
+      dedupe_window?: number | undefined;
       request_id?: string | undefined;
     };
-    output: { topic: string; retention_ms: number; max_bytes: number };
+    output: { topic: string; retention_ms: number; max_bytes: number; dedupe_window_ms?: number };
   };
   /** Get a topic's size, settings and subscriptions. An unknown topic appears empty. */
   "topics.stats": {
@@ -63,6 +77,7 @@ export interface TopicOperations {
       topic: string;
       retention_ms: number;
       max_bytes: number;
+      dedupe_window_ms?: number;
       events: number;
       bytes: number;
       published: number;
@@ -72,6 +87,7 @@ export interface TopicOperations {
       subscriptions: readonly {
         queue: string;
         keys: readonly string[];
+        group_by_key?: boolean;
         ending: boolean;
         backlog_events: number;
         backlog_bytes: number;
@@ -93,6 +109,7 @@ export interface TopicOperations {
         topic: string;
         retention_ms: number;
         max_bytes: number;
+        dedupe_window_ms?: number;
         events: number;
         bytes: number;
         published: number;

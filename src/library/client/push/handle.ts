@@ -147,6 +147,8 @@ function jobOf(headers: Headers, raw: string, signal: AbortSignal): PushedJob {
     failures: number(names.failures),
     isLastAttempt: headers.get(names.lastAttempt) === "true",
     group: text(names.group),
+    topic: text(names.topic),
+    key: text(names.key),
     priority: number(names.priority),
     publishedAtMs: number(names.publishedAtMs),
     raw,

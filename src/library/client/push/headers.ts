@@ -5,6 +5,8 @@ export const pushHeaders = {
   failures: "mufakat-failures",
   lastAttempt: "mufakat-last-attempt",
   group: "mufakat-group",
+  topic: "mufakat-topic",
+  key: "mufakat-key",
   priority: "mufakat-priority",
   publishedAtMs: "mufakat-published-at-ms",
   ackToken: "mufakat-ack-token",

@@ -13,6 +13,10 @@ export interface Job {
   /** If this delivery fails, the message becomes a dead letter. */
   readonly isLastAttempt: boolean;
   readonly group: string | undefined;
+  /** The topic, if a subscription has made this message of an event. */
+  readonly topic: string | undefined;
+  /** The key of that event. */
+  readonly key: string | undefined;
   readonly priority: number;
   readonly publishedAtMs: number;
   /** The message's JSON, exactly as it was published. */
@@ -130,6 +134,8 @@ export class DeliveredJob implements Job {
   readonly failures: number;
   readonly isLastAttempt: boolean;
   readonly group: string | undefined;
+  readonly topic: string | undefined;
+  readonly key: string | undefined;
   readonly priority: number;
   readonly publishedAtMs: number;
   readonly raw: string;
@@ -144,6 +150,8 @@ export class DeliveredJob implements Job {
     this.failures = message.failures ?? 0;
     this.isLastAttempt = message.last_attempt === true;
     this.group = message.group;
+    this.topic = message.topic;
+    this.key = message.key;
     this.priority = message.priority;
     this.publishedAtMs = message.published_at_ms;
     this.raw = message.data.text;

@@ -65,12 +65,18 @@ export function messageInput(caller: Caller, data: unknown, options: MessageOpti
   };
 }
 
-export function eventInput(
-  caller: Caller,
-  { data, key }: { readonly data: unknown; readonly key?: string | undefined },
-) {
+export interface EventOptions {
+  /** What filters match, and what `groupByKey` orders by. It must not contain `*` or a comma. */
+  readonly key?: string | undefined;
+  /** A repeat within the topic's dedupe window returns the original event's position. */
+  readonly dedupeId?: string | undefined;
+}
+
+export const eventOptions: OptionReaders<EventOptions> = { key: readText, dedupeId: readText };
+
+export function eventInput(caller: Caller, data: unknown, { key, dedupeId }: EventOptions) {
   if (data === undefined) throw new MufakatError("bad_request", "An event needs data.");
-  return { data: caller.stringify(data), key };
+  return { data: caller.stringify(data), key, dedupe_id: dedupeId };
 }
 
 /** Splits the items at the limits of a request. @param textOf the other fields that have text of any length */

@@ -79,9 +79,10 @@ export class Publisher<Given, Wire, Published> implements Sender {
 
   /** A call that has published some parts had an effect, so its failure is never definite. */
   failure(error: MufakatError, { results, parts }: Call): MufakatError {
-    const { code, message, retryable, status, url, cause } = error;
+    const { code, retryable, status, url, cause } = error;
+    const { message, fields } = withCallIndexes(error, results.length);
     const uncertain = error.outcome === "unknown" ? parts[0]?.items.length : 0;
-    const details = { ...error.details, published: [...results], uncertain };
+    const details = { ...error.details, ...(fields && { fields }), published: [...results], uncertain };
     const outcome = results.length > 0 ? "unknown" : error.outcome;
     return new MufakatError(code, message, { retryable, status, url, cause, details, outcome });
   }
@@ -128,6 +129,19 @@ function knownRefusal({ error, messages = 0 }: FullQueue, { parts: [own] }: Call
   if (error?.details?.["limit"] !== "queueMaxMessages" || own === undefined) return undefined;
   const isHopeless = own.items.length >= messages && own.items.every(lacksDedupeId);
   return isHopeless ? error : undefined;
+}
+
+/**
+ * A node counts the items of its request, as in `events.500.key`. This adds the items of the call's earlier requests.
+ */
+function withCallIndexes({ message, details }: MufakatError, earlier: number): { message: string; fields?: object[] } {
+  const shift = (text: string): string =>
+    text.replaceAll(/(?<=(?:^|; )(?:events|messages)\.)\d+/g, (index) => String(Number(index) + earlier));
+  const fields = details?.["fields"] as { readonly field: string }[] | undefined;
+  return {
+    message: shift(message),
+    ...(Array.isArray(fields) && { fields: fields.map((each) => ({ ...each, field: shift(each.field) })) }),
+  };
 }
 
 function lacksDedupeId(message: unknown): boolean {

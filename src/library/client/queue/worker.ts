@@ -6,6 +6,7 @@ import { bindContext } from "../context.ts";
 import { closedError, inRange, MufakatError } from "../errors.ts";
 import type { Input } from "../operations.ts";
 import { type OptionReaders, readClosingOptions, readOptions } from "../options.ts";
+import { isPermanent } from "../retries.ts";
 import { integerInRange, readHook, readNumber, readSignal, refuseGenerator } from "../values.ts";
 import { type Delivery, instant, type Job, type Thrown, tokensOf } from "./delivery.ts";
 import { toHandlerFailure } from "./failures.ts";
@@ -26,10 +27,6 @@ export const workOptions: OptionReaders<WorkOptions> = {
   onError: readHook,
 };
 
-/**
- * These errors are not marked retryable, but must not end the worker: a full shard or a proxy's error can be temporary.
- */
-const MAY_PASS = /^(limit|bad_reply|wrong_cluster)$/;
 /** After the time limit of `stop`, the aborted handlers get this long to end and return their messages. */
 const STOP_GRACE_MS = 250;
 const STOPPED = "its worker has stopped";
@@ -354,7 +351,7 @@ export class QueueWorker<Data> implements Worker {
   }
 
   private requestFailed(error: MufakatError): void {
-    if (!error.retryable && !MAY_PASS.test(error.code)) this.end(error);
+    if (isPermanent(error)) this.end(error);
     this.report(error);
   }
 

@@ -33,7 +33,10 @@ export interface StoreListener<Value = unknown> extends AsyncDisposable {
    * outage it keeps the last values.
    */
   readonly values: ReadonlyMap<string, Value>;
-  /** Resolves when the listener is closed and its last handler has ended. */
+  /**
+   * Resolves when the listener is closed and its last handler has ended. Rejects if the cluster refuses it for good, as
+   * with a revoked token. That is an unhandled rejection unless you await or catch it.
+   */
   readonly closed: Promise<void>;
 
   /**

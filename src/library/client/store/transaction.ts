@@ -7,7 +7,15 @@ import { byteLength, type RawJson } from "../json.ts";
 import { type OptionReaders, readOptions, requestOptions } from "../options.ts";
 import type { Queue } from "../queue.ts";
 import { DeliveredJob } from "../queue/delivery.ts";
-import { eventInput, messageInput, type MessageOptions, messageOptions, seconds } from "../queue/messages.ts";
+import {
+  eventInput,
+  type EventOptions,
+  eventOptions,
+  messageInput,
+  type MessageOptions,
+  messageOptions,
+  seconds,
+} from "../queue/messages.ts";
 import { pushedAcks, type TransactionalAck } from "../queue/transactional-ack.ts";
 import type { Topic } from "../topic.ts";
 import { readNumber, readText } from "../values.ts";
@@ -109,11 +117,7 @@ export interface Transaction<Value = unknown> {
    * ```
    */
   publish<Data>(queue: Queue<Data> | string, data: NoInfer<Data> | RawJson, options?: MessageOptions): this;
-  publish<Data>(
-    topic: Topic<Data>,
-    data: NoInfer<Data> | RawJson,
-    options?: { readonly key?: string | undefined },
-  ): this;
+  publish<Data>(topic: Topic<Data>, data: NoInfer<Data> | RawJson, options?: EventOptions): this;
 
   /**
    * Adds a job, with the options of `jobQueue.add`. It enters its queue once, shortly after the commit. A BullMQ `Queue`
@@ -160,7 +164,6 @@ export interface Transaction<Value = unknown> {
 }
 
 const transactionOptions: OptionReaders<TransactionOptions> = { dedupeId: readText, dedupeWindowMs: readNumber };
-const eventOptions = { key: readText };
 /** Begins the ordering groups that are no keys. No key has a lone surrogate. */
 const NO_KEY = "\ud800";
 
@@ -227,8 +230,8 @@ export class StoreTransaction<Value> implements Transaction<Value> {
         const options = readOptions<MessageOptions>("transaction.publish to a queue", given, messageOptions);
         return { op: "publish", queue: name, ...messageInput(this.caller, data, options) };
       }
-      const { key } = readOptions<{ key?: string }>("transaction.publish to a topic", given, eventOptions);
-      return { op: "publish_event", topic: name, ...eventInput(this.caller, { data, key }) };
+      const options = readOptions<EventOptions>("transaction.publish to a topic", given, eventOptions);
+      return { op: "publish_event", topic: name, ...eventInput(this.caller, data, options) };
     });
   }
 

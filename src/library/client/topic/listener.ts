@@ -31,7 +31,8 @@ export interface ListenOptions extends RequestOptions {
   readonly onGap?: ((gap: Gap) => unknown) | undefined;
   /**
    * Gets the error of the handler with its event, or that of `onGap`, and the listener goes on. Without it, or if it
-   * throws, the listener stops before that event. It also gets the cause of an outage, which never stops a listener.
+   * throws, the listener stops before that event. It also gets the cause of an outage, which never stops a listener,
+   * and a lasting refusal such as that of a revoked token, which does.
    */
   readonly onError?: ((error: unknown, event?: TopicEvent) => unknown) | undefined;
   /** Closes the listener. */

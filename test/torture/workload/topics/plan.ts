@@ -24,9 +24,9 @@ export const FULL_QUEUE = "cramped";
 export const SUBSCRIPTIONS = [
   { topic: "news", queue: "billing", filters: SOME_KEYS },
   { topic: "prices", queue: "billing", filters: EVERY_KEY },
-  { topic: "prices", queue: "copies", filters: SOME_KEYS },
+  { topic: "prices", queue: "copies", filters: SOME_KEYS, groupByKey: true },
   { topic: "sales", queue: FULL_QUEUE, filters: EVERY_KEY },
-  { topic: "sales", queue: "audit", filters: EVERY_KEY },
+  { topic: "sales", queue: "audit", filters: EVERY_KEY, groupByKey: true },
 ];
 
 /** They come and go. The second often ends with a backlog, because its queue is full. */

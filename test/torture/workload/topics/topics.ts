@@ -59,9 +59,9 @@ export class TopicApplication implements Service {
     }
     for (const queue of QUEUES) await operator.queue(queue).configure({ maxDeliveries: 0, backoffMs: 0 });
     await operator.queue(FULL_QUEUE).configure({ maxMessages: FULL_QUEUE_MESSAGES });
-    for (const { topic, queue, filters } of SUBSCRIPTIONS) {
+    for (const { topic, queue, filters, groupByKey } of SUBSCRIPTIONS) {
       const change = { type: "subscription", topic, queue, filters, from_us: history.nowUs() } as const;
-      await operator.topic(topic).subscribe(queue, { keys: filters });
+      await operator.topic(topic).subscribe(queue, { keys: filters, groupByKey });
       history.add<SubscriptionRecord>({ ...change, outcome: "ok", to_us: history.nowUs() });
     }
     const application = new TopicApplication(context);
@@ -125,7 +125,13 @@ export class TopicApplication implements Service {
     const number = this.numbers + 1;
     this.numbers += keys.length;
     const pad = "x".repeat(padBytes);
-    const events = keys.map((key, at) => ({ data: { topic, number: number + at, pad }, key: key || undefined }));
+    // Some calls repeat their events under dedupe ids. The checks find a repeat that the topic has not recognised.
+    const isRepeated = prng.chance(0.2);
+    const events = keys.map((key, at) => ({
+      data: { topic, number: number + at, pad },
+      key: key || undefined,
+      dedupeId: isRepeated ? String(number + at) : undefined,
+    }));
     const bytes = keys.length * (padBytes + OVERHEAD_BYTES);
     const call = { type: "events", topic, client, number, keys, bytes, from_us: history.nowUs() } as const;
     open.add(call);
@@ -138,6 +144,7 @@ export class TopicApplication implements Service {
     } else {
       history.add<EventsRecord>({ ...call, outcome: "ok", position: result[0]!.position, to_us });
       this.newest.set(topic, Math.max(this.newest.get(topic) ?? 0, result.at(-1)!.position));
+      if (isRepeated) await cluster.topic<Data>(topic).publishBatch(events).catch(clientError);
     }
   }
 

@@ -76,14 +76,14 @@ test("after a gap, the handler gets the net changes in one call", async () => {
   expect(calls.slice(1)).toEqual([{ "p:changed": 2, "p:new": 1, "p:deleted": "deleted" }]);
 });
 
-test("a listener reports a refusal, and catches up when it is over", async () => {
+test("a listener reports a temporary refusal, and catches up when it is over", async () => {
   await using world = new LossyMemory();
   const onError = mock();
   const { listener } = await collect(world.cluster.store("s"), { onError });
-  world.once("stores.changes", refusalError("node", 401, { code: "unauthorized", message: "The token has expired." }));
+  world.once("stores.changes", refusalError("node", 429, { code: "limit", message: "The node is full." }));
   await world.other.store("s").set("a", 1);
   await world.pass(1_500);
-  expect(onError.mock.calls).toMatchObject([[{ code: "unauthorized" }]]);
+  expect(onError.mock.calls).toMatchObject([[{ code: "limit" }]]);
   expect(listener.values.get("a")).toBe(1);
 });
 

@@ -84,6 +84,8 @@ export class RequestBuilder {
       [names.publishedAtMs]: String(taken.publishedAtMs),
     };
     if (taken.groupKey !== undefined) headers[names.group] = encodeURIComponent(taken.groupKey);
+    if (taken.origin !== undefined) headers[names.topic] = encodeURIComponent(taken.origin.topic);
+    if (taken.origin?.key) headers[names.key] = encodeURIComponent(taken.origin.key);
     if (traceparent !== undefined) headers["traceparent"] = traceparent;
     return { queue, url, headers, body, startByMs, timeoutMs: target.timeoutMs };
   }

@@ -25,7 +25,9 @@ export function receiveAction(register: Register, queues: SqsQueues, clusterId: 
     const Messages = deliveries.map((delivery) => {
       const envelope = decodeEnvelope(delivery.body);
       const { body, attributes = {}, moved } = envelope;
-      const requested = Object.entries(attributes).filter(([name]) => isRequested(name, input.MessageAttributeNames));
+      const requested = Object.entries({ ...attributes, ...originAttributes(delivery) }).filter(([name]) =>
+        isRequested(name, input.MessageAttributeNames),
+      );
       const MessageId = messageIdOf(queue.firstClusterId ?? clusterId, moved?.id ?? delivery.id);
       const system =
         systemNames.length === 0 ? [] : systemAttributes(delivery, envelope, MessageId, store.wallMs(), context);
@@ -61,21 +63,32 @@ async function receive(
   return deliveries;
 }
 
+/** The message attributes that name the event from which a subscription has made the message. */
+function originAttributes({ origin }: Delivery): Envelope["attributes"] {
+  return (
+    origin && {
+      "mufakat.topic": { DataType: "String", StringValue: origin.topic },
+      ...(origin.key !== "" && { "mufakat.key": { DataType: "String", StringValue: origin.key } }),
+    }
+  );
+}
+
 function systemAttributes(
-  { id, attempt, publishedAtMs, groupKey, receipt }: Delivery,
+  { id, attempt, publishedAtMs, groupKey, receipt, firstReceivedAtMs }: Delivery,
   { body, moved, group, dedupe_id, trace_header }: Envelope,
   messageId: string,
   nowMs: number,
   context: RunContext,
 ): (readonly [string, string])[] {
   const isOrdered = isFifo(receipt.queue);
+  const receives = attempt + (moved?.receives ?? 0);
   const all = {
     SenderId: ACCOUNT,
     // A FIFO queue's dead letter counts as sent when it was moved.
     SentTimestamp: isOrdered ? publishedAtMs : (moved?.sent_at_ms ?? publishedAtMs),
-    ApproximateReceiveCount: attempt + (moved?.receives ?? 0),
-    // The store does not keep the time of the first delivery.
-    ApproximateFirstReceiveTimestamp: Math.floor(nowMs),
+    ApproximateReceiveCount: receives,
+    // A shard at the base level does not keep the time, so only the first receive knows it.
+    ApproximateFirstReceiveTimestamp: firstReceivedAtMs ?? (receives === 1 ? Math.floor(nowMs) : undefined),
     // A message published through the native API may have no group. It waits for no other message, so it is shown as
     // its own group.
     MessageGroupId: groupKey ?? group ?? (isOrdered ? messageId : undefined),

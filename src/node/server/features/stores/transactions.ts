@@ -77,7 +77,10 @@ function toTargeted({ store, shards, hasTargets }: Place, step: TargetedStep, fi
     case "publish":
       return sent(step.queue, { type: "queue", message: newMessage(step) });
     case "publish_event":
-      return sent(step.topic, { type: "topic", event: { key: step.key ?? "", body: step.data.bytes } });
+      return sent(step.topic, {
+        type: "topic",
+        event: { key: step.key ?? "", body: step.data.bytes, dedupeId: step.dedupe_id },
+      });
     case "add_job": {
       const { prefix, queue } = splitQueueKey(step.queue);
       // The job gets its timestamp when it enters its queue.

@@ -1,7 +1,9 @@
+import { isFifo } from "../../../../api/sqs/fields.ts";
+import { capability, supports } from "../../../../core/kernel/feature-level.ts";
 import type { Logger } from "../../../../core/kernel/logger.ts";
 import { messageOf } from "../../../../core/kernel/thrown.ts";
 import { contentsOf, countAdmitted } from "../../../../core/queue/bounds.ts";
-import { advanceSubscriptions, deliverEvents } from "../../../../core/topics/commands.ts";
+import { advanceSubscriptions, deliverEvents, deliverKeyedEvents } from "../../../../core/topics/commands.ts";
 import type { StoredEvent } from "../../../../core/topics/fields.ts";
 import { closedInboxes } from "../../../../core/topics/inboxes.ts";
 import {
@@ -57,6 +59,11 @@ interface Feed {
 interface TopicFeeds {
   readonly byQueue: Map<string, Feed>;
   isRecording: boolean;
+}
+
+/** Whether the subscription's messages get their key as their group. An SQS FIFO queue needs a group for each. */
+export function isGrouped({ queue, groupByKey }: Pick<Subscription, "queue" | "groupByKey">): boolean {
+  return groupByKey || isFifo(queue);
 }
 
 /** Copies events into the subscribed queues, for the topics whose shards this node leads (rule E4). */
@@ -148,11 +155,11 @@ export class Forwarder {
       return "again";
     }
     const due = head && subscription && nextDelivery(topics, head, subscription, feed.sent);
-    if (due === undefined) {
+    if (subscription === undefined || due === undefined) {
       feed.isBusy = false;
       return "rest";
     }
-    if (due.events.length > 0) return this.deliver(feed, due.events, due.next);
+    if (due.events.length > 0) return this.deliver(feed, subscription, due.events, due.next);
     feed.sent = due.next;
     // A long run of events that the filter skips must not block the loop (rule D10).
     await new Promise<void>((resolve) => clock.defer(resolve));
@@ -160,13 +167,21 @@ export class Forwarder {
   }
 
   /** @param through the last position that was examined for these events */
-  private async deliver(feed: Feed, due: readonly StoredEvent[], through: number): Promise<"again" | "pause"> {
+  private async deliver(
+    feed: Feed,
+    subscription: Subscription,
+    due: readonly StoredEvent[],
+    through: number,
+  ): Promise<"again" | "pause"> {
     const { shards, clock, log } = this.deps;
     const { topic, queue } = feed;
     const events = feed.wasFull || !this.deps.hasRoom() ? due.slice(0, await this.roomFor(queue, due)) : due;
     if (events.length === 0) return paused(feed);
     const delivery = { topic, queue, inbox: feed.inbox, wallMs: clock.wallMs(), events };
-    const { state, mark, version } = await submit(shards.of(queue), deliverEvents, delivery);
+    // All shards rise to a level at about the same time, so the local one stands for that of the queue.
+    const { state, mark, version } = supports(shards.of(topic).machine.featureLevel, capability.eventIdentity)
+      ? await submit(shards.of(queue), deliverKeyedEvents, { ...delivery, groupByKey: isGrouped(subscription) })
+      : await submit(shards.of(queue), deliverEvents, delivery);
     if (state === "closed") await shards.removeClosed(feed, version);
     else if (state === "missing") {
       // Usually the subscription has just ended, and the local state is behind. Check with a linearizable read before

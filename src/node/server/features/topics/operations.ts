@@ -3,13 +3,20 @@ import { type JsonBytes, JsonText } from "../../../../api/json-text.ts";
 import { shownName } from "../../../../api/names.ts";
 import * as api from "../../../../api/topics.ts";
 import { limits } from "../../../../core/kernel/limits.ts";
-import { configureTopic, publishEvents, unsubscribeQueue } from "../../../../core/topics/commands.ts";
+import {
+  configureTopic,
+  configureTopicWindow,
+  publishEvents,
+  publishUniqueEvents,
+  unsubscribeQueue,
+} from "../../../../core/topics/commands.ts";
 import type { RequestId } from "../../../../core/queue/types.ts";
 import { ageMs } from "../../../../core/queue/views.ts";
-import type { Backlog, TopicView } from "../../../../core/topics/fields.ts";
+import type { Backlog, TopicSettings, TopicView } from "../../../../core/topics/fields.ts";
 import type { Register, RunContext } from "../../plumbing/handlers/handler.ts";
 import { queryShard, submit } from "../../plumbing/shards/shard-client.ts";
 import { changeOptions } from "../queues/operations/store.ts";
+import { isGrouped } from "./forwarder.ts";
 import type { TopicCounters } from "./metrics.ts";
 import type { TopicReader } from "./reader.ts";
 import type { TopicShards } from "./topic-shards.ts";
@@ -27,6 +34,7 @@ export interface TopicDependencies {
 interface EventInput {
   readonly data: JsonText;
   readonly key?: string | undefined;
+  readonly dedupe_id?: string | undefined;
 }
 
 interface ChangeInput {
@@ -38,36 +46,33 @@ export function eventOperations(
   register: Register,
   { shards, reader, counters, admit, wallMs }: TopicDependencies,
 ): void {
-  /**
-   * Publishes events to a topic.
-   * @returns the first event's position
-   */
-  const publish = async (input: ChangeInput, given: readonly EventInput[], context: RunContext): Promise<number> => {
+  const publish = async (input: ChangeInput, given: readonly EventInput[], context: RunContext) => {
     const { topic } = input;
     const shard = shards().of(topic);
-    const events = given.map(({ data, key = "" }) => ({ key, body: checkedSize(data.bytes) }));
+    const events = given.map(({ data, key = "", dedupe_id: dedupeId }, index) => {
+      checkSize(data.bytes, "events" in input ? index : undefined);
+      return { key, body: data.bytes, dedupeId };
+    });
     const { requestId, ...options } = changeOptions(input.request_id, context);
     admit();
-    const { count: position } = await submit(
-      shard,
-      publishEvents,
-      { topic, wallMs: wallMs(), events },
-      options,
-      requestId,
-    );
-    counters.published += events.length;
-    return position;
+    const request = { topic, wallMs: wallMs(), events };
+    if (events.every(({ dedupeId }) => dedupeId === undefined)) {
+      const { count: first } = await submit(shard, publishEvents, request, options, requestId);
+      counters.published += events.length;
+      return { topic, positions: events.map((_, index) => first + index), duplicates: [] };
+    }
+    const { messages } = await submit(shard, publishUniqueEvents, request, options, requestId);
+    const duplicates = messages.flatMap(({ duplicate }, index) => (duplicate ? index : []));
+    counters.published += events.length - duplicates.length;
+    return { topic, positions: messages.map(({ message }) => message), duplicates };
   };
 
-  register(api.publishEvent, async (input, context) => ({
-    topic: input.topic,
-    position: await publish(input, [input], context),
-  }));
-
-  register(api.publishEventBatch, async (input, context) => {
-    const first = await publish(input, input.events, context);
-    return { topic: input.topic, positions: input.events.map((_, index) => first + index) };
+  register(api.publishEvent, async (input, context) => {
+    const { topic, positions, duplicates } = await publish(input, [input], context);
+    return { topic, position: positions[0] as number, duplicate: duplicates.length > 0 };
   });
+
+  register(api.publishEventBatch, (input, context) => publish(input, input.events, context));
 
   register(api.readTopic, async ({ topic, after, key, limit, wait }, context) => {
     shards();
@@ -96,8 +101,8 @@ export function eventOperations(
 export function topicOperations(register: Register, { shards, wallMs }: TopicDependencies): void {
   const describe = (topic: string) => queryShard(shards().of(topic), { type: "topic", topic }, "topic");
 
-  register(api.subscribeToTopic, async ({ topic, queue, keys, request_id }, context) => {
-    await shards().subscribe({ topic, queue }, keys, changeOptions(request_id, context));
+  register(api.subscribeToTopic, async ({ topic, queue, keys, group_by_key: groupByKey, request_id }, context) => {
+    await shards().subscribe({ topic, queue }, { keys, groupByKey }, changeOptions(request_id, context));
     return { status: "subscribed" as const, topic, queue, keys };
   });
 
@@ -115,11 +120,16 @@ export function topicOperations(register: Register, { shards, wallMs }: TopicDep
     throw new ApiError("not_found", { message, details: { topic, queue } });
   });
 
-  register(api.configureTopic, async ({ topic, retention: retentionMs, max_bytes: maxBytes, request_id }, context) => {
-    const { requestId, ...options } = changeOptions(request_id, context);
+  register(api.configureTopic, async (input, context) => {
+    const { topic, retention: retentionMs, max_bytes: maxBytes, dedupe_window: dedupeWindowMs } = input;
+    const { requestId, ...options } = changeOptions(input.request_id, context);
+    const shard = shards().of(topic);
     const changes = { topic, retentionMs, maxBytes };
-    const { settings } = await submit(shards().of(topic), configureTopic, changes, options, requestId);
-    return { topic, retention_ms: settings.retentionMs, max_bytes: settings.maxBytes };
+    const { settings } =
+      dedupeWindowMs === undefined
+        ? await submit(shard, configureTopic, changes, options, requestId)
+        : await submit(shard, configureTopicWindow, { ...changes, dedupeWindowMs }, options, requestId);
+    return { topic, ...settingFields(settings) };
   });
 
   register(api.topicStatistics, async ({ topic }) => {
@@ -127,9 +137,10 @@ export function topicOperations(register: Register, { shards, wallMs }: TopicDep
     const nowMs = wallMs();
     return {
       ...topicFigures(view, nowMs),
-      subscriptions: subscriptions.map(({ queue, keys, isEnding, backlog }) => ({
+      subscriptions: subscriptions.map(({ queue, keys, groupByKey, isEnding, backlog }) => ({
         queue,
         keys,
+        group_by_key: isGrouped({ queue, groupByKey }),
         ending: isEnding,
         ...backlogFigures(backlog, nowMs),
       })),
@@ -146,15 +157,19 @@ export function topicOperations(register: Register, { shards, wallMs }: TopicDep
   });
 }
 
-function checkedSize(body: JsonBytes): JsonBytes {
-  if (body.length <= limits.maxEventBytes) return body;
-  const message = `An event has ${body.length} bytes: the limit is ${limits.maxEventBytes}. Store the data elsewhere, and publish its id.`;
+/** @param index the event's place in its batch, if it has one */
+function checkSize(body: JsonBytes, index: number | undefined): void {
+  if (body.length <= limits.maxEventBytes) return;
+  const message = `${index === undefined ? "An event" : `events.${index}.data:`} has ${body.length} bytes: the limit is ${limits.maxEventBytes}. Store the data elsewhere, and publish its id.`;
   throw new ApiError("too_large", { message, details: { max_bytes: limits.maxEventBytes } });
 }
 
 function topicFigures({ topic, settings, events, bytes, published, backlog }: TopicView, nowMs: number) {
-  const { retentionMs: retention_ms, maxBytes: max_bytes } = settings;
-  return { topic, retention_ms, max_bytes, events, bytes, published, ...backlogFigures(backlog, nowMs) };
+  return { topic, ...settingFields(settings), events, bytes, published, ...backlogFigures(backlog, nowMs) };
+}
+
+function settingFields({ retentionMs, maxBytes, dedupeWindowMs }: TopicSettings) {
+  return { retention_ms: retentionMs, max_bytes: maxBytes, dedupe_window_ms: dedupeWindowMs };
 }
 
 function backlogFigures({ events, bytes, oldestAtMs }: Backlog, nowMs: number) {

@@ -1,5 +1,11 @@
 import { ApiError } from "../../../../api/errors.ts";
-import { forgetSubscription, openInbox, removeInbox, subscribeQueue } from "../../../../core/topics/commands.ts";
+import {
+  forgetSubscription,
+  openInbox,
+  removeInbox,
+  subscribeQueue,
+  subscribeQueueByKey,
+} from "../../../../core/topics/commands.ts";
 import { shardOf } from "../../../../core/ring/shard-of.ts";
 import type { TopicView } from "../../../../core/topics/fields.ts";
 import type { Inbox } from "../../../../core/topics/inboxes.ts";
@@ -30,27 +36,24 @@ export class TopicShards {
   }
 
   /**
-   * @param keys the subscription's key filter. If undefined, an existing subscription keeps its filter and gets a new
-   * inbox (its record in the queue's shard)
+   * @param terms if undefined, an existing subscription keeps its terms and gets a new inbox (its record in the queue's
+   * shard)
    */
   async subscribe(
     key: SubscriptionKey,
-    keys: readonly string[] | undefined,
+    terms: { readonly keys: readonly string[]; readonly groupByKey: boolean } | undefined,
     options: ChangeOptions = {},
   ): Promise<void> {
     const { topic, queue } = key;
     const { requestId, ...submitOptions } = options;
     const { id, version } = await this.openInbox(key);
+    const request = { topic, queue, inbox: id, version, keys: terms?.keys };
     try {
-      await submit(
-        this.of(topic),
-        subscribeQueue,
-        { topic, queue, inbox: id, version, keys },
-        submitOptions,
-        requestId,
-      );
+      if (terms?.groupByKey === true)
+        await submit(this.of(topic), subscribeQueueByKey, request, submitOptions, requestId);
+      else await submit(this.of(topic), subscribeQueue, request, submitOptions, requestId);
     } catch (error) {
-      const isUnused = error instanceof ApiError && error.code === "limit" && id === version;
+      const isUnused = error instanceof ApiError && /^(limit|feature_level)$/.test(error.code) && id === version;
       // If this cleanup fails, it only leaves an inbox (the subscription's record in the queue's shard) that the next
       // subscribe reuses, or that the queue's deletion removes.
       if (isUnused) await submit(this.of(queue), removeInbox, { topic, queue, version }).catch(() => {});

@@ -29,6 +29,7 @@ export const CLIENT_LIMITS = [
   "maxProposalBytes",
   "maxUncommittedBytes",
   "spareDescriptors",
+  "maxObservers",
 ] as const satisfies readonly (keyof typeof limits | keyof typeof nodeLimits)[];
 export type ClientLimit = (typeof CLIENT_LIMITS)[number];
 

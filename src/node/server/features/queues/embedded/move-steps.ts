@@ -261,7 +261,7 @@ function asDeadLetter(source: string, id: string, letter: StoredMessageView): Ne
 /**
  * A redriven message is a new message, as in SQS. It has no dedupe id, because its target may remember the original.
  */
-function asRedriven(letter: StoredMessageView): NewMessage {
+function asRedriven({ firstReceivedAtMs: _, ...letter }: StoredMessageView): NewMessage {
   const { moved, ...envelope } = decodeEnvelope(letter.body);
   if (moved === undefined) return newMessageOf(letter, letter.body, undefined);
   const { trace_header: header, ...untraced } = envelope;

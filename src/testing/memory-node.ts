@@ -4,7 +4,6 @@ import type { Engine } from "../node/engine/engine.ts";
 import { SyncTimes } from "../node/engine/sync-times.ts";
 import type { Clock } from "../library/client/clock.ts";
 import { assert } from "../core/kernel/assert.ts";
-import type { JobReader } from "../core/jobs/reader.ts";
 import { FEATURE_LEVEL } from "../core/kernel/feature-level.ts";
 import { finished, runAtOnce } from "../core/kernel/steps.ts";
 import { ShardMachine } from "../core/shard/shard-machine.ts";
@@ -155,11 +154,11 @@ function leapMsOf(host: AnyGroup, wallMs: number): number {
   // A listener must renew its position before an unused topic expires, just as a lock's holder must renew its lease.
   const topicMs = halfwayMs(deadlineInMs(host, machine.topics.nextDueMs));
   const storeMs = deadlineInMs(host, machine.stores.nextDueMs);
-  const jobMs = jobLeapMs(machine.jobs, wallMs, host.raft.leaseTime.nowMs);
+  const jobMs = jobLeapMs(machine, wallMs, host.raft.leaseTime.nowMs);
   return Math.min(topicMs, storeMs, jobMs, deadlineInMs(host, machine.nextMessageDeadlineMs()));
 }
 
-function jobLeapMs(jobs: JobReader, wallMs: number, nowMs: number): number {
+function jobLeapMs({ jobs }: ShardMachine, wallMs: number, nowMs: number): number {
   let leapMs = Infinity;
   for (const { dueMs, lockEndMs, windowEndMs } of jobs.nextTimes(wallMs, nowMs)) {
     // A job whose lock has ended waits for a worker's next check for stalled jobs. There may be no such worker, so the

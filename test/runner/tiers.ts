@@ -40,6 +40,7 @@ const GATE_FILES = [
   "test/integration/client/client-examples.test.ts",
   "test/integration/deploy/executable.test.ts",
   "test/integration/cluster/kills.test.ts",
+  "test/integration/manual/memory-examples.test.ts",
   "test/integration/manual/readme.test.ts",
   "test/integration/releases/recorded-data.test.ts",
   "test/integration/cluster/restarts.test.ts",

@@ -1,8 +1,7 @@
 /** Runs the client's examples on the built library, under each runtime. */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
-import { cpSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
+import { cpSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { basename, join } from "node:path";
-import { buildLibrary } from "../../../deploy/build/npm/library.ts";
 import { docstringExamples, programOf } from "../../support/docs/docstring-examples.ts";
 import {
   type CodeBlock,
@@ -11,11 +10,14 @@ import {
   ORIGIN_FLAGS,
   ORIGIN_PAGE,
   readPage,
+  statedLine,
   statedOutput,
   withPorts,
+  withSetUp,
 } from "../../support/docs/manual.ts";
 import { ProcessCluster } from "../../support/cluster/process-cluster.ts";
 import { runCommand } from "../../support/cli/run-command.ts";
+import { buildPackageCopy } from "../../support/package-copy.ts";
 import { IS_PATIENT } from "../../support/patience.ts";
 import { projectRoot } from "../../support/source-files.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
@@ -25,13 +27,10 @@ const deno = ["DENO_NO_UPDATE_CHECK=1", join(projectRoot, "node_modules/.bin/den
 /** Deno has no permissions here, so it would refuse a socket or a file. */
 const runtimes = { Bun: [process.execPath, "--no-install"], Node: ["node"], Deno: deno };
 
-/** A copy of the package, so that the test does not depend on the state of dist/. */
 const folder = temporaryDirectory();
 beforeAll(async () => {
-  for (const path of ["package.json", EXAMPLES])
-    cpSync(join(projectRoot, path), join(folder.path, path), { recursive: true });
-  symlinkSync(join(projectRoot, "node_modules"), join(folder.path, "node_modules"));
-  await buildLibrary(folder.path);
+  cpSync(join(projectRoot, EXAMPLES), join(folder.path, EXAMPLES), { recursive: true });
+  await buildPackageCopy(folder.path);
 });
 afterAll(() => folder[Symbol.dispose]());
 
@@ -42,8 +41,8 @@ async function linesOf(command: readonly string[], path: string): Promise<string
   return stdout.split("\n").slice(0, -1);
 }
 
-function matching(statedLine: string): string {
-  return expect.stringMatching(new RegExp(`^${RegExp.escape(statedLine).replaceAll("…", ".*")}$`));
+function matching(text: string): string {
+  return expect.stringMatching(statedLine(text));
 }
 
 /** These helpers go on without the cluster after a second, which a busy machine can take for one call. */
@@ -57,18 +56,13 @@ function patient(code: string): string {
 
 /** Completes a page's example: it connects and sets BullMQ's backend if need be, and closes after the stated lines. */
 function completed({ code, shown }: CodeBlock): string {
-  const connection = 'import { connect } from "mufakat"; const cluster = connect();';
-  const backend = `import { setDefaultBackendFactory } from "bullmq"; import { backend } from "mufakat/bullmq";
-    setDefaultBackendFactory(backend(cluster));`;
   return `
     let linesLeft = ${shown.length};
     const allPrinted = new Promise((resolve) => {
       const { log } = console;
       console.log = (...words) => (log(...words), --linesLeft === 0 && resolve());
     });
-    ${code.includes('from "mufakat";') ? "" : connection}
-    ${code.includes('from "bullmq";') && !code.includes("setDefaultBackendFactory") ? backend : ""}
-    ${patient(code)}
+    ${withSetUp(patient(code))}
     if (linesLeft > 0) await allPrinted;
     await cluster.close();`;
 }

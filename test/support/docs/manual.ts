@@ -60,6 +60,22 @@ export function statedOutput(code: string, language: keyof typeof STATED_OUTPUT)
   return [...code.matchAll(STATED_OUTPUT[language])].map(([, text = ""]) => text);
 }
 
+/** Matches a line of output that an example states. */
+export function statedLine(text: string): RegExp {
+  return new RegExp(`^${RegExp.escape(text).replaceAll("…", ".*")}$`);
+}
+
+/** Adds what a JavaScript example leaves out: its `cluster`, and BullMQ's backend. */
+export function withSetUp(code: string): string {
+  const connection = 'import { connect } from "mufakat"; const cluster = connect();';
+  const backend = `import { setDefaultBackendFactory } from "bullmq"; import { backend } from "mufakat/bullmq";
+    setDefaultBackendFactory(backend(cluster));`;
+  return `
+    ${code.includes('from "mufakat";') ? "" : connection}
+    ${code.includes('from "bullmq";') && !code.includes("setDefaultBackendFactory") ? backend : ""}
+    ${code}`;
+}
+
 /** Replaces the manual's ports 8001, 8002, … with those of a test's nodes. */
 export function withPorts(text: string, ports: readonly number[]): string {
   return text.replaceAll(/(?:localhost|127\.0\.0\.1):800(\d)/g, (_all, node) => `127.0.0.1:${ports[Number(node) - 1]}`);

@@ -122,10 +122,7 @@ export class HeldJobs {
   }
 }
 
-/**
- * Returns the error of a call that must fail. `expect().rejects` would block the event loop that the in-memory cluster
- * needs.
- */
+/** Returns the error of a call that must fail. */
 export function failure(call: Promise<unknown>): Promise<MufakatError> {
   return call.then(
     () => Promise.reject(new Error("the call succeeded")),

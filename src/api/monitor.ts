@@ -6,12 +6,13 @@ import { ledgerStatus } from "./ledger/operations.ts";
 import { listLocks } from "./locks.ts";
 import { NamePart } from "./names.ts";
 import { EVERY_NAME, operation } from "./operation.ts";
+import { MessageState } from "./queues/fields.ts";
 import { listQueues } from "./queues/views.ts";
 
 const Numbers = z.array(z.number()).readonly();
 /** A histogram. `counts` is not cumulative, and has an extra last element for durations above the last bound. */
 const Durations = z.strictObject({ bounds_ms: Numbers, counts: Numbers });
-const Subsystem = z.enum(["locks", "queues", "cache", "rate-limits", "ledger"]);
+const Subsystem = z.enum(["locks", "queues", "jobs", "topics", "stores", "cache", "rate-limits", "ledger"]);
 
 export const nodeFigures = operation({
   name: "node.figures",
@@ -132,6 +133,53 @@ export const nodeTimeline = operation({
     ),
   }),
   errors: ["not_found"],
+  access: { role: "reader", scope: "status" },
+  retry: "read",
+  audit: false,
+});
+
+export const nodeObstacles = operation({
+  name: "node.obstacles",
+  summary: "List what holds up work, as far as this node has seen it. Ask every node for the whole picture.",
+  input: z.strictObject({}),
+  output: z.strictObject({
+    /** The writes that this node has lately refused for lack of room, and the waits for locks that have timed out. */
+    refusals: z.array(
+      z.strictObject({
+        subsystem: z.enum(["locks", "queues", "jobs", "topics", "stores"]),
+        name: z.string(),
+        /** The name of the limit, or `lock_held`. */
+        reason: z.string(),
+        message: z.string(),
+        count: z.int(),
+        /** The time since the first of these requests began, and since the last was refused. */
+        first_ms: z.int(),
+        last_ms: z.int(),
+        /** The messages or events of the last request, and the size of their data and keys. */
+        items: z.int(),
+        bytes: z.int(),
+      }),
+    ),
+    /** The queues in which messages have long waited behind a failed message of their group. */
+    blocked_groups: z.array(
+      z.strictObject({
+        queue: z.string(),
+        groups: z.int(),
+        waiting: z.int(),
+        /** The group that has waited longest, and the message that blocks it. */
+        group: z.string(),
+        waiting_ms: z.int(),
+        id: z.string(),
+        state: MessageState,
+        attempt: z.int(),
+        reason: z.string().optional(),
+      }),
+    ),
+    /** The queues with a schedule that has skipped several ticks in a row. */
+    skipping_queues: z.array(z.string()),
+  }),
+  errors: ["not_found"],
+  // The reply leaves out the names that the token may not see.
   access: { role: "reader", scope: "status" },
   retry: "read",
   audit: false,

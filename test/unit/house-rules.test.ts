@@ -166,7 +166,7 @@ const FEATURES: Readonly<Record<string, readonly string[]>> = {
   audit: ["ledger"],
   backup: ["ledger", "audit"],
   metrics: [],
-  monitor: ["cache", "ledger"],
+  monitor: ["queues", "cache", "ledger"],
   pages: [],
 };
 

@@ -438,6 +438,12 @@ export const limits = {
   maxTimelineEvents: 500,
   overviewRows: 50,
   sampleMs: 500,
+  /** How long work must have waited before it counts as stuck. A polling consumer may be away for a while. */
+  stuckMs: 30_000,
+  /** How long a node remembers a refused write, or a wait for a lock that has timed out. */
+  refusalKeepMs: 60_000,
+  /** The refusals, and the queues with blocked groups or skipping schedules, that a node reports. */
+  maxObstacles: 1_000,
   /**
    * The history behind the dashboard's charts: its length, the time between samples, the longest time between two
    * samples that is not drawn as a gap, and the number of queues that it covers.

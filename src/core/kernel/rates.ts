@@ -11,7 +11,7 @@ export interface Durations {
 
 export interface RouteCounts extends Durations {
   readonly route: string;
-  readonly subsystem: "locks" | "queues" | "cache" | "rate-limits" | "ledger";
+  readonly subsystem: "locks" | "queues" | "jobs" | "topics" | "stores" | "cache" | "rate-limits" | "ledger";
   readonly failed: number;
 }
 

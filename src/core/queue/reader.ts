@@ -1,4 +1,5 @@
 import type { FoundPush } from "./answers.ts";
+import { type BlockedGroups, blockedGroupsOf } from "./blocked-groups.ts";
 import type { QueueBounds } from "./bounds.ts";
 import type { MoveTask, OpenMove } from "./move-fields.ts";
 import type { PushHealth } from "./push-fields.ts";
@@ -166,6 +167,12 @@ export class QueueReader {
 
   schedules(name: string): ScheduleState[] {
     return schedulesOf(this.state.queues.find(name));
+  }
+
+  /** See {@link blockedGroupsOf}. */
+  blockedGroups(beforeMs: number): BlockedGroups[] {
+    const grouped = [...this.state.queues.values()].filter((queue) => queue.grouped > 0);
+    return grouped.flatMap((queue) => blockedGroupsOf(queue, beforeMs) ?? []);
   }
 
   /** The schedules of all queues, for the leader to fire. */

@@ -24,6 +24,9 @@ export function latencyOf(moment: Moment | undefined, part: number, only?: strin
 
 const LABELS: Readonly<Record<RouteCounts["subsystem"], string>> = {
   queues: "Queues",
+  jobs: "Jobs",
+  topics: "Topics",
+  stores: "Stores",
   locks: "Locks",
   cache: "Cache",
   ledger: "Ledger",

@@ -32,6 +32,7 @@ const stops: readonly (readonly [string, (earlier: Outputs) => Example["input"]]
   ["node.figures", () => ({})],
   ["node.history", () => ({})],
   ["node.timeline", () => ({})],
+  ["node.obstacles", () => ({})],
   ["node.rights", () => ({})],
   ["locks.inspect", () => ({ lock_name: "orders" })],
   ["locks.overview", () => ({})],

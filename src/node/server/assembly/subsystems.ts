@@ -61,7 +61,7 @@ export class Subsystems {
     this.add(openAccess(context));
     this.add(openLastBackup(onMajorityTime));
     this.add(openTimeSeries(context));
-    const dashboard = this.add(openMonitor(context, cache, ledger.service));
+    const dashboard = this.add(openMonitor(onMajorityTime, shards, cache, ledger.service));
     return { queues, shards, cache, ledger, dashboard };
   }
 

@@ -1,4 +1,4 @@
-import type { cacheLine, nodeFigures } from "../../../../api/monitor.ts";
+import type { cacheLine, nodeFigures, nodeObstacles } from "../../../../api/monitor.ts";
 import type { Access, OperationOutput } from "../../../../api/operation.ts";
 import { lineStates } from "../../../../core/cache/line-table.ts";
 import { formatHostPort, type HostPort } from "../../../../api/text/addresses.ts";
@@ -6,10 +6,12 @@ import type { Counters, RouteCounts } from "../../../../core/kernel/rates.ts";
 import { residentBytes } from "../../../io/process-memory.ts";
 import type { CacheSubsystem } from "../cache/open.ts";
 import type { NodeStatistics, NodeStatus } from "../../plumbing/groups/control-group.ts";
+import type { HostedShard } from "../../plumbing/shards/hosted-shard.ts";
 import type { Histogram } from "../../plumbing/telemetry/exposition.ts";
 import type { HttpStatistics, RequestDurations, RouteStatistics } from "../../plumbing/telemetry/http-statistics.ts";
 import type { LedgerService } from "../ledger/ledger-service.ts";
 import { statusOf } from "../ledger/status.ts";
+import { queueObstacles } from "./obstacles.ts";
 import { Recorder } from "./recorder.ts";
 import { Timeline } from "./timeline.ts";
 
@@ -19,6 +21,8 @@ export interface MonitorSources {
   readonly status: () => NodeStatus;
   readonly statistics: () => NodeStatistics;
   readonly http: HttpStatistics;
+  readonly shards: readonly HostedShard[];
+  readonly wallMs: () => number;
   readonly cache: CacheSubsystem;
   readonly ledger: LedgerService | undefined;
   readonly published: ReadonlyMap<string, HostPort> | undefined;
@@ -36,9 +40,9 @@ const OBSERVE_MS = 1_000;
 const SUBSYSTEMS: Readonly<Record<Access["scope"], RouteCounts["subsystem"] | undefined>> = {
   locks: "locks",
   queues: "queues",
-  jobs: "queues",
-  topics: "queues",
-  stores: "queues",
+  jobs: "jobs",
+  topics: "topics",
+  stores: "stores",
   cache: "cache",
   "rate-limits": "rate-limits",
   ledger: "ledger",
@@ -116,6 +120,11 @@ export class Monitor {
       cache_ring: { replicas: cache.host.ring.nodes, virtual_nodes: cache.host.ring.virtualNodes },
       ledger: ledger === undefined ? null : { ...statusOf(ledger), ...ledger.host.replica.progress },
     };
+  }
+
+  obstacles(): OperationOutput<typeof nodeObstacles> {
+    const { http, shards, wallMs } = this.sources;
+    return { refusals: http.refusals.recent(performance.now()), ...queueObstacles(shards, wallMs()) };
   }
 
   /**

@@ -1,6 +1,7 @@
 import type { CacheSubsystem } from "../cache/open.ts";
 import type { NodeStatistics } from "../../plumbing/groups/control-group.ts";
 import type { LedgerService } from "../ledger/ledger-service.ts";
+import type { ShardSubsystem } from "../../plumbing/shards/open.ts";
 import type { NodeContext, Subsystem } from "../../plumbing/subsystem/subsystem.ts";
 import type { HttpStatistics } from "../../plumbing/telemetry/http-statistics.ts";
 import type { SeriesFiles } from "./time-series/series-files.ts";
@@ -23,12 +24,14 @@ export interface MonitorSubsystem extends Subsystem {
 /** The figures and overviews that the dashboard reads. */
 export function openMonitor(
   context: MonitorContext,
+  { shards }: ShardSubsystem,
   cache: CacheSubsystem,
   ledger: LedgerService | undefined,
 ): MonitorSubsystem {
   const { counters, group } = context;
   const { nodeId, published } = context.configuration;
-  const monitor = counters && new Monitor({ ...counters, status: group.status, cache, ledger, published });
+  const wallMs = (): number => context.clock.wallMs();
+  const monitor = counters && new Monitor({ ...counters, status: group.status, shards, wallMs, cache, ledger, published });
   return {
     monitor,
     handlers: (register, run) => monitorOperations(register, run, nodeId, monitor),

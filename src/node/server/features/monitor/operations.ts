@@ -7,6 +7,7 @@ import {
   lockOverview,
   nodeFigures,
   nodeHistory,
+  nodeObstacles,
   nodeTimeline,
   ownRights,
   queueHistory,
@@ -40,11 +41,23 @@ export function monitorOperations(register: Register, run: Run, nodeId: string, 
     page: await run(listQueues, FIRST_PAGE, {}),
     atMs: performance.now(),
   }));
+  const obstacles = new SharedSample(async () => monitor().obstacles());
 
   register(nodeFigures, () => figures.read());
   register(nodeHistory, async () => monitor().recorder.node.read(monitor().counters()));
   register(nodeTimeline, async () => ({ node_id: nodeId, events: monitor().timeline.events }));
   register(cacheLine, async ({ key }) => monitor().line(key));
+
+  register(nodeObstacles, async (_, { requester }) => {
+    const rights = requester?.rights;
+    const all = await obstacles.read();
+    if (rights === undefined) return all;
+    return {
+      refusals: all.refusals.filter(({ subsystem, name }) => rights.allows(subsystem, name)),
+      blocked_groups: all.blocked_groups.filter(({ queue }) => rights.allows("queues", queue)),
+      skipping_queues: all.skipping_queues.filter((queue) => rights.allows("queues", queue)),
+    };
+  });
 
   register(lockOverview, async () => {
     const { locks, wait_for_graph, next } = await lockPage.read();

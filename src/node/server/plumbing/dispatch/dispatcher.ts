@@ -126,6 +126,7 @@ export class Dispatcher {
     let trace = this.startSpan(exchange);
     let quota: TokenQuota | undefined;
     let error: ApiError | undefined;
+    let input: unknown;
     let reply: Reply;
     this.statistics.inFlight++;
     try {
@@ -138,7 +139,7 @@ export class Dispatcher {
       const read = exchange.read();
       const fields = read instanceof Promise ? await read : read;
       trace ??= this.startSpan(exchange);
-      const input = exchange.validInput ?? validated(operation.input, fields);
+      input = exchange.validInput ?? validated(operation.input, fields);
       exchange.isWaiting = isLongPoll(operation, input);
       const held = this.hold(exchange, input);
       if (held !== undefined) {
@@ -152,6 +153,7 @@ export class Dispatcher {
       error = this.report(thrown, exchange, traceId);
       // The ingress reports a write that it no longer proposes as `no_leader`, also when the reason is that it is late.
       if (error.code === "no_leader" && error.details === undefined && exchange.sender?.isLate) error = lateError();
+      if (input !== undefined) this.statistics.refusals.note(operation, input, error, exchange.startMs, performance.now());
       reply = exchange.fail(error, traceId);
     } finally {
       this.statistics.inFlight--;

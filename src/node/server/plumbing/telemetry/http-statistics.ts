@@ -3,6 +3,7 @@ import type { Access, Operation } from "../../../../api/operation.ts";
 import type { limits } from "../../../../core/kernel/limits.ts";
 import type { nodeLimits } from "../../../limits.ts";
 import type { Histogram } from "./exposition.ts";
+import { Refusals } from "./refusals.ts";
 
 /** The limits of docs/reference/limits.md that `mufakat_limit_hits_total` counts. */
 export const CLIENT_LIMITS = [
@@ -114,6 +115,7 @@ export class HttpStatistics {
   rejectedConnections = 0;
   readonly insecureRequests: InsecureCounts = new InsecureCounts();
   readonly insecureConnections: InsecureCounts = new InsecureCounts();
+  readonly refusals: Refusals = new Refusals();
   readonly limitHits: Map<ClientLimit, number> = new Map(CLIENT_LIMITS.map((limit) => [limit, 0]));
 
   countHit(limit: ClientLimit): void {

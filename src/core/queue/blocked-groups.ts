@@ -1,0 +1,41 @@
+import type { Queue } from "./queue.ts";
+import type { Message } from "./records.ts";
+
+/** The groups of a queue in which messages wait behind a first message that has been delivered and not acked. */
+export interface BlockedGroups {
+  readonly queue: string;
+  readonly groups: number;
+  /** The messages that wait in all these groups. */
+  readonly waiting: number;
+  /** The rest describes the group that has waited longest. */
+  readonly group: string;
+  /** The wall time at which its oldest waiting message was published. */
+  readonly sinceMs: number;
+  readonly head: Pick<Message, "number" | "state" | "attempt" | "reason">;
+}
+
+/** From this delivery on, a group's first message has failed repeatedly. */
+const REPEATED_ATTEMPT = 3;
+
+/**
+ * A group counts if its first message waits for a retry or is in its third delivery. A group whose first message is
+ * merely being handled makes progress.
+ *
+ * @param beforeMs only groups in which a message has waited since this wall time count
+ */
+export function blockedGroupsOf(queue: Queue, beforeMs: number): BlockedGroups | undefined {
+  let oldest: Omit<BlockedGroups, "groups" | "waiting"> | undefined;
+  let groups = 0;
+  let waiting = 0;
+  for (const { key: group, head, waiting: behind } of queue.groups.values()) {
+    const sinceMs = behind.first?.publishedAtMs ?? Number.POSITIVE_INFINITY;
+    if (head === undefined || sinceMs > beforeMs) continue;
+    const { number, state, attempt, reason } = head;
+    if (attempt < (state === "delayed" ? 1 : REPEATED_ATTEMPT)) continue;
+    groups += 1;
+    waiting += behind.size;
+    if (oldest === undefined || sinceMs < oldest.sinceMs)
+      oldest = { queue: queue.key, group, sinceMs, head: { number, state, attempt, reason } };
+  }
+  return oldest && { ...oldest, groups, waiting };
+}

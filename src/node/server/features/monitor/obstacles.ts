@@ -1,0 +1,30 @@
+/** What this node's replicas show about stuck queues, beyond the counts of a listing. */
+import type { nodeObstacles } from "../../../../api/monitor.ts";
+import type { OperationOutput } from "../../../../api/operation.ts";
+import { limits } from "../../../../core/kernel/limits.ts";
+import type { HostedShard } from "../../plumbing/shards/hosted-shard.ts";
+import { idOf } from "../queues/embedded/shard-messages.ts";
+
+type QueueObstacles = Omit<OperationOutput<typeof nodeObstacles>, "refusals">;
+
+/** Reads the replicas as they are, without a read barrier: both findings concern states that have lasted. */
+export function queueObstacles(shards: readonly HostedShard[], wallMs: number): QueueObstacles {
+  const replicas = shards.filter((shard) => !shard.isElsewhere());
+  const blocked = replicas.flatMap((shard) =>
+    shard.machine.queues.blockedGroups(wallMs - limits.stuckMs).map(({ sinceMs, head, ...rest }) => ({
+      ...rest,
+      waiting_ms: wallMs - sinceMs,
+      id: idOf(shard, head.number),
+      state: head.state,
+      attempt: head.attempt,
+      reason: head.reason,
+    })),
+  );
+  const skipping = replicas
+    .flatMap((shard) => [...shard.machine.queues.allSchedules()])
+    .filter(({ schedules }) => schedules.some(({ skipped }) => skipped > 1));
+  return {
+    blocked_groups: blocked.sort((a, b) => b.waiting_ms - a.waiting_ms).slice(0, limits.maxObstacles),
+    skipping_queues: skipping.slice(0, limits.maxObstacles).map(({ queue }) => queue),
+  };
+}

@@ -1,43 +1,14 @@
-export type Format = (value: number | null | undefined) => string;
+import { count, type Format, known, UNITS } from "../api/text/figures.ts";
 
-const integerFormat = new Intl.NumberFormat("en", { maximumFractionDigits: 0 });
-const short = new Intl.NumberFormat("en", { maximumSignificantDigits: 3 });
+export { bytes, clientOf, count, duration, exact, type Format, percent, plural } from "../api/text/figures.ts";
+
 const compact = new Intl.NumberFormat("en", { maximumSignificantDigits: 3, notation: "compact" });
 const time = new Intl.DateTimeFormat("en-GB", { timeStyle: "medium" });
 const day = new Intl.DateTimeFormat("en-GB", { day: "numeric", month: "short" });
 const date = new Intl.DateTimeFormat("en-GB", { day: "numeric", month: "short", year: "numeric" });
-const UNITS = Object.entries({ d: 86_400_000, h: 3_600_000, min: 60_000, s: 1_000 });
 
-/** Formats an unknown value as a dash, so that it is not mistaken for zero. */
-function known(print: (value: number) => string): Format {
-  return (value) => (typeof value === "number" && Number.isFinite(value) ? print(value) : "–");
-}
-
-/** @param units the size of each unit by its name, in ascending order */
-function scaled(units: Readonly<Record<string, number>>): Format {
-  return known((value) => {
-    const [unit, size = 1] = Object.entries(units).findLast(([, each], at) => at === 0 || value >= each) ?? [];
-    return `${short.format(value / size)} ${unit}`;
-  });
-}
-
-export const count: Format = known((value) => integerFormat.format(value));
 export const amount: Format = known((value) => compact.format(Math.round(value * 100) / 100));
 export const rate: Format = known((value) => `${amount(value)}/s`);
-export const percent: Format = known((value) => `${short.format(Math.round(value * 1000) / 10)}%`);
-export const duration: Format = known((ms) => {
-  if (ms < 120_000) return scaled({ ms: 1, s: 1_000 })(ms);
-  const minutes = Math.floor(ms / 60_000);
-  const hours = Math.floor(ms / 3_600_000);
-  if (hours === 0) return `${minutes} min`;
-  return hours < 24 ? `${hours} h ${minutes % 60} min` : `${Math.floor(hours / 24)} d ${hours % 24} h`;
-});
-/** A configured duration, in the largest unit that does not round it. */
-export const exact: Format = known((ms) => {
-  const [unit, size] = UNITS.find(([, each]) => ms > 0 && ms % each === 0) ?? ["ms", 1];
-  return `${integerFormat.format(ms / size)} ${unit}`;
-});
-export const bytes: Format = scaled({ B: 1, KiB: 2 ** 10, MiB: 2 ** 20, GiB: 2 ** 30 });
 /** Has the day unless that is today, and the year unless that is this year. */
 export const clockTime: Format = known((atMs) => {
   const year = new Date(atMs).getFullYear();
@@ -51,7 +22,7 @@ export const clockTime: Format = known((atMs) => {
 export const relativeTime: Format = known((atMs) => {
   const awayMs = Math.abs(Date.now() - atMs);
   const [unit, size] = UNITS.find(([, each]) => awayMs >= each) ?? ["s", 1_000];
-  const text = `${integerFormat.format(Math.floor(awayMs / size))} ${unit}`;
+  const text = `${count(Math.floor(awayMs / size))} ${unit}`;
   return atMs - Date.now() >= 1_000 ? `in ${text}` : `${text} ago`;
 });
 
@@ -59,10 +30,6 @@ export const relativeTime: Format = known((atMs) => {
 export function dayTimes(instants: readonly number[]): string[] {
   const hasSeconds = instants.some((atMs) => atMs % 60_000 !== 0);
   return instants.map((atMs) => time.format(atMs).slice(0, hasSeconds ? 8 : 5));
-}
-
-export function plural(number: number, noun: string): string {
-  return `${count(number)} ${noun}${number === 1 ? "" : "s"}`;
 }
 
 /** Spells out control characters and direction overrides, which could make one name look like another. */
@@ -97,11 +64,4 @@ export function searchedName(typed = ""): string {
 /** Like {@link visible}, but keeps line breaks and tabs. */
 export function visibleLines(text: string): string {
   return text.replaceAll("\r\n", "\n").replace(/[^\n\t]+/g, (part) => visible(part));
-}
-
-/**
- * Extracts NAME from a lock owner of the form `NAME~ID`, which the client library generates. Other owners stay whole.
- */
-export function clientOf(owner: string): string {
-  return owner.replace(/(?<=.)~[a-z0-9]{12,}-\d+$/, "");
 }

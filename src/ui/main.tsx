@@ -23,7 +23,7 @@ import { StoresPage } from "./pages/stores.tsx";
 import { TopicPage } from "./pages/topic.tsx";
 import { TopicsPage } from "./pages/topics.tsx";
 import { Confirmations } from "./parts/actions.tsx";
-import { Faults, HealthBadge } from "./parts/health.tsx";
+import { AgeWarning, Faults, HealthBadge } from "./parts/health.tsx";
 import { Empty, Notice, type Parent } from "./parts/layout.tsx";
 import { SignIn, useToken } from "./parts/sign-in.tsx";
 
@@ -104,6 +104,7 @@ function App(): VNode {
           <ViewContext.Provider value={view}>
             <Faults view={view} areListed={section === OVERVIEW} />
             <Boundary key={subjectOf(place)}>{pageOf(section, place)}</Boundary>
+            <AgeWarning view={view} />
           </ViewContext.Provider>
         )}
       </main>

@@ -93,7 +93,8 @@ const allowed: Readonly<Record<string, readonly string[]>> = {
     "engine",
   ],
   settings: ["kernel", "text", "server", "sim"],
-  cli: ["kernel", "text", "ring", "api", "client", "settings", "server", "offline", "sim"],
+  troubles: ["kernel", "text", "api", "client"],
+  cli: ["kernel", "text", "ring", "api", "client", "troubles", "settings", "server", "offline", "sim"],
   routes: ["kernel", "text", "api", "server"],
   testing: [
     "kernel",
@@ -120,7 +121,7 @@ const allowed: Readonly<Record<string, readonly string[]>> = {
   keyv: ["kernel", "client"],
   "socket-io": ["kernel", "client"],
   next: ["kernel", "text", "ring", "client"],
-  ui: ["kernel", "text", "ring", "client"],
+  ui: ["kernel", "text", "ring", "client", "troubles"],
   main: ["cli", "server", "routes"],
 };
 /** Declarations that these folders may import, although the rest of the declaring folder is closed to them. */
@@ -130,9 +131,13 @@ const shared: Record<string, readonly string[]> = {
   "src/api/job-options/stored.ts": ["bullmq"],
   "src/core/control/roles.ts": ["api", "cli"],
   "src/core/control/roster.ts": ["cache"],
+  "src/core/jobs/batch.ts": ["ui"],
+  "src/core/jobs/fields.ts": ["ui"],
+  "src/core/jobs/results.ts": ["ui"],
   "src/core/ledger/small-order.ts": ["client"],
+  "src/core/machine/variants.ts": ["ui"],
   "src/core/queue/message-attributes.ts": ["api", "cli"],
-  "src/core/queue/queue-settings.ts": ["api", "cli"],
+  "src/core/queue/queue-settings.ts": ["api", "cli", "ui"],
   "src/core/raft/group-generation.ts": ["cli", "topics"],
   "src/core/rows/page-cache.ts": ["shard", "server"],
   "src/core/wal/age-form.ts": ["cli"],

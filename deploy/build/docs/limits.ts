@@ -221,6 +221,11 @@ export const documentedLimits: Readonly<Record<string, Rows>> = {
     maxKeptJobBytes: ["the total size of a shard's jobs", THROWS],
     maxJobRecords: ["log rows, children, deduplication ids, schedulers and groups per shard", THROWS],
     maxLargestQueues: ["queues that `mufakat status` names as the largest", "the smaller ones are omitted"],
+    maxInspected: [
+      "queues, topics or stores of one kind whose cause the dashboard and `mufakat status` read",
+      "the less urgent ones are named without it",
+    ],
+    maxObstacles: ["refusals, or queues with blocked groups, that a node reports", "the others are omitted"],
     maxJobQueues: ["job queues per shard", THROWS],
     maxJobSchedulers: ["schedulers per job queue", THROWS],
     maxJobMetaFields: ["metadata fields of a job queue", THROWS],

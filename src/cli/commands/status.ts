@@ -2,8 +2,9 @@ import Table from "cli-table3";
 import { firstTermOf, generationOf } from "../../core/raft/group-generation.ts";
 import { limits } from "../../core/kernel/limits.ts";
 import { nodeLimits } from "../../node/limits.ts";
-import { describeSkew } from "../../node/server/features/cluster/clock-skew.ts";
 import { callNode, type NodeTarget } from "../../node/server/plumbing/outgoing/node-client.ts";
+import { clusterTroubles, connectivityOf, noticesAbout, type PeerNotice } from "../../troubles/nodes.ts";
+import { byUrgency, type Trouble } from "../../troubles/trouble.ts";
 import { CliError } from "../support/cli-error.ts";
 import { type ClusterStatus, START_ADVICE } from "../support/cluster/cluster-client.ts";
 import { queryLedgers } from "../support/cluster/find-ledger.ts";
@@ -13,21 +14,14 @@ import { integerBetween, optionalFlag, secondsBetween } from "../support/definit
 import { usesColour } from "../context.ts";
 import { exitCode } from "../support/exit-code.ts";
 import { jsonText, plain, printable } from "../support/streams/output.ts";
-import { connectivityOf, cutLinksText, hasOutdatedPeer, noticesAbout, type PeerNotice } from "./status/links.ts";
 import { featureLevelOf, modesText, type NodeModes } from "./status/modes.ts";
 import { redisText } from "./status/redis.ts";
-import {
-  fullText,
-  type LargestQueues,
-  largestText,
-  largestTopicsText,
-  queryFull,
-  queryLargest,
-} from "./status/space.ts";
+import { type LargestQueues, largestText, largestTopicsText, queryLargest } from "./status/space.ts";
 import { countSpareNodes, type SpareNodes, spareNodesText } from "./status/spare-nodes.ts";
-import { blockedStoresText, largestStoresText, queryStores, type StoreFindings } from "./status/stores.ts";
+import { largestStoresText, queryLargestStores, type Stores } from "./status/stores.ts";
 import { type OutsideReport, type TlsReport, tlsText } from "./status/tls.ts";
 import { waitForCluster } from "./status/wait.ts";
+import { checkWork, type Work, workText } from "./status/work.ts";
 import { clientCommand } from "../support/definition/client-command.ts";
 
 const HOUR_MS = 3_600_000;
@@ -83,14 +77,16 @@ interface NodeRow extends NodeModes {
 const DEFAULT_WAIT_MS = 600_000;
 
 export const statusCommand = clientCommand({
-  brief: "Show the state of every node and shard",
+  brief: "Show the state of every node and shard, and what needs attention",
   details: [
     "Asks the nodes at --url, and the other members at their advertised addresses. A member that does not answer " +
       "is asked through the first node, and counts as up if another node has a connection to it, so one port forward is enough. " +
       "If a member's client address is not known yet, tries " +
       "its peer port minus 1000. A learner does not vote yet; a leaving node's removal is not yet committed; a " +
       "stopped node serves nothing. Below the table it shows why a node has stopped, is unready or is unreachable, cut links, wrong clocks, reverted disks, clones, the " +
-      "feature level, the ledger's validators, the modes of TLS and tokens, the certificates, Redis, stores with blocked effects, and the last backup.",
+      "feature level, the ledger's validators, the modes of TLS and tokens, the certificates, Redis, and the last backup.",
+    "It names the same stuck work as the dashboard's first page, with its cause: full, paused or unattended queues, blocked groups, hung locks and so on. " +
+      "It prints five of each kind, and `--json` has all. Stuck work does not change the exit code.",
     "It also says how many further nodes may fail for locks, queues and the ledger, so that a quorum of the others still reach each other. The least redundant shard sets the count for " +
       "the queues, which include jobs, SQS and stores. With queues in Redis, only the stores have that count. In JSON, a negative count is the number of nodes that a quorum lacks.",
     "With --wait-for, it first waits until the cluster has exactly N members that all vote and are connected, and " +
@@ -110,7 +106,7 @@ export const statusCommand = clientCommand({
     ),
   },
   json:
-    "{cluster_name, cluster_id, leader, feature_level, last_backup_at_ms, queue_replicas, spare_nodes: {locks, cache, queues, stores, ledger}, largest_queues, full_job_queues, largest_stores, blocked_stores, shards, nodes: [{node_id, address, peer_address, membership, " +
+    "{cluster_name, cluster_id, leader, feature_level, last_backup_at_ms, queue_replicas, spare_nodes: {locks, cache, queues, stores, ledger}, largest_queues, full_job_queues, largest_stores, blocked_stores, troubles: [{kind, subsystem, name, detail}], unchecked: [{subsystem, reason}], shards, nodes: [{node_id, address, peer_address, membership, " +
     "up, reachable, seen_through, error: {code, message}, role, term, commit_index, applied_index, disk, disk_missing_bytes, memory_short, descriptors_short: {limit}, unfit_to_lead: {reason, message}, not_ready, clock_skew_ms, notices: [{reason, message}], waiting_to_stop, " +
     "version, repairing, damaged_snapshots, stopped, unreached, security: {peer_tls, client_tls, tokens}, feature_level: {current, supported, hold}, " +
     "tls, client_certificate, redis}]}, with null for unknown values",
@@ -132,27 +128,30 @@ export const statusCommand = clientCommand({
     const shards = shardsOf(statuses);
     const ledgerNodes = await queryLedgers(survey);
     const ledgers = ledgerNodes.map(({ ledger }) => ledger);
-    const connectivity = connectivityOf(statuses);
-    const members = nodes.map(({ node_id: id }) => id);
-    const spare = countSpareNodes(statuses, ledgers, connectivity);
+    const spare = countSpareNodes(statuses, ledgers, connectivityOf(statuses));
+    const down = new Map(
+      nodes
+        .filter(({ up }) => !up)
+        .map(({ node_id: id, error }) => [id, `${error?.message} No node that answers has a connection to it.`]),
+    );
+    const faults = clusterTroubles({ statuses, down, ledgers });
     const isShort = nodes.some((node) => node.memory_short === true || node.disk_missing_bytes !== undefined);
-    const [first] = survey.answering;
-    const largest = isShort && first !== undefined ? await queryLargest(first.node) : undefined;
-    const [full, stores] = await Promise.all([
-      first === undefined ? [] : queryFull(first),
-      queryStores(first, isShort),
+    const short = isShort ? survey.answering[0] : undefined;
+    const [work, largest, largestStores] = await Promise.all([
+      checkWork(survey.answering),
+      short && queryLargest(short.node),
+      short && queryLargestStores(short),
     ]);
     const colour = usesColour(context.process.stdout, context.environment);
     context.process.stdout.write(
       context.json
-        ? statusJson(firstStatus, leader, nodes, shards, spare, { largest, full, stores })
+        ? statusJson(firstStatus, leader, nodes, shards, spare, { faults, work, largest, largestStores })
         : statusText(firstStatus, leader, nodes, colour) +
-            (hasOutdatedPeer(statuses) ? "" : cutLinksText(connectivity, members)) +
+            faults.map(({ detail }) => plain`${detail}\n`).join("") +
             largestText(largest) +
-            (isShort && first !== undefined ? await largestTopicsText(first) : "") +
-            largestStoresText(stores) +
-            fullText(full) +
-            blockedStoresText(stores) +
+            (short === undefined ? "" : await largestTopicsText(short)) +
+            largestStoresText(largestStores) +
+            workText(work) +
             spareNodesText(spare, ledgers) +
             weakQueuesOf(firstStatus) +
             modesText(reporting) +
@@ -223,11 +222,11 @@ function row({ member, node, answer, relayed }: MemberAnswer, survey: Survey): N
   };
 }
 
-/** What takes the cluster's space, or lacks it. */
-interface Contents {
+interface Findings {
+  readonly faults: readonly Trouble[];
+  readonly work: Work;
   readonly largest: LargestQueues | null | undefined;
-  readonly full: LargestQueues | null;
-  readonly stores: StoreFindings;
+  readonly largestStores: Stores | null | undefined;
 }
 
 function statusJson(
@@ -236,7 +235,7 @@ function statusJson(
   nodes: readonly NodeRow[],
   shards: readonly ShardRow[],
   spare: SpareNodes,
-  { largest, full, stores }: Contents,
+  { faults, work, largest, largestStores }: Findings,
 ): string {
   const { cluster_name, cluster_id, last_backup_at_ms = null } = firstStatus;
   return jsonText({
@@ -248,8 +247,13 @@ function statusJson(
     queue_replicas: countOf(firstStatus),
     spare_nodes: spare,
     largest_queues: largest,
-    ...(full?.length !== 0 && { full_job_queues: full }),
-    ...stores,
+    ...(work.fullJobQueues?.length !== 0 && { full_job_queues: work.fullJobQueues }),
+    ...(work.blockedStores?.length !== 0 && { blocked_stores: work.blockedStores }),
+    largest_stores: largestStores,
+    troubles: [...faults, ...work.troubles]
+      .sort(byUrgency)
+      .map(({ kind, subsystem, name, detail }) => ({ kind, subsystem, name, detail })),
+    unchecked: work.unchecked,
     nodes,
     ...(shards.length > 0 && { shards }),
   });
@@ -275,34 +279,16 @@ function statusText(
   const up = nodes.filter((node) => node.up).length;
   const stopped = nodes.filter((node) => node.stopped !== null);
   const cause = stopped.length > 0 ? "nodes have stopped" : "an election is under way, or too few nodes are up";
-  const repairing = nodes.filter((node) => node.repairing).map(({ node_id: id }) => id);
   const led = leader === null ? `no leader: ${cause}` : plain`leader ${leader}`;
   const learners = nodes.filter((node) => node.membership === "learner").map((node) => node.node_id);
   const behind = learners.length === 0 ? "" : plain`catching up, not voting yet: ${learners.join(", ")}\n`;
-  const why = stopped.map((node) => plain`${node.node_id} has stopped: ${node.stopped ?? ""}\n`).join("");
-  const repair = repairing
-    .map((id) => plain`${id} is being repaired: it is fetching lost log entries from its peers\n`)
-    .join("");
-  const damaged = nodes
-    .filter((node) => node.damaged_snapshots > 0)
-    .map(
-      ({ node_id: id }) =>
-        plain`${id} found a damaged snapshot and is writing new ones: see its log for the file name\n`,
-    )
-    .join("");
-  const short = nodes
-    .filter((node) => node.memory_short === true)
-    .map(
-      ({ node_id: id }) => plain`${id} is short of memory, so publishes, new jobs and writes to stores are refused\n`,
-    )
-    .join("");
   const stopping = nodes
     .filter((node) => node.waiting_to_stop === true)
     .map(({ node_id: id }) => plain`${id} was told to stop, and does so as soon as no majority needs it\n`)
     .join("");
   const verb = nodes.some((node) => node.up && !node.reachable) ? "are up" : "answer";
   const answering = plain`cluster ${firstStatus.cluster_name}: ${up} of ${nodes.length} nodes ${verb}, ${led}\n`;
-  return `${table.toString()}\n${answering}${nodes.map(noAnswerText).join("")}${behind}${repair}${damaged}${nodes.map(missingSpaceText).join("")}${short}${nodes.map(descriptorsText).join("")}${nodes.map(healthText).join("")}${stopping}${why}`;
+  return `${table.toString()}\n${answering}${nodes.map(seenThroughText).join("")}${behind}${stopping}`;
 }
 
 /** The disk column. The field `disk` says only whether the log can be written, so this adds the other problems. */
@@ -312,36 +298,11 @@ function diskText({ disk, disk_missing_bytes: missingBytes, unfit_to_lead: unhea
   return unhealthy?.reason === "slow_disk" ? "slow" : disk;
 }
 
-function descriptorsText({ node_id: id, descriptors_short: short }: NodeRow): string {
-  if (short === undefined) return "";
-  return plain`${id} refuses new waits, because clients hold most of its ${short.limit} file descriptors: raise its \`ulimit -n\`\n`;
-}
-
-function healthText(node: NodeRow): string {
-  const { node_id: id, not_ready: reasons, unfit_to_lead: unhealthy, clock_skew_ms: skewMs, notices = [] } = node;
-  const lines = notices.map(({ message }) => message);
-  if (reasons !== undefined) lines.push(`${id} is not ready: ${reasons.join("; ")}`);
-  const isTold = unhealthy?.reason === "not_ready" && reasons !== undefined;
-  if (unhealthy !== undefined && !isTold) lines.push(`${id} is unhealthy and avoids leading: ${unhealthy.message}`);
-  if (skewMs !== undefined) lines.push(`${id}'s ${describeSkew(skewMs)}`);
-  return lines.map((line) => plain`${line}\n`).join("");
-}
-
-function furtherRemedy(disk: NodeRow["disk"]): string {
-  if (disk === "exhausted") return "and more for the writes that it has missed";
-  return `or ${disk === "ok" ? "consume or purge" : "purge"} messages, remove finished jobs, or delete keys of stores`;
-}
-
-function missingSpaceText({ node_id: id, disk, disk_missing_bytes: missingBytes }: NodeRow): string {
-  if (missingBytes === undefined) return "";
-  const more = furtherRemedy(disk);
-  return plain`${id} has no disk space for new data: free ${Math.ceil(missingBytes / 2 ** 20)} MiB there, ${more}\n`;
-}
-
-function noAnswerText({ node_id: id, up, seen_through: witnesses, error }: NodeRow): string {
-  if (error === null) return "";
-  if (up) return plain`${id} is up, but seen only through ${witnesses.join(", ")}: ${error.message}\n`;
-  return plain`${id} is unreachable: ${error.message} No node that answers has a connection to it.\n`;
+/** A member that is down has its line among the troubles. */
+function seenThroughText({ node_id: id, up, seen_through: witnesses, error }: NodeRow): string {
+  return error === null || !up
+    ? ""
+    : plain`${id} is up, but seen only through ${witnesses.join(", ")}: ${error.message}\n`;
 }
 
 function state({ role, membership, stopped, repairing }: NodeRow): string | null {
@@ -377,14 +338,12 @@ function shardsOf(statuses: readonly ClusterStatus[]): ShardRow[] {
   return [...shards.values()].sort((one, other) => one.group - other.group);
 }
 
-/** A line for the shard, and one for each node on which it has stopped. */
 function shardText(shard: ShardRow, statuses: readonly ClusterStatus[]): string {
-  const { group, leader, term, commit_index: commit, stopped } = shard;
+  const { group, leader, term, commit_index: commit } = shard;
   const led = leader === null ? "no leader" : plain`leader ${leader}`;
-  const why = stopped.map(({ node_id: nodeId, message }) => plain`${nodeId} has stopped: ${message}\n`).join("");
   // Only a replica knows the commit index.
   const isKnown = statuses.some(({ groups }) => groups.some((each) => each.group === group && each.role !== "none"));
-  return `group ${group}: ${led}, ${termText(term)}${isKnown ? `, commit ${commit}` : ""}${replicationText(shard)}\n${why}`;
+  return `group ${group}: ${led}, ${termText(term)}${isKnown ? `, commit ${commit}` : ""}${replicationText(shard)}\n`;
 }
 
 /** Shows the Raft term relative to the first term of its generation. Each recovery starts a new generation. */

@@ -444,6 +444,8 @@ export const limits = {
   refusalKeepMs: 60_000,
   /** The refusals, and the queues with blocked groups or skipping schedules, that a node reports. */
   maxObstacles: 1_000,
+  /** The queues, topics or stores of one listing for which the dashboard and `mufakat status` read further facts. */
+  maxInspected: 20,
   /**
    * The history behind the dashboard's charts: its length, the time between samples, the longest time between two
    * samples that is not drawn as a gap, and the number of queues that it covers.

@@ -1,14 +1,7 @@
 import type { Output } from "../../library/client/operations.ts";
+import type { Claims } from "../../troubles/locks.ts";
 
 export type Semaphore = Output<"semaphores.list">["semaphores"][number];
-
-/** The holders and waiters of a lock or a semaphore. */
-export interface Claims {
-  readonly name: string;
-  readonly election?: true | undefined;
-  readonly holders: readonly { readonly owner: string }[];
-  readonly queue: readonly { readonly owner: string; readonly waiting_for_ms: number }[];
-}
 
 /**
  * The longest current wait. Skips locks that are used for leader election, whose waiters are meant to wait for as long

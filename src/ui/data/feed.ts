@@ -26,6 +26,8 @@ export class Feed {
   nodeId: string | undefined;
   clusterId: Figures["cluster"]["cluster_id"] | undefined;
   figures: Figures | undefined;
+  /** When `figures` arrived, by `Date.now`. */
+  readAtMs = 0;
   rates: Rates | undefined;
   rights: Output<"node.rights"> | undefined;
   error: MufakatError | undefined;
@@ -94,6 +96,7 @@ export class Feed {
   private accept(figures: Figures): void {
     const { baseline } = this;
     this.figures = figures;
+    this.readAtMs = Date.now();
     if (this.nodeId !== figures.cluster.node_id) this.track.clear();
     this.nodeId = figures.cluster.node_id;
     this.clusterId = figures.cluster.cluster_id;

@@ -1,7 +1,8 @@
 import { createContext } from "preact";
 import { useContext, useEffect, useRef, useState } from "preact/hooks";
 import { assert } from "../../core/kernel/assert.ts";
-import { messageOf } from "../../core/kernel/thrown.ts";
+import { errorCode, messageOf } from "../../core/kernel/thrown.ts";
+import { confirm, useFreshness } from "./freshness.ts";
 import { TICK_MS, type View } from "./live.ts";
 
 /** How long typing must pause before a search starts. A search may read a whole queue, or the names of all topics. */
@@ -24,6 +25,23 @@ export interface Reading<Value> {
   readonly error?: string;
 }
 
+/** A reading whose failure has not been put into words yet. */
+export interface Outcome<Value> {
+  readonly value?: Value;
+  readonly failure?: { readonly thrown: unknown };
+}
+
+/**
+ * A read waits for a leader, so in an outage it times out on a node that is up. The client's error would blame that
+ * node. The words are chosen at each render, because the page may learn of the outage after the failure.
+ */
+export function explained<Value>({ value, failure }: Outcome<Value>, { outage, figures }: View): Reading<Value> {
+  if (failure === undefined) return value === undefined ? {} : { value };
+  const code = errorCode(failure.thrown) ?? "";
+  if (!["no_connection", "no_leader", "outcome_unknown"].includes(code)) return { error: messageOf(failure.thrown) };
+  return { error: outage ?? `${figures.cluster.node_id} is up, but the cluster did not serve the read in time.` };
+}
+
 /**
  * Calls `read` at every tick. A failure replaces the value, so that old numbers never look current.
  *
@@ -35,11 +53,13 @@ export function useReading<Value>(
   subject: readonly unknown[],
   revision?: string | number,
 ): Reading<Value> {
-  const { caller, isPaused } = useView();
+  const view = useView();
+  const { caller } = view;
+  const freshness = useFreshness();
   const key = JSON.stringify(subject);
-  const [reading, setReading] = useState<Reading<Value> & { key?: string }>({});
-  const latest = useRef({ read, revision, isPaused });
-  latest.current = { read, revision, isPaused };
+  const [reading, setReading] = useState<Outcome<Value> & { key?: string }>({});
+  const latest = useRef({ read, revision, view });
+  latest.current = { read, revision, view };
   const wake = useRef<() => void>(undefined);
   useEffect(() => {
     let isWanted = true;
@@ -47,26 +67,30 @@ export function useReading<Value>(
     let known: typeof revision;
     const poll = async (): Promise<void> => {
       const wanted = latest.current.revision;
-      if (isBusy || (wanted !== undefined && wanted === known)) return;
+      if (isBusy) return;
+      if (wanted !== undefined && wanted === known) return confirm(freshness, latest.current.view.readAtMs);
       isBusy = true;
+      const startMs = Date.now();
       const result = await latest.current.read().then(
         (value) => ({ value }),
-        (error: unknown) => ({ error: messageOf(error) }),
+        (thrown: unknown) => ({ failure: { thrown } }),
       );
       isBusy = false;
       known = "value" in result ? wanted : undefined;
-      if (isWanted) setReading({ ...result, key });
+      if (!isWanted) return;
+      freshness.atMs = "value" in result ? startMs : undefined;
+      setReading({ ...result, key });
     };
     wake.current = () => void poll();
     wake.current();
-    const timer = setInterval(() => void (document.hidden || latest.current.isPaused || poll()), TICK_MS);
+    const timer = setInterval(() => void (document.hidden || latest.current.view.isPaused || poll()), TICK_MS);
     return () => {
       isWanted = false;
       clearInterval(timer);
     };
   }, [key, caller]);
   useEffect(() => wake.current?.(), [revision]);
-  return reading.key === key ? reading : {};
+  return reading.key === key ? explained(reading, view) : {};
 }
 
 /**

@@ -1,13 +1,15 @@
 import type { Caller } from "../../library/client/caller.ts";
 import type { MufakatError } from "../../library/client/errors.ts";
 import type { Output } from "../../library/client/operations.ts";
+import { clusterTroubles, type Group, leadershipFault, mergeGroups } from "../../troubles/nodes.ts";
+import type { Trouble } from "../../troubles/trouble.ts";
 import { Feed } from "./feed.ts";
 import type { Figures } from "./rates.ts";
 import { type Moment, momentsOf } from "./track.ts";
 
 export const TICK_MS = 1_000;
 
-export type Group = Figures["cluster"]["groups"][number];
+export type { Group };
 
 export interface Member {
   readonly id: string;
@@ -27,6 +29,12 @@ export interface View {
   readonly token: Output<"node.rights">["token"];
   readonly members: readonly Member[];
   readonly groups: readonly Group[];
+  /** The troubles of the cluster itself. */
+  readonly faults: readonly Trouble[];
+  /** Why some or all requests cannot be served, if a group has no leader. */
+  readonly outage: string | undefined;
+  /** When `figures` arrived, by `Date.now`. */
+  readonly readAtMs: number;
   /** The nodes' rates over time, oldest first. The last element has the current rates. */
   readonly history: readonly Moment[];
   readonly isPaused: boolean;
@@ -48,7 +56,13 @@ export class Live {
   private ticks = 0;
   /** The charts' data. Not updated while the user has frozen the view. */
   private history: readonly Moment[] = [];
-  private readonly timer = setInterval(() => this.tick(), TICK_MS);
+  private readonly tick = (): void => {
+    if (this.isPaused || globalThis.document?.hidden) return;
+    this.ticks++;
+    this.chart();
+    this.pollAll();
+  };
+  private readonly timer = setInterval(this.tick, TICK_MS);
 
   constructor(
     private readonly url: string,
@@ -56,6 +70,7 @@ export class Live {
     private readonly onChange: () => void,
   ) {
     this.home = this.current = this.open(url);
+    globalThis.document?.addEventListener("visibilitychange", this.tick);
   }
 
   /** The error to show when no view of the cluster is available. An error that a node sent is preferred. */
@@ -79,18 +94,21 @@ export class Live {
       const placeholder = isTrying && this.ticks < 3 ? "connecting" : "unseen";
       return { id, facts, address, feed, state: feed !== undefined ? "up" : isConnected ? placeholder : "gone" };
     });
-    const groups = figures.cluster.groups.map((own, at) => {
-      const group = clusters.flatMap((cluster) => cluster.groups[at] ?? []).reduce(betterInformed, own);
-      return members.some(({ id, state }) => id === group.leader && state === "gone")
-        ? { ...group, leader: null }
-        : group;
-    });
+    const reporting = [this.current, ...answering.filter((feed) => feed !== this.current)];
+    const facts = {
+      statuses: reporting.flatMap((feed) => feed.figures?.cluster ?? []),
+      down: new Map(members.filter(({ state }) => state === "gone").map(({ id }) => [id, undefined])),
+      ledgers: reporting.flatMap((feed) => feed.figures?.ledger ?? []),
+    };
     return {
       caller,
       figures,
       token: rights?.token ?? null,
       members,
-      groups,
+      groups: mergeGroups(facts),
+      faults: clusterTroubles(facts),
+      outage: leadershipFault(facts),
+      readAtMs: this.current.readAtMs,
       history: this.history,
       isPaused: this.isPaused,
       hasQueuesInRedis: figures.cluster.redis?.some(({ store }) => store === "queues") ?? false,
@@ -105,6 +123,7 @@ export class Live {
 
   close(): void {
     clearInterval(this.timer);
+    globalThis.document?.removeEventListener("visibilitychange", this.tick);
     for (const { caller } of this.feeds.values()) void caller.close();
     this.feeds.clear();
   }
@@ -113,13 +132,6 @@ export class Live {
     return [...this.feeds.values()].filter(
       ({ figures }) => figures !== undefined && figures.cluster.cluster_id === this.clusterId,
     );
-  }
-
-  private tick(): void {
-    if (this.isPaused || globalThis.document?.hidden) return;
-    this.ticks++;
-    this.chart();
-    this.pollAll();
   }
 
   /** Updates the charts' history. It includes the past figures of nodes that are gone. */
@@ -171,14 +183,4 @@ export class Live {
     feed.poll();
     return feed;
   }
-}
-
-/**
- * Chooses between two nodes' reports on a Raft group. Prefers the higher term, then the leader's own report, then a
- * report that names a leader.
- */
-function betterInformed(a: Group, b: Group): Group {
-  const rank = ({ term, role, leader }: Group): number =>
-    3 * term + Number(role === "leader") + Number(leader !== null);
-  return rank(b) > rank(a) ? b : a;
 }

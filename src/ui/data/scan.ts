@@ -1,12 +1,11 @@
 import { useContext, useEffect, useRef, useState } from "preact/hooks";
-import { messageOf } from "../../core/kernel/thrown.ts";
 import type { Caller } from "../../library/client/caller.ts";
-import { ActionCount, type Reading, useView } from "./hooks.ts";
+import { confirm, useFreshness } from "./freshness.ts";
+import { ActionCount, explained, type Outcome, type Reading, useView } from "./hooks.ts";
 import { TICK_MS } from "./live.ts";
+import { Rest } from "./rest.ts";
 
-/** After a read, the page waits this many times as long as the read took. This bounds its load on the node. */
-const REST_FACTOR = 20;
-const RETRY_DELAY_MS = 3_000;
+const RETRY_DELAY_MS = 2_000;
 
 /** A long read that yields its result so far after each request. */
 export type Scanner<Value> = (caller: Caller) => AsyncIterable<Value>;
@@ -19,7 +18,7 @@ export interface Scan<Value> extends Reading<Value> {
 export interface ScanTriggers {
   /** The inputs of the scanner. When they change, the scan's value is discarded. */
   readonly subject: unknown;
-  /** When this changes, the scan's value is outdated, and is read again after the wait that `REST_FACTOR` sets. */
+  /** When this changes, the scan's value is outdated, and is read again after a {@link Rest}. Without it, the value ages. */
   readonly revision?: string | number | undefined;
   /** When this changes, a new read starts immediately. The old value stays visible until that read completes. */
   readonly demand?: unknown;
@@ -33,51 +32,63 @@ export interface ScanTriggers {
  * that old numbers never look current.
  */
 export function useScan<Value>(scanner: Scanner<Value>, triggers: ScanTriggers): Scan<Value> {
-  const { caller, isPaused } = useView();
+  const view = useView();
   const actions = useContext(ActionCount);
+  const freshness = useFreshness();
   const key = JSON.stringify(triggers.subject);
-  const [scan, setScan] = useState<Scan<Value> & { key?: string }>({ isRunning: true });
-  const latest = useRef({ scanner, triggers, isPaused, caller, scan });
-  latest.current = { scanner, triggers, isPaused, caller, scan };
+  const [scan, setScan] = useState<Outcome<Value> & { isRunning: boolean; key?: string }>({ isRunning: true });
+  const latest = useRef({ scanner, triggers, view, scan });
+  latest.current = { scanner, triggers, view, scan };
   useEffect(() => {
-    let isWanted = true;
+    /** The read that is under way. A read that is no longer this one is abandoned. */
+    let running: { readonly caller: Caller } | undefined;
     let readRevision: ScanTriggers["revision"];
     let hasFailed = false;
-    let restUntilMs = Infinity;
+    let restUntilMs = 0;
     const read = async (mayBeHeld: boolean): Promise<void> => {
       const before = latest.current;
+      const own = (running = { caller: before.view.caller });
       const showsProgress = before.scan.key !== key || before.scan.isRunning;
-      const startMs = performance.now();
-      restUntilMs = Infinity;
-      let result: Reading<Value> = {};
+      if (showsProgress) freshness.atMs = undefined;
+      const startMs = Date.now();
+      const rest = new Rest(performance.now());
+      let result: Outcome<Value> = {};
       try {
-        for await (const value of before.scanner(before.caller)) {
-          if (!isWanted) return;
+        for await (const value of before.scanner(own.caller)) {
+          if (running !== own) return;
+          rest.step(performance.now());
           result = { value };
           if (showsProgress) setScan({ value, isRunning: true, key });
         }
-      } catch (error) {
-        result = { error: messageOf(error) };
+      } catch (thrown) {
+        result = { failure: { thrown } };
       }
-      hasFailed = result.error !== undefined;
-      const endMs = performance.now();
-      restUntilMs = endMs + (hasFailed ? RETRY_DELAY_MS : REST_FACTOR * (endMs - startMs));
-      if (!isWanted || (mayBeHeld && latest.current.triggers.isHeld === true)) return;
+      if (running !== own) return;
+      running = undefined;
+      hasFailed = result.failure !== undefined;
+      restUntilMs = performance.now() + (hasFailed ? RETRY_DELAY_MS : rest.ms);
+      if (mayBeHeld && latest.current.triggers.isHeld === true) return;
       readRevision = before.triggers.revision;
+      freshness.atMs = hasFailed ? undefined : startMs;
       setScan({ ...result, isRunning: false, key });
     };
     void read(false);
     const timer = setInterval(() => {
-      const { triggers: now, isPaused: isFrozen } = latest.current;
-      const isOutdated = hasFailed || (now.revision !== readRevision && now.isHeld !== true);
-      if (isOutdated && !isFrozen && !document.hidden && performance.now() >= restUntilMs) void read(!hasFailed);
+      const { revision, isHeld } = latest.current.triggers;
+      const { caller, isPaused, readAtMs } = latest.current.view;
+      if (isPaused || document.hidden) return;
+      if (revision !== undefined && revision === readRevision) confirm(freshness, readAtMs);
+      const isOutdated = hasFailed || (revision !== readRevision && isHeld !== true);
+      // The page changes its node when that has failed, so a read from there would only wait for its timeout.
+      const isDue = running === undefined ? isOutdated && performance.now() >= restUntilMs : running.caller !== caller;
+      if (isDue) void read(!hasFailed && latest.current.scan.key === key && !latest.current.scan.isRunning);
     }, TICK_MS);
     return () => {
-      isWanted = false;
+      running = undefined;
       clearInterval(timer);
     };
   }, [key, actions, triggers.demand]);
-  return scan.key === key ? scan : { isRunning: true };
+  return scan.key === key ? { ...explained(scan, view), isRunning: scan.isRunning } : { isRunning: true };
 }
 
 /** Like {@link useScan}, for a read that has no partial results. */

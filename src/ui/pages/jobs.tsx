@@ -1,7 +1,9 @@
 import type { VNode } from "preact";
 import { limits } from "../../core/kernel/limits.ts";
+import type { JobQueue } from "../../troubles/jobs.ts";
+import { listJobQueues, MAX_LISTED } from "../../troubles/listings.ts";
+import { callOf } from "../data/checks.ts";
 import { useInterval, useView } from "../data/hooks.ts";
-import { type JobQueue, listJobQueues, MAX_LISTED } from "../data/listings.ts";
 import { TICK_MS } from "../data/live.ts";
 import { linkTo, type Place } from "../data/place.ts";
 import { useSlowReading } from "../data/scan.ts";
@@ -46,7 +48,10 @@ export function JobsPage({ place }: { place: Place }): VNode {
  */
 function JobQueueList({ place }: { place: Place }): VNode {
   const { after, buttons } = usePaging("queues");
-  const listing = useSlowReading(listJobQueues, { subject: "jobs", revision: useInterval(TICK_MS) });
+  const listing = useSlowReading((caller) => listJobQueues(callOf(caller)), {
+    subject: "jobs",
+    revision: useInterval(TICK_MS),
+  });
   const wanted = searchedName(place.q).toLowerCase();
   const rest = (listing.value?.rows ?? []).filter(
     ({ queue }) => queue > (after ?? "") && queue.toLowerCase().includes(wanted),

@@ -2,7 +2,11 @@ import type { VNode } from "preact";
 import type { Caller } from "../../library/client/caller.ts";
 import type { Output } from "../../library/client/operations.ts";
 import { limits } from "../../core/kernel/limits.ts";
-import { type Claims, longestWait } from "../data/claims.ts";
+import { checkLocks } from "../../troubles/check.ts";
+import type { Claims } from "../../troubles/locks.ts";
+import { byUrgency, FIRST_OF_KIND } from "../../troubles/trouble.ts";
+import { useCheck } from "../data/checks.ts";
+import { longestWait } from "../data/claims.ts";
 import { POLL } from "../data/feed.ts";
 import { useReading, useView } from "../data/hooks.ts";
 import type { Place } from "../data/place.ts";
@@ -12,7 +16,9 @@ import { Action } from "../parts/actions.tsx";
 import { Badge, Card, ClientName, Loaded, Name, Stats } from "../parts/layout.tsx";
 import { SEMAPHORE_COLUMNS } from "../parts/semaphores.tsx";
 import { type Column, Few, Search, Table, usePaging } from "../parts/table.tsx";
+import { TroubleNotices } from "../parts/troubles.tsx";
 import { overNodes } from "../pictures/traffic.tsx";
+import { WaitCycle } from "../pictures/wait-cycle.tsx";
 import { WaitGraph } from "../pictures/wait-graph.tsx";
 
 type Lock = Output<"locks.overview">["locks"][string] & { readonly name: string };
@@ -65,6 +71,7 @@ export function LocksPage({ place }: { place: Place }): VNode {
   );
   return (
     <>
+      <LockTroubles prefix={prefix} />
       <Totals claims={reading.value && claims} isPart={isPart} />
       <Card title="Wait-for graph" note="An arrow points from a waiter to the client that blocks it">
         <Loaded from={reading}>{({ wait_for_graph: graph }) => <WaitGraph claims={claims} graph={graph} />}</Loaded>
@@ -95,6 +102,30 @@ export function LocksPage({ place }: { place: Place }): VNode {
         </Loaded>
         {permitPaging.buttons(permits.value?.next)}
       </Card>
+    </>
+  );
+}
+
+/** Checks all locks, because a cycle leads beyond those that the page lists. */
+function LockTroubles({ prefix }: { prefix: string }): VNode {
+  const { troubles = [], cycles = [] } = useCheck(checkLocks, "locks").value ?? {};
+  const others = troubles.filter(({ kind, name }) => kind !== "deadlock" && name.startsWith(prefix));
+  const drawn = cycles.filter((cycle) => cycle.some(({ lock }) => lock.startsWith(prefix)));
+  return (
+    <>
+      <TroubleNotices from={{ value: others.sort(byUrgency).slice(0, FIRST_OF_KIND) }} />
+      {drawn.length > 0 && (
+        <Card
+          title="Possible deadlock"
+          note="An arrow points to the holder of the wanted lock. End one of these clients, or release one lock."
+        >
+          <div class="row">
+            {drawn.slice(0, FIRST_OF_KIND).map((cycle) => (
+              <WaitCycle key={cycle[0]?.lock} cycle={cycle} />
+            ))}
+          </div>
+        </Card>
+      )}
     </>
   );
 }

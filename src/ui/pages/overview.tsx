@@ -1,69 +1,37 @@
 import type { VNode } from "preact";
-import type { Caller } from "../../library/client/caller.ts";
-import { MufakatError } from "../../library/client/errors.ts";
-import {
-  type Concern,
-  jobQueueConcerns,
-  LONG_WAIT_MS,
-  lockConcerns,
-  messageQueueConcerns,
-  OLD_BACKLOG_MS,
-  storeConcerns,
-  topicConcerns,
-} from "../data/attention.ts";
-import { faultsOf } from "../data/faults.ts";
-import { useInterval, useView } from "../data/hooks.ts";
-import {
-  listBlockedStores,
-  listClaims,
-  type Listing,
-  listJobQueues,
-  listQueues,
-  listSubscribedTopics,
-  MAX_LISTED,
-} from "../data/listings.ts";
-import type { View } from "../data/live.ts";
+import { limits } from "../../core/kernel/limits.ts";
+import * as checks from "../../troubles/check.ts";
+import { type Listing, MAX_LISTED } from "../../troubles/listings.ts";
+import { OLD_BACKLOG_MS } from "../../troubles/trouble.ts";
+import { useCheck } from "../data/checks.ts";
+import { useView } from "../data/hooks.ts";
 import { sum } from "../data/rates.ts";
 import { isGranted, type Subsystem } from "../data/rights.ts";
-import { type Scan, useSlowReading } from "../data/scan.ts";
-import { whyNoStores } from "../data/stores.ts";
-import { whyNoTopics } from "../data/topics.ts";
+import type { Scan } from "../data/scan.ts";
 import { count, exact, plural, visible } from "../format.ts";
-import { ConcernList } from "../parts/concerns.tsx";
 import { HealthBadge } from "../parts/health.tsx";
 import { Card, Empty, Notice, Stats } from "../parts/layout.tsx";
+import { TroubleList } from "../parts/troubles.tsx";
 
-const POLL_MS = 2_000;
-const NOTHING = { rows: [], isTruncated: false } as const;
+type Check<Row> = (deps: checks.CheckDependencies) => Promise<checks.Checked<Row>>;
+
+const NOTHING = { rows: [], troubles: [], isTruncated: false } as const;
 
 export function OverviewPage(): VNode {
   const view = useView();
-  const jobs = useListing("jobs", listJobQueues);
-  const queues = useListing("queues", listQueues);
-  const topics = useListing("topics", listSubscribedTopics);
-  const stores = useListing("stores", listBlockedStores);
-  const claims = useListing("locks", listClaims);
-  const listings = Object.entries<Scan<Listing<unknown>>>({
+  const jobs = useListing("jobs", checks.checkJobQueues);
+  const queues = useListing("queues", checks.checkQueues);
+  const topics = useListing("topics", checks.checkTopics);
+  const stores = useListing("stores", checks.checkStores);
+  const claims = useListing("locks", checks.checkLocks);
+  const listings = Object.entries<Scan<checks.Checked<unknown>>>({
     "job queues": jobs,
     "message queues": queues,
     "topics with subscriptions": topics,
     "stores with blocked effects": stores,
     locks: claims,
   });
-  const concerns: Concern[] = [
-    ...faultsOf(view).map(({ subject, text }): Concern => ({
-      kind: "node",
-      name: subject,
-      detail: text,
-      place: { page: "cluster" },
-      weight: 0,
-    })),
-    ...(jobs.value?.rows ?? []).flatMap((queue) => [...jobQueueConcerns(queue)]),
-    ...messageQueueConcerns(queues.value?.rows ?? []),
-    ...(topics.value?.rows ?? []).flatMap(topicConcerns),
-    ...(stores.value?.rows ?? []).flatMap(storeConcerns),
-    ...lockConcerns(claims.value?.rows ?? []),
-  ];
+  const troubles = [...view.faults, ...listings.flatMap(([, { value }]) => value?.troubles ?? [])];
   const isComplete = listings.every(([, { value }]) => value?.isTruncated === false);
   const total = <Row,>({ value }: Scan<Listing<Row>>, read: (row: Row) => number): number | undefined =>
     value && sum(value.rows, read);
@@ -74,13 +42,11 @@ export function OverviewPage(): VNode {
     <>
       <Card
         title="Needs attention"
-        note={`A backlog is old after ${exact(OLD_BACKLOG_MS)}, and a wait for a lock is long after ${exact(LONG_WAIT_MS)}.${scope}`}
+        note={`A backlog is old after ${exact(OLD_BACKLOG_MS)}, and a wait for a lock is long after ${exact(limits.stuckMs)}.${scope}`}
       >
-        {listings.map(([what, listing]) => (
-          <Unchecked key={what} what={what} listing={listing} />
-        ))}
-        {concerns.length > 0 && <ConcernList concerns={concerns} />}
-        {concerns.length === 0 && isComplete && <Empty>Nothing needs attention.</Empty>}
+        <Unchecked listings={listings} />
+        {troubles.length > 0 && <TroubleList troubles={troubles} />}
+        {troubles.length === 0 && isComplete && <Empty>Nothing needs attention.</Empty>}
         {listings.some(([, { isRunning }]) => isRunning) && <Empty>Checking…</Empty>}
       </Card>
       <Stats
@@ -104,44 +70,34 @@ export function OverviewPage(): VNode {
  * Reads a subsystem's listing. There is nothing to list if the token may not see the subsystem, or if the cluster does not
  * support it.
  */
-function useListing<Row>(subsystem: Subsystem, list: (caller: Caller) => Promise<Listing<Row>>): Scan<Listing<Row>> {
-  const isWanted = isListable(useView(), subsystem);
-  const read = async (caller: Caller): Promise<Listing<Row>> => {
-    try {
-      return isWanted ? await list(caller) : NOTHING;
-    } catch (error) {
-      const isInRedis = error instanceof MufakatError && error.details?.["feature"] === "jobs";
-      if (subsystem === "jobs" && isInRedis) return NOTHING;
-      throw error;
-    }
-  };
-  return useSlowReading(read, { subject: isWanted, revision: useInterval(POLL_MS) });
+function useListing<Row>(subsystem: Subsystem, check: Check<Row>): Scan<checks.Checked<Row>> {
+  const { figures, token } = useView();
+  const isWanted = checks.hasSubsystem(figures.cluster, subsystem) && isGranted(token, subsystem);
+  return useCheck(async (deps) => (isWanted ? check(deps) : NOTHING), isWanted);
 }
 
-function isListable(view: View, subsystem: Subsystem): boolean {
-  if (subsystem === "topics") return whyNoTopics(view) === undefined;
-  if (subsystem === "stores") return whyNoStores(view) === undefined;
-  return isGranted(view.token, subsystem);
-}
-
-function Unchecked({
-  what,
-  listing: { error, value },
-}: {
-  what: string;
-  listing: Scan<Listing<unknown>>;
-}): VNode | null {
-  if (error !== undefined)
-    return (
-      <Notice tone="bad">
-        The {what} could not be checked: {visible(error)}
-      </Notice>
-    );
-  return value?.isTruncated ? (
-    <Notice tone="warn">
-      Only the first {count(MAX_LISTED)} {what} by name are checked.
-    </Notice>
-  ) : null;
+/** An outage fails all listings alike, so each error is shown once. */
+function Unchecked({ listings }: { listings: readonly [what: string, Scan<Listing<unknown>>][] }): VNode {
+  const names = (some: typeof listings): string => new Intl.ListFormat("en").format(some.map(([what]) => what));
+  const failures = [...Map.groupBy(listings, ([, { error }]) => error)];
+  const truncated = listings.filter(([, { value }]) => value?.isTruncated);
+  return (
+    <>
+      {failures.map(
+        ([error, alike]) =>
+          error !== undefined && (
+            <Notice key={error} tone="bad">
+              The {names(alike)} could not be checked: {visible(error)}
+            </Notice>
+          ),
+      )}
+      {truncated.length > 0 && (
+        <Notice tone="warn">
+          Only the first {count(MAX_LISTED)} {names(truncated)} by name are checked.
+        </Notice>
+      )}
+    </>
+  );
 }
 
 function ClusterHealth(): VNode {

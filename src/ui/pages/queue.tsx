@@ -1,6 +1,6 @@
 import type { VNode } from "preact";
 import { isFull } from "../../core/kernel/full-queue.ts";
-import { queueConcerns } from "../data/attention.ts";
+import { inspectQueue } from "../../troubles/check.ts";
 import { POLL } from "../data/feed.ts";
 import { type Reading, useLastValue, useReading, useView } from "../data/hooks.ts";
 import { type Planner, planRedrive } from "../data/items/bulk.ts";
@@ -10,9 +10,10 @@ import { type Queue, type QueueSample, useQueueHistory } from "../data/queue-his
 import { amount, count, plural, rate } from "../format.ts";
 import { Action } from "../parts/actions.tsx";
 import { Breadcrumbs } from "../parts/breadcrumbs.tsx";
-import { QueueConcerns } from "../parts/concerns.tsx";
+import { Troubles } from "../parts/troubles.tsx";
 import { ItemBrowser } from "../parts/items/browser.tsx";
 import { Badge, Notice, ReadFailure } from "../parts/layout.tsx";
+import { QueueLimits } from "../parts/limits.tsx";
 import { Publish } from "../parts/publish.tsx";
 import { Push } from "../parts/push.tsx";
 import { Schedules, Settings, useSources, Workers } from "../parts/queue-setup.tsx";
@@ -45,7 +46,10 @@ export function QueuePage({ queue, place }: { queue: string; place: Place }): VN
       <ReadFailure error={reading.error} hasFigures={figures !== undefined} />
       {figures && (
         <>
-          <QueueConcerns concerns={[...queueConcerns(figures, sources.length > 0)]} />
+          <Troubles
+            of={["queues", queue]}
+            inspect={async (deps) => inspectQueue(deps, await deps.call("queues.stats", { queue }), sources.length > 0)}
+          />
           {target !== undefined && (
             <Notice tone={moved ? "warn" : "plain"}>
               Dead letters move to <QueueLink queue={target} />
@@ -140,6 +144,7 @@ function Controls(props: ControlProps): VNode {
           `The queue is ${(await caller.call(paused ? "queues.resume" : "queues.pause", { queue })).status}.`
         }
       />
+      <QueueLimits name={queue} />
       {most > 0 && (
         <Action
           label="Redrive dead letters"

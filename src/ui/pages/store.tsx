@@ -1,5 +1,5 @@
 import type { VNode } from "preact";
-import { storeConcerns } from "../data/attention.ts";
+import { storeTroubles } from "../../troubles/stores.ts";
 import { POLL } from "../data/feed.ts";
 import { useInterval, useLastValue, usePointed, useReading, useView } from "../data/hooks.ts";
 import { TICK_MS } from "../data/live.ts";
@@ -9,7 +9,7 @@ import { listKeys, type StoreEntry, type StoreStats, whyNoStores } from "../data
 import { bytes, count, duration, plural, searchedName, visible } from "../format.ts";
 import { Action } from "../parts/actions.tsx";
 import { Breadcrumbs } from "../parts/breadcrumbs.tsx";
-import { QueueConcerns } from "../parts/concerns.tsx";
+import { Troubles } from "../parts/troubles.tsx";
 import { Effects } from "../parts/effects.tsx";
 import { CreateKey, KeyActions } from "../parts/key-actions.tsx";
 import { Card, Loaded, Notice, Payload, ReadFailure, Stats } from "../parts/layout.tsx";
@@ -39,7 +39,10 @@ function Store({ store, place }: { store: string; place: Place }): VNode {
       <ReadFailure error={reading.error} hasFigures={stats !== undefined} />
       {stats && (
         <>
-          <QueueConcerns concerns={storeConcerns(stats)} />
+          <Troubles
+            of={["stores", store]}
+            inspect={async ({ call }) => storeTroubles(await call("stores.stats", { store }))}
+          />
           <Stats
             items={[
               ["Keys", count(stats.keys), "that have not expired"],

@@ -1,15 +1,14 @@
 import type { VNode } from "preact";
 import { limits } from "../../core/kernel/limits.ts";
-import { storeConcerns } from "../data/attention.ts";
+import { type Store, storeTroubles } from "../../troubles/stores.ts";
 import { HISTORY_READ } from "../data/feed.ts";
 import { useInterval, useView } from "../data/hooks.ts";
-import type { Store } from "../data/listings.ts";
 import { TICK_MS } from "../data/live.ts";
 import { linkTo, type Place } from "../data/place.ts";
 import { useSlowReading } from "../data/scan.ts";
 import { whyNoStores } from "../data/stores.ts";
 import { bytes, count, searchedName } from "../format.ts";
-import { ConcernBadges } from "../parts/concerns.tsx";
+import { TroubleBadges } from "../parts/troubles.tsx";
 import { Card, Loaded, Name, Notice } from "../parts/layout.tsx";
 import { type Column, Search, Switch, Table, usePaging } from "../parts/table.tsx";
 
@@ -21,7 +20,7 @@ const COLUMNS: readonly Column<Store>[] = [
         <a href={linkTo({ page: "stores", name: row.store })}>
           <Name text={row.store} />
         </a>{" "}
-        <ConcernBadges concerns={storeConcerns(row)} />
+        <TroubleBadges troubles={storeTroubles(row)} />
       </>
     ),
   ],

@@ -1,7 +1,8 @@
 import type { VNode } from "preact";
-import { topicConcerns } from "../data/attention.ts";
+import { inspectTopic } from "../../troubles/check.ts";
 import { POLL } from "../data/feed.ts";
 import { useLastValue, usePointed, useReading, useView } from "../data/hooks.ts";
+import { TICK_MS } from "../data/live.ts";
 import type { Place } from "../data/place.ts";
 import { isGranted } from "../data/rights.ts";
 import { useScan } from "../data/scan.ts";
@@ -9,8 +10,9 @@ import { findEvents, type TopicEvent, type TopicStats, whyNoTopics } from "../da
 import { bytes, clockTime, count, duration, exact, percent, plural, searchedName } from "../format.ts";
 import { Action } from "../parts/actions.tsx";
 import { Breadcrumbs } from "../parts/breadcrumbs.tsx";
-import { QueueConcerns } from "../parts/concerns.tsx";
+import { Troubles } from "../parts/troubles.tsx";
 import { Badge, Card, Empty, Loaded, Name, Notice, Payload, ReadFailure, Stats } from "../parts/layout.tsx";
+import { QueueLimits, TopicLimits } from "../parts/limits.tsx";
 import { QueueLink } from "../parts/sqs.tsx";
 import { type Column, Few, Search, Table, usePaging } from "../parts/table.tsx";
 
@@ -27,7 +29,9 @@ export function TopicPage({ queue: topic, place }: { queue: string; place: Place
   const reason = whyNoTopics(useView(), topic);
   return (
     <>
-      <Breadcrumbs page="topics" queue={topic} />
+      <Breadcrumbs page="topics" queue={topic}>
+        {reason === undefined && <TopicLimits name={topic} />}
+      </Breadcrumbs>
       {reason === undefined ? <Topic topic={topic} place={place} /> : <Notice tone="plain">{reason}</Notice>}
     </>
   );
@@ -42,7 +46,10 @@ function Topic({ topic, place }: { topic: string; place: Place }): VNode {
       <ReadFailure error={reading.error} hasFigures={stats !== undefined} />
       {stats && (
         <>
-          <QueueConcerns concerns={topicConcerns(stats)} />
+          <Troubles
+            of={["topics", topic]}
+            inspect={async (deps) => inspectTopic(deps, await deps.call("topics.stats", { topic }))}
+          />
           <Stats
             items={[
               ["Kept events", count(stats.events), `of ${count(stats.published)} published`],
@@ -92,6 +99,7 @@ function Repairs({ topic, subscription }: { topic: string; subscription: Subscri
   const shared = { subject: `${topic} → ${queue}`, needsGrant: ["queues", queue], isDestructive: true } as const;
   return (
     <>
+      {subscription.backlog_age_ms > TICK_MS && <QueueLimits name={queue} label="Change queue limits" />}
       {!ending && (
         <Action
           {...shared}

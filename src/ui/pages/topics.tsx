@@ -1,19 +1,19 @@
 import type { VNode } from "preact";
 import { limits } from "../../core/kernel/limits.ts";
-import { topicConcerns } from "../data/attention.ts";
+import type { Output } from "../../library/client/operations.ts";
+import { topicTroubles } from "../../troubles/topics.ts";
 import { HISTORY_READ } from "../data/feed.ts";
 import { useInterval, useView } from "../data/hooks.ts";
-import type { Topic } from "../data/listings.ts";
 import { TICK_MS } from "../data/live.ts";
 import { linkTo, type Place } from "../data/place.ts";
 import { useSlowReading } from "../data/scan.ts";
 import { whyNoTopics } from "../data/topics.ts";
 import { bytes, count, duration, exact, searchedName } from "../format.ts";
-import { ConcernBadges } from "../parts/concerns.tsx";
+import { TroubleBadges } from "../parts/troubles.tsx";
 import { Card, Loaded, Name, Notice } from "../parts/layout.tsx";
 import { type Column, Search, Switch, Table, usePaging } from "../parts/table.tsx";
 
-const COLUMNS: readonly Column<Topic>[] = [
+const COLUMNS: readonly Column<Output<"topics.list">["topics"][number]>[] = [
   [
     "Topic",
     (row) => (
@@ -21,7 +21,7 @@ const COLUMNS: readonly Column<Topic>[] = [
         <a href={linkTo({ page: "topics", name: row.topic })}>
           <Name text={row.topic} />
         </a>{" "}
-        <ConcernBadges concerns={topicConcerns(row)} />
+        <TroubleBadges troubles={topicTroubles(row)} />
       </>
     ),
   ],

@@ -19,7 +19,16 @@ type ActionProps = Request & {
   readonly needsGrant?: readonly [subsystem: Subsystem, name: string];
 };
 
-const Requests = createContext({ confirm: (_request: Request): void => {}, tell: (_text: string): void => {} });
+const Requests = createContext({
+  confirm: (_request: Request): void => {},
+  tell: (_text: string): void => {},
+  refresh: (): void => {},
+});
+
+/** Returns a function that makes the page read everything again. */
+export function useRefresh(): () => void {
+  return useContext(Requests).refresh;
+}
 
 /**
  * A button that asks for confirmation. If the token lacks the rights, the button stays focusable and says what is
@@ -58,7 +67,7 @@ export function Confirmations({ children, caller }: Parent & { caller: Caller | 
       setResult("");
       setOpen({ request, serial: ++serial });
     };
-    return { confirm, tell: setResult };
+    return { confirm, tell: setResult, refresh: (): void => setActions((count) => count + 1) };
   });
   // A dialog belongs to the page that opened it. Closing it stops a bulk action, which then reports how far it got.
   useEvent(window, "popstate", () => {
@@ -66,7 +75,7 @@ export function Confirmations({ children, caller }: Parent & { caller: Caller | 
     setOpen(undefined);
   });
   // This makes the page read again. A failed action counts too, because a conflict means that the page is outdated.
-  const countAction = (): void => setActions((count) => count + 1);
+  const countAction = requests.refresh;
   const shared = {
     caller,
     onResult: (text: string): void => {

@@ -5,6 +5,7 @@ import { isGranted } from "../data/rights.ts";
 import type { StoreStats } from "../data/stores.ts";
 import { bytes, count, duration, visible } from "../format.ts";
 import { Badge, Card, Name } from "./layout.tsx";
+import { JobSizeLimit, QueueLimits, TopicLimits } from "./limits.tsx";
 import { type Column, Table, usePaging } from "./table.tsx";
 
 type Target = StoreStats["targets"][number];
@@ -12,9 +13,9 @@ type Target = StoreStats["targets"][number];
 const PAGE_TARGETS = 10;
 /** The page of each kind of target. It is also the subsystem of the target's grant. */
 const KINDS = {
-  queue: { page: "queues", label: "Queue" },
-  topic: { page: "topics", label: "Topic" },
-  jobs: { page: "jobs", label: "Job queue" },
+  queue: { page: "queues", label: "Queue", Limits: QueueLimits },
+  topic: { page: "topics", label: "Topic", Limits: TopicLimits },
+  jobs: { page: "jobs", label: "Job queue", Limits: JobSizeLimit },
 } as const;
 
 const COLUMNS: readonly Column<Target>[] = [
@@ -23,6 +24,7 @@ const COLUMNS: readonly Column<Target>[] = [
   ["Effects", ({ effects }) => count(effects), "end"],
   ["Size", (row) => bytes(row.bytes), "end"],
   ["Oldest", (row) => duration(row.age_ms), "end"],
+  ["Actions", (row) => <TargetLimits {...row} />, "end"],
 ];
 
 /** The messages, events and jobs that a store has committed, and that have not entered their targets yet. */
@@ -54,6 +56,11 @@ function TargetName({ kind, target }: Target): VNode {
       <Badge>{label}</Badge>
     </>
   );
+}
+
+function TargetLimits({ kind, target, blocked_by: cause }: Target): VNode | null {
+  const { Limits } = KINDS[kind];
+  return cause === undefined ? null : <Limits name={target} label="Change target limits" />;
 }
 
 function TargetState({ blocked_by: cause, advice }: Target): VNode {

@@ -4,7 +4,7 @@ import { useState } from "preact/hooks";
 import type { Output } from "../../library/client/operations.ts";
 import { useInterval, useReading, useView } from "../data/hooks.ts";
 import { listSchedulers, type Scheduler } from "../data/items/schedulers.ts";
-import type { JobQueue } from "../data/listings.ts";
+import type { JobQueue } from "../../troubles/jobs.ts";
 import { bytes, clockTime, count, duration, exact, plural, shortName } from "../format.ts";
 import { Action } from "./actions.tsx";
 import { Badge, Card, ClientName, Facts, Loaded, Name, Payload, when } from "./layout.tsx";

@@ -7,6 +7,7 @@ import { POLL } from "../data/feed.ts";
 import { useInterval, useReading, useView } from "../data/hooks.ts";
 import { clockTime, count, exact, plural } from "../format.ts";
 import { Badge, Card, ClientName, type Fact, Facts, Loaded, Name, Payload } from "./layout.tsx";
+import { readQueueLimits } from "./limits.tsx";
 import { QueueLink } from "./sqs.tsx";
 import { type Column, Table } from "./table.tsx";
 
@@ -76,12 +77,9 @@ export function useSources(queue: string, isSqs: boolean): readonly string[] {
 
 export function Settings({ queue, sources }: { queue: string; sources: readonly string[] }): VNode {
   const { caller } = useView();
-  // Read the statistics too: only they show the size limits in force, which may be the cluster's defaults.
-  const read = () =>
-    Promise.all([caller.call("queues.settings", { queue }, POLL), caller.call("queues.stats", { queue }, POLL)]);
-  const reading = useReading(read, [queue], useInterval(SLOW_POLL_MS));
+  const reading = useReading(() => readQueueLimits(caller, queue), [queue], useInterval(SLOW_POLL_MS));
   return (
-    <Card title="Settings" note="Change them with mufakat queue settings" isHalf>
+    <Card title="Settings" note="Change the limits above, and the rest with mufakat queue settings" isHalf>
       <Loaded from={reading}>
         {([settings, figures]) => (
           <Facts

@@ -1,6 +1,6 @@
 import type { VNode } from "preact";
 import type { Output } from "../../library/client/operations.ts";
-import type { Claims } from "../data/claims.ts";
+import type { Claims } from "../../troubles/locks.ts";
 import { clientOf, plural, visible } from "../format.ts";
 import { Empty } from "../parts/layout.tsx";
 import { layOutWaits } from "./wait-layout.ts";
@@ -70,7 +70,7 @@ export function WaitGraph({ claims, graph }: WaitGraphProps): VNode {
 }
 
 /** Truncates a client's name in the middle, because its end has the process id. */
-function CutInMiddle({ text }: { text: string }): VNode {
+export function CutInMiddle({ text }: { text: string }): VNode {
   const end = /.{0,8}$/su.exec(text)?.index;
   return (
     <b>

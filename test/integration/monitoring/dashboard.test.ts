@@ -399,7 +399,7 @@ describe.if(has("chromium"))("the dashboard in Chromium", () => {
   test.each(Object.entries(PAGES))("keeps #%s live without that node, and passes axe-core", async (hash, title) => {
     await visit(page, hash);
     await shows(card(page, title), LIVE_FIGURE);
-    await shows(page.locator("main > .notice"), "node1 is gone");
+    await shows(page.locator("main > .notice"), "node1 is unreachable");
     // The pages share their styles, so they take turns with the two looks.
     const isPhone = Object.keys(PAGES).indexOf(hash) % 2 === 1;
     await page.setViewportSize(isPhone ? PHONE : DESKTOP);

@@ -96,9 +96,7 @@ describe.if(has("tmpfs"))("on small disks", () => {
     await using load = steadily(() => Promise.all([client.queue("orders").publish(1), mail.add("job", {})]));
     expect(await runAway(app)).toMatchObject({ code: "limit", message: expect.stringContaining("mufakat jobs bound") });
     expect(await app.queue("runaway").count()).toBe(40);
-    expect(await run("status")).toMatch(
-      /bull:runaway refuses new jobs.* mufakat jobs purge bull:runaway --state waiting/,
-    );
+    expect(await run("status")).toMatch(/Full: job queue bull:runaway: New jobs are refused.*\n.*mufakat jobs bound/);
     expect(await run("jobs purge runaway --events")).toBe("deleted 80 events from bull:runaway\n");
     const { calls } = load;
     await eventually(() => load.calls > calls + 5, { what: "further publishes" });

@@ -18,6 +18,8 @@ afterEach(async () => {
 function serve(port: number, answer: (path: string) => Response): string {
   const fetch = ({ url }: Request): Response => {
     const { pathname } = new URL(url);
+    // A node of 0.7.0 lacks this route.
+    if (pathname === "/monitor/obstacles") return new Response("", { status: 404 });
     return pathname === "/topics" ? Response.json({ topics: [] }) : answer(pathname);
   };
   const server = Bun.serve({ hostname: "127.0.0.1", port, fetch });
@@ -240,20 +242,33 @@ describe("status", () => {
     );
   });
 
-  test.each([
-    [1_000_000, true],
-    [0, false],
-    ["unknown", true],
-  ])("with a job bound of %p, admits that it cannot list the full job queues: %p", async (max_bytes, isSaid) => {
-    const ports = { node1: freePort() };
-    const view = cluster("node1", "node1", ports);
-    const url = serve(ports.node1, (path) => {
-      const fails = path === "/queues/largest" || (path === "/job-bound" && max_bytes === "unknown");
-      if (fails) return new Response("", { status: 503 });
-      const groups = [{ ...view.groups[0], in_sync: ["node1"] }];
-      return Response.json(path === "/job-bound" ? { max_bytes } : { ...view, groups });
+  describe("with a paused queue, and job queues that it cannot list", () => {
+    function status(...flags: string[]) {
+      const ports = { node1: freePort() };
+      const view = cluster("node1", "node1", ports);
+      const replies: Record<string, object> = {
+        "/cluster": { ...view, groups: [{ ...view.groups[0], in_sync: ["node1"] }] },
+        "/queues": { queues: [{ queue: "mail\u001b", paused: true, ready: 0, delayed: 0, in_flight: 0, dead: 0 }] },
+      };
+      const url = serve(ports.node1, (path) =>
+        path in replies ? Response.json(replies[path]) : new Response("", { status: 503 }),
+      );
+      return cli(["status", "--url", url, ...flags]);
+    }
+
+    test("names the queue, without its control character", async () => {
+      expect((await status()).stdout).toContain("Paused: queue mail\ufffd:");
     });
-    expect((await cli(["status", "--url", url])).stdout.includes("reached the bound is unknown")).toBe(isSaid);
+
+    test("exits 0", async () => {
+      expect((await status()).code).toBe(0);
+    });
+
+    test("admits what it has not checked", async () => {
+      const json = JSON.parse((await status("--json")).stdout);
+      expect(json.full_job_queues).toBeNull();
+      expect(json.unchecked).toContainEqual({ subsystem: "jobs", reason: expect.any(String) });
+    });
   });
 
   describe("stores", () => {
@@ -285,12 +300,16 @@ describe("status", () => {
     });
 
     test("admits that it cannot list the blocked ones", async () => {
-      expect(await serveStores(() => new Response("", { status: 503 }))).toContain("blocked effects is unknown");
+      expect(await serveStores(() => new Response("", { status: 503 }))).toMatch(
+        /not checked for stuck work: .*stores/,
+      );
     });
 
     test("is silent about them in a cluster whose level has none", async () => {
       const feature_level = { current: capability.stores - 1, supported: capability.stores, hold: null };
-      expect(await serveStores(() => new Response("", { status: 503 }), { feature_level })).not.toContain("effects");
+      expect(await serveStores(() => new Response("", { status: 503 }), { feature_level })).not.toMatch(
+        /not checked.*stores/,
+      );
     });
   });
 
@@ -350,9 +369,8 @@ describe("status", () => {
     serve(ports.node2, () => view("node2", "node2", 3, { stopped }));
     const { code, stdout } = await cli(["status", "--url", url]);
     expect(code).toBe(0);
-    expect(stdout).toEndWith(
-      "leader node1\ngroup 1: leader node2, term 3, commit 42\nnode2 has stopped: entry 9 of group 1 has ended this version\n",
-    );
+    expect(stdout).toContain("node2 has stopped: entry 9 of group 1 has ended this version\n");
+    expect(stdout).toEndWith("group 1: leader node2, term 3, commit 42\n");
     const json = JSON.parse((await cli(["status", "--url", url, "--json"])).stdout);
     expect(json.shards).toMatchObject([{ group: 1, leader: "node2", term: 3, stopped: [{ node_id: "node2" }] }]);
   });
@@ -369,7 +387,7 @@ describe("status", () => {
     serve(ports.node3, () => view("node3", ["node1", "node2"]));
     const { stdout } = await cli(["status", "--url", url]);
     const cure = "check their peer addresses and the network between them";
-    expect(stdout).toEndWith(`node1 and node3 cannot reach each other: ${cure}\nnode3 cannot reach node2: ${cure}\n`);
+    expect(stdout).toContain(`node1 and node3 cannot reach each other: ${cure}\nnode3 cannot reach node2: ${cure}\n`);
     const json = JSON.parse((await cli(["status", "--url", url, "--json"])).stdout);
     expect(json.nodes.map((node: { unreached: string[] }) => node.unreached)).toEqual([
       ["node3"],
@@ -439,7 +457,10 @@ describe("status", () => {
       );
       const refusal = { error: { code: "unauthorized", message: "The token is unknown." } };
       const view = { ...cluster(id, "node1", ports), ...(id === "foreign" && { cluster_id: "c2" }) };
-      const fetch = () => (id === "refusing" ? Response.json(refusal, { status: 401 }) : Response.json(view));
+      const fetch = ({ url }: Request): Response => {
+        if (url.includes("/monitor/")) return new Response("", { status: 404 });
+        return id === "refusing" ? Response.json(refusal, { status: 401 }) : Response.json(view);
+      };
       const { key, cert } = credentialsOf(own).pem;
       servers.push(Bun.serve({ hostname: "127.0.0.1", port: ports[id]!, tls: { key, cert }, fetch }));
     }

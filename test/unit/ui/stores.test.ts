@@ -4,7 +4,7 @@ import { limits } from "../../../src/core/kernel/limits.ts";
 import type { Caller } from "../../../src/library/client/caller.ts";
 import { MufakatError } from "../../../src/library/client/errors.ts";
 import { RawJson } from "../../../src/library/client/json.ts";
-import { storeConcerns } from "../../../src/ui/data/attention.ts";
+import { storeTroubles } from "../../../src/troubles/stores.ts";
 import { indentJson } from "../../../src/ui/data/json-layout.ts";
 import type { View } from "../../../src/ui/data/live.ts";
 import { listKeys, saveKey, whyNoStores } from "../../../src/ui/data/stores.ts";
@@ -39,12 +39,12 @@ describe("a store's waiting effects", () => {
   const figures = { store: "shop", keys: 1, dedupe_ids: 0, bytes: 9, effects: 500 };
 
   test("are no concern while their targets take them", () => {
-    expect(storeConcerns({ ...figures, blocked_effects: 0 })).toEqual([]);
+    expect(storeTroubles({ ...figures, blocked_effects: 0 })).toEqual([]);
   });
 
   test("lead to the store once one is blocked", () => {
-    expect(storeConcerns({ ...figures, blocked_effects: 1 })).toMatchObject([
-      { kind: "blocked", place: { page: "stores", name: "shop" } },
+    expect(storeTroubles({ ...figures, blocked_effects: 1 })).toMatchObject([
+      { kind: "blocked_effects", subsystem: "stores", name: "shop" },
     ]);
   });
 });

@@ -23,26 +23,13 @@ export function redisText(nodes: readonly { node_id: string; redis: readonly Red
     const ids = new Set(own.map(({ id }) => id));
     return ids.size === reporting ? plain`${line}\n` : plain`${line} (seen by ${[...ids].join(", ")})\n`;
   });
-  return lines.join("") + primaryConflictText(nodes.flatMap(({ redis = [] }) => redis));
-}
-
-/**
- * Warns if the nodes use different primaries, which can happen when they reach different sentinels. No single node can
- * detect that, so this command compares their views.
- */
-function primaryConflictText(views: readonly RedisView[]): string {
-  const primaries = views.flatMap((view) => (view.topology === "sentinel" ? view.primaries : []));
-  const used = [...new Set(primaries.filter(({ usable }) => usable).map(({ address }) => address))];
-  if (used.length < 2) return "";
-  const remedy = "give all nodes the same sentinels, and check that they reach them";
-  return plain`Redis problem: The nodes use different primaries (${used.toSorted().join(", ")}): ${remedy}.\n`;
+  return lines.join("");
 }
 
 function describeStore(view: RedisView): string[] {
-  const { store, address, durability, problems, warnings } = view;
+  const { store, address, durability, warnings } = view;
   return [
     `${store} in ${address}: ${durability}; ${primariesText(view)}`,
-    ...problems.map((text) => `Redis problem: ${text}`),
     ...warnings.map((text) => `Redis warning: ${text}`),
   ];
 }

@@ -1,13 +1,9 @@
-/**
- * The lines of `mufakat status` about space: which job queues are full, and, while memory or disk space is short, which
- * queues and topics use the most.
- */
+/** The lines of `mufakat status` about the largest queues and topics, while memory or disk space is short. */
 import { shellWord } from "../../../api/text/shell-word.ts";
 import type { Output } from "../../../library/client/operations.ts";
 import { callNode, type NodeTarget } from "../../../node/server/plumbing/outgoing/node-client.ts";
 import { limits } from "../../../core/kernel/limits.ts";
-import { errorCode } from "../../../core/kernel/thrown.ts";
-import { ANSWER_MS, type AnsweringNode } from "../../support/cluster/choose-node.ts";
+import type { AnsweringNode } from "../../support/cluster/choose-node.ts";
 import { plain } from "../../support/streams/output.ts";
 
 export type LargestQueues = Output<"queues.largest">["queues"];
@@ -24,30 +20,8 @@ export function queryLargest(node: NodeTarget): Promise<LargestQueues | null> {
 }
 
 /** A listing waits for every shard, even one without a leader. */
-export function canListShards({ groups }: AnsweringNode["status"]): boolean {
+export function canListShards({ groups }: Pick<AnsweringNode["status"], "groups">): boolean {
   return groups.every(({ leader, in_sync: inSync }) => leader !== null && inSync !== undefined);
-}
-
-/**
- * The job queues that have reached their size limit, or null if the node cannot say. The query is skipped while any
- * shard has no leader.
- */
-export async function queryFull({ node, status }: AnsweringNode): Promise<LargestQueues | null> {
-  if (!canListShards(status)) return [];
-  try {
-    if ((await callNode(node, "jobs.bound", {}, { timeoutMs: ANSWER_MS })).max_bytes === 0) return [];
-  } catch (error) {
-    // A token without access to jobs has no job queue to ask about.
-    return errorCode(error) === "forbidden" ? [] : null;
-  }
-  return (await queryLargest(node))?.filter(({ full }) => full === true) ?? null;
-}
-
-export function fullText(queues: LargestQueues | null): string {
-  if (queues === null) return "whether a job queue has reached the bound is unknown: see `mufakat jobs ls`\n";
-  return queues
-    .map((each) => plain`${each.queue} refuses new jobs, because it has reached the bound: ${remedyOf(each)}\n`)
-    .join("");
 }
 
 export function largestText(queues: LargestQueues | null | undefined): string {

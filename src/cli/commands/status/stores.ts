@@ -1,4 +1,4 @@
-/** The lines of `mufakat status` about stores: whose effects are blocked, and which use the most space. */
+/** The lines of `mufakat status` about the largest stores, while memory or disk space is short. */
 import { shellWord } from "../../../api/text/shell-word.ts";
 import { limits } from "../../../core/kernel/limits.ts";
 import { errorCode } from "../../../core/kernel/thrown.ts";
@@ -10,43 +10,28 @@ import { canHaveStores } from "../../support/cluster/queue-replicas.ts";
 import { plain } from "../../support/streams/output.ts";
 import { canListShards, MIB } from "./space.ts";
 
-type Stores = Output<"stores.names">["stores"];
-
-/** The members of the command's JSON. A list is null if the node cannot say. */
-export interface StoreFindings {
-  /** Absent if there is none. */
-  readonly blocked_stores?: Stores | null;
-  /** Present while memory or disk space is short. */
-  readonly largest_stores?: Stores | null;
-}
+export type Stores = Output<"stores.names">["stores"];
 
 const PAGE = 1_000;
 
-/** @param isShort whether a node lacks memory or disk space */
-export async function queryStores(first: AnsweringNode | undefined, isShort: boolean): Promise<StoreFindings> {
-  if (first === undefined || !canHaveStores(first.status) || !canListShards(first.status)) return {};
-  const [blocked, all] = await Promise.all([list(first, true), isShort ? list(first, false) : undefined]);
-  return {
-    ...(blocked?.length !== 0 && { blocked_stores: blocked }),
-    ...(all !== undefined && {
-      largest_stores: all && all.toSorted((a, b) => b.bytes - a.bytes).slice(0, limits.maxLargestQueues),
-    }),
-  };
-}
-
-async function list({ node }: AnsweringNode, blocked: boolean): Promise<Stores | null> {
+/** @returns undefined if the cluster has no stores to list, and null if the node cannot list them */
+export async function queryLargestStores({ node, status }: AnsweringNode): Promise<Stores | null | undefined> {
+  if (!canHaveStores(status) || !canListShards(status)) return undefined;
   try {
     const pages = await allPages((after) =>
-      callNode(node, "stores.names", { blocked, after, limit: PAGE }, { timeoutMs: ANSWER_MS }),
+      callNode(node, "stores.names", { after, limit: PAGE }, { timeoutMs: ANSWER_MS }),
     );
-    return pages.flatMap(({ stores }) => stores);
+    return pages
+      .flatMap(({ stores }) => stores)
+      .sort((a, b) => b.bytes - a.bytes)
+      .slice(0, limits.maxLargestQueues);
   } catch (error) {
     // A token without access to stores has no store to ask about.
     return errorCode(error) === "forbidden" ? [] : null;
   }
 }
 
-export function largestStoresText({ largest_stores: stores = [] }: StoreFindings): string {
+export function largestStoresText(stores: Stores | null = []): string {
   if (stores === null) return "the largest stores are unknown: see `mufakat store ls`\n";
   const lines = stores
     .filter(({ bytes }) => bytes >= MIB)
@@ -58,16 +43,4 @@ export function largestStoresText({ largest_stores: stores = [] }: StoreFindings
       return plain`  ${store}: ${Math.round(bytes / MIB)} MiB, ${remedy}\n`;
     });
   return lines.length === 0 ? "" : `these stores hold the most space:\n${lines.join("")}`;
-}
-
-export function blockedStoresText({ blocked_stores: stores = [] }: StoreFindings): string {
-  if (stores === null) return "whether a store has blocked effects is unknown: see `mufakat store ls --blocked`\n";
-  const lines = stores
-    .slice(0, limits.maxLargestQueues)
-    .map(
-      ({ store, blocked_effects: effects }) =>
-        plain`store ${store} has ${effects} blocked effects, which their target refuses; to see why: mufakat store stats ${shellWord(store)}\n`,
-    );
-  const more = stores.length - lines.length;
-  return lines.join("") + (more === 0 ? "" : `${more} more stores have blocked effects: mufakat store ls --blocked\n`);
 }

@@ -221,7 +221,7 @@ export interface ClusterOperations {
         bounds_ms: readonly number[];
         counts: readonly number[];
         route: string;
-        subsystem: "locks" | "queues" | "cache" | "rate-limits" | "ledger";
+        subsystem: "locks" | "queues" | "jobs" | "topics" | "stores" | "cache" | "rate-limits" | "ledger";
         failed: number;
       }[];
       fsync: { bounds_ms: readonly number[]; counts: readonly number[] };
@@ -283,7 +283,7 @@ export interface ClusterOperations {
         to_ms: number;
         requests: readonly {
           route: string;
-          subsystem: "locks" | "queues" | "cache" | "rate-limits" | "ledger";
+          subsystem: "locks" | "queues" | "jobs" | "topics" | "stores" | "cache" | "rate-limits" | "ledger";
           failed: number;
           counts: readonly number[];
         }[];
@@ -328,6 +328,35 @@ export interface ClusterOperations {
       }[];
     };
   };
+  /** List what holds up work, as far as this node has seen it. Ask every node for the whole picture. */
+  "node.obstacles": {
+    input: Record<string, never>;
+    output: {
+      refusals: readonly {
+        subsystem: "locks" | "queues" | "jobs" | "topics" | "stores";
+        name: string;
+        reason: string;
+        message: string;
+        count: number;
+        first_ms: number;
+        last_ms: number;
+        items: number;
+        bytes: number;
+      }[];
+      blocked_groups: readonly {
+        queue: string;
+        groups: number;
+        waiting: number;
+        group: string;
+        waiting_ms: number;
+        id: string;
+        state: "ready" | "delayed" | "in_flight" | "dead";
+        attempt: number;
+        reason?: string;
+      }[];
+      skipping_queues: readonly string[];
+    };
+  };
   /** Get the role and grants of the request's own token, or null if it needed none. */
   "node.rights": {
     input: Record<string, never>;
@@ -358,5 +387,6 @@ export const clusterRoutes: Record<keyof ClusterOperations, Route> = {
   "node.figures": { method: "GET", path: "/monitor/figures", isRead: true },
   "node.history": { method: "GET", path: "/monitor/history", isRead: true },
   "node.timeline": { method: "GET", path: "/monitor/timeline", isRead: true },
+  "node.obstacles": { method: "GET", path: "/monitor/obstacles", isRead: true },
   "node.rights": { method: "GET", path: "/monitor/rights", isRead: true },
 };

@@ -152,6 +152,7 @@ export const inputShapes: Readonly<Record<string, Shape>> = {
   "node.figures": {},
   "node.history": {},
   "node.timeline": {},
+  "node.obstacles": {},
   "node.rights": {},
   "locks.overview": {},
   "queues.overview": {},

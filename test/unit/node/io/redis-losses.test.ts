@@ -1,6 +1,5 @@
 /** Tests the pure decisions about a Redis that can lose data (rule U2), and about whose data it holds (rule U7). */
 import { describe, expect, test } from "bun:test";
-import { redisText } from "../../../../src/cli/commands/status/redis.ts";
 import type { FoundMark } from "../../../../src/node/io/redis/mark.ts";
 import {
   type ClusterView,
@@ -93,13 +92,4 @@ test.each([
 
 test("a primary whose replicas are down is not advised to wait for 0 of them", () => {
   expect(lossesOf(SAFE, "Redis", CLUSTER)[0]).not.toContain("now 0");
-});
-
-test("the status names nodes that follow different primaries of one deployment", () => {
-  const view = { store: "queues", address: "r", topology: "sentinel", wait: 0, durability: "redis_always" } as const;
-  const nodes = ["a:1", "b:1"].map((address) => ({
-    node_id: address,
-    redis: [{ ...view, primaries: [{ address, usable: true, replicas: 1 }], problems: [], warnings: [] }],
-  }));
-  expect(redisText(nodes)).toContain("different primaries (a:1, b:1)");
 });

@@ -1,3 +1,4 @@
+import { describeSkew } from "../../../../api/text/clock-skew.ts";
 /** Tells the operator of a wrong clock, in the status, the log and a metric. */
 import { WRONG_CLOCK_MS } from "../../plumbing/groups/majority-clock.ts";
 import type { NodeContext, Subsystem } from "../../plumbing/subsystem/subsystem.ts";
@@ -13,12 +14,6 @@ export function skewOf(aheadMs: readonly number[]): number | undefined {
   const sorted = aheadMs.toSorted((a, b) => a - b);
   const middle = sorted.slice(Math.ceil(sorted.length / 2) - 1, Math.floor(sorted.length / 2) + 1);
   return middle.toSorted((a, b) => Math.abs(a) - Math.abs(b))[0];
-}
-
-export function describeSkew(skewMs: number): string {
-  const seconds = Number((Math.abs(skewMs) / 1000).toFixed(1));
-  const remedy = "the ledger and TLS follow it, so synchronize the clocks with NTP";
-  return `clock is ${seconds} s ${skewMs > 0 ? "ahead of" : "behind"} the other nodes': ${remedy}`;
 }
 
 export class ClockSkew implements Subsystem {

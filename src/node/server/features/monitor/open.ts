@@ -31,7 +31,8 @@ export function openMonitor(
   const { counters, group } = context;
   const { nodeId, published } = context.configuration;
   const wallMs = (): number => context.clock.wallMs();
-  const monitor = counters && new Monitor({ ...counters, status: group.status, shards, wallMs, cache, ledger, published });
+  const monitor =
+    counters && new Monitor({ ...counters, status: group.status, shards, wallMs, cache, ledger, published });
   return {
     monitor,
     handlers: (register, run) => monitorOperations(register, run, nodeId, monitor),

@@ -153,7 +153,8 @@ export class Dispatcher {
       error = this.report(thrown, exchange, traceId);
       // The ingress reports a write that it no longer proposes as `no_leader`, also when the reason is that it is late.
       if (error.code === "no_leader" && error.details === undefined && exchange.sender?.isLate) error = lateError();
-      if (input !== undefined) this.statistics.refusals.note(operation, input, error, exchange.startMs, performance.now());
+      if (input !== undefined)
+        this.statistics.refusals.note(operation, input, error, exchange.startMs, performance.now());
       reply = exchange.fail(error, traceId);
     } finally {
       this.statistics.inFlight--;

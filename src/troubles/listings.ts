@@ -1,13 +1,13 @@
-/** Reads whole listings, for the pages that judge or search all queues and locks. */
-import type { Caller } from "../../library/client/caller.ts";
-import type { Output } from "../../library/client/operations.ts";
-import type { Claims } from "./claims.ts";
-import { HISTORY_READ } from "./feed.ts";
-import type { Queue } from "./queue-history.ts";
+/** Reads whole listings, to judge or search all queues and locks. */
+import type { Input, OperationName, Output } from "../library/client/operations.ts";
+import type { JobQueue } from "./jobs.ts";
+import type { Claims } from "./locks.ts";
+import type { Queue } from "./queues.ts";
+import type { Store } from "./stores.ts";
+import type { Topic } from "./topics.ts";
 
-export type JobQueue = Output<"jobs.list">["queues"][number];
-export type Topic = Output<"topics.list">["topics"][number];
-export type Store = Output<"stores.names">["stores"][number];
+/** Runs an operation on one node. */
+export type Call = <Name extends OperationName>(name: Name, input: Input<Name>) => Promise<Output<Name>>;
 
 const PAGE_ROWS = 1_000;
 export const MAX_LISTED = 10_000;
@@ -37,16 +37,16 @@ async function readAll<Row>(
   return { rows, isTruncated: after !== undefined };
 }
 
-export function listJobQueues(caller: Caller): Promise<Listing<JobQueue>> {
+export function listJobQueues(call: Call): Promise<Listing<JobQueue>> {
   return readAll(async (page) => {
-    const { queues, next } = await caller.call("jobs.list", page, HISTORY_READ);
+    const { queues, next } = await call("jobs.list", page);
     return [queues, next];
   });
 }
 
-export function listQueues(caller: Caller): Promise<Listing<Queue>> {
+export function listQueues(call: Call): Promise<Listing<Queue>> {
   return readAll(async (page) => {
-    const { queues, next } = await caller.call("queues.list", page, HISTORY_READ);
+    const { queues, next } = await call("queues.list", page);
     return [queues, next];
   });
 }
@@ -54,28 +54,28 @@ export function listQueues(caller: Caller): Promise<Listing<Queue>> {
 /**
  * Lists only the topics with subscriptions. Only those can have a backlog, and the others are often far more numerous.
  */
-export function listSubscribedTopics(caller: Caller): Promise<Listing<Topic>> {
+export function listSubscribedTopics(call: Call): Promise<Listing<Topic>> {
   return readAll(async (page) => {
-    const { topics, next } = await caller.call("topics.list", { ...page, subscribed: true }, HISTORY_READ);
+    const { topics, next } = await call("topics.list", { ...page, subscribed: true });
     return [topics, next];
   });
 }
 
-export function listBlockedStores(caller: Caller): Promise<Listing<Store>> {
+export function listBlockedStores(call: Call): Promise<Listing<Store>> {
   return readAll(async (page) => {
-    const { stores, next } = await caller.call("stores.names", { ...page, blocked: true }, HISTORY_READ);
+    const { stores, next } = await call("stores.names", { ...page, blocked: true });
     return [stores, next];
   });
 }
 
 /** Lists the locks and the semaphores. */
-export async function listClaims(caller: Caller): Promise<Listing<Claims>> {
+export async function listClaims(call: Call): Promise<Listing<Claims>> {
   const locks = await readAll<Claims>(async (page) => {
-    const reply = await caller.call("locks.list", page, HISTORY_READ);
+    const reply = await call("locks.list", page);
     return [Object.entries(reply.locks).map(([name, lock]) => ({ ...lock, name })), reply.next];
   });
   const semaphores = await readAll<Claims>(async (page) => {
-    const reply = await caller.call("semaphores.list", page, HISTORY_READ);
+    const reply = await call("semaphores.list", page);
     return [reply.semaphores.map((each) => ({ ...each, name: each.semaphore })), reply.next];
   });
   return { rows: [...locks.rows, ...semaphores.rows], isTruncated: locks.isTruncated || semaphores.isTruncated };

@@ -43,7 +43,7 @@ export class ByteFilter {
 }
 
 /** Whether the JSON has an escape from `\u0020` to `\u007f`. Go writes `&` like that, and .NET also `+` and `'`. */
-function hasEscapedAscii(json: Uint8Array): boolean {
+export function hasEscapedAscii(json: Uint8Array): boolean {
   for (let at = json.indexOf(BACKSLASH); at >= 0; at = json.indexOf(BACKSLASH, at + 2)) {
     const isLow = json[at + 1] === 0x75 && json[at + 2] === 0x30 && json[at + 3] === 0x30;
     const digit = json[at + 4] ?? 0;

@@ -2,13 +2,12 @@ import { readUtf8 } from "../kernel/utf8.ts";
 import { ByteFilter } from "./byte-filter.ts";
 import { errorGroupOf } from "./error-groups.ts";
 import type { ContentFilter } from "./fields.ts";
+import { exactSpelling, isJsonNumber, NumberFilter } from "./numbers.ts";
 
 const SHORT_ESCAPES: Readonly<Record<string, string>> = { b: "\b", f: "\f", n: "\n", r: "\r", t: "\t" };
 
 /** A member's name, or an opening bracket, marks a text as a piece of JSON. */
 const JSON_FRAGMENT = /"\s*:|^[[{]/;
-
-const JSON_NUMBER = /^-?(0|[1-9]\d*)(\.\d+)?([eE][+-]?\d+)?$/;
 
 /**
  * A content filter, compiled once to test many items. Each method returns true if the filter has no condition of its
@@ -18,16 +17,21 @@ export class Matcher {
   /** Whether {@link matchesData} and {@link matchesError} have anything to check. */
   readonly readsData: boolean;
   readonly readsError: boolean;
-  private readonly byteFilters: readonly ByteFilter[];
+  private readonly byteFilters: readonly (ByteFilter | NumberFilter)[];
   private readonly text: string | undefined;
   private readonly error: string | undefined;
   private readonly path: readonly string[];
+  /** The field's value, if it spells a number. */
+  private readonly number: number | undefined;
   private readonly anywhere: { readonly folded: string; readonly byteFilter: ByteFilter } | undefined;
 
   constructor(private readonly filter: ContentFilter) {
     const { anywhere, text, field, error, errorGroup } = filter;
-    this.byteFilters = [text, field && commonSpelling(field.value)].flatMap((each) =>
-      each === undefined ? [] : [byteFilterFor(each)],
+    const isNumber = field !== undefined && isJsonNumber(field.value);
+    this.number = isNumber ? Number(field.value) : undefined;
+    const valueFilter = field && (isNumber ? new NumberFilter(field.value) : byteFilterFor(field.value));
+    this.byteFilters = [text === undefined ? undefined : byteFilterFor(text), valueFilter].flatMap(
+      (each) => each ?? [],
     );
     this.readsData = this.byteFilters.length > 0;
     this.readsError = error !== undefined || errorGroup !== undefined;
@@ -75,19 +79,15 @@ export class Matcher {
     const source = textOf(json);
     if (this.text !== undefined && !hasText(source, this.text)) return false;
     const { field } = this.filter;
-    return field === undefined || hasValue(parse(source), this.path, field.value);
+    return (
+      field === undefined || hasValue(parse(source, field.value, this.number), this.path, field.value, this.number)
+    );
   }
 }
 
 /** Empty if the bytes are not UTF-8. */
 export function textOf(bytes: Uint8Array): string {
   return readUtf8(bytes, 0, bytes.length) ?? "";
-}
-
-/** The text that all usual spellings of the value contain, for the byte filter. For 19.90 it is 19.9. */
-function commonSpelling(value: string): string {
-  const shortest = String(Number(value));
-  return JSON_NUMBER.test(value) && value.startsWith(shortest) ? shortest : value;
 }
 
 /** Greek sigma has two lower-case forms, depending on its position in a word, so both are mapped to one. */
@@ -129,19 +129,23 @@ function hasText(source: string, folded: string): boolean {
   return occursIn(unescaped);
 }
 
-/** Parses JSON, but keeps integers beyond 2⁵³ as strings of digits. @returns undefined if the text is not JSON */
-function parse(source: string): unknown {
-  const keepDigits = (_: string, value: unknown, context?: { readonly source?: string }): unknown =>
-    Number.isInteger(value) && !Number.isSafeInteger(value) ? (context?.source ?? value) : value;
+/**
+ * Parses JSON. Beyond 2⁵³, different integers share a double, so those that only round to the wanted number become NaN.
+ *
+ * @returns undefined if the text is not JSON
+ */
+function parse(source: string, wanted: string, number = 0): unknown {
+  const tellApart = (_: string, value: unknown, context?: { readonly source?: string }): unknown =>
+    value === number && exactSpelling(context?.source ?? "") !== exactSpelling(wanted) ? Number.NaN : value;
   try {
-    return JSON.parse(source, /\d{16}/.test(source) ? keepDigits : undefined);
+    return JSON.parse(source, Math.abs(number) > Number.MAX_SAFE_INTEGER ? tellApart : undefined);
   } catch {
     return undefined;
   }
 }
 
 /** As in MongoDB, a list matches if one of its elements does. The number 7 and the string "7" match alike. */
-function hasValue(root: unknown, path: readonly string[], wanted: string): boolean {
+function hasValue(root: unknown, path: readonly string[], wanted: string, number: number | undefined): boolean {
   let values = [root];
   for (const name of path) {
     const isIndex = /^\d+$/.test(name);
@@ -149,7 +153,7 @@ function hasValue(root: unknown, path: readonly string[], wanted: string): boole
     values = holders.flatMap((holder) => (hasMember(holder, name) ? [holder[name]] : []));
   }
   return values.flat().some((value) => {
-    if (typeof value === "number") return JSON_NUMBER.test(wanted) && Number(wanted) === value;
+    if (typeof value === "number") return value === number;
     return typeof value === "string" ? value === wanted : isLiteral(value) && String(value) === wanted;
   });
 }

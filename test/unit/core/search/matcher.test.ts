@@ -54,6 +54,23 @@ test.each([
   ["a.b", "7", '{"a":{"b":77},"b":7}', false],
   ["a", "19.90", '{"a":19.9}', true],
   ["a", "10.0", '{"a":10}', true],
+  ["a", "15000000", '{"a":1.5E7}', true],
+  ["a", "1.5E7", '{"a":15000000}', true],
+  ["a", "1.5E7", '{"a":"1.5E7"}', true],
+  ["a", "1.5E7", '{"a":1.5E6}', false],
+  ["a", "0.00005", '{"a":5e-05}', true],
+  ["a", "5e-05", '{"a":0.000050}', true],
+  ["a", "-123.4", '{"a":-12.34e+1}', true],
+  ["a", "-0", '{"a":0.0}', true],
+  ["a", "19.9", '{"a":19.899999999999999}', true],
+  ["a", "1", '{"a":0.99999999999999999}', true],
+  ["a", "1e21", '{"a":1000000000000000000000}', true],
+  ["a", "1234567890123456789", '{"a":1.234567890123456789E18}', true],
+  ["a", "1234567890123456789", '{"a":1.234567890123456788E18}', false],
+  ["a", "1e400", '{"a":10e399}', true],
+  ["a", "1e400", '{"a":1e401}', false],
+  ["a", "7", '{"a":"\\u0037"}', true],
+  ["a", "1.10", '{"a":"1.1"}', false],
   ["a", "007", '{"a":7,"b":"007"}', false],
   ["a", "Ani", '{"a":"ani"}', false],
   ["a", "é", '{"a":"\\u00e9"}', true],
@@ -86,4 +103,20 @@ describe("an error", () => {
   test("is not found in a job that has never failed", () => {
     expect(matcher({ errorGroup: "" }).matchesError(undefined)).toBe(false);
   });
+});
+
+test.each(variedSeeds(0, 1))("a number matches in each of its spellings (seed %d)", async (seed) => {
+  const spellings = (number: number): string[] => [
+    String(number),
+    number.toExponential().toUpperCase(),
+    number.toPrecision(17),
+  ];
+  const property = fc.property(fc.double({ min: -1e15, max: 1e15, noNaN: true }), (number) =>
+    spellings(number).every((value) =>
+      spellings(number).every((stored) =>
+        matcher({ field: { path: "a", value } }).matchesData(bytes(`{"a":${stored}}`)),
+      ),
+    ),
+  );
+  await fc.assert(property, { seed, numRuns: 500 });
 });

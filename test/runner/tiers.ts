@@ -66,6 +66,7 @@ const GATE_FILES = [
   "test/simulation/upgrades.test.ts",
   "test/simulation/whole-cluster.test.ts",
   // Seeded searches and other slow unit tests.
+  "test/unit/job-queue/cron-patterns.test.ts",
   "test/unit/job-queue/removed-outcomes.test.ts",
   "test/unit/library/bullmq/batch-moves.test.ts",
   "test/unit/library/bullmq/memory-time.test.ts",

@@ -126,6 +126,7 @@ const allowed: Readonly<Record<string, readonly string[]>> = {
 };
 /** Declarations that these folders may import, although the rest of the declaring folder is closed to them. */
 const shared: Record<string, readonly string[]> = {
+  "src/api/job-options/cron-patterns.ts": ["bullmq"],
   "src/api/job-options/numbers.ts": ["bullmq"],
   "src/api/job-options/repeat-times.ts": ["bullmq"],
   "src/api/job-options/stored.ts": ["bullmq"],

@@ -18,7 +18,7 @@ export const setJobScheduler = operation({
   summary: "Create or replace a scheduler. It adds its next job when a worker takes the present one.",
   input: z.strictObject({
     ...oneScheduler,
-    /** A pattern as BullMQ reads it: five fields, or six with seconds first. Give either this or `every`. */
+    /** A cron expression: five fields, or six with seconds first. Give either this or `every`. */
     cron: text(limits.maxCronBytes).optional(),
     /** The interval between jobs. The first job is due at once. */
     every: duration(1, limits.maxJobDelayMs).optional(),

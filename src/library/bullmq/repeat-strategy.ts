@@ -1,5 +1,6 @@
 import * as bullmq from "bullmq";
 import type { RepeatOptions } from "bullmq";
+import { toBullmqPattern } from "../../api/job-options/cron-patterns.ts";
 import { nextInZone } from "../../api/job-options/repeat-times.ts";
 import type { BackendOptions } from "./options.ts";
 
@@ -10,11 +11,18 @@ export function zoneOf({ tz }: Pick<RepeatOptions, "tz">): string {
   return tz || Intl.DateTimeFormat().resolvedOptions().timeZone;
 }
 
-/** BullMQ's default strategy, except that it gets past every change of the clocks. */
+/** Translates the pattern if it is a spelling that only message schedules take by themselves. */
+export function withBullmqPattern<Repeat extends { readonly pattern?: string | undefined }>(repeat: Repeat): Repeat {
+  if (!repeat.pattern) return repeat;
+  const parse = (pattern: string): unknown => bullmq.defaultRepeatStrategy(0, { pattern, immediately: true });
+  return { ...repeat, pattern: toBullmqPattern(repeat.pattern, parse) };
+}
+
+/** BullMQ's default strategy, except that it takes more spellings, and gets past every change of the clocks. */
 export function repeatStrategy(afterMs: number, given: RepeatOptions): number | undefined {
   // BullMQ and the nodes take an `endDate` of 0 for none, whereas cron-parser 5.11 finds no time before it.
   const { endDate, ...endless } = given;
-  const repeat = endDate ? given : endless;
+  const repeat = withBullmqPattern(endDate ? given : endless);
   const startMs = Math.max(afterMs, new Date(repeat.startDate || 0).getTime() || 0);
   const zone = zoneOf(repeat);
   const next = (fromMs: number, tz: string): number | undefined =>

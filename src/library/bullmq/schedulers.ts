@@ -12,7 +12,7 @@ import { checkJobOptions, checkSchedule, stringifyOptions } from "./job-options.
 import { toRanks } from "./listing.ts";
 import { expected, type RemoteQueue } from "./remote-queue.ts";
 import type { BackendOptions } from "./options.ts";
-import { hasCustomStrategy, repeatStrategy, zoneOf } from "./repeat-strategy.ts";
+import { hasCustomStrategy, repeatStrategy, withBullmqPattern, zoneOf } from "./repeat-strategy.ts";
 
 type WithRepeat = JobsOptions & { readonly repeat?: RepeatOptions };
 type Iteration = Omit<CommandOf<"advanceScheduler">, "type" | "producer">;
@@ -34,7 +34,8 @@ export class Schedulers {
   ): Promise<[string, number]> {
     checkSchedule(schedule);
     checkJobOptions(templateOpts);
-    const { name, every, offset, startDate, endDate, limit, pattern, tz } = schedule;
+    const stored = hasCustomStrategy(this.options) ? schedule : withBullmqPattern(schedule);
+    const { name, every, offset, startDate, endDate, limit, pattern, tz } = stored;
     const firstMs = this.seededTime(id, nextMillis, jobOpts);
     const firstOpts = firstMs === undefined ? jobOpts : { ...jobOpts, prevMillis: firstMs };
     const iteration = this.toIteration(id, firstMs ?? nextMillis, firstOpts);
@@ -133,7 +134,7 @@ export class Schedulers {
       ? { computedIn: BY_REPEAT_STRATEGY }
       : {
           computedIn: zoneOf(repeat),
-          repeat: withHashSeed(repeat, this.queue.qualifiedName, id),
+          repeat: withHashSeed(withBullmqPattern(repeat), this.queue.qualifiedName, id),
         };
     return { ...opts, ...own };
   }

@@ -4,8 +4,13 @@
  * differs at daylight saving.
  */
 import { CronExpressionParser } from "cron-parser";
+import { toBullmqPattern } from "../../../../../api/job-options/cron-patterns.ts";
 import { BY_REPEAT_STRATEGY, hasHash, nextInZone } from "../../../../../api/job-options/repeat-times.ts";
 import type { BullmqOptions, Repeat } from "./options.ts";
+
+export function storedPattern(cron: string): string {
+  return toBullmqPattern(cron, (pattern) => CronExpressionParser.parse(pattern));
+}
 
 /**
  * As BullMQ's `defaultRepeatStrategy`.

@@ -13,10 +13,11 @@ import type { CommandOf } from "../../../../../core/jobs/commands.ts";
 import type { JobView } from "../../../../../core/jobs/fields.ts";
 import type { AnswerOf } from "../../../../../core/jobs/queries.ts";
 import type { Register } from "../../../plumbing/handlers/handler.ts";
+import { intervalIn } from "../../queues/schedules/cron-spellings.ts";
 import { checkSize, type JobQueue, type OpenJobQueue, requestOf } from "./job-queue.ts";
 import { type BullmqOptions, decodeObject, encodeJson, type Repeat, toBullmqOptions } from "./options.ts";
 import { pageEnd, ranksOf } from "./reads.ts";
-import { isZone, nextTimeOf, zoneOf } from "./scheduler-times.ts";
+import { isZone, nextTimeOf, storedPattern, zoneOf } from "./scheduler-times.ts";
 import { showJson } from "./views.ts";
 
 type SchedulerInput = OperationInput<typeof setJobScheduler>;
@@ -25,7 +26,7 @@ type Iteration = Omit<CommandOf<"advanceScheduler">, "type" | "queue" | "produce
 export function schedulerOperations(register: Register, open: OpenJobQueue): void {
   register(setJobScheduler, async (input, context) => {
     const queue = open(input.queue);
-    const command = toSetCommand(input, queue.clock.wallMs());
+    const command = toSetCommand(withStoredTimes(input), queue.clock.wallMs());
     const { result } = await queue.run(command, requestOf(setJobScheduler, input, context));
     if (result.type !== "scheduled") {
       const message = "A job of this scheduler already exists for its next time: retry once that time has passed.";
@@ -97,6 +98,13 @@ function toIteration(id: string, options: BullmqOptions, nextMs: number, wallMs:
   };
 }
 
+/** Translates the spellings that only message schedules take by themselves. */
+function withStoredTimes(input: SchedulerInput): SchedulerInput {
+  if (input.cron === undefined || input.every !== undefined) return input;
+  const every = intervalIn(input.cron);
+  return { ...input, every, cron: every === undefined ? storedPattern(input.cron) : undefined };
+}
+
 function toSetCommand(input: SchedulerInput, wallMs: number): Omit<CommandOf<"setScheduler">, "queue"> {
   const { cron: pattern, every, limit, start_at_ms: startDate, end_at_ms: endDate } = input;
   const tz = pattern === undefined ? undefined : (input.zone ?? "UTC");
@@ -125,7 +133,7 @@ function firstTimeOf({ cron, every, zone }: SchedulerInput, repeat: Repeat, wall
     throw badField("end_at_ms", "must be in the future, and after `start_at_ms`");
   }
   if (cron === undefined) {
-    if (zone !== undefined) throw badField("zone", "applies only to `cron`");
+    if (zone !== undefined) throw badField("zone", "applies only to `cron` with times: an interval has no time zone");
     return 0;
   }
   if (zone !== undefined && !isZone(zone)) throw badField("zone", "must be an IANA time zone, such as Asia/Jakarta");

@@ -2,11 +2,10 @@ import { ApiError, badField } from "../../../../../api/errors.ts";
 import { type JsonBytes, JsonText } from "../../../../../api/json-text.ts";
 import { shownName } from "../../../../../api/names.ts";
 import { listSchedules, removeSchedule, setSchedule } from "../../../../../api/queues/schedules.ts";
-import { durationMsOf } from "../../../../../api/text/duration.ts";
 import { limits } from "../../../../../core/kernel/limits.ts";
 import { intervalMsOf, intervalText } from "../../../../../core/queue/intervals.ts";
 import type { ScheduleView } from "../../../../../core/queue/types.ts";
-import { storedSpelling } from "../schedules/cron-spellings.ts";
+import { intervalIn, storedSpelling } from "../schedules/cron-spellings.ts";
 import { nextInstantOf } from "../schedules/next-instant.ts";
 import type { Register } from "../../../plumbing/handlers/handler.ts";
 import { newMessage } from "./messages.ts";
@@ -75,16 +74,6 @@ function expressionOf(
   const stored = attempt("cron", "is not a cron expression", () => storedSpelling(cron, seed), true);
   if (stored.length <= limits.maxCronBytes) return stored;
   throw badField("cron", `exceeds ${limits.maxCronBytes} bytes once its steps are written as ranges, such as 0-59/5`);
-}
-
-/** Reads `@every 1h30m`, as Kubernetes does. @returns undefined for any other expression @throws {ApiError} */
-function intervalIn(cron: string): number | undefined {
-  const [, text] = /^@every\s+(.*)$/s.exec(cron.trim()) ?? [];
-  if (text === undefined) return undefined;
-  const { minScheduleIntervalMs: minMs, maxScheduleIntervalMs: maxMs } = limits;
-  const ms = durationMsOf(text) ?? Number.NaN;
-  if (ms >= minMs && ms <= maxMs) return Math.ceil(ms);
-  throw badField("cron", `needs a duration from ${minMs / 1000}s to ${maxMs / 1000}s after @every, such as 1h30m`);
 }
 
 /** @throws {ApiError} */

@@ -5,27 +5,12 @@
  * changes only what croner refuses: an expression that was valid keeps its text and its times. What is invalid
  * everywhere passes through, and croner names its fault.
  */
+import { badField } from "../../../../../api/errors.ts";
+import { CRON_FIELDS, type CronField, cronValueOf, LATE_SUNDAY } from "../../../../../api/job-options/cron-patterns.ts";
+import { durationMsOf } from "../../../../../api/text/duration.ts";
+import { limits } from "../../../../../core/kernel/limits.ts";
 import { hash64 } from "../../../../../core/ring/hash64.ts";
 
-interface Field {
-  readonly name: "second" | "minute" | "hour" | "day" | "month" | "weekday";
-  readonly min: number;
-  readonly max: number;
-  /** The names of the field's values, such as `jan`, starting with the value `min`. */
-  readonly words?: readonly string[];
-}
-
-const MONTHS = ["jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec"];
-const FIELDS: readonly Field[] = [
-  { name: "second", min: 0, max: 59 },
-  { name: "minute", min: 0, max: 59 },
-  { name: "hour", min: 0, max: 23 },
-  { name: "day", min: 1, max: 31 },
-  { name: "month", min: 1, max: 12, words: MONTHS },
-  { name: "weekday", min: 0, max: 6, words: ["sun", "mon", "tue", "wed", "thu", "fri", "sat"] },
-];
-/** Cron also allows 7 for Sunday, besides 0. Kubernetes does not. */
-const LATE_SUNDAY = 7;
 const DAYS_IN_EVERY_MONTH = 28;
 
 const NICKNAMES: ReadonlyMap<string, string> = new Map([
@@ -43,7 +28,7 @@ const NICKNAMES: ReadonlyMap<string, string> = new Map([
 export function storedSpelling(cron: string, seed: string): string {
   const texts = cron.trim().split(/\s+/);
   if (texts.length === 1) return NICKNAMES.get(cron.trim().toLowerCase()) ?? cron;
-  const translated = FIELDS.slice(-texts.length).map((field, at) => {
+  const translated = CRON_FIELDS.slice(-texts.length).map((field, at) => {
     const items = (texts[at] ?? "").split(",").filter((item) => item !== "");
     if (items.length === 0) throw new Error(`the ${field.name} field is empty`);
     return items.map((item) => withPlainStep(withoutHash(item, field, seed), field)).join(",");
@@ -51,8 +36,18 @@ export function storedSpelling(cron: string, seed: string): string {
   return translated.join(" ") === texts.join(" ") ? cron : translated.join(" ");
 }
 
+/** Reads `@every 1h30m`, as Kubernetes does. @returns undefined for any other expression @throws {ApiError} */
+export function intervalIn(cron: string): number | undefined {
+  const [, text] = /^@every\s+(.*)$/s.exec(cron.trim()) ?? [];
+  if (text === undefined) return undefined;
+  const { minScheduleIntervalMs: minMs, maxScheduleIntervalMs: maxMs } = limits;
+  const ms = durationMsOf(text) ?? Number.NaN;
+  if (ms >= minMs && ms <= maxMs) return Math.ceil(ms);
+  throw badField("cron", `needs a duration from ${minMs / 1000}s to ${maxMs / 1000}s after @every, such as 1h30m`);
+}
+
 /** `H`, `H/15` and `H(0-29)` stand for an arbitrary value or offset, which spreads the load of many schedules. */
-function withoutHash(item: string, field: Field, seed: string): string {
+function withoutHash(item: string, field: CronField, seed: string): string {
   const match = /^H(?:\((\d+)-(\d+)\))?(?:\/(\d+))?$/.exec(item);
   if (match === null) return item;
   const [, low, high, step] = match;
@@ -69,13 +64,13 @@ function withoutHash(item: string, field: Field, seed: string): string {
  * Rewrites a step for croner: completes `0/5` to a range up to the field's maximum, and drops a step that is larger
  * than the field's range.
  */
-function withPlainStep(item: string, field: Field): string {
+function withPlainStep(item: string, field: CronField): string {
   const [, start = "", end, stepText] = /^([*?]|\w+)(?:-(\w+))?\/(\d+)$/.exec(item) ?? [];
   if (stepText === undefined) return item;
   const step = Number(stepText);
   const isWildcard = (start === "*" || start === "?") && end === undefined;
-  const from = isWildcard ? field.min : valueOf(start, field);
-  const to = end === undefined ? Math.max(from, field.max) : valueOf(end, field);
+  const from = isWildcard ? field.min : cronValueOf(start, field);
+  const to = end === undefined ? Math.max(from, field.max) : cronValueOf(end, field);
   if (!isRange(from, to, field)) {
     if (end === undefined) throw new Error(`${item} needs a start within ${field.min}-${field.max}`);
     // Leave the item unchanged, because it may still be valid: croner reads the end of `mon-sun` as 7.
@@ -94,13 +89,6 @@ function withPlainStep(item: string, field: Field): string {
   return `${start}-${field.max}/${stepText}`;
 }
 
-/** @returns NaN if the text is neither a number nor a name */
-function valueOf(text: string, { min, words = [] }: Field): number {
-  if (/^\d+$/.test(text)) return Number(text);
-  const index = words.indexOf(text.toLowerCase());
-  return index < 0 ? Number.NaN : min + index;
-}
-
-function isRange(from: number, to: number, { name, min, max }: Field): boolean {
+function isRange(from: number, to: number, { name, min, max }: CronField): boolean {
   return min <= from && from <= to && to <= (name === "weekday" ? LATE_SUNDAY : max);
 }

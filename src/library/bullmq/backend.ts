@@ -57,6 +57,7 @@ export class JobBackend extends EventEmitter implements IQueueBackend {
   readonly keys = {};
   /** In seconds. */
   readonly minimumBlockTimeout = 0.001;
+  readonly maximumBlockTimeout = 10;
   readonly queue: RemoteQueue;
   /** Set by `acceptCancellations`. */
   acceptsCancellations = false;

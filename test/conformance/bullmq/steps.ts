@@ -202,7 +202,7 @@ async function mayReleaseSeveral(queue: Queue): Promise<boolean> {
   return new Set(children.map(({ parentKey }) => parentKey)).size > 1;
 }
 
-/** The newest BullMQ keeps the priorities of these jobs. Earlier ones and mufakat put them in `waiting`. */
+/** The newest BullMQ and mufakat keep the priorities of these jobs. On Redis, the oldest puts them in `waiting`. */
 async function hasPriorities(queue: Queue, state: JobState): Promise<boolean> {
   return (await queue.getJobs([state])).some(({ priority }) => priority > 0);
 }

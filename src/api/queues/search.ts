@@ -107,6 +107,11 @@ const Changed = z.strictObject({
   count: z.int(),
   /** The matches that were in flight, or changed their state before the request could act. */
   skipped: z.int(),
+  /**
+   * A retry with the same `Idempotency-Key` gets this reply again. Without it, as for a queue in Redis, a retry goes on
+   * with the remaining matches, and does not count those that the first attempt has changed.
+   */
+  remembered: z.literal(true).optional(),
   ...dryRunStart,
   ...searchProgress,
 });
@@ -119,7 +124,7 @@ export const redriveMatches = operation({
   output: Changed,
   errors: changeErrors,
   access: { role: "operator", scope: "queues", names: ({ queue }) => [queue] },
-  retry: "unsafe",
+  retry: "key",
   overwrites: ({ dry_run }) => !dry_run,
   audit: AUDITED,
   payload: { member: "value" },
@@ -149,7 +154,7 @@ export const dropMatches = operation({
   output: Changed,
   errors: changeErrors,
   access: { role: "operator", scope: "queues", names: ({ queue }) => [queue] },
-  retry: "unsafe",
+  retry: "key",
   overwrites: ({ dry_run }) => !dry_run,
   audit: [...AUDITED, "state"],
   payload: { member: "value" },

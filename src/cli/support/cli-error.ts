@@ -81,3 +81,10 @@ export function errorText({ code, message, details }: CliError, asJson: boolean)
   if (!asJson) return `mufakat: ${code === "unexpected" ? message : printable(message)}`;
   return JSON.stringify({ error: details === undefined ? { code, message } : { code, message, details } });
 }
+
+/** Adds to an error a description of what the command had done before it failed. */
+export function withProgress(error: unknown, sentence: string, progress: object): unknown {
+  if (!(error instanceof CliError)) return error;
+  const { code, message, details, exitCode } = error;
+  return new CliError(code, `${message} ${sentence}`, { details: { ...progress, cause: details }, exitCode });
+}

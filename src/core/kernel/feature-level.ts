@@ -38,6 +38,8 @@ export const capability = {
   reportedJobAdds: 18,
   /** A message can be dropped on the condition that it is in a given state. */
   guardedDrops: 18,
+  /** A redrive or a drop of a search's matches takes effect once for each idempotency key. */
+  keyedMatchChanges: 18,
   /** A redrive restarts a message's retention period. */
   retentionRestarts: 18,
   /** Purging, redriving or resuming a queue that does not exist creates no queue. */

@@ -10,7 +10,7 @@ import { pushCommands, type SetPush } from "./push.ts";
 import { setRecord } from "./queue-record.ts";
 import { receive, receiveRuns, receiveSqs } from "./receive.ts";
 import { scheduleCommands } from "./schedules.ts";
-import { changeFound } from "./search/change-found.ts";
+import { changeFound, changeFoundOnce } from "./search/change-found.ts";
 import { settleCommands } from "./settle.ts";
 import { singleMessageCommands } from "./single.ts";
 import { endsDeliveries, type Subscribe, subscribe, subscribeWithReport } from "./subscribe.ts";
@@ -30,6 +30,7 @@ const basicCommands = [
   ...scheduleCommands,
   ...singleMessageCommands,
   changeFound,
+  changeFoundOnce,
   ...moveCommands,
   ...moveTaskCommands,
   ...pushCommands,

@@ -9,6 +9,7 @@ import {
   oneOf,
   storedAs,
   struct,
+  text,
   upTo,
   type ValueOf,
   type Values,
@@ -77,6 +78,10 @@ export const partlyAcked = variant({
 
 export const verdict = variant({ type: "verdict", code: 13, fields: verdictFields });
 
+/** What a node needs, besides the count, to repeat its reply to a change of a search's matches. */
+export const stepMemo = text(0, 256);
+export const changedFound = variant({ type: "changedFound", code: 31, fields: { count: varint, memo: stepMemo } });
+
 export const queueResults = [
   published,
   received,
@@ -85,6 +90,7 @@ export const queueResults = [
   single,
   partlyAcked,
   verdict,
+  changedFound,
   variant({ type: "received", code: 11, fields: withHistory }),
   variant({ type: "partlyAcked", code: 12, fields: { ...withHistory, ends } }),
 ] as const;
@@ -154,6 +160,8 @@ export function noteResult(notes: Transitions, result: QueueResult): void {
       return;
     case "verdict":
       return notes.note(changes.result, result.id, result.isAccepted ? 1 : 0);
+    case "changedFound":
+      return notes.note(changes.result, result.count, result.memo.length);
     case "single":
       return notes.note(changes.result, 1 + SINGLE_RESULTS.indexOf(result.end));
     default:

@@ -51,6 +51,35 @@ test("queue redrive follows a filter through several requests", async () => {
   expect((await parsed("stats mail")).dead).toBe(3);
 });
 
+describe.each(["redrive", "drop"])("queue %s, if a node dies before it has replied", (command) => {
+  /** Lets the request with this number take effect, and loses its reply. */
+  function loseReply(number: number, isKeyIgnored = false): void {
+    let count = 0;
+    node.intercept = (request) => {
+      if (!request.url.endsWith("-matches") || request.headers.has("x-forwarded")) return undefined;
+      const headers = new Headers([...request.headers, ["x-forwarded", "1"]]);
+      if (isKeyIgnored) headers.delete("idempotency-key");
+      const isLost = ++count === number;
+      return request.text().then(async (body) => {
+        const reply = await fetch(request.url, { method: "POST", headers, body });
+        return isLost ? new Response("Bad Gateway", { status: 502 }) : reply;
+      });
+    };
+  }
+
+  test.each([1, 2])("to request %d, continues and counts every message", async (number) => {
+    loseReply(number);
+    expect((await queue(`${command} mail --error order`)).stdout).toMatch(/^\w+ 1497 of 1500 /);
+    expect((await parsed("stats mail")).dead).toBe(3);
+  });
+
+  test("and the store remembers no reply, continues and says that the count is too low", async () => {
+    loseReply(2, true);
+    expect((await queue(`${command} mail --error order`)).stdout).toContain(" at least ");
+    expect((await parsed("stats mail")).dead).toBe(3);
+  });
+});
+
 test.each(["redrive", "drop"])("queue %s changes nothing with --dry-run", async (command) => {
   expect((await queue(`${command} mail --field customer.id=7 --dry-run`)).stdout).toStartWith(
     `would ${command} 3 of 1500`,

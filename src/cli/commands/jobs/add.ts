@@ -3,7 +3,7 @@ import { Deduplication } from "../../../api/job-queue/fields.ts";
 import { addJob } from "../../../api/job-queue/jobs.ts";
 import { limits } from "../../../core/kernel/limits.ts";
 import type { Input } from "../../../library/client/operations.ts";
-import { CliError } from "../../support/cli-error.ts";
+import { CliError, withProgress } from "../../support/cli-error.ts";
 import { checkJobQueueName, createFlag } from "../../support/cluster/unknown-queues.ts";
 import { clientCommand, type ClientContext } from "../../support/definition/client-command.ts";
 import type { FlagValues } from "../../support/definition/command.ts";
@@ -11,7 +11,7 @@ import { fieldFlag, numberFlag, switchFlag } from "../../support/definition/flag
 import { BATCHES_HELP, batchesOf } from "../../support/streams/json-lines.ts";
 import { plain, progressBar } from "../../support/streams/output.ts";
 import { dataArgument, dataFileFlag, jobFields, jobFlags, openData, readData, requireFlag } from "./job-flags.ts";
-import { callJobs, countOfJobs, queueArgument, withProgress } from "./requests.ts";
+import { callJobs, countOfJobs, queueArgument } from "./requests.ts";
 
 const dedupe = z.object({ dedupe_id: Deduplication.shape.id, dedupe_ttl: Deduplication.shape.ttl });
 

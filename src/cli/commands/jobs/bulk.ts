@@ -3,7 +3,7 @@ import type { JobStateName } from "../../../api/job-queue/fields.ts";
 import { removeMatchingJobs, retryMatchingJobs } from "../../../api/job-queue/search.ts";
 import { StartError } from "../../../core/kernel/start-error.ts";
 import type { Output } from "../../../library/client/operations.ts";
-import { CliError } from "../../support/cli-error.ts";
+import { CliError, withProgress } from "../../support/cli-error.ts";
 import { checkJobQueueName } from "../../support/cluster/unknown-queues.ts";
 import { clientCommand, type ClientContext } from "../../support/definition/client-command.ts";
 import type { FlagValues } from "../../support/definition/command.ts";
@@ -11,8 +11,8 @@ import { fieldFlag, switchFlag } from "../../support/definition/flags.ts";
 import { exitCode } from "../../support/exit-code.ts";
 import { interruption } from "../../support/streams/pauses.ts";
 import { plain } from "../../support/streams/output.ts";
-import { follow } from "../search/follow.ts";
-import { callJobs, countOfJobs, idArgument, queueArgument, withProgress } from "./requests.ts";
+import { follow, stopOnSignal } from "../search/follow.ts";
+import { callJobs, countOfJobs, idArgument, queueArgument } from "./requests.ts";
 import { conditionFields, conditionFlags, hasCondition, progressTotal, STATES_TEXT } from "./search.ts";
 
 const bulkFlags = {
@@ -139,12 +139,7 @@ async function act(context: BulkContext, words: readonly string[], action: Actio
   checkSelection(context.flags, ids, action);
   await checkJobQueueName(context, queue);
   const tally: Tally = { count: 0, skipped: 0 };
-  const stop = new AbortController();
-  // The first signal lets the request in flight finish, so that the count is exact. A second one ends the process.
-  const unsubscribe = context.signals.subscribe(() => {
-    stop.abort();
-    unsubscribe();
-  });
+  using stop = stopOnSignal(context);
   try {
     if (ids.length === 0) await actOnMatches(context, queue, action, tally, stop.signal);
     else await actOnIds(context, { queue, ids }, action, tally, stop.signal);
@@ -152,8 +147,6 @@ async function act(context: BulkContext, words: readonly string[], action: Actio
     const isInterrupted = error instanceof CliError && error.code === "interrupted";
     if (context.flags.dryRun || (tally.count === 0 && !isInterrupted)) throw error;
     throw withProgress(error, `The command had ${action.done} ${countOfJobs(tally.count)} before that.`, tally);
-  } finally {
-    unsubscribe();
   }
 }
 

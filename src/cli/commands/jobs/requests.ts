@@ -1,7 +1,6 @@
 /** How the commands reach the JSON API of jobs. */
 import { JobId, JobQueueName, withPrefix } from "../../../api/job-queue/fields.ts";
 import { type Input, type OperationName, type Output, routes } from "../../../library/client/operations.ts";
-import { CliError } from "../../support/cli-error.ts";
 import { once } from "../../support/cluster/cluster-client.ts";
 import { checkJobQueueName } from "../../support/cluster/unknown-queues.ts";
 import type { ClientContext } from "../../support/definition/client-command.ts";
@@ -33,13 +32,6 @@ export async function callJobQueue<Name extends OperationName>(
 ): Promise<Output<Name>> {
   await checkJobQueueName(context, input.queue);
   return callJobs(context, name, input);
-}
-
-/** Adds to an error a description of what the command had done before it failed. */
-export function withProgress(error: unknown, sentence: string, progress: object): unknown {
-  if (!(error instanceof CliError)) return error;
-  const { code, message, details, exitCode } = error;
-  return new CliError(code, `${message} ${sentence}`, { details: { ...progress, cause: details }, exitCode });
 }
 
 export function countOfJobs(count: number): string {

@@ -1,13 +1,15 @@
 import { dropMatches, groupErrors, searchMessages } from "../../../api/queues/search.ts";
 import type { Input, Output } from "../../../library/client/operations.ts";
 import type { CliContext } from "../../context.ts";
-import { CliError } from "../../support/cli-error.ts";
+import { CliError, withProgress } from "../../support/cli-error.ts";
+import { once } from "../../support/cluster/cluster-client.ts";
 import { checkQueueName } from "../../support/cluster/unknown-queues.ts";
 import { clientCommand, type ClientContext } from "../../support/definition/client-command.ts";
 import { fieldFlag, numberFlag, switchFlag } from "../../support/definition/flags.ts";
 import { jsonLine, plain, printExactly, tableText } from "../../support/streams/output.ts";
+import { interruption } from "../../support/streams/pauses.ts";
 import { type FilterFlags, filterFields, filterFlags, warnOfDataPrefix } from "../search/filter-flags.ts";
-import { errorGroupsText, follow, followErrors } from "../search/follow.ts";
+import { errorGroupsText, follow, followErrors, stopOnSignal } from "../search/follow.ts";
 import { onOneLine, truncateCell } from "./inspect.ts";
 import { queueParameter } from "./queue-flags.ts";
 import { messageLine } from "./receive.ts";
@@ -106,25 +108,39 @@ export async function changeMatches(
   const state = context.flags.state as Input<"queues.dropMatches">["state"];
   const input = { queue, ...(state && { state }), ...filterFields(context.flags), dry_run: dryRun };
   await checkQueueName(context, queue, { forJobs });
-  let count = 0;
-  let skipped = 0;
-  const { scanned } = await follow(context, {
-    step: dryRun ? "counting" : step,
-    total: await sizeOf(context, queue, action === "redrive" ? "dead" : state),
-    request: (after) => context.call(name, { ...input, after }),
-    take(reply) {
-      count += reply.count;
-      skipped += reply.skipped;
-      return true;
-    },
-  }).catch((error: unknown) => {
-    if (dryRun || count === 0 || !(error instanceof CliError)) throw error;
-    const { code, message, details, exitCode } = error;
-    throw new CliError(code, `${message} Before that, the command ${done} ${count} ${noun}.`, { details, exitCode });
-  });
-  const rest = skipped === 0 ? "" : `; ${skipped} other matches were in flight, or had changed their state`;
-  const text = plain`${dryRun ? `would ${action}` : done} ${count} of ${scanned} ${noun} in ${queue}${rest}\n`;
-  context.print({ queue, dry_run: dryRun, count, skipped, scanned }, text);
+  const tally = { count: 0, skipped: 0 };
+  /** Set once a request may have changed messages that no reply has counted. */
+  let atLeast: true | undefined;
+  const request = async (after: string | undefined): Promise<Output<typeof name>> => {
+    let sends = 0;
+    const options = dryRun ? { repeatable: true } : { ...once(), onSend: () => void sends++ };
+    const reply = await context.call(name, { ...input, after }, options);
+    if (sends > 1 && reply.remembered === undefined) atLeast = true;
+    return reply;
+  };
+  const counted = (): string => `${atLeast ? "at least " : ""}${tally.count}`;
+  using stop = stopOnSignal(context);
+  try {
+    const { scanned, next } = await follow(context, {
+      step: dryRun ? "counting" : step,
+      total: await sizeOf(context, queue, action === "redrive" ? "dead" : state),
+      request,
+      take(reply) {
+        tally.count += reply.count;
+        tally.skipped += reply.skipped;
+        return !stop.signal.aborted;
+      },
+    });
+    if (next !== undefined) throw interruption();
+    const rest =
+      tally.skipped === 0 ? "" : `; ${tally.skipped} other matches were in flight, or had changed their state`;
+    const text = plain`${dryRun ? `would ${action}` : done} ${counted()} of ${scanned} ${noun} in ${queue}${rest}\n`;
+    context.print({ queue, dry_run: dryRun, ...tally, at_least: atLeast, scanned }, text);
+  } catch (error) {
+    if (dryRun || (tally.count === 0 && !stop.signal.aborted)) throw error;
+    if (error instanceof CliError && error.code === "outcome_unknown") atLeast = true;
+    throw withProgress(error, `Before that, the command ${done} ${counted()} ${noun}.`, tally);
+  }
 }
 
 /** The number of messages to examine, for the progress bar. Undefined without a terminal, where there is no bar. */

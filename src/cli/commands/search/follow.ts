@@ -50,6 +50,16 @@ export async function follow<Reply extends Progress>(context: CliContext, search
   }
 }
 
+/** The first signal lets the request in flight finish, so that the count is exact. A second one ends the process. */
+export function stopOnSignal({ signals }: CliContext): Disposable & { readonly signal: AbortSignal } {
+  const stop = new AbortController();
+  const unsubscribe = signals.subscribe(() => {
+    stop.abort();
+    unsubscribe();
+  });
+  return { signal: stop.signal, [Symbol.dispose]: unsubscribe };
+}
+
 /** Reads all pages of an `errors` operation, and merges their groups of similar errors, the most frequent first. */
 export async function followErrors(
   context: CliContext,

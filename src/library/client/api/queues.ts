@@ -621,6 +621,7 @@ export interface QueueOperations {
       durability: "majority_disk" | "redis_always" | "redis_everysec" | "redis_memory";
       count: number;
       skipped: number;
+      remembered?: true;
       start?: string;
       scanned: number;
       next?: string;
@@ -649,6 +650,7 @@ export interface QueueOperations {
       durability: "majority_disk" | "redis_always" | "redis_everysec" | "redis_memory";
       count: number;
       skipped: number;
+      remembered?: true;
       start?: string;
       scanned: number;
       next?: string;
@@ -1774,8 +1776,13 @@ export const queueRoutes: Record<keyof QueueOperations, Route> = {
     returns: { messages: { data: true } },
   },
   "queues.errors": { method: "POST", path: "/queue/{queue}/errors", isRead: true, sends: { value: true } },
-  "queues.redriveMatches": { method: "POST", path: "/queue/{queue}/redrive-matches", sends: { value: true } },
-  "queues.dropMatches": { method: "POST", path: "/queue/{queue}/drop-matches", sends: { value: true } },
+  "queues.redriveMatches": {
+    method: "POST",
+    path: "/queue/{queue}/redrive-matches",
+    takesKey: true,
+    sends: { value: true },
+  },
+  "queues.dropMatches": { method: "POST", path: "/queue/{queue}/drop-matches", takesKey: true, sends: { value: true } },
   "queues.push": { method: "GET", path: "/queue/{queue}/push", isRead: true },
   "queues.setPush": { method: "PUT", path: "/queue/{queue}/push", takesId: true },
   "queues.stopPush": { method: "DELETE", path: "/queue/{queue}/push", takesId: true },

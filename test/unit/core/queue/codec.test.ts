@@ -25,6 +25,15 @@ const COMMANDS = [
   RECEIVE_SQS,
   SET_JOB_BOUND,
   CHANGE_FOUND,
+  {
+    type: "changeFoundOnce",
+    queue: "q",
+    action: "redrive",
+    messages: [],
+    dead: { fromPlace: 0, toIndex: 9 },
+    fingerprint: 7,
+    memo: "{}",
+  } as const,
   { type: "setClock", wallMs: 1_800_000_000_000 } as const,
 ];
 

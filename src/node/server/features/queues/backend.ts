@@ -130,6 +130,17 @@ export interface FoundMessages {
    * @returns how many were changed
    */
   change(action: "redrive" | "drop", options: Pick<ChangeOptions, "sender">): Promise<number>;
+  /**
+   * Like `change`, but once for each idempotency key. A retry gets the count and the memo of the first attempt.
+   *
+   * @param request.fingerprint is equal for a request and its retries
+   * @returns undefined, without any change, if the store cannot do that yet
+   */
+  changeOnce?(
+    action: "redrive" | "drop",
+    request: { readonly fingerprint: number; readonly memo: string },
+    options: Pick<ChangeOptions, "sender" | "idempotencyKey">,
+  ): Promise<{ readonly count: number; readonly memo: string } | undefined>;
 }
 
 export interface QueueDescription {

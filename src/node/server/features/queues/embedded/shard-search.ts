@@ -1,7 +1,8 @@
-import { changeFound } from "../../../../../core/queue/search/change-found.ts";
+import { capability } from "../../../../../core/kernel/feature-level.ts";
+import { changeFound, changeFoundOnce } from "../../../../../core/queue/search/change-found.ts";
 import type { FoundMessages, QueueSearch } from "../backend.ts";
 import { numberOf, viewOf } from "./shard-messages.ts";
-import { queryShard, type QueueShard, submit } from "../../../plumbing/shards/shard-client.ts";
+import { hasLevel, queryShard, type QueueShard, submit } from "../../../plumbing/shards/shard-client.ts";
 
 interface Dependencies {
   readonly nonce: () => number;
@@ -28,7 +29,13 @@ export async function searchShard(
       if (action === "redrive") admit?.();
       return (await submit(shard, changeFound, { queue, action, messages, dead }, options)).count;
     };
-    return { messages: messages.map((stored) => viewOf(shard, stored, nowMs)), scanned, start, next, change };
+    const changeOnce: FoundMessages["changeOnce"] = async (action, identity, options) => {
+      if (!(await hasLevel(shard, capability.keyedMatchChanges))) return undefined;
+      if (action === "redrive" && messages.length > 0) admit?.();
+      return submit(shard, changeFoundOnce, { queue, action, messages, dead, ...identity }, options);
+    };
+    const views = messages.map((stored) => viewOf(shard, stored, nowMs));
+    return { messages: views, scanned, start, next, change, changeOnce };
   };
   return { isRemote, step };
 }

@@ -12,6 +12,7 @@ import {
 import { ErrorGroupTotals } from "../../../../../api/error-groups.ts";
 import { type FilterInput, toContentFilter } from "../../../../../api/search.ts";
 import { assert } from "../../../../../core/kernel/assert.ts";
+import { Hash } from "../../../../../core/kernel/hash.ts";
 import { limits } from "../../../../../core/kernel/limits.ts";
 import type { SearchCursor } from "../../../../../core/search/message-cursor.ts";
 import { failureOf, isMatch } from "../../../../../core/queue/search/matching.ts";
@@ -138,17 +139,28 @@ class MessageSearches {
   async change(action: "redrive" | "drop", input: SearchInput & { readonly dry_run: boolean }, context: RunContext) {
     let count = 0;
     let matches = 0;
-    let last: FoundMessages | undefined;
+    let last = undefined as FoundMessages | undefined;
     const progress = await this.run(input, context, (found) => {
       last = found;
       matches += found.messages.length;
       count += found.messages.filter(({ state }) => state !== "in_flight").length;
       return input.dry_run || count === 0;
     });
-    if (!input.dry_run && count > 0 && last !== undefined)
-      count = await last.change(action, { sender: context.sender });
-    const start = input.dry_run && last !== undefined ? cursorText(last.start) : undefined;
-    return { count, skipped: matches - count, start, ...progress };
+    assert(last !== undefined, "a search takes at least one step");
+    if (input.dry_run) return { count, skipped: matches - count, start: cursorText(last.start), ...progress };
+    const { sender, idempotencyKey } = context;
+    if (idempotencyKey !== undefined) {
+      const step = { matches, ...progress };
+      const essence = [action, input.queue, input.state, toContentFilter(input), input.after];
+      const request = { fingerprint: new Hash().text(JSON.stringify(essence)).finish(), memo: JSON.stringify(step) };
+      const first = await last.changeOnce?.(action, request, { sender, idempotencyKey });
+      if (first !== undefined) {
+        const { matches: found, ...rest } = JSON.parse(first.memo) as typeof step;
+        return { count: first.count, skipped: found - first.count, remembered: true as const, ...rest };
+      }
+    }
+    if (count > 0) count = await last.change(action, { sender });
+    return { count, skipped: matches - count, ...progress };
   }
 
   /**

@@ -1,6 +1,7 @@
 import asyncio
 import contextlib
 import inspect
+import itertools
 import json
 import threading
 from datetime import UTC, datetime, timedelta
@@ -99,6 +100,7 @@ def test_adding_takes_its_options(cluster, name):
     assert queue.get(added) is None
     first, second = queue.add_many([{"deduplication": {"id": "d", "ttl": timedelta(hours=1)}}] * 2)
     assert first.id == second.id
+    assert [first.duplicate, second.duplicate] == [False, True]
     assert queue.add_many([]) == []
 
 
@@ -114,6 +116,16 @@ def test_adding_takes_its_options(cluster, name):
         (lambda queue: list(queue.search(since=5)), "since"),
         (lambda queue: list(queue.search(field="a")), "value"),
         (lambda queue: queue.set_scheduler("s", cron="never"), "cron"),
+        (lambda queue: queue.set_scheduler("s", every=1, end_at=datetime(2001, 1, 1)), "end_at: .* `start_at`"),
+        (lambda queue: queue.errors(since=datetime(1971, 1, 1)), "since: must be a datetime"),
+        (lambda queue: queue.add_flow("a", {}, {"name": "b"}), "list of dicts"),
+        (lambda queue: queue.add_flow("a", {}, [{"children": [{"opts": {}}]}]), "opts"),
+        (lambda queue: queue.add_flow("a", {}, [{"on_failure": "x"}]), r"children\.0\.on_failure"),
+        (lambda queue: queue.add_flow("a", {}, [], deduplication={"id": "a"}), "deduplication"),
+        (lambda queue: queue.add_flow("a", {}, itertools.repeat({})), "at most 1000 jobs"),
+        (lambda queue: queue.remove("1", if_version=None), "if_version"),
+        (lambda queue: queue.remove_matches(state="failed"), "all"),
+        (lambda queue: mufakat.DelayedError("busy"), "delay"),
         (lambda queue: queue.worker(print, limiter={"max": 0}).run(), "limiter"),
         (lambda queue: queue.worker(done), r"mufakat\.aio"),
     ],
@@ -406,3 +418,114 @@ def test_the_warnings_of_a_claim_are_logged(other, nodes, name, work, caplog):
     nodes.ask("bullmq", program)
     work(other, lambda _: None)
     eventually(lambda: "repeatStrategy" in caplog.text)
+
+
+def test_add_reports_a_duplicate(cluster, name):
+    queue = cluster.job_queue(name)
+    assert queue.add("a", {}, id="a").duplicate is False
+    assert queue.add("a", {}, id="a").duplicate is True
+
+
+def test_a_flow_gives_its_parent_the_outcomes_of_its_children(cluster, name, work):
+    async def add_up(job):
+        if job.name == "leaf":
+            return 10 // job.data
+        return sum((await done(job.children_results())).values())
+
+    queue = cluster.job_queue(name)
+    leaves = ({"name": "leaf", "data": number, "on_failure": "ignore"} for number in (1, 2, 0))
+    flow = queue.add_flow("root", None, [{"name": "branch", "children": leaves}], id="sum")
+    work(cluster, add_up)
+    assert queue.result(flow) == 15
+    (branch,) = queue.children(flow)
+    assert branch == mufakat.JobChild(f"bull:{name}", flow.ids[1], 15, None)
+    assert queue.get(branch.id).parent == (f"bull:{name}", "sum")
+    assert "ZeroDivisionError" in queue.children(branch.id, kind="ignored")[0].reason
+    assert queue.add_flow("root", None, [{}], id="sum").duplicate
+
+
+def test_a_handler_puts_its_job_back_without_spending_an_attempt(cluster, jobs, work, caplog):
+    delays = [0, timedelta(hours=1)]
+
+    def put_back(job):
+        if delays:
+            raise mufakat.DelayedError(delays.pop(0))
+        return job.attempt
+
+    added = jobs.add("a", {})
+    work(cluster, put_back)
+    eventually(lambda: jobs.get(added).state == "delayed")
+    job = jobs.get(added)
+    assert round((job.due_at - job.added_at) / timedelta(hours=1)) == 1
+    jobs.promote(added)
+    assert jobs.result(added) == 1
+    assert "has failed" not in caplog.text
+
+
+def test_a_time_beyond_the_year_9999_is_read_as_its_last_day(other, nodes, jobs, name, work):
+    nodes.ask(
+        "bullmq",
+        f"""const queue = app.queue('{name}');
+        await queue.add('late', {{}}, {{ delay: Number.MAX_SAFE_INTEGER }});
+        await queue.add('odd', {{}}, {{ timestamp: 1e15 }});
+        await queue.upsertJobScheduler('s', {{ every: 1e15, startDate: 1e15 }});""",
+    )
+    assert next(jobs.search(name="late")).due_at == datetime(9999, 12, 31, tzinfo=UTC)
+    assert jobs.get("1").due_at.astimezone(ZoneInfo("Pacific/Kiritimati")).year == 9999
+    assert jobs.schedulers()[0].next_at.year == 9999
+    work(other, lambda job: job.added_at.year)
+    assert jobs.result("2") == 9999
+
+
+def test_data_is_edited_unless_the_job_has_changed(cluster, name):
+    queue = cluster.job_queue(name)
+    seen = queue.get(queue.add("a", 1))
+    queue.set_data(seen, None, if_version=seen.version)
+    assert queue.get(seen).data is None
+    with pytest.raises(mufakat.VersionMismatchError):
+        queue.remove(seen, if_version=seen.version)
+    queue.log(seen, "edited")
+    assert queue.logs(seen) == ["edited"]
+
+
+def test_a_queue_is_counted_and_paused(cluster, name):
+    queue = cluster.job_queue(name)
+    queue.add("a", {})
+    queue.pause()
+    assert queue.stats().paused
+    queue.resume()
+    (listed,) = cluster.job_queues(prefix=f"bull:{name}")
+    assert not listed.paused
+    assert listed.waiting == 1
+    assert all(step.at <= datetime.now(UTC) for step in queue.history(range="hour"))
+
+
+def test_schedulers_are_listed(cluster, name):
+    queue = cluster.job_queue(name)
+    start = datetime(2100, 1, 1, tzinfo=UTC)
+    assert queue.set_scheduler("s", every=1.5, start_at=start, data=[7]) == start
+    assert queue.schedulers() == [mufakat.JobScheduler("s", "job", [7], None, None, 1.5, None, start, None, 1, start)]
+
+
+def test_failures_are_counted_and_retried_by_their_error(cluster, jobs, name, work):
+    def fail(job):
+        raise mufakat.UnrecoverableError(job.data)
+
+    added = jobs.add_many({"data": reason} for reason in ("refused", "timeout", "timeout"))
+    work(cluster, fail)
+    failed(jobs, added[-1])
+    queue = cluster.job_queue(name)
+    queue.pause()
+    assert [(group.error, group.count) for group in queue.errors()] == [("timeout", 2), ("refused", 1)]
+    assert queue.retry_matches(error_group="timeout").count == 2
+    assert queue.stats().failed == 1
+
+
+def test_a_bulk_removal_spares_what_has_arrived_since_its_dry_run(cluster, jobs, name):
+    for size in (1000, 200):
+        jobs.add_many([{"name": "a"}] * size)
+    queue = cluster.job_queue(name)
+    counted = queue.remove_matches(name="a", dry_run=True)
+    late = jobs.add("a", {})
+    assert queue.remove_matches(name="a", after=counted.start).count == counted.count == 1200
+    assert [job.id for job in jobs.search()] == [late.id]

@@ -35,8 +35,20 @@ from ._errors import (
     StaleTokenError,
     VersionMismatchError,
 )
-from ._job_attempt import UnrecoverableError
-from ._job_types import AddedJob, JobInfo, JobOptions, NewJob
+from ._job_attempt import DelayedError, UnrecoverableError
+from ._job_types import FlowChild, JobOptions, NewJob
+from ._job_views import (
+    AddedFlow,
+    AddedJob,
+    JobBulkResult,
+    JobChild,
+    JobErrorGroup,
+    JobHistoryStep,
+    JobInfo,
+    JobQueueStats,
+    JobQueueSummary,
+    JobScheduler,
+)
 from ._ledger import Confirmation, Identity, Receipt
 from ._listener import Event, Gap
 from ._locks import Leader
@@ -50,6 +62,7 @@ from ._transaction import Committed
 
 __all__ = [
     "UNCHANGED",
+    "AddedFlow",
     "AddedJob",
     "Cache",
     "CacheNamespace",
@@ -59,17 +72,26 @@ __all__ = [
     "Committed",
     "Confirmation",
     "DeadLetterError",
+    "DelayedError",
     "Election",
     "Entry",
     "Event",
+    "FlowChild",
     "Gap",
     "Identity",
     "Job",
+    "JobBulkResult",
+    "JobChild",
+    "JobErrorGroup",
     "JobFailedError",
+    "JobHistoryStep",
     "JobInfo",
     "JobOptions",
     "JobPendingError",
     "JobQueue",
+    "JobQueueStats",
+    "JobQueueSummary",
+    "JobScheduler",
     "Leader",
     "Ledger",
     "Listener",

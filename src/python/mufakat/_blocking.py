@@ -8,22 +8,26 @@ import builtins
 import functools
 import os
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping
+from datetime import datetime
 from typing import Any, Literal, Self, Unpack, cast, overload
 
 from . import aio
 from ._client import Client
 from ._delivery import Job
 from ._job_attempt import JobView
-from ._job_types import (
+from ._job_types import FlowChild, FlowOptions, GroupLimits, JobFilter, JobOptions, NewJob, SchedulerOptions, StartLimit
+from ._job_views import (
+    AddedFlow,
     AddedJob,
-    GroupLimits,
-    JobFilter,
+    JobBulkResult,
+    JobChild,
+    JobErrorGroup,
+    JobHistoryStep,
     JobInfo,
-    JobOptions,
+    JobQueueStats,
+    JobQueueSummary,
     JobRef,
-    NewJob,
-    SchedulerOptions,
-    StartLimit,
+    JobScheduler,
 )
 from ._ledger import Confirmation, Receipt
 from ._listener import Event, OnGap
@@ -270,6 +274,15 @@ class JobQueue(_Facade[aio.JobQueue]):
         """Stores all of up to 1,000 jobs, or none. Each is a dict with the arguments of `add`."""
         return run(self._twin.add_many(jobs))
 
+    def add_flow(
+        self, name: str, data: Any, children: Iterable[FlowChild], **options: Unpack[FlowOptions]
+    ) -> AddedFlow:
+        """Stores a job that waits for its children: all of up to 1,000 jobs in 20 levels, or none.
+
+        Each child is a dict with these arguments, and with its `queue` and `on_failure`.
+        """
+        return run(self._twin.add_flow(name, data, children, **options))
+
     def get(self, job: JobRef) -> JobInfo | None:
         """Returns None if the queue has no such job."""
         return run(self._twin.get(job))
@@ -281,36 +294,112 @@ class JobQueue(_Facade[aio.JobQueue]):
         """
         return run(self._twin.result(job, wait=wait))
 
-    def search(self, **conditions: Unpack[JobFilter]) -> Iterator[JobInfo]:
+    def search(
+        self, *, order: Literal["oldest", "newest"] = "oldest", **conditions: Unpack[JobFilter]
+    ) -> Iterator[JobInfo]:
         """Yields each job that meets all conditions, once. It reads the queue in steps, as the loop proceeds."""
-        return _iterate(self._twin.search(**conditions))
+        return _iterate(self._twin.search(order=order, **conditions))
 
     def logs(self, job: JobRef) -> list[str]:
         """Returns a job's log, the oldest row first."""
         return run(self._twin.logs(job))
 
-    def retry(self, job: JobRef, *, reset_attempts: bool = False) -> None:
+    def log(self, job: JobRef, row: str) -> None:
+        """Appends a row to a job's log."""
+        run(self._twin.log(job, row))
+
+    def children(
+        self, job: JobRef, *, kind: Literal["processed", "unprocessed", "ignored", "failed"] = "processed"
+    ) -> list[JobChild]:
+        """Lists a parent's children of one kind. The `processed` ones have completed, and have results."""
+        return run(self._twin.children(job, kind=kind))
+
+    def set_data(self, job: JobRef, data: Any, *, if_version: str | ANY_VERSION | None = ANY_VERSION) -> None:
+        """Replaces a job's data. An attempt that is under way keeps the old data.
+
+        With a job's `version` as `if_version`, each change raises `VersionMismatchError` if the job has changed since.
+        """
+        run(self._twin.set_data(job, data, if_version=if_version))
+
+    def retry(
+        self, job: JobRef, *, reset_attempts: bool = False, if_version: str | ANY_VERSION | None = ANY_VERSION
+    ) -> None:
         """Runs a failed or completed job again."""
-        run(self._twin.retry(job, reset_attempts=reset_attempts))
+        run(self._twin.retry(job, reset_attempts=reset_attempts, if_version=if_version))
 
-    def promote(self, job: JobRef) -> None:
+    def promote(self, job: JobRef, *, if_version: str | ANY_VERSION | None = ANY_VERSION) -> None:
         """Ends a job's delay."""
-        run(self._twin.promote(job))
+        run(self._twin.promote(job, if_version=if_version))
 
-    def cancel(self, job: JobRef, reason: str | None = None) -> None:
+    def cancel(
+        self, job: JobRef, reason: str | None = None, *, if_version: str | ANY_VERSION | None = ANY_VERSION
+    ) -> None:
         """Asks the worker of an active job to stop. Use `remove` for a job that has not started."""
-        run(self._twin.cancel(job, reason))
+        run(self._twin.cancel(job, reason, if_version=if_version))
 
-    def remove(self, job: JobRef, *, let_parent_run: bool = False) -> bool:
+    def remove(
+        self, job: JobRef, *, let_parent_run: bool = False, if_version: str | ANY_VERSION | None = ANY_VERSION
+    ) -> bool:
         """Removes a job with its children, and returns whether there was such a job. An active one cannot be removed.
 
         A child for which its parent waits needs `let_parent_run`, because the parent then runs without it.
         """
-        return run(self._twin.remove(job, let_parent_run=let_parent_run))
+        return run(self._twin.remove(job, let_parent_run=let_parent_run, if_version=if_version))
 
-    def set_scheduler(self, scheduler: Name, **options: Unpack[SchedulerOptions]) -> None:
-        """Creates or replaces a scheduler, which adds a job at the times of `cron` or `every`."""
-        run(self._twin.set_scheduler(scheduler, **options))
+    def errors(self, **conditions: Unpack[JobFilter]) -> list[JobErrorGroup]:
+        """Counts the matching failed jobs by their error, the most frequent first."""
+        return run(self._twin.errors(**conditions))
+
+    def retry_matches(
+        self,
+        *,
+        reset_attempts: bool = False,
+        dry_run: bool = False,
+        after: str | None = None,
+        **conditions: Unpack[JobFilter],
+    ) -> JobBulkResult:
+        """Runs all matching failed jobs again, or the completed ones if `state` says so. `dry_run` only counts them."""
+        return run(self._twin.retry_matches(reset_attempts=reset_attempts, dry_run=dry_run, after=after, **conditions))
+
+    def remove_matches(
+        self,
+        *,
+        all: bool = False,
+        let_parent_run: bool = False,
+        dry_run: bool = False,
+        after: str | None = None,
+        **conditions: Unpack[JobFilter],
+    ) -> JobBulkResult:
+        """Removes all matching jobs with their children. Removing a whole `state` needs `all`."""
+        return run(
+            self._twin.remove_matches(
+                all=all, let_parent_run=let_parent_run, dry_run=dry_run, after=after, **conditions
+            )
+        )
+
+    def pause(self) -> None:
+        """Lets no further job start. Active jobs go on, and new jobs are accepted."""
+        run(self._twin.pause())
+
+    def resume(self) -> None:
+        """Lets jobs start again."""
+        run(self._twin.resume())
+
+    def stats(self) -> JobQueueStats:
+        """Returns the number of jobs in each state, and the queue's limits and workers."""
+        return run(self._twin.stats())
+
+    def history(self, *, range: Literal["hour", "day"] = "day") -> list[JobHistoryStep]:
+        """Returns the counts and the backlog of the last hour or day in steps, as one node has recorded them."""
+        return run(self._twin.history(range=range))
+
+    def set_scheduler(self, scheduler: Name, **options: Unpack[SchedulerOptions]) -> datetime:
+        """Creates or replaces a scheduler, which adds a job at the times of `cron` or `every`. Returns the first."""
+        return run(self._twin.set_scheduler(scheduler, **options))
+
+    def schedulers(self) -> list[JobScheduler]:
+        """Lists the schedulers, the next due first."""
+        return run(self._twin.schedulers())
 
     def remove_scheduler(self, scheduler: Name) -> bool:
         """Returns whether there was such a scheduler."""
@@ -677,6 +766,10 @@ class Cluster(_Facade[aio.Cluster]):
     def job_queue(self, name: str) -> JobQueue:
         """Names a queue of jobs, as `NAME` or as `PREFIX:NAME`. It is the queue that BullMQ has by that name."""
         return JobQueue(self._twin.job_queue(name))
+
+    def job_queues(self, *, prefix: str = "") -> list[JobQueueSummary]:
+        """Lists the job queues with their counts. `prefix` is the beginning of their names, which are `PREFIX:NAME`."""
+        return run(self._twin.job_queues(prefix=prefix))
 
     def topic(self, name: Name) -> Topic:
         """Names a topic. It exists from its first use, and vanishes when it is unused."""

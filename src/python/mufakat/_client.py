@@ -47,15 +47,19 @@ class Client:
     async def call(self, call: Call) -> Fields:
         return await self.keeper.caller.call(self.waiter, call)
 
-    async def items(self, call: Call, member: str) -> AsyncIterator[Any]:
-        """Yields the items of a paged list, which each reply has in `member`."""
-        after = None
+    async def pages(self, call: Call) -> AsyncIterator[Fields]:
+        """Repeats the call with each reply's `next`, until a reply has none."""
+        after = call.fields.get("after")
         while True:
-            page = await self.call(replace(call, fields={**call.fields, "after": after}))
-            for item in page[member]:
-                yield item
+            yield (page := await self.call(replace(call, fields={**call.fields, "after": after})))
             if (after := page.get("next")) is None:
                 return
+
+    async def items(self, call: Call, member: str) -> AsyncIterator[Any]:
+        """Yields the items of a paged list, which each reply has in `member`."""
+        async for page in self.pages(call):
+            for item in page[member]:
+                yield item
 
     async def close(self) -> None:
         await _close(self.keeper, self.waiter)

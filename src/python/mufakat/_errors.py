@@ -3,6 +3,7 @@
 import functools
 import itertools
 import logging
+import re
 import traceback
 from typing import Any, Literal
 
@@ -99,6 +100,27 @@ def copy_error(error: MufakatError, **changes: Any) -> MufakatError:
     copy = new_error(**{**{name: getattr(error, name) for name in _FIELDS}, **changes})
     copy.__cause__ = error.__cause__
     return copy
+
+
+_PARAMETERS = {
+    "lock_name": "name",
+    "since_ms": "since",
+    "until_ms": "until",
+    "start_at_ms": "start_at",
+    "end_at_ms": "end_at",
+}
+"""The fields of the API that the client's parameters call differently."""
+_TERMS = re.compile(
+    rf"""(?x) "(?:[^"\\]|\\.)*" | \b(?:{"|".join(_PARAMETERS)})\b
+    | (?P<time> a\ time\ in\ milliseconds\ since\ 1970 (?:,\ and\ not\ in\ seconds)? )"""
+)
+
+
+def in_client_terms(message: str) -> str:
+    """Rewrites a node's message, so that it names the client's parameters and types. Quoted text is the user's."""
+    return _TERMS.sub(
+        lambda term: "a datetime from 1974 to 5137" if term["time"] else _PARAMETERS.get(term[0], term[0]), message
+    )
 
 
 def is_from_signal(error: BaseException) -> bool:

@@ -12,9 +12,10 @@ from ._caller import Call
 from ._client import Client
 from ._delivery import DeadLetterError, RetryLaterError, describe_failure
 from ._errors import MufakatError, copy_error, log
-from ._job_types import to_datetime
+from ._job_views import to_datetime
 from ._leases import Keeper, now
 from ._routes import Fields
+from ._values import Duration, seconds
 from ._waiting import Signal, Waiter
 
 MAX_NOTE = limits.MAX_JOB_NOTE_BYTES // 8
@@ -25,6 +26,14 @@ MAX_STAND_IN_DELAY = 3600
 
 class UnrecoverableError(DeadLetterError):
     """A handler raises it to fail its job for good, although attempts are left."""
+
+
+class DelayedError(Exception):
+    """A handler raises it to put its job back for `delay` seconds. That is no failure, and spends no attempt."""
+
+    def __init__(self, delay: Duration = 0) -> None:
+        super().__init__(delay)
+        self.delay = seconds("delay", delay, 0, limits.MAX_JOB_DELAY_MS)
 
 
 class JobAttempt(Attempt):
@@ -69,6 +78,8 @@ class JobAttempt(Attempt):
         except asyncio.CancelledError:
             self._raise_cancellation()
             raise
+        except DelayedError as delayed:
+            return Ending(routes.RELEASE_JOB, {**self._held, "delay": delayed.delay})
         serializer = self.client.serializer
         try:
             # The handler's other threads or tasks could change the result between two tries of the request.

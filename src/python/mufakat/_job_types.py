@@ -1,13 +1,13 @@
-"""The options and the views of jobs. The options have the names and the units of the HTTP API, which checks them."""
+"""The options of jobs. They have the names and the units of the HTTP API, which checks them."""
 
 import difflib
-from collections.abc import Mapping
-from dataclasses import dataclass
-from datetime import UTC, datetime, timedelta
+from collections.abc import Iterable, Mapping
+from datetime import datetime, timedelta
 from typing import Any, Literal, TypedDict
 from uuid import UUID
 from zoneinfo import ZoneInfo
 
+from . import _limits as limits
 from ._errors import bad_request
 from ._routes import Fields
 from ._serializer import Serializer
@@ -59,9 +59,20 @@ class _SharedOptions(TypedDict, total=False):
     remove_on_fail: bool | int | Retention
 
 
-class JobOptions(_SharedOptions, total=False):
+class FlowOptions(_SharedOptions, total=False):
     id: str | UUID
     delay: Duration
+
+
+class FlowChild(FlowOptions, total=False):
+    name: str
+    data: Any
+    queue: str
+    on_failure: Literal["wait", "fail", "ignore", "remove", "continue"]
+    children: Iterable[FlowChild]
+
+
+class JobOptions(FlowOptions, total=False):
     deduplication: Deduplication
 
 
@@ -95,43 +106,6 @@ class JobFilter(TypedDict, total=False):
     until: datetime
 
 
-@dataclass(frozen=True)
-class AddedJob:
-    id: str
-    """For a duplicate, this is the id of the existing job."""
-    after: str
-    """A position in the queue's events, from which `result` finds the outcome of a job that has been removed."""
-
-
-@dataclass(frozen=True)
-class JobInfo:
-    """A job as it was when it was read."""
-
-    id: str
-    name: str
-    state: JobState
-    data: Any
-    result: Any
-    reason: str | None
-    """Why its last attempt has failed."""
-    stack: list[str]
-    """The stack traces of its failed attempts, the latest last."""
-    progress: Any
-    priority: int
-    attempts: int
-    attempts_made: int
-    stalls: int
-    group: str | None
-    scheduler: str | None
-    added_at: datetime
-    due_at: datetime | None
-    started_at: datetime | None
-    finished_at: datetime | None
-
-
-JobRef = AddedJob | JobInfo | Name
-"""A job, or its id."""
-
 _TIMES = ("start_at", "end_at", "since", "until")
 _NESTED: dict[str, type] = {
     "backoff": Backoff,
@@ -157,9 +131,40 @@ def to_fields(kind: type, options: object, serializer: Serializer) -> Fields:
             if not isinstance(value, datetime):
                 raise bad_request(f"{name} must be a datetime, not {type(value).__name__}.")
             fields[f"{name}_ms"] = round(value.timestamp() * 1000)
+        elif value is not None and name == "children":
+            fields[name] = value
         elif value is not None:
             fields[name] = to_plain(name, value)
     return fields
+
+
+def to_filter(conditions: JobFilter, serializer: Serializer) -> Fields:
+    fields = to_fields(JobFilter, conditions, serializer)
+    if "value" in conditions and "field" in fields:
+        # A request leaves None out. The node compares values by their text.
+        fields.setdefault("value", "null")
+    return fields
+
+
+def to_children(children: object, serializer: Serializer) -> list[Fields]:
+    """The limits of a flow also end the recursion if a dict is its own descendant."""
+    count = 1
+
+    def convert(given: object, level: int) -> list[Fields]:
+        nonlocal count
+        if not isinstance(given, Iterable) or isinstance(given, Mapping | str):
+            raise bad_request(f"children must be a list of dicts, not {type(given).__name__}.")
+        converted = []
+        for child in given:
+            count += 1
+            if level > limits.MAX_FLOW_DEPTH or count > limits.MAX_FLOW_JOBS:
+                raise bad_request(f"A flow has at most {limits.MAX_FLOW_JOBS} jobs in {limits.MAX_FLOW_DEPTH} levels.")
+            converted.append(fields := to_fields(FlowChild, child, serializer))
+            if "children" in fields:
+                fields["children"] = convert(fields["children"], level + 1)
+        return converted
+
+    return convert(children, 2)
 
 
 def to_plain(name: str, value: object, kind: type | None = None) -> object:
@@ -183,36 +188,3 @@ def _check_name(owner: str, kind: type, name: object) -> None:
         close = difflib.get_close_matches(str(name), known, n=1, cutoff=0.8)
         advice = f" (did you mean {close[0]!r}?)" if close else f". It has {', '.join(sorted(known))}"
         raise bad_request(f"{owner} has no option {name!r}{advice}.")
-
-
-def to_job_info(job: Fields, serializer: Serializer) -> JobInfo:
-    def value(name: str) -> Any:
-        return serializer.to_value(job[name]) if name in job else None
-
-    def moment(name: str) -> datetime | None:
-        return to_datetime(job[name]) if name in job else None
-
-    return JobInfo(
-        id=job["id"],
-        name=job["name"],
-        state=job["state"],
-        data=value("data"),
-        result=value("result"),
-        reason=job.get("reason"),
-        stack=job.get("stack", []),
-        progress=value("progress"),
-        priority=job["priority"],
-        attempts=job["attempts"],
-        attempts_made=job["attempts_made"],
-        stalls=job["stalls"],
-        group=job.get("group"),
-        scheduler=job.get("scheduler"),
-        added_at=to_datetime(job["added_at_ms"]),
-        due_at=moment("due_at_ms"),
-        started_at=moment("started_at_ms"),
-        finished_at=moment("finished_at_ms"),
-    )
-
-
-def to_datetime(wall_ms: int) -> datetime:
-    return datetime.fromtimestamp(wall_ms / 1000, UTC)

@@ -6,7 +6,7 @@ from urllib.parse import quote
 
 from . import _limits as limits
 from ._connection import Reply
-from ._errors import MufakatError, bad_request, is_from_signal, new_error
+from ._errors import MufakatError, bad_request, in_client_terms, is_from_signal, new_error
 from ._serializer import PLAIN, Serializer
 from ._values import text, to_json
 
@@ -75,8 +75,10 @@ RESET = Route("rateLimits.reset", "POST", "/rate-limit/{}/reset", "unsafe", "nam
 SUBMIT = Route("ledger.submit", "POST", "/pbft/request", "harmless", body="operation")
 ADD_JOB = _job_route("add", "POST", "/jobs")
 ADD_JOBS = _job_route("addBatch", "POST", "/batch")
+ADD_FLOW = _job_route("addFlow", "POST", "/flows")
 GET_JOB = _job_route("get", "GET", "/jobs/{}", "read")
 REMOVE_JOB = _job_route("remove", "DELETE", "/jobs/{}")
+SET_JOB_DATA = _job_route("setData", "PUT", "/jobs/{}/data")._replace(body="data")
 RETRY_JOB = _job_route("retry", "POST", "/jobs/{}/retry")
 PROMOTE_JOB = _job_route("promote", "POST", "/jobs/{}/promote")
 CANCEL_JOB = _job_route("cancel", "POST", "/jobs/{}/cancel")
@@ -84,6 +86,15 @@ READ_JOB_LOGS = _job_route("logs", "GET", "/jobs/{}/logs", "read")
 APPEND_JOB_LOG = _job_route("log", "POST", "/jobs/{}/logs")
 LIST_JOB_CHILDREN = _job_route("children", "GET", "/jobs/{}/children", "read")
 SEARCH_JOBS = _job_route("search", "POST", "/search", "read")
+GROUP_JOB_ERRORS = _job_route("errors", "POST", "/errors", "read")
+RETRY_JOBS = _job_route("retryMatches", "POST", "/retry")
+REMOVE_JOBS = _job_route("removeMatches", "POST", "/remove")
+PAUSE_JOBS = _job_route("pause", "POST", "/pause")
+RESUME_JOBS = _job_route("resume", "POST", "/resume")
+JOB_STATS = _job_route("stats", "GET", "/stats", "read")
+JOB_HISTORY = _job_route("timeSeries", "GET", "/history", "read")
+LIST_JOB_QUEUES = Route("jobs.list", "GET", "/jobs", "read")
+LIST_SCHEDULERS = _job_route("schedulers", "GET", "/schedulers", "read")
 SET_SCHEDULER = _job_route("setScheduler", "PUT", "/schedulers/{}", item="scheduler")
 REMOVE_SCHEDULER = _job_route("removeScheduler", "DELETE", "/schedulers/{}", item="scheduler")
 # The worker gives each claim its own request id.
@@ -151,7 +162,7 @@ def read_reply(url: str, reply: Reply, serializer: Serializer = PLAIN) -> Fields
         raise foreign_reply(url, status)
     raise new_error(
         code,
-        str(error.get("message")),
+        in_client_terms(str(error.get("message"))),
         outcome="unknown" if status in (500, 504) else "definite",
         retryable=status >= 500 or b"retry-after" in headers or code in ("cancelled", "unreachable"),
         status=status,
@@ -170,7 +181,7 @@ def foreign_reply(url: str, status: int) -> MufakatError:
 def check_name(field: str, name: str, max_bytes: int = limits.MAX_NAME_BYTES) -> str:
     """Refuses `.` and `..`. Servers drop them from a path even if they are escaped, and would choose another route."""
     if name in ("", ".", "..") or len(name.encode()) > max_bytes:
-        raise bad_request(f'{field} must be text of 1 to {max_bytes} bytes, and not "." or "..".')
+        raise bad_request(f'{in_client_terms(field)} must be text of 1 to {max_bytes} bytes, and not "." or "..".')
     return name
 
 

@@ -11,7 +11,8 @@ from ._caller import Call
 from ._client import Client
 from ._errors import LockHeldError, bad_request
 from ._job_attempt import ClaimedJob
-from ._job_queue import JobQueue
+from ._job_queue import JobQueue, list_job_queues
+from ._job_views import JobQueueSummary
 from ._ledger import Ledger
 from ._listener import Listener
 from ._locks import Acquiring, Election, Lock, OnLost, Semaphore, acquire
@@ -142,6 +143,10 @@ class Cluster:
     def job_queue(self, name: str) -> JobQueue:
         """Names a queue of jobs, as `NAME` or as `PREFIX:NAME`. It is the queue that BullMQ has by that name."""
         return JobQueue(self._client, name)
+
+    async def job_queues(self, *, prefix: str = "") -> list[JobQueueSummary]:
+        """Lists the job queues with their counts. `prefix` is the beginning of their names, which are `PREFIX:NAME`."""
+        return await list_job_queues(self._client, prefix)
 
     def topic(self, name: Name) -> Topic:
         """Names a topic. It exists from its first use, and vanishes when it is unused."""

@@ -22,6 +22,12 @@ def jobs(other, name):
 
 
 @pytest.fixture
+def operated(connect, nodes, name):
+    """The queue, for a client that may pause it and act on all matches."""
+    return connect(token=nodes.admin_token).job_queue(name)
+
+
+@pytest.fixture
 def work(name, background, stack):
     """Runs a worker until the test ends. The handler may be an `async def` for either client."""
 
@@ -488,16 +494,15 @@ def test_data_is_edited_unless_the_job_has_changed(cluster, name):
     assert queue.logs(seen) == ["edited"]
 
 
-def test_a_queue_is_counted_and_paused(cluster, name):
-    queue = cluster.job_queue(name)
-    queue.add("a", {})
-    queue.pause()
-    assert queue.stats().paused
-    queue.resume()
+def test_a_queue_is_counted_and_paused(cluster, operated, name):
+    operated.add("a", {})
+    operated.pause()
+    assert operated.stats().paused
+    operated.resume()
     (listed,) = cluster.job_queues(prefix=f"bull:{name}")
     assert not listed.paused
     assert listed.waiting == 1
-    assert all(step.at <= datetime.now(UTC) for step in queue.history(range="hour"))
+    assert all(step.at <= datetime.now(UTC) for step in operated.history(range="hour"))
 
 
 def test_schedulers_are_listed(cluster, name):
@@ -507,25 +512,23 @@ def test_schedulers_are_listed(cluster, name):
     assert queue.schedulers() == [mufakat.JobScheduler("s", "job", [7], None, None, 1.5, None, start, None, 1, start)]
 
 
-def test_failures_are_counted_and_retried_by_their_error(cluster, jobs, name, work):
+def test_failures_are_counted_and_retried_by_their_error(other, operated, jobs, work):
     def fail(job):
         raise mufakat.UnrecoverableError(job.data)
 
     added = jobs.add_many({"data": reason} for reason in ("refused", "timeout", "timeout"))
-    work(cluster, fail)
+    work(other, fail)
     failed(jobs, added[-1])
-    queue = cluster.job_queue(name)
-    queue.pause()
-    assert [(group.error, group.count) for group in queue.errors()] == [("timeout", 2), ("refused", 1)]
-    assert queue.retry_matches(error_group="timeout").count == 2
-    assert queue.stats().failed == 1
+    operated.pause()
+    assert [(group.error, group.count) for group in operated.errors()] == [("timeout", 2), ("refused", 1)]
+    assert operated.retry_matches(error_group="timeout").count == 2
+    assert operated.stats().failed == 1
 
 
-def test_a_bulk_removal_spares_what_has_arrived_since_its_dry_run(cluster, jobs, name):
+def test_a_bulk_removal_spares_what_has_arrived_since_its_dry_run(operated, jobs):
     for size in (1000, 200):
         jobs.add_many([{"name": "a"}] * size)
-    queue = cluster.job_queue(name)
-    counted = queue.remove_matches(name="a", dry_run=True)
+    counted = operated.remove_matches(name="a", dry_run=True)
     late = jobs.add("a", {})
-    assert queue.remove_matches(name="a", after=counted.start).count == counted.count == 1200
+    assert operated.remove_matches(name="a", after=counted.start).count == counted.count == 1200
     assert [job.id for job in jobs.search()] == [late.id]

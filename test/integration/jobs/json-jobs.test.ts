@@ -93,6 +93,14 @@ describe("four nodes with tokens", () => {
       expect((await send(nodes, "node2", line, { token })).status, line).toBe(status);
   });
 
+  test("a flow needs a grant for each of its queues", async () => {
+    const token = await tokenOf({ role: "writer", allow: ["jobs:bull:books"] });
+    const add = (queue: string) =>
+      send(nodes, "node2", "POST /job-queue/books/flows", { token, body: { children: [{ children: [{ queue }] }] } });
+    expect((await add("books")).status).toBe(200);
+    expect((await add("secret")).status).toBe(403);
+  });
+
   test("the audit log has a bulk removal, without the text that it looked for", async () => {
     const token = await tokenOf({ role: "operator", label: "privacy" });
     await send(nodes, "node3", "POST /job-queue/audited/jobs", { token, body: { data: { to: "ani@example.com" } } });

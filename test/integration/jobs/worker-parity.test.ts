@@ -3,7 +3,14 @@
  * delays are minutes long, and the test promotes each job once it has seen its due time.
  */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
-import { type Cluster, connect, type FlowChild, type JobOptions, type JobQueue, type JobRef } from "../../../src/library/client/index.ts";
+import {
+  type Cluster,
+  connect,
+  type FlowChild,
+  type JobOptions,
+  type JobQueue,
+  type JobRef,
+} from "../../../src/library/client/index.ts";
 import { ProcessCluster } from "../../support/cluster/process-cluster.ts";
 import { eventually } from "../../support/eventually.ts";
 import { bullmqWorkers, httpWorkers, pythonWorkers, type Step } from "../../support/jobs/scripted-workers.ts";
@@ -63,7 +70,9 @@ const SCENARIOS: readonly Scenario[] = [
   [
     "a backoff with jitter",
     async (jobs) => {
-      const lines = await single([THROW, RETURN], { attempts: 2, backoff: { delayMs: 9 * MINUTE_MS, jitter: 1 / 3 } })(jobs);
+      const lines = await single([THROW, RETURN], { attempts: 2, backoff: { delayMs: 9 * MINUTE_MS, jitter: 1 / 3 } })(
+        jobs,
+      );
       return lines.map((line) => line.replace(/ [6-9] min/, " 6 to 9 min"));
     },
     ["delayed 6 to 9 min, 1 spent", "completed with 2, 2 spent"],
@@ -71,7 +80,13 @@ const SCENARIOS: readonly Scenario[] = [
   ["a dead-letter error", single([{ do: "deadLetter" }], { attempts: 5 }), ["failed with hopeless, 1 spent"]],
   [
     "a retry-later error",
-    single([{ do: "retryLater", ms: 7 * MINUTE_MS }, { do: "retryLater", ms: MINUTE_MS }], { attempts: 2, backoff: TEN_MINUTES }),
+    single(
+      [
+        { do: "retryLater", ms: 7 * MINUTE_MS },
+        { do: "retryLater", ms: MINUTE_MS },
+      ],
+      { attempts: 2, backoff: TEN_MINUTES },
+    ),
     ["delayed 7 min, 1 spent", "failed with busy, 2 spent"],
   ],
   [
@@ -115,7 +130,8 @@ const SCENARIOS: readonly Scenario[] = [
   ],
   [
     "a flow whose child fails its parent",
-    async (jobs) => (await flow({ id: "a", data: [THROW], onFailure: "fail" })(jobs)).map((line) => line.replace(jobs.name, "Q")),
+    async (jobs) =>
+      (await flow({ id: "a", data: [THROW], onFailure: "fail" })(jobs)).map((line) => line.replace(jobs.name, "Q")),
     ["failed with child bull:Q:a failed, 1 spent"],
   ],
   [
@@ -146,7 +162,10 @@ for (const [kind, start] of Object.entries({ BullMQ: bullmqWorkers, Python: pyth
     const queueOf = (name: string): string => `${kind}-${name.replaceAll(/\W/g, "-")}`;
     let workers: AsyncDisposable;
     beforeAll(() => {
-      workers = start(nodes.url("node1"), SCENARIOS.map(([name]) => queueOf(name)));
+      workers = start(
+        nodes.url("node1"),
+        SCENARIOS.map(([name]) => queueOf(name)),
+      );
     });
     afterAll(() => workers[Symbol.asyncDispose]());
 

@@ -85,7 +85,10 @@ export const httpWorkers: StartWorkers = (url, queues) => {
 
 async function workOverHttp(base: string, signal: AbortSignal): Promise<never> {
   const send = async (path: string, body?: object) => {
-    const response = await fetch(base + path, body ? { method: "POST", body: JSON.stringify(body), signal } : { signal });
+    const response = await fetch(
+      base + path,
+      body ? { method: "POST", body: JSON.stringify(body), signal } : { signal },
+    );
     const text = await response.text();
     if (!response.ok) throw new Error(text);
     return JSON.parse(text);

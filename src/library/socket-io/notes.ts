@@ -43,13 +43,32 @@ export const GAP_KEY = "gap";
 export const RECOVERY_KEYS: readonly string[] = [PACKET_KEY, GAP_KEY];
 export const sessionKey = (pid: string): string => `session:${pid}`;
 
+/** How deep `isPlainJson` looks. It also ends the search in a cycle. */
+const PLAIN_DEPTH = 32;
+
 /** The JSON field that marks binary data. It contains the server's random id, so a browser's object cannot have it. */
 const bytesField = (from: string): string => `$bytes:${from}`;
 
 /** @throws if the note is too large, or JSON cannot hold it */
 export function encodeNote(note: SentNote): RawJson {
+  const text = isPlainJson(note, PLAIN_DEPTH) ? JSON.stringify(note) : printAnyNote(note);
+  const size = byteLength(text);
+  if (size <= limits.maxEventBytes) return new RawJson(text);
+  const message = `The packet takes ${size} bytes as JSON, with binary data in Base64: the limit is ${limits.maxEventBytes}. Store the data elsewhere, and emit its id.`;
+  throw new MufakatError("too_large", message, { details: { max_bytes: limits.maxEventBytes } });
+}
+
+/** Whether the value needs no replacer, which makes `JSON.stringify` several times slower. */
+function isPlainJson(value: unknown, depth: number): boolean {
+  if (typeof value !== "object" || value === null) return typeof value !== "number" || Number.isFinite(value);
+  if (depth === 0 || "toJSON" in value) return false;
+  if (!Array.isArray(value) && Object.getPrototypeOf(value) !== Object.prototype) return false;
+  return Object.values(value).every((member) => isPlainJson(member, depth - 1));
+}
+
+function printAnyNote(note: SentNote): string {
   const exact = new ExactValueCollector();
-  let text = JSON.stringify(note, function (this: Record<string, unknown>, name: string, value: unknown) {
+  const text = JSON.stringify(note, function (this: Record<string, unknown>, name: string, value: unknown) {
     // `value` is the result of `toJSON`, which has turned a Buffer into an object.
     const bytes = bytesOf(this[name]);
     const written = bytes === undefined ? value : { [bytesField(note.from)]: bytes.toString("base64") };
@@ -62,11 +81,8 @@ export function encodeNote(note: SentNote): RawJson {
   });
   // A broadcast reaches the browsers as JSON anyway.
   const isBroadcast = note.kind === "message" && note.message.type === MessageType.BROADCAST;
-  if (exact.tree !== undefined && !isBroadcast) text = `${text.slice(0, -1)},"exact":${JSON.stringify(exact.tree)}}`;
-  const size = byteLength(text);
-  if (size <= limits.maxEventBytes) return new RawJson(text);
-  const message = `The packet takes ${size} bytes as JSON, with binary data in Base64: the limit is ${limits.maxEventBytes}. Store the data elsewhere, and emit its id.`;
-  throw new MufakatError("too_large", message, { details: { max_bytes: limits.maxEventBytes } });
+  if (exact.tree === undefined || isBroadcast) return text;
+  return `${text.slice(0, -1)},"exact":${JSON.stringify(exact.tree)}}`;
 }
 
 /** @throws if the event is not from an adapter */

@@ -80,7 +80,11 @@ export class Publisher<Given, Wire, Published> implements Sender {
   /** A call that has published some parts had an effect, so its failure is never definite. */
   failure(error: MufakatError, { results, parts }: Call): MufakatError {
     const { code, retryable, status, url, cause } = error;
-    const { message, fields } = withCallIndexes(error, results.length);
+    const indexed = withCallIndexes(error, results.length);
+    const { fields } = indexed;
+    // `publish` sends its one message as a batch, but its caller has written no list.
+    const isSingle = results.length === 0 && parts.length === 1 && parts[0]?.items.length === 1;
+    const message = isSingle ? indexed.message.replace(/(?<=^|; )(events|messages)\.0\./g, "") : indexed.message;
     const uncertain = error.outcome === "unknown" ? parts[0]?.items.length : 0;
     const details = { ...error.details, ...(fields && { fields }), published: [...results], uncertain };
     const outcome = results.length > 0 ? "unknown" : error.outcome;

@@ -1,7 +1,11 @@
 // What the same commands do before and after an upgrade has finished.
 import { expect, test } from "bun:test";
+import { jobReceipt, runJobRequest } from "../../../../src/core/jobs/log-commands.ts";
 import { BASE_LEVEL, FEATURE_LEVEL } from "../../../../src/core/kernel/feature-level.ts";
+import { limits } from "../../../../src/core/kernel/limits.ts";
+import { decode } from "../../../../src/core/machine/variants.ts";
 import { bytes, finishOf, newJob, TestTable, WALL_MS } from "../../../support/jobs/test-table.ts";
+import { Harness } from "../queue/harness.ts";
 
 test.each([
   [BASE_LEVEL, undefined],
@@ -30,4 +34,25 @@ test.each([
   const whole = { untilMs: undefined, limit: undefined, cursor: undefined };
   table.run({ type: "sweep", queue: "q", action: "retry", state, ...whole });
   expect(table.claim(3)).toEqual([...order]);
+});
+
+const addRequest = (...jobs: ReturnType<typeof newJob>[]) =>
+  ({
+    type: "jobs",
+    prefix: "bull",
+    commands: [{ type: "add", wallMs: WALL_MS, jobs }],
+    request: { fingerprint: 1, memo: "" },
+  }) as const;
+
+test.each([
+  [BASE_LEVEL, { type: "added", jobs: [{ id: "a" }, { id: "a" }] }],
+  [FEATURE_LEVEL, { type: "accepted", ids: ["a", "a"], duplicates: [1] }],
+])("at level %d, an add of the JSON API with a duplicate returns %j", (level, expected) => {
+  const reply = new Harness(limits, 1, level).ask(addRequest(newJob("a"), newJob("a")));
+  expect(decode(jobReceipt, (reply as { bytes: Uint8Array }).bytes).result).toMatchObject(expected);
+});
+
+test("only a flow of the JSON API waits for the upgrade", () => {
+  expect(runJobRequest.levelOf?.(addRequest(newJob("a")))).toBeLessThanOrEqual(BASE_LEVEL);
+  expect(runJobRequest.levelOf?.(addRequest(newJob("a", { waitsForChildren: true })))).toBeGreaterThan(BASE_LEVEL);
 });

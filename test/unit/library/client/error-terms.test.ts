@@ -58,3 +58,8 @@ test.each([
   "Run `mufakat queue purge` on stale_attempt.",
   "ttl: a name",
 ])("%p stays as it is", (message) => expect(inClientTerms(message, undefined)).toBe(message));
+
+test("a single publish names no list", async () => {
+  expect((await failure(queue.publish(1, { priority: 99 }))).message).toStartWith("priority: must be");
+  expect((await failure(cluster.topic("t").publish(1, { key: LONG }))).message).toStartWith("key: must be");
+});

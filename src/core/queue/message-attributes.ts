@@ -39,7 +39,7 @@ export interface EventOrigin {
 }
 
 /** The attributes that the shard adds. They are absent rather than undefined, so that other messages do not grow. */
-interface AddedAttributes {
+export interface AddedAttributes {
   readonly origin?: EventOrigin | undefined;
   /** The wall time at which an SQS receiver first got the message. */
   readonly firstReceivedAtMs?: number | undefined;

@@ -256,6 +256,7 @@ export function extended<Base extends object, const Key extends string, Added>(
       if (reader.peek() === 0) {
         reader.skip(1);
         member = added.read(reader, level);
+        demand(member !== usual, "a usual value must be left out");
       }
       return Object.assign(base.read(reader, level), { [key]: member } as Record<Key, Added>);
     },

@@ -1,5 +1,6 @@
 /** Events in SQS queues, and the limit on listeners, on a real node. */
 import { afterAll, beforeAll, expect, test } from "bun:test";
+import { BASE_LEVEL } from "../../../src/core/kernel/feature-level.ts";
 import { type Cluster, connect } from "../../../src/library/client/index.ts";
 import { nodeLimits } from "../../../src/node/limits.ts";
 import { ProcessCluster } from "../../support/cluster/process-cluster.ts";
@@ -92,3 +93,30 @@ test("a listener beyond the node's limit is told so and counted, and still gets 
   await cluster.topic("late").publish("news");
   expect(await heard.promise).toBe("news");
 }, 120_000);
+
+// Rule R7.
+test("a cluster that holds the base level refuses the new options, and has them after the hold", async () => {
+  let hold: Record<string, string> = { MUFAKAT_HOLD_LEVEL: String(BASE_LEVEL) };
+  await using nodes = await ProcessCluster.start({ size: 1, environment: () => hold });
+  await using client = connect(nodes.url("node1"));
+  const topic = client.topic("t");
+  const receiveOne = () => client.call("queues.receive", { queue: "q", wait: 30, visibility: 600 });
+  const impatient = { timeoutMs: 5_000 };
+  await topic.subscribe("q");
+  const refusals = await Promise.allSettled([
+    topic.publish(0, { ...impatient, dedupeId: "a" }),
+    topic.subscribe("q", { ...impatient, groupByKey: true }),
+    topic.configure({ dedupeWindowMs: 1 }, impatient),
+  ]);
+  for (const refusal of refusals) expect(refusal).toMatchObject({ reason: { code: "feature_level" } });
+  await topic.publish(1, { key: "k" });
+  expect(await receiveOne()).toMatchObject({ data: { text: "1" } });
+
+  hold = {};
+  await nodes.stop("node1");
+  nodes.startNode("node1");
+  await nodes.ready("node1");
+  await nodes.featureLevelRaised();
+  await topic.publish(2, { key: "k", dedupeId: "a" });
+  expect(await receiveOne()).toMatchObject({ data: { text: "2" }, topic: "t", key: "k" });
+}, 180_000);

@@ -9,6 +9,7 @@ import type { Topic } from "../topic.ts";
 import type { Listener, TopicEvent } from "../topic/listener.ts";
 import { readKeys, readPosition } from "../topic/options.ts";
 import { readFunction, readNumber, readObject, readText } from "../values.ts";
+import { warnOfOutage } from "../warnings.ts";
 
 export interface StreamTopicOptions {
   /** Where a browser without a position begins: after a position, or at `"start"`. By default it gets only new events. */
@@ -78,6 +79,9 @@ export async function streamTopic<Data>(c: Context, topic: Topic<Data>, given?: 
       after: lastId === undefined ? after : Math.max(Number(lastId), typeof after === "number" ? after : 0),
       keys: keys === undefined || endKey === undefined ? keys : [...new Set([...keys, endKey])],
       onGap: () => stream.send("event: gap\ndata: {}\n\n"),
+      // An error comes with an event only if the client's `parse` has refused it, and the stream needs just the text.
+      onError: (error, event) =>
+        event ? stream.sendEvent(event) : warnOfOutage("a topic's stream cannot read", error as MufakatError),
       signal: stream.signal,
     });
     stream.open(listener);

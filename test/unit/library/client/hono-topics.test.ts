@@ -140,6 +140,13 @@ test.each(["cancels the body", "aborts the request"])("the listener of a browser
   expect(await listeners[0]!.closed).toBeUndefined();
 });
 
+test("an event that the client's parse refuses is sent like any other", async () => {
+  await using cluster = memoryCluster({ parse: () => JSON.parse("invalid") });
+  const { open, topic } = serve(cluster, { after: "start" });
+  await topic.publish(1);
+  expect(await take(await open(), 1)).toMatchObject([{ data: { data: 1 } }]);
+});
+
 test("HEAD starts no listener", async () => {
   await using cluster = memoryCluster();
   const { app, listeners } = serve(cluster);

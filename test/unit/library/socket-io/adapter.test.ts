@@ -263,6 +263,28 @@ describe("a broadcast that has not returned from the cluster", () => {
   });
 });
 
+test("a server whose listener a refusal has ended reports that, and listens again", async () => {
+  const real = cluster.connect();
+  const ending = Promise.withResolvers<void>();
+  let listens = 0;
+  const topic = (name: string): Topic => ({
+    ...real.topic(name),
+    async listen(handler, options) {
+      const listener = await real.topic(name).listen(handler, options);
+      if (++listens > 1) return listener;
+      return Object.create(listener, { closed: { value: ending.promise.finally(() => listener.close()) } });
+    },
+  });
+  const site = await sites.start({ ...real, topic } as Cluster);
+  await eventually(() => listens === 1, { what: "the first listener" });
+  ending.reject(new Error("revoked"));
+  await eventually(() => listens === 2, { what: "the second listener" });
+  expect(site.errors).not.toBeEmpty();
+  const visitor = await sites.visit(site);
+  (await sites.start(cluster.connect())).io.emit("news", "later");
+  await hears(visitor, "later");
+});
+
 describe("a bad packet fails alone", () => {
   test.each(BAD_VALUES)("with %s", async (_, value) => {
     const [one, other] = await twoSites();

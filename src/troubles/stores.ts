@@ -15,6 +15,8 @@ export function storeTroubles(store: Store & Partial<Output<"stores.stats">>): T
     first === undefined
       ? "targets that are full or unreachable"
       : `${NOUNS[first.kind]} ${first.target}${others.length > 0 ? ` and ${plural(others.length, "other target")}` : ""}`;
-  const detail = sentences(`The store holds ${plural(blocked, "effect")} for ${where}.`, first?.advice);
+  // The advice names the cause before its colon, and goes on with remedies for a publisher.
+  const cause = first?.advice?.replace(/:.*/s, ".");
+  const detail = sentences(`The store holds ${plural(blocked, "effect")} for ${where}.`, cause);
   return [{ kind: "blocked_effects", subsystem: "stores", name, weight: blocked, detail }];
 }

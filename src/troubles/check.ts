@@ -2,7 +2,7 @@
 import { capability, supports } from "../core/kernel/feature-level.ts";
 import { isFull } from "../core/kernel/full-queue.ts";
 import { limits } from "../core/kernel/limits.ts";
-import { errorCode } from "../core/kernel/thrown.ts";
+import { unlessGone } from "../core/kernel/thrown.ts";
 import { type JobQueue, jobQueueTroubles, type StuckFlow } from "./jobs.ts";
 import {
   type Call,
@@ -43,7 +43,10 @@ export function hasSubsystem({ redis, feature_level: level }: Status, subsystem:
 
 /** A node that cannot tell, such as one of 0.7.0, is left out. The rules then judge by the listings alone. */
 export async function readObstacles(nodes: readonly Call[]): Promise<Obstacles> {
-  const replies = await Promise.allSettled(nodes.map((call) => call("node.obstacles", {})));
+  // Merging each reply alone first leaves out a malformed one too, which must not fail `mufakat status`.
+  const replies = await Promise.allSettled(
+    nodes.map(async (call) => mergeObstacles([await call("node.obstacles", {})])),
+  );
   return mergeObstacles(replies.flatMap((reply) => (reply.status === "fulfilled" ? reply.value : [])));
 }
 
@@ -100,7 +103,7 @@ async function findStuckFlow(deps: CheckDependencies, queue: string): Promise<St
   if (parent === undefined) return undefined;
   const childrenOf = async (job: StuckFlow["child"]) => {
     const page = { ...job, kind: "unprocessed", limit: FLOW_SEARCH.children } as const;
-    return ((await unlessGone(call("jobs.children", page)))?.children ?? []).map(({ queue: name, id }) => ({
+    return ((await call("jobs.children", page).catch(unlessGone))?.children ?? []).map(({ queue: name, id }) => ({
       queue: name,
       id,
     }));
@@ -110,7 +113,7 @@ async function findStuckFlow(deps: CheckDependencies, queue: string): Promise<St
     const current: StuckFlow["child"] = waiter;
     waiter = undefined;
     for (const child of (await childrenOf(current)).filter((each) => mayRead("jobs", each.queue))) {
-      const state = (await unlessGone(call("jobs.get", child)))?.state;
+      const state = (await call("jobs.get", child).catch(unlessGone))?.state;
       if (state === "waiting_children") waiter ??= child;
       if (state !== undefined && state !== "failed") continue;
       // The child may have completed and been removed between the two reads, or have failed and released its parent.
@@ -184,11 +187,4 @@ async function checkRows<Row>(
 
 function has(found: readonly Trouble[], ...kinds: readonly Kind[]): boolean {
   return found.some(({ kind }) => kinds.includes(kind));
-}
-
-function unlessGone<Value>(reply: Promise<Value>): Promise<Value | undefined> {
-  return reply.catch((error: unknown) => {
-    if (errorCode(error) === "not_found") return undefined;
-    throw error;
-  });
 }

@@ -14,3 +14,9 @@ export function messageOf(error: unknown): string {
 export function errorCode(error: unknown): string | undefined {
   return error instanceof Error && "code" in error && typeof error.code === "string" ? error.code : undefined;
 }
+
+/** For `catch`: turns the error `not_found` into undefined, and rethrows any other. */
+export function unlessGone(error: unknown): undefined {
+  if (errorCode(error) === "not_found") return undefined;
+  throw error;
+}

@@ -1,6 +1,6 @@
 /** Reads the tree of a job's flow. */
+import { unlessGone } from "../../core/kernel/thrown.ts";
 import type { Caller } from "../../library/client/caller.ts";
-import type { MufakatError } from "../../library/client/errors.ts";
 import { HISTORY_READ } from "./feed.ts";
 import type { Job } from "./items/jobs.ts";
 import { isGranted } from "./rights.ts";
@@ -91,9 +91,4 @@ async function readChildren(
     keys: pages.flatMap((page) => page?.children ?? []).slice(0, wanted),
     total: pages.reduce((sum, page) => sum + (page?.total ?? 0), 0),
   };
-}
-
-export function unlessGone(error: unknown): undefined {
-  if ((error as MufakatError).code === "not_found") return undefined;
-  throw error;
 }

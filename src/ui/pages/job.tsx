@@ -1,7 +1,7 @@
 import type { VNode } from "preact";
+import { unlessGone } from "../../core/kernel/thrown.ts";
 import type { Output } from "../../library/client/operations.ts";
 import { HISTORY_READ } from "../data/feed.ts";
-import { unlessGone } from "../data/flow.ts";
 import { useInterval } from "../data/hooks.ts";
 import { type Job, JOB_STATES, percentOf } from "../data/items/jobs.ts";
 import { isReasonInTrace, tracesByAttempt } from "../data/items/traces.ts";

@@ -1,7 +1,7 @@
+import { unlessGone } from "../../../core/kernel/thrown.ts";
 import type { Caller } from "../../../library/client/caller.ts";
 import type { Output } from "../../../library/client/operations.ts";
 import { POLL } from "../feed.ts";
-import { unlessGone } from "../flow.ts";
 
 const SCHEDULER_ROWS = 20;
 

@@ -54,7 +54,7 @@ const SUBSYSTEMS: Readonly<Record<Access["scope"], RouteCounts["subsystem"] | un
  * dashboard's own traffic.
  */
 const INSPECTION =
-  /\.(overview|history|timeSeries|line|list|names|stats|settings|workers|browse|entries|evidence|failures|push|search|errors|schedulers|children|logs|message)$/;
+  /\.(overview|history|timeSeries|line|list|names|stats|settings|workers|browse|entries|evidence|failures|push|search|errors|schedulers|children|logs|message|bound)$/;
 /** A client's near cache sends these operations by itself, so they are not part of an application's throughput. */
 const UPKEEP: ReadonlySet<string> = new Set(["cache.poll", "cache.keep"]);
 

@@ -4,7 +4,7 @@ import { cacheStatistics } from "./cache/statistics.ts";
 import { clusterStatus, UnfitToLead } from "./cluster.ts";
 import { ledgerStatus } from "./ledger/operations.ts";
 import { listLocks } from "./locks.ts";
-import { NamePart } from "./names.ts";
+import { NamePart, Switch } from "./names.ts";
 import { EVERY_NAME, operation } from "./operation.ts";
 import { MessageState } from "./queues/fields.ts";
 import { listQueues } from "./queues/views.ts";
@@ -265,13 +265,31 @@ export const queueHistory = operation({
 
 export const cacheLine = operation({
   name: "cache.line",
-  summary: "Get a key's state on this node, without fetching the value or counting as a use.",
-  input: z.strictObject({ key: CacheKey }),
+  summary: "Get a key's state on this node, without loading it or counting as a use.",
+  input: z.strictObject({
+    key: CacheKey,
+    /** Also return the value of this node's copy. */
+    value: Switch.optional(),
+  }),
   output: z.strictObject({
     state: z.string(),
     meaning: z.string(),
     /** This node's copy of the key, or null if it has no unexpired value. */
-    copy: z.strictObject({ version: z.string(), bytes: z.int(), expires_in_ms: z.number().nullable() }).nullable(),
+    copy: z
+      .strictObject({
+        version: z.string(),
+        bytes: z.int(),
+        expires_in_ms: z.number().nullable(),
+        value: z
+          .strictObject({
+            content_type: z.string(),
+            /** At most the first 64 KiB. Absent if the value is not UTF-8. */
+            text: z.string().optional(),
+            truncated: z.boolean(),
+          })
+          .optional(),
+      })
+      .nullable(),
   }),
   errors: ["not_found"],
   access: { role: "reader", scope: "cache", names: ({ key }) => [key] },

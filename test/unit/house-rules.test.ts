@@ -141,6 +141,7 @@ const shared: Record<string, readonly string[]> = {
   "src/core/queue/queue-settings.ts": ["api", "cli", "ui"],
   "src/core/raft/group-generation.ts": ["cli", "topics"],
   "src/core/rows/page-cache.ts": ["shard", "server"],
+  "src/core/search/matcher.ts": ["ui"],
   "src/core/wal/age-form.ts": ["cli"],
   "src/core/wal/backup-error.ts": ["cli"],
   "src/library/limits.ts": ["bullmq", "keyv", "next", "socket-io", "testing"],

@@ -446,6 +446,8 @@ export const limits = {
   maxObstacles: 1_000,
   /** The queues, topics or stores of one listing for which the dashboard and `mufakat status` read further facts. */
   maxInspected: 20,
+  /** How much of a cached value the dashboard shows. */
+  cachePreviewBytes: 64 * 1024,
   /**
    * The history behind the dashboard's charts: its length, the time between samples, the longest time between two
    * samples that is not drawn as a gap, and the number of queues that it covers.

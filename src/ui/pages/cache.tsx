@@ -1,11 +1,12 @@
 import type { VNode } from "preact";
 import type { Output } from "../../library/client/operations.ts";
-import { type Feed, POLL } from "../data/feed.ts";
+import { POLL } from "../data/feed.ts";
 import { useReading, useView } from "../data/hooks.ts";
 import type { Member } from "../data/live.ts";
 import type { Place } from "../data/place.ts";
 import { type Figures, hitRatio, sum } from "../data/rates.ts";
 import { bytes, count, duration, percent, rate, searchedName } from "../format.ts";
+import { CachedKey } from "../parts/cached-key.tsx";
 import { Badge, Card, Empty, Loaded, MemberName, Name, Stats } from "../parts/layout.tsx";
 import { type Column, Search, Table } from "../parts/table.tsx";
 import { Ring } from "../pictures/ring.tsx";
@@ -152,7 +153,6 @@ function SlowClients(): VNode {
 }
 
 function KeyExplorer({ place }: { place: Place }): VNode {
-  const { members } = useView();
   const key = searchedName(place.q);
   return (
     <>
@@ -161,23 +161,14 @@ function KeyExplorer({ place }: { place: Place }): VNode {
       </Card>
       <Card
         title="One key across nodes"
-        note="Looking does not change its state"
+        note="Looking neither loads nor changes it"
         tools={<Search label="Key" place={place} />}
         isHalf
       >
         {key === "" ? (
-          <Empty>Type a key to see its home and its copies.</Empty>
+          <Empty>Type a key to see its value, its home and its copies.</Empty>
         ) : (
-          <ul class="copies">
-            {members.map((member) => (
-              <li key={member.id}>
-                <div>
-                  <MemberName {...member} />
-                </div>
-                {member.feed && <Line feed={member.feed} cacheKey={key} />}
-              </li>
-            ))}
-          </ul>
+          <CachedKey cacheKey={key} />
         )}
       </Card>
     </>
@@ -191,26 +182,5 @@ function stateBar({ cache }: Figures): VNode {
         <i key={state} class={`state-${state}`} style={{ flexGrow: cache.states[state] }} />
       ))}
     </div>
-  );
-}
-
-function Line({ feed, cacheKey: key }: { feed: Feed; cacheKey: string }): VNode {
-  return (
-    <Loaded from={useReading(() => feed.caller.call("cache.line", { key }, POLL), [key])}>
-      {({ state, meaning, copy }) => (
-        <>
-          <Badge tone={copy ? "accent" : "plain"}>{state}</Badge>
-          <div>
-            {meaning}
-            {copy && (
-              <p class="muted">
-                {bytes(copy.bytes)}, version {copy.version}
-                {copy.expires_in_ms !== null && `, expires in ${duration(copy.expires_in_ms)}`}
-              </p>
-            )}
-          </div>
-        </>
-      )}
-    </Loaded>
   );
 }

@@ -1,13 +1,13 @@
 import type { VNode } from "preact";
 import type { Caller } from "../../library/client/caller.ts";
-import type { MufakatError } from "../../library/client/errors.ts";
-import type { Output } from "../../library/client/operations.ts";
 import { POLL } from "../data/feed.ts";
 import { useReading, useView } from "../data/hooks.ts";
 import type { Member } from "../data/live.ts";
+import type { Place } from "../data/place.ts";
 import type { Figures } from "../data/rates.ts";
-import { clockTime, count, plural, rate } from "../format.ts";
-import { Badge, Card, Empty, Loaded, MemberName, Name, NodeName, Notice, Payload, Stats } from "../parts/layout.tsx";
+import { count, plural, rate } from "../format.ts";
+import { Badge, Card, Empty, Loaded, MemberName, NodeName, Notice, Stats } from "../parts/layout.tsx";
+import { LedgerEntries } from "../parts/ledger-entries.tsx";
 import { type Column, Table } from "../parts/table.tsx";
 import { Verifier } from "../parts/verifier.tsx";
 import { ChartByNode, Latency } from "../pictures/traffic.tsx";
@@ -24,9 +24,8 @@ const PHASES = [
   ["batch", "Executed"],
   ["checkpoint", "Checkpoint"],
 ] as const;
-const LATEST = 8;
 
-export function LedgerPage(): VNode {
+export function LedgerPage({ place }: { place: Place }): VNode {
   const view = useView();
   const validators = [view, ...view.members.map(({ feed }) => feed)].flatMap((node) =>
     node?.figures?.ledger ? [{ caller: node.caller, ledger: node.figures.ledger }] : [],
@@ -67,6 +66,7 @@ export function LedgerPage(): VNode {
           ],
         ]}
       />
+      <LedgerEntries caller={source.caller} node={ledger.node_id} last={ledger.sequence} place={place} />
       <Card title="Phases" note="The highest batch in each phase. The nodes are sampled at slightly different times.">
         <Table
           rows={view.members.filter(({ id }) => ledger.validators.includes(id))}
@@ -83,7 +83,6 @@ export function LedgerPage(): VNode {
       <Latency subsystem="ledger" />
       <Verifier caller={source.caller} last={ledger.sequence} />
       <Evidence {...source} />
-      <Entries {...source} />
     </>
   );
 }
@@ -116,39 +115,6 @@ function phaseSteps(ledger: Validator["ledger"]): VNode {
         <i key={phase} title={word} class={reached[at] ? "reached" : ""} />
       ))}
     </div>
-  );
-}
-
-/** Reads entries, and skips those that belong to an earlier ledger that is lost. */
-function entriesFrom(caller: Caller, from: number): Promise<Output<"ledger.entries">> {
-  return caller.call("ledger.entries", { from, limit: LATEST }, POLL).catch((error: MufakatError) => {
-    const lostTo = error.details?.["lost_to"];
-    if (typeof lostTo !== "number") throw error;
-    return entriesFrom(caller, lostTo + 1);
-  });
-}
-
-function Entries({ caller, ledger: { sequence: last, node_id: node } }: Validator): VNode {
-  const reading = useReading(() => entriesFrom(caller, Math.max(1, last - LATEST + 1)), [], last);
-  return (
-    <Card title="Latest entries" note={`As ${node} reports them; not verified`}>
-      <Loaded from={reading}>
-        {({ entries }) => (
-          <Table
-            rows={entries.toReversed()}
-            keyOf={({ sequence }) => sequence}
-            empty="The ledger has no entries yet."
-            columns={[
-              ["Entry", ({ sequence }) => sequence],
-              ["Operation", ({ operation }) => <Payload text={operation.text} />],
-              ["Client", (entry) => <Name text={entry.client ?? entry.public_key ?? entry.node} />],
-              ["Batch", ({ batch }) => count(batch), "end"],
-              ["Time", (entry) => clockTime(entry.time_ms), "end"],
-            ]}
-          />
-        )}
-      </Loaded>
-    </Card>
   );
 }
 

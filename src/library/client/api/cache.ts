@@ -290,13 +290,18 @@ export interface CacheOperations {
     };
     output: { status: "reset" };
   };
-  /** Get a key's state on this node, without fetching the value or counting as a use. */
+  /** Get a key's state on this node, without loading it or counting as a use. */
   "cache.line": {
-    input: { key: string };
+    input: { key: string; value?: boolean | undefined };
     output: {
       state: string;
       meaning: string;
-      copy: { version: string; bytes: number; expires_in_ms: number | null } | null;
+      copy: {
+        version: string;
+        bytes: number;
+        expires_in_ms: number | null;
+        value?: { content_type: string; text?: string; truncated: boolean };
+      } | null;
     };
   };
 }

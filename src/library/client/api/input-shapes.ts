@@ -157,7 +157,7 @@ export const inputShapes: Readonly<Record<string, Shape>> = {
   "locks.overview": {},
   "queues.overview": {},
   "queues.history": { prefix: "text", after: "text", until: "text" },
-  "cache.line": { key: "text" },
+  "cache.line": { key: "text", value: "switch" },
 };
 
 /** The fields that hold seconds, in any operation and at any depth. */

@@ -2,9 +2,12 @@ import type { cacheLine, nodeFigures, nodeObstacles } from "../../../../api/moni
 import type { Access, OperationOutput } from "../../../../api/operation.ts";
 import { lineStates } from "../../../../core/cache/line-table.ts";
 import { formatHostPort, type HostPort } from "../../../../api/text/addresses.ts";
+import { limits } from "../../../../core/kernel/limits.ts";
 import type { Counters, RouteCounts } from "../../../../core/kernel/rates.ts";
+import type { CachedValue } from "../../../engine/cache/cache-backend.ts";
 import { residentBytes } from "../../../io/process-memory.ts";
 import type { CacheSubsystem } from "../cache/open.ts";
+import { isPlaceholder } from "../cache/placeholders.ts";
 import type { NodeStatistics, NodeStatus } from "../../plumbing/groups/control-group.ts";
 import type { HostedShard } from "../../plumbing/shards/hosted-shard.ts";
 import type { Histogram } from "../../plumbing/telemetry/exposition.ts";
@@ -130,13 +133,13 @@ export class Monitor {
   /**
    * Describes a cache line without unpacking its value or marking it as recently used, so that eviction is unaffected.
    */
-  line(key: string): OperationOutput<typeof cacheLine> {
+  line(key: string, hasValue: boolean): OperationOutput<typeof cacheLine> {
     const cache = this.sources.cache.host;
     const { lines } = cache.node;
     const { state = "I", copy } = lines.byKey.findUnpacked(key) ?? lines.findPacked(key) ?? {};
     const leftMs = Math.ceil(cache.leftMs(copy?.expiresAtMs ?? 0));
     const meaning = lineStates[state];
-    if (copy === undefined || leftMs === 0) return { state, meaning, copy: null };
+    if (copy === undefined || leftMs === 0 || isPlaceholder(copy.value)) return { state, meaning, copy: null };
     return {
       state,
       meaning,
@@ -144,6 +147,7 @@ export class Monitor {
         version: copy.version,
         bytes: copy.value.body.length,
         expires_in_ms: leftMs === Infinity ? null : leftMs,
+        ...(hasValue && { value: previewOf(copy.value) }),
       },
     };
   }
@@ -197,4 +201,16 @@ function requestFigures(route: RouteStatistics): Figures["requests"] {
 
 function durations({ bounds, buckets }: Histogram): Figures["fsync"] {
   return { bounds_ms: bounds, counts: [...buckets] };
+}
+
+function previewOf({ body, contentType }: CachedValue): { content_type: string; text?: string; truncated: boolean } {
+  const truncated = body.length > limits.cachePreviewBytes;
+  try {
+    // With `stream`, a character that the limit cuts is left out instead of making the whole value invalid.
+    const start = body.subarray(0, limits.cachePreviewBytes);
+    const text = new TextDecoder("utf-8", { fatal: true }).decode(start, { stream: truncated });
+    return { content_type: contentType, text, truncated };
+  } catch {
+    return { content_type: contentType, truncated };
+  }
 }

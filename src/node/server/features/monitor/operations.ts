@@ -46,7 +46,7 @@ export function monitorOperations(register: Register, run: Run, nodeId: string, 
   register(nodeFigures, () => figures.read());
   register(nodeHistory, async () => monitor().recorder.node.read(monitor().counters()));
   register(nodeTimeline, async () => ({ node_id: nodeId, events: monitor().timeline.events }));
-  register(cacheLine, async ({ key }) => monitor().line(key));
+  register(cacheLine, async ({ key, value = false }) => monitor().line(key, value));
 
   register(nodeObstacles, async (_, { requester }) => {
     const rights = requester?.rights;

@@ -3,6 +3,7 @@ import { useEffect, useErrorBoundary, useMemo, useState } from "preact/hooks";
 import { messageOf } from "../core/kernel/thrown.ts";
 import { useEvent, ViewContext } from "./data/hooks.ts";
 import { Live, type View } from "./data/live.ts";
+import type { NamedPage } from "./data/missing.ts";
 import { linkTo, type Place, placeOf } from "./data/place.ts";
 import { shortName } from "./format.ts";
 import { CachePage } from "./pages/cache.tsx";
@@ -25,6 +26,7 @@ import { TopicsPage } from "./pages/topics.tsx";
 import { Confirmations } from "./parts/actions.tsx";
 import { AgeWarning, Faults, HealthBadge } from "./parts/health.tsx";
 import { Empty, Notice, type Parent } from "./parts/layout.tsx";
+import { UnlessMissing } from "./parts/missing.tsx";
 import { SignIn, useToken } from "./parts/sign-in.tsx";
 
 interface Section {
@@ -114,8 +116,12 @@ function App(): VNode {
 
 function pageOf({ Page, Queue, Item }: Section, place: Place): VNode {
   const { name, id } = place;
-  if (name && id && Item) return <Item queue={name} id={id} />;
-  return name && Queue ? <Queue queue={name} place={place} /> : <Page place={place} />;
+  if (!name || !Queue) return <Page place={place} />;
+  return (
+    <UnlessMissing page={place.page as NamedPage} name={name}>
+      {id && Item ? <Item queue={name} id={id} /> : <Queue queue={name} place={place} />}
+    </UnlessMissing>
+  );
 }
 
 /**

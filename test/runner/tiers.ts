@@ -114,6 +114,7 @@ const GATE_FILES = [
   "test/unit/core/wal/crashes.test.ts",
   "test/unit/core/wal/snapshot-crashes.test.ts",
   "test/unit/core/wal/snapshot-store.test.ts",
+  "test/unit/ui/bulk-on-cluster.test.ts",
 ];
 
 /** Each of these takes more than about two seconds of processor time, or needs the releases or a responsive machine. */

@@ -1,8 +1,10 @@
 import type { VNode } from "preact";
 import { HISTORY_READ } from "../data/feed.ts";
-import { useInterval } from "../data/hooks.ts";
+import { useInterval, useView } from "../data/hooks.ts";
 import { type Message, MESSAGE_STATES, messageVerbs, reasonOf, unwrap } from "../data/items/messages.ts";
 import { TICK_MS } from "../data/live.ts";
+import { linkTo } from "../data/place.ts";
+import { isGranted } from "../data/rights.ts";
 import { useSlowReading } from "../data/scan.ts";
 import { count, duration } from "../format.ts";
 import { Breadcrumbs } from "../parts/breadcrumbs.tsx";
@@ -68,7 +70,7 @@ function MessageCards({ message }: { message: Message }): VNode {
             ["Failures", count(message.failures)],
             ["Priority", count(message.priority)],
             ["Group", group !== undefined && <Name text={group} />],
-            ["From topic", message.topic !== undefined && <Name text={message.topic} />],
+            ["From topic", message.topic !== undefined && <TopicLink topic={message.topic} />],
             ["Key", message.key !== undefined && <Name text={message.key} />],
           ]}
         />
@@ -82,5 +84,14 @@ function MessageCards({ message }: { message: Message }): VNode {
         </Card>
       )}
     </>
+  );
+}
+
+function TopicLink({ topic }: { topic: string }): VNode {
+  const name = <Name text={topic} />;
+  return isGranted(useView().token, "topics", topic) ? (
+    <a href={linkTo({ page: "topics", name: topic })}>{name}</a>
+  ) : (
+    name
   );
 }

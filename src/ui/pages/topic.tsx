@@ -71,10 +71,10 @@ function Subscriptions({ stats: { topic, subscriptions } }: { stats: TopicStats 
   const columns: Column<Subscription>[] = [
     [
       "Queue",
-      ({ queue, ending }) => (
+      ({ queue, ending, group_by_key: isGrouped }) => (
         <>
           {isGranted(token, "queues", queue) ? <QueueLink queue={queue} /> : <Name text={queue} />}{" "}
-          {ending && <Badge tone="warn">Ending</Badge>}
+          {isGrouped && <Badge>Grouped by key</Badge>} {ending && <Badge tone="warn">Ending</Badge>}
         </>
       ),
     ],

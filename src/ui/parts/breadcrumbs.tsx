@@ -1,10 +1,11 @@
 import type { ComponentChildren, VNode } from "preact";
+import type { NamedPage } from "../data/missing.ts";
 import { linkTo } from "../data/place.ts";
 import { shortName, visible } from "../format.ts";
 import type { Parent } from "./layout.tsx";
 
 interface Props extends Parent {
-  readonly page: "jobs" | "queues" | "topics" | "stores";
+  readonly page: NamedPage;
   readonly queue: string;
   /** The title of one job, message or key. */
   readonly item?: string;

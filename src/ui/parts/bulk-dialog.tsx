@@ -57,7 +57,7 @@ export function BulkDialog({ action, caller, onResult, onClose }: DialogProps<Bu
           `No ${action.noun} matches now.`}
         {phase === "counted" && awaited > 0 && `This leaves ${awaitedText(awaited)}`}
         {phase === "counted" && leftText !== undefined && ` ${leftText}`}
-        {hasBegun && `${action.pastTense} ${count(changed)} of ${count(plan.total)}. Keep this tab open.`}
+        {hasBegun && `${action.pastTense} ${count(changed)} of ${count(plan.total)}. Stay on this page.`}
       </p>
     </DialogFrame>
   );

@@ -2,7 +2,6 @@ import type { VNode } from "preact";
 import { describeCycle, type Wait } from "../../troubles/locks.ts";
 import { linkTo } from "../data/place.ts";
 import { visible } from "../format.ts";
-import { Name } from "../parts/layout.tsx";
 import { CutInMiddle } from "./wait-graph.tsx";
 
 const BOX = { x: 40, width: 260, height: 52 };
@@ -31,11 +30,13 @@ export function WaitCycle({ cycle }: { cycle: readonly Wait[] }): VNode {
           <path d={arrow(at)} />
           <foreignObject x={BOX.x} y={top(at)} width={BOX.width} height={BOX.height}>
             <div class="owner bad" title={visible(waiter)}>
-              <CutInMiddle text={waiter} />
+              <b>
+                <CutInMiddle text={waiter} />
+              </b>
               <span>
                 wants{" "}
                 <a href={linkTo({ page: "locks", name: lock })}>
-                  <Name text={lock} />
+                  <CutInMiddle text={lock} />
                 </a>
               </span>
             </div>

@@ -40,8 +40,12 @@ export function WaitGraph({ claims, graph }: WaitGraphProps): VNode {
     return (
       <foreignObject key={owner} {...corner(owner)} width={boxWidth} height={HEIGHT}>
         <div class={`owner ${waits ? "warn" : "good"}`} title={visible(`${owner} ${doing}`)}>
-          <CutInMiddle text={clientOf(owner)} />
-          <span>{visible(doing)}</span>
+          <b>
+            <CutInMiddle text={clientOf(owner)} />
+          </b>
+          <span>
+            <CutInMiddle text={doing} />
+          </span>
         </div>
       </foreignObject>
     );
@@ -69,14 +73,14 @@ export function WaitGraph({ claims, graph }: WaitGraphProps): VNode {
   );
 }
 
-/** Truncates a client's name in the middle, because its end has the process id. */
+/** Truncates in the middle, because names often differ only at their end, as in a process id. */
 export function CutInMiddle({ text }: { text: string }): VNode {
   const end = /.{0,8}$/su.exec(text)?.index;
   return (
-    <b>
+    <>
       <bdi>{visible(text.slice(0, end))}</bdi>
       <bdi>{visible(text.slice(end))}</bdi>
-    </b>
+    </>
   );
 }
 

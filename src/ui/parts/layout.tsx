@@ -71,7 +71,8 @@ export function ReadFailure({ error, hasFigures }: { error: string | undefined; 
   );
 }
 
-const NAME_LENGTH = 160;
+/** Longer than any name of a queue or lock, and any id. A job's name can be longer still. */
+const NAME_LENGTH = 1_200;
 
 /** Shows an untrusted name from a client, with control characters spelled out. A long one wraps, so that its end shows. */
 export function Name({ text }: { text: string }): VNode {

@@ -111,7 +111,7 @@ describe.if(has("chromium"))("the dashboard in Chromium", () => {
     await acquire(ODD);
     const waiting = acquire("__proto__");
     await shows(card(page, "Wait-for graph"), `${visible(ODD)}holds ${visible(LONG)}`);
-    const row = page.locator("tr", { hasText: visible(LONG) });
+    const row = page.locator("tr", { has: page.getByTitle(visible(LONG)) });
     await button("Release", row).click();
     await expectAccessible();
     await client.call("locks.release", { lock_name: LONG, owner: ODD });
@@ -168,7 +168,7 @@ describe.if(has("chromium"))("the dashboard in Chromium", () => {
     });
     await deadLetter(client, LONG, 3, ESCAPES);
     await visit(page, "queues");
-    await page.locator("td a", { hasText: visible(LONG) }).press("Enter");
+    await page.locator("td a", { has: page.getByTitle(visible(LONG)) }).press("Enter");
     await tab("Ready").press("Enter");
     await shows(card(page, "Messages"), "26 messages");
     await button("Next").press("Enter");
@@ -251,7 +251,10 @@ describe.if(has("chromium"))("the dashboard in Chromium", () => {
     await visit(page, `queues?name=${queue}`);
     await shows(card(page, "Workers").locator("tr", { hasText: visible(name) }), /1 of 3\d+ s ago/);
     await shows(card(page, "Settings"), /timeout150 sDead letter afterNever.*Rate limit40 per 1 s/);
-    await shows(card(page, "Schedules"), `${visible(LONG)}0 7 * * * (Asia/Jakarta)`);
+    await shows(
+      card(page, "Schedules").locator("tr", { has: page.getByTitle(visible(LONG)) }),
+      "0 7 * * * (Asia/Jakarta)",
+    );
     await shows(card(page, "Schedules"), "Every 90 minunless its last message waits or runs");
     await expectAccessible();
   });

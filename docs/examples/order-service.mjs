@@ -21,11 +21,11 @@ async function place() {
 }
 
 // A worker can die between shipping and its ack, so a real carrier should deduplicate by the order's id.
-async function ship(order, job) {
+async function ship(order, delivery) {
   const startMs = Date.now();
   // The signal aborts before the order can go to another worker.
-  await sleep(100, undefined, { signal: job.signal });
-  console.log(`shipped order ${order.id} (attempt ${job.attempt}, from ${startMs} to ${Date.now()})`);
+  await sleep(100, undefined, { signal: delivery.signal });
+  console.log(`shipped order ${order.id} (attempt ${delivery.attempt}, from ${startMs} to ${Date.now()})`);
 }
 
 if (command === "place") {

@@ -6,9 +6,9 @@ const mails = cluster.queue("welcome-mails");
 await mails.configure({ maxDeliveries: 3, backoffMs: 100 });
 await mails.publish({ to: "ani" });
 
-function send(mail, job) {
-  if (job.attempt === 1) throw new Error("the mail server is busy");
-  console.log(`sent to ${mail.to} in attempt ${job.attempt}`);
+function send(mail, delivery) {
+  if (delivery.attempt === 1) throw new Error("the mail server is busy");
+  console.log(`sent to ${mail.to} in attempt ${delivery.attempt}`);
 }
 const worker = mails.work(send, { onError: (error) => console.log(error.message), onCompleted: () => worker.stop() });
 await worker.done;

@@ -40,8 +40,8 @@ app.get("/prices/:item", async (c) => {
 });
 
 // The cluster calls these two routes. A message can arrive twice, but only one transaction can ack it.
-app.post("/hooks/order", pushed({ secret }, async (order, job) => {
-  await store.transaction().ack(job).increment("shipped").commit();
+app.post("/hooks/order", pushed({ secret }, async (order, delivery) => {
+  await store.transaction().ack(delivery).increment("shipped").commit();
   console.log(`shipped ${order.id}`);
 }));
 

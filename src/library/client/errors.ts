@@ -15,7 +15,7 @@ export type ClientErrorCode =
   | "lock_lost"
   /** A message may have been delivered to another worker. */
   | "delivery_lost"
-  /** A job's handler ran longer than its worker's `handlerTimeoutMs`. */
+  /** A message's handler ran longer than its worker's `handlerTimeoutMs`. */
   | "job_timeout"
   /** The job whose result was awaited has failed its last attempt. */
   | "job_failed"

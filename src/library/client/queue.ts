@@ -81,11 +81,12 @@ export interface Queue<Data = unknown> extends PushMethods {
    *
    * @example
    * ```ts
-   * const worker = cluster.queue("mails").work((mail, job) => console.log(mail, job.attempt), { concurrency: 20 });
+   * const mails = cluster.queue("mails");
+   * const worker = mails.work((mail, delivery) => console.log(mail, delivery.attempt), { concurrency: 20 });
    * await worker.stop();
    * ```
    */
-  work(handler: (data: Data, job: Job) => unknown, options?: WorkOptions<Data>): Worker;
+  work(handler: (data: Data, delivery: Job) => unknown, options?: WorkOptions<Data>): Worker;
 
   /**
    * Starts a worker like `work`, whose handler gets up to `size` messages at once. If the handler throws, all of them
@@ -113,7 +114,7 @@ export interface Queue<Data = unknown> extends PushMethods {
    * console.log(completed);
    * ```
    */
-  drain(handler: (data: Data, job: Job) => unknown, options?: DrainOptions<Data>): Promise<Drained>;
+  drain(handler: (data: Data, delivery: Job) => unknown, options?: DrainOptions<Data>): Promise<Drained>;
 
   /**
    * Lists the queue's workers in all processes, up to 1,000, by the names of their clients.

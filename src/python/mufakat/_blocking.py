@@ -576,7 +576,7 @@ class Transaction[T = Any](_Facade[aio.Transaction[T]]):
     def ack(self, delivery: Job | str) -> Self:
         """Acks a message of the queue with the store's name. The commit raises `stale_attempt` if that is too late.
 
-        Pass a worker's job, a received message's `ack_token`, or a webhook's header `mufakat-ack-token`.
+        Pass a worker's delivery, a received message's `ack_token`, or a webhook's header `mufakat-ack-token`.
         """
         self._twin.ack(delivery)
         return self

@@ -109,12 +109,12 @@ class Transaction[T = Any]:
     def ack(self, delivery: Job | str) -> Self:
         """Acks a message of the queue with the store's name. The commit raises `stale_attempt` if that is too late.
 
-        Pass a worker's job, a received message's `ack_token`, or a webhook's header `mufakat-ack-token`.
+        Pass a worker's delivery, a received message's `ack_token`, or a webhook's header `mufakat-ack-token`.
         """
         with self._adding("ack") as fields:
             if not isinstance(delivery, Job | str):
                 raise bad_request(
-                    f"ack needs the job of a queue's worker or an ack token, not {type(delivery).__name__}. "
+                    f"ack needs the delivery of a queue's worker or an ack token, not {type(delivery).__name__}. "
                     "In the handler of a job queue, give the transaction a dedupe_id instead."
                 )
             fields["ack_token"] = delivery._delivery.token if isinstance(delivery, Job) else delivery

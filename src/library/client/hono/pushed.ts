@@ -22,13 +22,14 @@ const CONSUMED =
  * @example
  * ```ts
  * const secret = "whsec_YW4gZXhhbXBsZSwgbm90IGEgc2VjcmV0";
- * const app = new Hono().post("/hooks/mail", pushed({ secret }, (mail, job) => console.log(mail, job.attempt)));
+ * const handler = pushed({ secret }, (mail, delivery) => console.log(mail, delivery.attempt));
+ * const app = new Hono().post("/hooks/mail", handler);
  * console.log((await app.request("/hooks/mail", { method: "POST" })).status);
  * ```
  */
 export function pushed<Data = unknown>(
   given: PushedOptions | ((c: Context) => PushedOptions | Promise<PushedOptions>),
-  handler: (data: Data, job: PushedJob, c: Context) => unknown,
+  handler: (data: Data, delivery: PushedJob, c: Context) => unknown,
 ): Handler {
   readFunction(handler, "The handler");
   const fixed = typeof given === "function" ? undefined : readOptions("pushed", given, pushedOptions);

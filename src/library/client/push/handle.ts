@@ -13,7 +13,7 @@ import { pushHeaders as names } from "./headers.ts";
 import { verifiedBody } from "./verify.ts";
 
 export interface PushedJob extends Job {
-  /** The queue's name. Like the job's other fields except `id` and `raw`, it is not covered by the signature. */
+  /** The queue's name. Like the delivery's other fields except `id` and `raw`, it is not covered by the signature. */
   readonly queue: string;
 }
 
@@ -25,7 +25,7 @@ export interface PushedOptions {
   /** Replaces `JSON.parse` for the message. */
   readonly parse?: ((text: string) => unknown) | undefined;
   /** Receives the handler's errors. Defaults to `console.error`. */
-  readonly onError?: ((error: unknown, job: PushedJob) => unknown) | undefined;
+  readonly onError?: ((error: unknown, delivery: PushedJob) => unknown) | undefined;
 }
 
 export const pushedOptions: OptionReaders<PushedOptions> = {
@@ -52,7 +52,7 @@ const MAX_MARGIN_MS = 2_000;
 export function handlePush<Data = unknown>(
   request: Request,
   given: PushedOptions,
-  handler: (data: Data, job: PushedJob) => unknown,
+  handler: (data: Data, delivery: PushedJob) => unknown,
 ): Promise<Response> {
   return answerPush(request, given, handler);
 }
@@ -61,7 +61,7 @@ export function handlePush<Data = unknown>(
 export async function answerPush<Data>(
   request: Request,
   given: PushedOptions,
-  handler: (data: Data, job: PushedJob) => unknown,
+  handler: (data: Data, delivery: PushedJob) => unknown,
   mismatch?: string,
 ): Promise<Response> {
   const options = readOptions("handlePush", given, pushedOptions);

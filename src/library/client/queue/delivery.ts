@@ -21,7 +21,7 @@ export interface Job {
   readonly publishedAtMs: number;
   /** The message's JSON, exactly as it was published. */
   readonly raw: string;
-  /** Identifies this delivery, for a store's transaction in another process. `ack` also takes the job itself. */
+  /** Identifies this delivery, for a store's transaction in another process. `ack` also takes the delivery itself. */
   readonly ackToken: string;
   /** Aborts with `delivery_lost` or `job_timeout` before the cluster can deliver the message to another worker. */
   readonly signal: AbortSignal;

@@ -9,28 +9,29 @@ export interface WorkOptions<Data = unknown> {
   /** How long a message stays invisible to other workers if this worker dies. Defaults to the queue's setting. */
   readonly visibilityMs?: number | undefined;
   /**
-   * After this long, `job.signal` aborts with `job_timeout` and the delivery fails. If the handler keeps running, it no
-   * longer counts towards `concurrency` or blocks its message group, and its result is ignored. By default a handler
-   * may take any time.
+   * After this long, `delivery.signal` aborts with `job_timeout` and the delivery fails. If the handler keeps running,
+   * it no longer counts towards `concurrency` or blocks its message group, and its result is ignored. By default a
+   * handler may take any time.
    */
   readonly handlerTimeoutMs?: number | undefined;
   /** Stops the worker, as `stop()` does. */
   readonly signal?: AbortSignal | undefined;
   /** Called when the cluster has confirmed the ack of a message. */
-  readonly onCompleted?: ((data: Data, job: Job) => unknown) | undefined;
+  readonly onCompleted?: ((data: Data, delivery: Job) => unknown) | undefined;
   /**
    * Called when the cluster has confirmed that a failure in this worker made a message a dead letter. It does not see
    * messages that expire, or whose last delivery times out. `data` is undefined if the message cannot be parsed.
    */
-  readonly onDeadLetter?: ((data: Data | undefined, job: Job, error: unknown) => unknown) | undefined;
+  readonly onDeadLetter?: ((data: Data | undefined, delivery: Job, error: unknown) => unknown) | undefined;
   /** Receives the errors of handlers and requests, and lost deliveries. Defaults to `console.error`. */
-  readonly onError?: ((error: unknown, job?: Job) => unknown) | undefined;
+  readonly onError?: ((error: unknown, delivery?: Job) => unknown) | undefined;
 }
 
 export interface StopOptions {
   /**
-   * After this long, `job.signal` aborts, and `stop` waits up to 250 ms more for the handlers. When a handler ends, its
-   * message returns to the queue without counting as a failure. If it keeps running, the message is left to time out.
+   * After this long, `delivery.signal` aborts, and `stop` waits up to 250 ms more for the handlers. When a handler
+   * ends, its message returns to the queue without counting as a failure. If it keeps running, the message is left to
+   * time out.
    */
   readonly timeoutMs?: number | undefined;
 }
@@ -60,8 +61,8 @@ export interface Worker extends AsyncDisposable {
   health(): WorkerHealth;
 
   /**
-   * Returns the messages that have not started, aborts each `job.stopSignal`, and waits for the running handlers and
-   * their acks. A handler must not await it.
+   * Returns the messages that have not started, aborts each `delivery.stopSignal`, and waits for the running handlers
+   * and their acks. A handler must not await it.
    *
    * @example
    * ```ts

@@ -87,7 +87,7 @@ export function readAckToken(given: unknown): string {
     }
     throw wrongValue(
       "The delivery",
-      "the job that the handler gets after the data, a received message or an ack token",
+      "the delivery that the handler gets after the data, a received message or an ack token",
       given,
     );
   }

@@ -53,7 +53,7 @@ export interface Committed {
   readonly duplicate: boolean;
 }
 
-/** The job that a worker's or webhook's handler gets, a received message, a webhook's request, or an ack token. */
+/** The delivery that a worker's or webhook's handler gets, a received message, a webhook's request, or an ack token. */
 export type Acknowledgeable =
   | { readonly ackToken: string }
   | { readonly ack_token: string }
@@ -142,8 +142,8 @@ export interface Transaction<Value = unknown> {
    *
    * @example
    * ```ts
-   * const worker = cluster.queue<number>("sales").work(async (amount, job) => {
-   *   await cluster.store("sales").transaction().increment("total", amount).ack(job).commit();
+   * const worker = cluster.queue<number>("sales").work(async (amount, delivery) => {
+   *   await cluster.store("sales").transaction().increment("total", amount).ack(delivery).commit();
    * });
    * await worker.stop();
    * ```

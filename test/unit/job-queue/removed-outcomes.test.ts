@@ -36,6 +36,8 @@ describe("reading many outcomes", () => {
   ])("%s reads each event at most twice, in bounded steps", async (_, readAll) => {
     await using jobs = new JsonJobs();
     const count = 300;
+    // An earlier job makes all cursors differ from 0.
+    await run(jobs, 1);
     const added = await run(jobs, count);
     using after = spyOn(Events.prototype, "after");
     await readAll(added, async (each) => expect((await jobs.call("get", { ...each })).result).toBe(each.id));

@@ -1,5 +1,5 @@
-import { describeSkew } from "../../../../api/text/clock-skew.ts";
 /** Tells the operator of a wrong clock, in the status, the log and a metric. */
+import { describeSkew } from "../../../../api/text/clock-skew.ts";
 import { WRONG_CLOCK_MS } from "../../plumbing/groups/majority-clock.ts";
 import type { NodeContext, Subsystem } from "../../plumbing/subsystem/subsystem.ts";
 import type { SubsystemMetrics } from "../../plumbing/telemetry/exposition.ts";

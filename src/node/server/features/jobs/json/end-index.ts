@@ -50,11 +50,15 @@ export class EndIndex {
 
   /**
    * An index begins at its reader's cursor, which is cheapest for a single job. Once an earlier cursor arrives, it
-   * covers all events, so that readers in any order do not keep replacing it.
+   * covers all events, so that readers in any order do not keep replacing it. A later cursor skips ahead only if the
+   * index is idle, because the readers of a batch arrive before its first page has been read.
    */
   private open(key: string, cursor: number): Index {
     const known = this.indexes.get(key);
-    const serves = known !== undefined && (known.from === 0 || (known.from <= cursor && cursor <= known.to));
+    const serves =
+      known !== undefined &&
+      known.from <= cursor &&
+      (known.from === 0 || cursor <= known.to || known.reading !== undefined);
     const from = cursor < (known?.from ?? 0) ? 0 : cursor;
     const index = serves ? known : { from, to: from, ends: new Map(), size: 1, reading: undefined };
     this.forget(key);

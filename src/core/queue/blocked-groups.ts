@@ -1,3 +1,4 @@
+import type { Steps } from "../kernel/steps.ts";
 import type { Queue } from "./queue.ts";
 import type { Message } from "./records.ts";
 
@@ -17,25 +18,39 @@ export interface BlockedGroups {
 /** From this delivery on, a group's first message has failed repeatedly. */
 const REPEATED_ATTEMPT = 3;
 
+/** A queue whose groups are the keys of events can have millions of them (rule D10). */
+export const GROUPS_PER_STEP = 10_000;
+
 /**
  * A group counts if its first message waits for a retry or is in its third delivery. A group whose first message is
- * merely being handled makes progress.
+ * merely being handled makes progress. The queues may change between the steps.
  *
  * @param beforeMs only groups in which a message has waited since this wall time count
  */
-export function blockedGroupsOf(queue: Queue, beforeMs: number): BlockedGroups | undefined {
-  let oldest: Omit<BlockedGroups, "groups" | "waiting"> | undefined;
-  let groups = 0;
-  let waiting = 0;
-  for (const { key: group, head, waiting: behind } of queue.groups.values()) {
-    const sinceMs = behind.first?.publishedAtMs ?? Number.POSITIVE_INFINITY;
-    if (head === undefined || sinceMs > beforeMs) continue;
-    const { number, state, attempt, reason } = head;
-    if (attempt < (state === "delayed" ? 1 : REPEATED_ATTEMPT)) continue;
-    groups += 1;
-    waiting += behind.size;
-    if (oldest === undefined || sinceMs < oldest.sinceMs)
-      oldest = { queue: queue.key, group, sinceMs, head: { number, state, attempt, reason } };
+export function* blockedGroupsOf(queues: readonly Queue[], beforeMs: number): Steps<BlockedGroups[]> {
+  const found: BlockedGroups[] = [];
+  let examined = 0;
+  for (const queue of queues) {
+    let oldest: Omit<BlockedGroups, "groups" | "waiting"> | undefined;
+    let groups = 0;
+    let waiting = 0;
+    // The iterator also visits the groups that arrive meanwhile, so a busy producer could keep it going.
+    for (const { key: group, head, waiting: behind } of queue.groups.values().take(queue.groups.size)) {
+      const sinceMs = behind.first?.publishedAtMs ?? Number.POSITIVE_INFINITY;
+      if (head !== undefined && sinceMs <= beforeMs && isFailing(head)) {
+        groups += 1;
+        waiting += behind.size;
+        const { number, state, attempt, reason } = head;
+        if (oldest === undefined || sinceMs < oldest.sinceMs)
+          oldest = { queue: queue.key, group, sinceMs, head: { number, state, attempt, reason } };
+      }
+      if (++examined % GROUPS_PER_STEP === 0) yield;
+    }
+    if (oldest !== undefined) found.push({ ...oldest, groups, waiting });
   }
-  return oldest && { ...oldest, groups, waiting };
+  return found;
+}
+
+function isFailing({ state, attempt }: Message): boolean {
+  return attempt >= (state === "delayed" ? 1 : REPEATED_ATTEMPT);
 }

@@ -1,3 +1,4 @@
+import type { Steps } from "../kernel/steps.ts";
 import type { FoundPush } from "./answers.ts";
 import { type BlockedGroups, blockedGroupsOf } from "./blocked-groups.ts";
 import type { QueueBounds } from "./bounds.ts";
@@ -170,9 +171,9 @@ export class QueueReader {
   }
 
   /** See {@link blockedGroupsOf}. */
-  blockedGroups(beforeMs: number): BlockedGroups[] {
+  blockedGroups(beforeMs: number): Steps<BlockedGroups[]> {
     const grouped = [...this.state.queues.values()].filter((queue) => queue.grouped > 0);
-    return grouped.flatMap((queue) => blockedGroupsOf(queue, beforeMs) ?? []);
+    return blockedGroupsOf(grouped, beforeMs);
   }
 
   /** The schedules of all queues, for the leader to fire. */

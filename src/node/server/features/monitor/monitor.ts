@@ -5,6 +5,7 @@ import { formatHostPort, type HostPort } from "../../../../api/text/addresses.ts
 import { limits } from "../../../../core/kernel/limits.ts";
 import type { Counters, RouteCounts } from "../../../../core/kernel/rates.ts";
 import type { CachedValue } from "../../../engine/cache/cache-backend.ts";
+import type { NodeClock } from "../../../io/clocks.ts";
 import { residentBytes } from "../../../io/process-memory.ts";
 import type { CacheSubsystem } from "../cache/open.ts";
 import { isPlaceholder } from "../cache/placeholders.ts";
@@ -25,7 +26,7 @@ export interface MonitorSources {
   readonly statistics: () => NodeStatistics;
   readonly http: HttpStatistics;
   readonly shards: readonly HostedShard[];
-  readonly wallMs: () => number;
+  readonly clock: NodeClock;
   readonly cache: CacheSubsystem;
   readonly ledger: LedgerService | undefined;
   readonly published: ReadonlyMap<string, HostPort> | undefined;
@@ -125,9 +126,9 @@ export class Monitor {
     };
   }
 
-  obstacles(): OperationOutput<typeof nodeObstacles> {
-    const { http, shards, wallMs } = this.sources;
-    return { refusals: http.refusals.recent(performance.now()), ...queueObstacles(shards, wallMs()) };
+  async obstacles(): Promise<OperationOutput<typeof nodeObstacles>> {
+    const { http, shards, clock } = this.sources;
+    return { refusals: http.refusals.recent(performance.now()), ...(await queueObstacles(shards, clock)) };
   }
 
   /**

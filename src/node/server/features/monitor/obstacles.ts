@@ -2,24 +2,26 @@
 import type { nodeObstacles } from "../../../../api/monitor.ts";
 import type { OperationOutput } from "../../../../api/operation.ts";
 import { limits } from "../../../../core/kernel/limits.ts";
+import type { NodeClock } from "../../../io/clocks.ts";
 import type { HostedShard } from "../../plumbing/shards/hosted-shard.ts";
 import { idOf } from "../queues/embedded/shard-messages.ts";
 
 type QueueObstacles = Omit<OperationOutput<typeof nodeObstacles>, "refusals">;
 
 /** Reads the replicas as they are, without a read barrier: both findings concern states that have lasted. */
-export function queueObstacles(shards: readonly HostedShard[], wallMs: number): QueueObstacles {
+export async function queueObstacles(shards: readonly HostedShard[], clock: NodeClock): Promise<QueueObstacles> {
+  const wallMs = clock.wallMs();
   const replicas = shards.filter((shard) => !shard.isElsewhere());
-  const blocked = replicas.flatMap((shard) =>
-    shard.machine.queues.blockedGroups(wallMs - limits.stuckMs).map(({ sinceMs, head, ...rest }) => ({
-      ...rest,
-      waiting_ms: wallMs - sinceMs,
-      id: idOf(shard, head.number),
-      state: head.state,
-      attempt: head.attempt,
-      reason: head.reason,
-    })),
-  );
+  const blocked: QueueObstacles["blocked_groups"] = [];
+  for (const shard of replicas) {
+    const steps = shard.machine.queues.blockedGroups(wallMs - limits.stuckMs);
+    let step;
+    while ((step = steps.next()).done !== true) await new Promise<void>((resolve) => clock.defer(resolve));
+    for (const { sinceMs, head, ...rest } of step.value) {
+      const { number, ...delivery } = head;
+      blocked.push({ ...rest, ...delivery, waiting_ms: wallMs - sinceMs, id: idOf(shard, number) });
+    }
+  }
   const skipping = replicas
     .flatMap((shard) => [...shard.machine.queues.allSchedules()])
     .filter(({ schedules }) => schedules.some(({ skipped }) => skipped > 1));

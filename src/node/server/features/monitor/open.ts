@@ -28,11 +28,10 @@ export function openMonitor(
   cache: CacheSubsystem,
   ledger: LedgerService | undefined,
 ): MonitorSubsystem {
-  const { counters, group } = context;
+  const { counters, group, clock } = context;
   const { nodeId, published } = context.configuration;
-  const wallMs = (): number => context.clock.wallMs();
   const monitor =
-    counters && new Monitor({ ...counters, status: group.status, shards, wallMs, cache, ledger, published });
+    counters && new Monitor({ ...counters, status: group.status, shards, clock, cache, ledger, published });
   return {
     monitor,
     handlers: (register, run) => monitorOperations(register, run, nodeId, monitor),

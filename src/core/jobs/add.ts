@@ -14,7 +14,7 @@ type Added = ResultOf<"added">["jobs"][number];
 const scratch = new ByteWriter();
 
 /** Whether the jobs are a flow, which lists each parent before its children. */
-export function isFlow({ jobs }: CommandOf<"add">): boolean {
+function isFlow({ jobs }: CommandOf<"add">): boolean {
   return jobs[0]?.waitsForChildren === true;
 }
 

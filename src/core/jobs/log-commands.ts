@@ -1,4 +1,4 @@
-import { add, addAndReport, isFlow } from "./add.ts";
+import { add, addAndReport } from "./add.ts";
 import { jobCommands } from "./batch.ts";
 import { type JobCommand, jobCommand, queuesOf, usesReserve } from "./commands.ts";
 import { execute } from "./execute.ts";
@@ -88,7 +88,7 @@ export const runJobRequest = command({
   since: introduced.jobApi,
   keyed: true,
   fields: { prefix: keyPrefix, commands: list(jobCommand, 1, 2), request: jobRequest },
-  levelOf: ({ commands }) => Math.max(...commands.map(levelOfRequest)),
+  levelOf: ({ commands }) => Math.max(...commands.map((each) => jobCommand.variantOf(each).since)),
   fingerprint: (hash, { request }) => hash.integer(request.fingerprint),
   result: [jobResults, jobsUnchanged],
   execute({ tables: { jobs }, nowMs, featureLevel }, { prefix, commands, request }) {
@@ -105,10 +105,6 @@ export const runJobRequest = command({
     return isFinal(last, result) ? { type: "jobResults" as const, bytes } : { type: "jobsUnchanged" as const, bytes };
   },
 });
-
-function levelOfRequest(each: JobCommand): number {
-  return each.type === "add" && isFlow(each) ? capability.reportedJobAdds : jobCommand.variantOf(each).since;
-}
 
 /**
  * Whether the result is stored under the request's idempotency key. If it is not, the node can run the request again

@@ -2,6 +2,7 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
+import { BASE_LEVEL } from "../../../src/core/kernel/feature-level.ts";
 import { bearerHeaders } from "../../../src/node/server/plumbing/access/secret.ts";
 import { fileName } from "../../../src/node/server/features/audit/files.ts";
 import { ProcessCluster, SLOW_HEARTBEATS } from "../../support/cluster/process-cluster.ts";
@@ -136,4 +137,15 @@ test("keys and tokens outlast the restart of every node", async () => {
   }
   const body = { token: first[1].jobs[0].token };
   expect((await send(nodes, "node2", "POST /job-queue/mail/jobs/1/complete", { body })).body.state).toBe("completed");
+});
+
+// Rule R7.
+test("a cluster at the base level refuses a flow, with or without children", async () => {
+  const environment = () => ({ MUFAKAT_HOLD_LEVEL: String(BASE_LEVEL) });
+  await using nodes = await ProcessCluster.start({ size: 1, environment });
+  for (const children of [[], [{}]]) {
+    const { text } = await send(nodes, "node1", "POST /job-queue/mail/flows", { body: { children } });
+    expect(text).toContain("feature_level");
+  }
+  expect((await send(nodes, "node1", "GET /job-queue/mail/jobs")).body.jobs).toEqual([]);
 });

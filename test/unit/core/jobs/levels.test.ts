@@ -1,6 +1,6 @@
 // What the same commands do before and after an upgrade has finished.
 import { expect, test } from "bun:test";
-import { jobReceipt, runJobRequest } from "../../../../src/core/jobs/log-commands.ts";
+import { jobReceipt } from "../../../../src/core/jobs/log-commands.ts";
 import { BASE_LEVEL, FEATURE_LEVEL } from "../../../../src/core/kernel/feature-level.ts";
 import { limits } from "../../../../src/core/kernel/limits.ts";
 import { decode } from "../../../../src/core/machine/variants.ts";
@@ -50,9 +50,4 @@ test.each([
 ])("at level %d, an add of the JSON API with a duplicate returns %j", (level, expected) => {
   const reply = new Harness(limits, 1, level).ask(addRequest(newJob("a"), newJob("a")));
   expect(decode(jobReceipt, (reply as { bytes: Uint8Array }).bytes).result).toMatchObject(expected);
-});
-
-test("only a flow of the JSON API waits for the upgrade", () => {
-  expect(runJobRequest.levelOf?.(addRequest(newJob("a")))).toBeLessThanOrEqual(BASE_LEVEL);
-  expect(runJobRequest.levelOf?.(addRequest(newJob("a", { waitsForChildren: true })))).toBeGreaterThan(BASE_LEVEL);
 });

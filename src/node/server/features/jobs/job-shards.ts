@@ -13,7 +13,7 @@ import {
 import { shardOf } from "../../../../core/ring/shard-of.ts";
 import { Observers } from "../../plumbing/groups/observers.ts";
 import type { ChangeOptions } from "../queues/backend.ts";
-import { hasLevel, queryShard, submit } from "../../plumbing/shards/shard-client.ts";
+import { awaitLevel, hasLevel, queryShard, submit } from "../../plumbing/shards/shard-client.ts";
 import type { HostedShard } from "../../plumbing/shards/hosted-shard.ts";
 import { IdleWorkers, type WorkSource } from "./idle-workers.ts";
 import { isServed } from "../../../../core/kernel/feature-level.ts";
@@ -81,6 +81,11 @@ export class JobShards {
   /** @throws {QueueError} */
   hasLevel(prefix: string, level: number): Promise<boolean> {
     return hasLevel(this.shard(prefix), level);
+  }
+
+  /** @throws {QueueError} @throws {ApiError} `feature_level` */
+  awaitLevel(prefix: string, level: number): Promise<void> {
+    return awaitLevel(this.shard(prefix), level);
   }
 
   /** Whether another node answers the queries about this prefix. */

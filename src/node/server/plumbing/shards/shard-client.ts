@@ -89,6 +89,11 @@ export async function queryShard<T extends ShardAnswer["type"]>(
   return answer as Extract<ShardAnswer, { type: T }>;
 }
 
+/** Waits for a level that a request needs although its command has a lower one. @throws {QueueError} */
+export async function awaitLevel(shard: QueueShard, level: number): Promise<void> {
+  await passLevel(shard, level)?.catch(rethrow);
+}
+
 /** @throws {QueueError} */
 export async function hasLevel(shard: QueueShard, level: number): Promise<boolean> {
   // A new shard rises in one step to the highest level that the nodes support. Wait for that step.

@@ -3,6 +3,7 @@ import { addFlow, type FailureEffect, type FlowJob } from "../../../../../api/jo
 import { shownName } from "../../../../../api/names.ts";
 import { type NewJob, splitQueueKey } from "../../../../../core/jobs/fields.ts";
 import { assert } from "../../../../../core/kernel/assert.ts";
+import { capability } from "../../../../../core/kernel/feature-level.ts";
 import type { Register } from "../../../plumbing/handlers/handler.ts";
 import { toNewJob } from "./add.ts";
 import { type OpenJobQueue, requestOf } from "./job-queue.ts";
@@ -20,6 +21,7 @@ export function flowOperation(register: Register, open: OpenJobQueue, admit: () 
   register(addFlow, async (input, context) => {
     const request = requestOf(addFlow, input, context);
     const queue = open(input.queue);
+    await queue.shards.awaitLevel(queue.prefix, capability.reportedJobAdds);
     const wallMs = queue.clock.wallMs();
     // A child names its parent, so the ids must be known beforehand. They derive from one seed, which is the memo, so
     // that a retry reports the ids of the first attempt.

@@ -13,7 +13,7 @@ import { sleep, systemClock } from "../client/clock.ts";
 import type { Cluster } from "../client/cluster.ts";
 import { MufakatError } from "../client/errors.ts";
 import type { RawJson } from "../client/json.ts";
-import type { BatchEvent } from "../client/topic.ts";
+import type { BatchEvent, Topic } from "../client/topic.ts";
 import type { TopicEvent } from "../client/topic/listener.ts";
 import { failureWarning, warn } from "../client/warnings.ts";
 import { decodeNote, encodeNote, GAP_KEY, type Note, RECOVERY_KEYS, type SentNote, sessionKey } from "./notes.ts";
@@ -64,6 +64,7 @@ export class Channel {
   readonly packets: Scanner = new Scanner(this, RECOVERY_KEYS);
   /** The topic position of the last note (an event of this adapter) that this server has acted on. */
   position = 0;
+  private readonly topic: Topic;
   private readonly unechoed = new Map<number, Unechoed>();
   private readonly stop = new AbortController();
   private readonly warnOfFailure = failureWarning();
@@ -78,6 +79,7 @@ export class Channel {
     readonly cluster: Cluster,
     readonly settings: Settings,
   ) {
+    this.topic = cluster.topic(settings.topic);
     this.rollCalls = new RollCalls(this, settings.timeoutMs);
     // A script often closes only its client.
     this.stopWatchingClient = backendAccessOf(cluster)?.onClosing(() => void this.close());
@@ -158,8 +160,7 @@ export class Channel {
   }
 
   private publish({ id, data, key, onDrop }: Draft): void {
-    const published = this.cluster.topic(this.settings.topic).publish(data, { key });
-    published.catch((error: unknown) => {
+    this.topic.publish(data, { key }).catch((error: unknown) => {
       const sent = this.unechoed.get(id);
       // The node refuses an object with too many fields, for example. That is no outage, and later notes still arrive.
       if (error instanceof MufakatError && (error.code === "bad_request" || error.code === "too_large")) {
@@ -171,9 +172,8 @@ export class Channel {
 
   /** Ends with `gone`, because the other servers wait for the answers of any server that has published. */
   private async publishLast(events: readonly BatchEvent<RawJson>[]): Promise<void> {
-    const { topic, timeoutMs } = this.settings;
-    await this.cluster
-      .topic(topic)
+    const { timeoutMs } = this.settings;
+    await this.topic
       .publishBatch([...events, this.lastEvent({ kind: "gone", server: this.id })], { timeoutMs })
       .catch((error: unknown) => this.report("has closed, and its last packets may be lost", error));
   }
@@ -199,10 +199,9 @@ export class Channel {
       this.onGap();
     };
     const options = { signal, onError, onGap };
-    const topic = this.cluster.topic(this.settings.topic);
     while (!this.isListening && !this.isClosed) {
       try {
-        const { closed } = await topic.listen((_, event) => onEvent(event), options);
+        const { closed } = await this.topic.listen((_, event) => onEvent(event), options);
         this.isListening = true;
         // A refusal, such as that of a revoked token, ends the listener. The server goes on serving its own clients.
         closed.catch((error: unknown) => {

@@ -61,9 +61,15 @@ export function encodeNote(note: SentNote): RawJson {
 /** Whether the value needs no replacer, which makes `JSON.stringify` several times slower. */
 function isPlainJson(value: unknown, depth: number): boolean {
   if (typeof value !== "object" || value === null) return typeof value !== "number" || Number.isFinite(value);
-  if (depth === 0 || "toJSON" in value) return false;
-  if (!Array.isArray(value) && Object.getPrototypeOf(value) !== Object.prototype) return false;
-  return Object.values(value).every((member) => isPlainJson(member, depth - 1));
+  const members = value as Record<string, unknown>;
+  if (depth === 0 || members["toJSON"] !== undefined) return false;
+  if (Array.isArray(value)) {
+    for (const item of value) if (!isPlainJson(item, depth - 1)) return false;
+    return true;
+  }
+  if (Object.getPrototypeOf(value) !== Object.prototype) return false;
+  for (const name in members) if (!isPlainJson(members[name], depth - 1)) return false;
+  return true;
 }
 
 function printAnyNote(note: SentNote): string {

@@ -8,7 +8,7 @@ import { refuseOptions } from "../client/options.ts";
 import { allCopies } from "./all-copies.ts";
 import { JobBackend } from "./backend.ts";
 import { MemoryBackend } from "./memory/backend.ts";
-import { followMemoryCluster } from "./memory/worker.ts";
+import { checkFollowable, followMemoryCluster } from "./memory/worker.ts";
 import type { BackendOptions } from "./options.ts";
 import { OWN_FACTORY } from "./preload/copies.ts";
 import { prepareSandboxes } from "./preload/sandbox.ts";
@@ -68,14 +68,20 @@ export function backend(cluster: Cluster, extra?: unknown): BackendFactory<IQueu
     options: BackendOptions,
     { blocking: isListener = false, withBlockingConnection: isWorker = false } = {},
   ) {
-    if (isWorker) checkWorkerOptions(options);
+    if (isWorker) {
+      checkWorkerOptions(options);
+      if (backendAccessOf(cluster)?.memory !== undefined) checkFollowable(this);
+      for (const copy of allCopies()) {
+        // A BullMQ 5 in the same process has no backends.
+        if (copy.Job !== undefined && copy.getDefaultBackendFactory !== undefined) extendRetries(copy.Job);
+      }
+    }
     const session = new Session(cluster, isWorker || isListener, (error) => made.emit("error", error));
     const made: JobBackend = new (session.memory === undefined ? JobBackend : MemoryBackend)(session, queue, options);
     if (isListener) closeDuplicateClient(options);
     if (isWorker) {
       checkLoopTokens(bullmq.Worker);
       if (session.memory !== undefined) followMemoryCluster(this, made, session.memory);
-      for (const { Job } of allCopies()) if (Job !== undefined) extendRetries(Job);
       prepareSandboxes(options, import.meta.url, () =>
         isDefault(factory) ? { settings: backendAccessOf(cluster)?.settings() } : undefined,
       );

@@ -1,8 +1,8 @@
 // BullMQ decides whether a failed job runs again before it calls its backend, and passes on only the error's text. So
 // this file extends that decision itself, for the jobs of mufakat's backend.
 import type { Job } from "bullmq";
+import { requireMethods } from "../client/private-methods.ts";
 import { DeadLetterError, RetryLaterError } from "../client/queue/failures.ts";
-import { warnOnce } from "../client/warnings.ts";
 import { JobBackend } from "./backend.ts";
 
 type Decision = [isRetried: boolean, delayMs: number];
@@ -20,10 +20,8 @@ const NO_RETRY: Decision = [false, 0];
 export function extendRetries(jobClass: typeof Job): void {
   const prototype = jobClass.prototype as unknown as JobInternals;
   if (EXTENDED in prototype) return;
+  requireMethods("BullMQ", prototype, ["shouldRetryJob"]);
   const decide = prototype.shouldRetryJob;
-  if (typeof decide !== "function") {
-    return warnOnce("This BullMQ's jobs ignore DeadLetterError and RetryLaterError. Upgrade mufakat.");
-  }
   Object.defineProperty(prototype, EXTENDED, { value: true });
   prototype.shouldRetryJob = async function (error) {
     const { backend } = this;

@@ -9,6 +9,7 @@ import {
 } from "socket.io-adapter";
 import { halvesOf } from "../client/batcher.ts";
 import type { RawJson } from "../client/json.ts";
+import { requireMethods } from "../client/private-methods.ts";
 import type { Channel, Receiver } from "./channel.ts";
 import { decodeNote, PACKET_KEY, type SavedSession, type SentNote, sessionKey } from "./notes.ts";
 import type { Client, Reservation, Write } from "./outboxes.ts";
@@ -38,6 +39,10 @@ interface Namespace {
 interface BroadcastSteps {
   apply(options: BroadcastOptions, visit: (socket: Socket) => void): void;
   _encode(packet: object, options: object): unknown;
+}
+
+export function checkSocketIo(): void {
+  requireMethods("Socket.IO", Adapter.prototype, ["apply", "_encode"] satisfies (keyof BroadcastSteps)[]);
 }
 
 type OwnMessage = Parameters<ClusterAdapter["publish"]>[0];
@@ -187,6 +192,7 @@ export class TopicAdapter extends ClusterAdapter implements Receiver {
     if (note.kind === "response" && note.to === this.uid) this.receiveResponse(note.response, note.total);
     if (note.kind !== "message") return;
     for (const recovery of this.recoveries.values()) recovery.addLive(note.message, position);
+    if (note.message.uid === this.uid) return;
     const act = (): void => this.onMessage(note.message, offsetOf(position));
     if (note.message.type === MessageType.BROADCAST) this.channel.outboxes.bypass(act);
     else act();

@@ -5,7 +5,7 @@ import type { Cluster } from "../client/cluster.ts";
 import { inRange } from "../client/errors.ts";
 import { type OptionReaders, readOptions } from "../client/options.ts";
 import { readHook, readNumber, readObject, readText } from "../client/values.ts";
-import { TopicAdapter } from "./adapter.ts";
+import { checkSocketIo, TopicAdapter } from "./adapter.ts";
 import { Channel } from "./channel.ts";
 import type { AdapterOptions } from "./options.ts";
 
@@ -34,6 +34,7 @@ const adapterOptions: OptionReaders<AdapterOptions> = {
  */
 export function createAdapter(cluster: Cluster, options?: AdapterOptions): (namespace: { server: object }) => Adapter {
   readObject(cluster, "The cluster");
+  checkSocketIo();
   const given = readOptions("createAdapter", options, adapterOptions);
   const timeoutMs = inRange("timeoutMs", given.timeoutMs ?? DEFAULT_TIMEOUT_MS, 1, limits.maxRetryMs);
   const settings = { ...given, topic: given.topic ?? DEFAULT_TOPIC, timeoutMs };

@@ -6,6 +6,7 @@
  * each recipient, and later writes to that client wait behind it.
  */
 import { type Linked, LinkedList } from "../../core/kernel/linked-list.ts";
+import { requireMethods } from "../client/private-methods.ts";
 
 export type Write = readonly [frames: unknown, options: object];
 
@@ -76,6 +77,7 @@ export class Outboxes {
   }
 
   private wrap(client: Client): Outbox {
+    requireMethods("Socket.IO", client, ["writeToEngine"]);
     const { conn } = client;
     const outbox: Outbox = { places: new LinkedList(), writeNow: client.writeToEngine.bind(client) };
     const close = conn.close.bind(conn);

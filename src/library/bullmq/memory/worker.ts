@@ -3,7 +3,8 @@
 import type { Job, Worker } from "bullmq";
 import { onAbort } from "../../client/abort.ts";
 import type { MemoryAccess } from "../../client/backend-access.ts";
-import { warnOnce } from "../../client/warnings.ts";
+import { MufakatError } from "../../client/errors.ts";
+import { requireMethods } from "../../client/private-methods.ts";
 import type { JobBackend } from "../backend.ts";
 
 /** BullMQ declares `callProcessJob` as protected, for its subclasses. */
@@ -12,14 +13,18 @@ type OpenWorker = Pick<Worker, "opts" | "emit" | "isRunning" | "isPaused"> & {
   delay(delayMs?: number, controller?: AbortController | null): Promise<void>;
 };
 
+/** @param owner the receiver of the call to the backend's factory, which is the Worker unless a wrapper has lost it */
+export function checkFollowable(owner: unknown): void {
+  if (typeof owner === "object" && owner !== null) return requireMethods("BullMQ", owner, ["callProcessJob", "delay"]);
+  throw new MufakatError(
+    "bad_request",
+    "idle() and advance() cannot follow this Worker. Give BullMQ the result of backend(cluster) itself, not a wrapper.",
+  );
+}
+
 /** @param owner the Worker, whose constructor is still running */
 export function followMemoryCluster(owner: unknown, backend: JobBackend, memory: MemoryAccess): void {
-  const worker = owner as OpenWorker | undefined;
-  if (typeof worker?.callProcessJob !== "function" || typeof worker.delay !== "function") {
-    return warnOnce(
-      "idle() and advance() cannot follow this Worker. Give BullMQ the result of backend(cluster) itself, or upgrade mufakat.",
-    );
-  }
+  const worker = owner as OpenWorker;
   followDelays(worker, memory);
   followProcessor(worker, backend, memory);
   // BullMQ has checked the Worker's options by then.

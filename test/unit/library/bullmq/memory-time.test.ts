@@ -1,8 +1,7 @@
 /** Jobs on the clock of an in-memory cluster. `Date` stands still, so only `advance` passes time, and times are exact. */
-import { afterEach, beforeEach, describe, expect, setSystemTime, spyOn, test } from "bun:test";
+import { afterEach, beforeEach, describe, expect, setSystemTime, test } from "bun:test";
 import { DelayedError, type Job, type Processor, Worker, type WorkerOptions } from "bullmq";
 import { backend, batchWorker, type BatchOptions } from "../../../../src/library/bullmq/index.ts";
-import { forgetWarnings } from "../../../../src/library/client/warnings.ts";
 import { type MemoryCluster, memoryCluster } from "../../../../src/testing/index.ts";
 import { BullmqApp, failure, HeldJobs, jobs } from "../../../support/jobs/bullmq-app.ts";
 
@@ -221,12 +220,12 @@ describe("idle", () => {
     expect(await job.getState()).toBe("active");
   });
 
-  test("warns of a Worker that it cannot follow", async () => {
-    using warn = spyOn(console, "warn").mockImplementation(() => {});
-    forgetWarnings();
+  test("refuses a Worker that it cannot follow", () => {
     const factory = backend(cluster);
-    await new Worker("mail", null, { connection: {} }, (...parameters) => factory(...parameters)).close();
-    expect(String(warn.mock.calls[0])).toContain("cannot follow this Worker");
+    const options = { connection: {}, autorun: false };
+    expect(() => new Worker("mail", null, options, (...parameters) => factory(...parameters))).toThrow(
+      "cannot follow this Worker",
+    );
   });
 });
 

@@ -1,6 +1,7 @@
 import { describe, expect, spyOn, test } from "bun:test";
 import { ConnectionClosedError, type FlowJob, isNotConnectionError, Job, Queue } from "bullmq";
 import { backend } from "../../../../src/library/bullmq/index.ts";
+import { extendRetries } from "../../../../src/library/bullmq/retries.ts";
 import { MufakatError } from "../../../../src/library/client/errors.ts";
 import { limits } from "../../../../src/core/kernel/limits.ts";
 import { memoryCluster } from "../../../../src/testing/index.ts";
@@ -130,6 +131,13 @@ describe("an error names its remedy, and nothing is added, for", () => {
       Object.defineProperty(Queue.prototype, "metaValues", original);
     }
     expect(() => backend("127.0.0.1:8001" as never)).toThrow("backend(connect(urls))");
+  });
+
+  test("a BullMQ whose jobs decide on a retry in another way", () => {
+    class ChangedJob {
+      readonly id = "1";
+    }
+    expect(() => extendRetries(ChangedJob as never)).toThrow("shouldRetryJob");
   });
 });
 

@@ -1,5 +1,6 @@
 import { afterEach, beforeEach, describe, expect, mock, spyOn, test } from "bun:test";
 import { Server, type Socket } from "socket.io";
+import { Adapter } from "socket.io-adapter";
 import type { Cluster, Topic } from "../../../../src/library/client/index.ts";
 import { libraryLimits } from "../../../../src/library/limits.ts";
 import { createAdapter } from "../../../../src/library/socket-io/index.ts";
@@ -283,6 +284,13 @@ test("a server whose listener a refusal has ended reports that, and listens agai
   const visitor = await sites.visit(site);
   (await sites.start(cluster.connect())).io.emit("news", "later");
   await hears(visitor, "later");
+});
+
+test.each(["apply", "_encode"])("a Socket.IO whose Adapter lacks the private method `%s` is refused", (name) => {
+  using restore = new DisposableStack();
+  restore.adopt(Reflect.get(Adapter.prototype, name), (method) => void Reflect.set(Adapter.prototype, name, method));
+  Reflect.set(Adapter.prototype, name, undefined);
+  expect(() => createAdapter(cluster)).toThrow(`lacks \`${name}\``);
 });
 
 describe("a bad packet fails alone", () => {

@@ -186,7 +186,7 @@ function refusing(check: Check): void {
   check("bad input is refused with its cause", async (cluster, name, other) => {
     const foreign = await other.lock(uniqueName());
     for (const [call, cause] of [
-      [() => cluster.lock(""), "lock_name"],
+      [() => cluster.lock(""), "name: must be text"],
       [() => cluster.lock(name, { ttlMs: 30 }), "ttlMs"],
       [() => cluster.lock(name, { waitMs: NaN }), "waitMs"],
       [() => cluster.lock(name, { waitMs: 0, timeoutMs: -1 }), "timeoutMs"],

@@ -1,4 +1,5 @@
 import { afterEach, beforeEach, expect, test } from "bun:test";
+import { addFlow } from "../../../../../src/api/job-queue/flows.ts";
 import { registry } from "../../../../../routes/registry.ts";
 import { eventually } from "../../../../support/eventually.ts";
 import { GuardedApp } from "../../../../support/http/guarded-app.ts";
@@ -81,10 +82,10 @@ test("the access of an operation names the field in its path", () => {
   const named = registry.filter(({ segments }) => /^(lock_name|semaphore|resource|queue|key)$/.test(segments[0] ?? ""));
   expect(named.length).toBeGreaterThan(30);
   for (const { operation, segments } of named) {
-    expect([operation.name, operation.access.names?.({ [segments[0]!]: "x" } as never)]).toEqual([
-      operation.name,
-      ["x"],
-    ]);
+    // Validation turns a flow into a list of jobs, which begins with the root.
+    const input = operation === addFlow ? addFlow.input.parse({ queue: "x:x" }) : { [segments[0]!]: "x" };
+    const names = [operation === addFlow ? "x:x" : "x"];
+    expect([operation.name, operation.access.names?.(input as never)]).toEqual([operation.name, names]);
   }
 });
 

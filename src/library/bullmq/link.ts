@@ -22,6 +22,7 @@ function encodeCommand(command: JobCommand): Uint8Array {
 }
 
 interface Pending {
+  readonly promise: Promise<JobResult>;
   readonly resolve: (result: JobResult) => void;
   readonly reject: (error: unknown) => void;
   command: JobCommand;
@@ -40,7 +41,7 @@ interface Pending {
 export class JobLink {
   /** The commands that are not sent yet. */
   private pending: Pending[] = [];
-  private readonly underWay = new Map<readonly Pending[], Promise<void>>();
+  private readonly underWay = new Set<readonly Pending[]>();
   private last: Promise<unknown> | undefined;
   private isDeferred = false;
   private readonly options: { readonly signal?: AbortSignal; readonly timeoutMs?: number };
@@ -64,9 +65,8 @@ export class JobLink {
       const message = `The request has ${bytes.length} bytes, and the limit is ${MAX_COMMAND_BYTES}: store large data elsewhere, and put a reference into the job.`;
       throw new MufakatError("too_large", message, { details: { max_bytes: MAX_COMMAND_BYTES } });
     }
-    const promise = new Promise<JobResult>((resolve, reject) => {
-      this.pending.push({ command, bytes, isAlone: false, resolve, reject });
-    });
+    const { promise, resolve, reject } = Promise.withResolvers<JobResult>();
+    this.pending.push({ command, bytes, isAlone: false, promise, resolve, reject });
     this.last = promise;
     this.sendSoon();
     return await promise;
@@ -80,7 +80,9 @@ export class JobLink {
 
   /** Resolves when all commands issued so far have their results or errors. */
   whenAnswered(): Promise<unknown> {
-    return Promise.allSettled([this.last, ...this.underWay.values()]);
+    // After `sendNow`, the newest command can be answered before older ones that a shard has left for another request.
+    const ends = [this.pending, ...this.underWay].map((commands) => commands.at(-1)?.promise);
+    return Promise.allSettled([this.last, ...ends]);
   }
 
   /** Returns as soon as the answer is not empty, or with the empty answer after `timeoutMs`. */
@@ -103,7 +105,7 @@ export class JobLink {
   sendNow(): void {
     const jobsOf = (batch: readonly Pending[]): unknown[] =>
       batch.flatMap(({ command }) => ("id" in command ? [command.id] : []));
-    const busy = new Set([...this.underWay.keys()].flatMap(jobsOf));
+    const busy = new Set([...this.underWay].flatMap(jobsOf));
     if (!jobsOf(this.pending).some((id) => busy.has(id))) this.sendBatch();
     backendAccessOf(this.cluster)?.flush();
   }
@@ -121,11 +123,11 @@ export class JobLink {
   private sendBatch(): void {
     const batch = this.pending.splice(0, batchLength(this.pending));
     if (batch.length === 0) return;
-    const sending = this.send(batch).finally(() => {
+    this.underWay.add(batch);
+    void this.send(batch).finally(() => {
       this.underWay.delete(batch);
       this.sendSoon();
     });
-    this.underWay.set(batch, sending);
   }
 
   /**

@@ -67,6 +67,19 @@ test("a shard stops at large results, and the link sends the other commands agai
   expect(requests).toEqual(["add", "add", "add", "claim,claim,claim", "claim"]);
 });
 
+test("whenAnswered waits for the commands that are sent again after sendNow has overtaken them", async () => {
+  const { link } = watchedLink();
+  const data = Buffer.alloc(limits.maxAnswerBytes / 2, "1");
+  await Promise.all(Array.from({ length: 6 }, () => link.execute(add("q", { data }))));
+  let claimed = 0;
+  for (let count = 0; count < 6; count++) void link.execute(claim("q")).then(() => claimed++);
+  link.sendNow();
+  void link.execute(add("other"));
+  link.sendNow();
+  await link.whenAnswered();
+  expect(claimed).toBe(6);
+});
+
 test("a command without a grant does not fail those that shared its request", async () => {
   const { link } = watchedLink((sent) => (JSON.stringify(sent).includes("foreign") ? "forbidden" : undefined));
   const ends = await Promise.allSettled([add("q"), add("foreign"), add("q")].map((command) => link.execute(command)));

@@ -66,7 +66,7 @@ export class JobBackend extends EventEmitter implements IQueueBackend {
   private readonly reads: Reads;
   private readonly writes: Writes;
   private readonly schedulers: Schedulers;
-  private readonly fetches: Fetches;
+  readonly fetches: Fetches;
   private readonly work: Work;
   private readonly events: EventStream;
   private ready: Promise<void> | undefined;

@@ -86,7 +86,7 @@ export function batchWorker<Data = unknown, Result = unknown, Name extends strin
   const slotOptions = { connection: {}, ...workerOptions, concurrency: concurrency * rules.size };
   const worker = new BatchWorker(name, (job: Job) => batches.add(job), slotOptions, factory as undefined);
   const backend = worker.getBackend() as unknown as JobBackend;
-  const { session, prefix } = backend.queue;
+  const { session } = backend.queue;
   backend.gathersJobs = true;
   const batches: Batches = new Batches(processor as BatchProcessor, rules, {
     get concurrency() {
@@ -98,7 +98,7 @@ export function batchWorker<Data = unknown, Result = unknown, Name extends strin
     clock: session.memory?.clock ?? systemClock,
     begin: () => session.memory && beginHandler(session.memory, name, session.signal),
     defer: (run) => session.defer(run),
-    whenFetched: () => session.whenAnswered(prefix),
+    whenFetched: () => backend.fetches.whenFetched(),
   });
   isConstructed = true;
   return worker as unknown as Worker<Data, Result, Name>;

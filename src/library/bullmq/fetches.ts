@@ -74,6 +74,16 @@ export class Fetches {
     return null;
   }
 
+  /**
+   * Resolves when the jobs of the commands under way have reached the processor. While the Worker's loop awaits a claim,
+   * it starts none of them, so this also waits for a claim that has begun meanwhile.
+   */
+  async whenFetched(): Promise<void> {
+    const whenAnswered = (): Promise<void> => this.queue.session.whenAnswered(this.queue.prefix);
+    await whenAnswered();
+    if (this.batchClaims.isUnderWay) await this.batchClaims.inOrder(whenAnswered);
+  }
+
   async disconnectBlocking(): Promise<void> {
     this.fetching.abort();
     this.batchClaims.hurry();

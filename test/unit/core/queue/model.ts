@@ -41,6 +41,7 @@ interface ModelMessage {
   /** Whether its latest delivery went to SQS, and the number that orders it since that delivery failed. */
   isWithSqs?: boolean;
   place?: number | undefined;
+  firstReceivedAtMs?: number;
   /** The number that orders it since a redrive has restarted its retention. */
   rank?: number | undefined;
 }
@@ -82,6 +83,8 @@ export class Model {
   private deaths = 0;
   messages: ModelMessage[] = [];
   private receivers: ModelReceiver[] = [];
+  /** From lease time to the wall time of the latest publish, or 0 if that is not ahead. */
+  private clockOffsetMs = 0;
   private readonly queues = new Map<string, ModelQueue>();
   /** The reported capacities, by subscription. Subscriptions differ across queues, and never resume. */
   private readonly capacities = new Map<number, number>();
@@ -371,6 +374,7 @@ export class Model {
   }
 
   private publish(queue: string, news: NewMessage, wallMs: number) {
+    this.clockOffsetMs = Math.max(0, wallMs - this.nowMs);
     const { settings, dedupe } = this.queue(queue);
     const known = news.dedupeId === undefined ? undefined : dedupe.get(news.dedupeId);
     if (known !== undefined) return { message: known.message, duplicate: true };
@@ -516,6 +520,10 @@ export class Model {
       if (message.place !== undefined) this.effects.released += 1;
       message.place = undefined;
       message.isWithSqs = receiver.type === "receiveSqs";
+      if (message.isWithSqs && this.level >= LEVEL_0_8) {
+        const wallMs = this.clockOffsetMs === 0 ? 0 : this.nowMs + this.clockOffsetMs;
+        message.firstReceivedAtMs ??= Math.max(message.publishedAtMs, wallMs);
+      }
       message.nonce = deliveryNonce(receiver.nonce, message.number);
       message.state = "in_flight";
       message.dueAtMs = this.nowMs + visibilityMs;
@@ -525,7 +533,8 @@ export class Model {
       bytes += message.body.length;
       const { number, attempt, failures, nonce, body, priority, groupKey, publishedAtMs } = message;
       const history = this.level >= WORKER_LEVEL ? { failures, isLastAttempt: this.isLast(message) } : undefined;
-      messages.push({ message: number, attempt, nonce, body, priority, groupKey, publishedAtMs, history });
+      const times = { publishedAtMs, firstReceivedAtMs: message.firstReceivedAtMs };
+      messages.push({ message: number, attempt, nonce, body, priority, groupKey, ...times, history });
     }
     return messages.length === 0 ? undefined : { type: "received", visibilityMs, messages };
   }

@@ -31,6 +31,7 @@ export function jobSource(stats: Output<"jobs.stats">): ItemSource {
     failedState: "failed",
     // An active job's progress changes without affecting any counter, so include the time to force a refresh.
     revision: JSON.stringify([states.map((each) => each.count), totals, stats.active > 0 && Date.now()]),
+    failedRevision: `${stats.failed} ${totals.failed}`,
     verbs: jobVerbs(queue),
     readAgain: async (caller) => jobSource(await caller.call("jobs.stats", { queue }, SEARCH_STEP)),
     async find(caller, filter, after, limit) {

@@ -30,6 +30,7 @@ export function messageSource(stats: Queue): ItemSource {
     states,
     failedState: "dead",
     revision: JSON.stringify([states.map((each) => each.count), stats.published, stats.delivered]),
+    failedRevision: `${stats.dead} ${stats.dead_lettered}`,
     verbs: messageVerbs(queue),
     readAgain: async (caller) => messageSource(await caller.call("queues.stats", { queue }, SEARCH_STEP)),
     async find(caller, filter, after, limit) {

@@ -94,6 +94,8 @@ export interface ItemSource {
   readonly failedState: string;
   /** Changes whenever an item may have moved. */
   readonly revision: string;
+  /** Changes whenever the failed items have. Their number alone may not, because a retention can cap it. */
+  readonly failedRevision: string;
   readonly verbs: readonly Verb[];
   /** Reads the queue's counts again. Those in `states` may be a second old, or much older while the view is frozen. */
   readAgain(caller: Caller): Promise<ItemSource>;

@@ -74,7 +74,7 @@ function Results(props: { source: ItemSource; place: Place; filter: Filter; roun
       if (isGrouped) yield* groupFailures(caller, source, filter);
     },
     // A search scans the whole queue, so it is not refreshed automatically.
-    { subject: [filter, round], revision: place.q ? undefined : countIn(source, source.failedState) },
+    { subject: [filter, round], revision: place.q ? undefined : source.failedRevision },
   );
   const group = isGrouped ? place.error : undefined;
   const counted = failures.isRunning ? undefined : failures.value;

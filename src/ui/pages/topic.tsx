@@ -55,7 +55,7 @@ function Topic({ topic, place }: { topic: string; place: Place }): VNode {
               ["Kept events", count(stats.events), `of ${count(stats.published)} published`],
               ["Size", bytes(stats.bytes), `of at most ${bytes(stats.max_bytes)}`],
               ["Backlog", percent(stats.backlog_bytes / stats.max_bytes), "of the size limit"],
-              ["Retention", exact(stats.retention_ms), "a backlog stays longer"],
+              ["Retention", exact(stats.retention_ms), `the dedupe window is ${exact(stats.dedupe_window_ms)}`],
             ]}
           />
           <Subscriptions stats={stats} />

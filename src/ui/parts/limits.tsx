@@ -52,7 +52,7 @@ function LimitsForm<Name extends string>({ fields, save, grant, ...text }: FormP
   const run = async (caller: Caller, form: FormData): Promise<string> => {
     const changes = entries.flatMap(([name, field]) => {
       const typed = Number(form.get(name));
-      return typed === shown(field) ? [] : [[name, Math.ceil(typed * (field.unit ?? 1))]];
+      return typed === shown(field) ? [] : [[name, Math.round(typed * (field.unit ?? 1))]];
     });
     if (changes.length === 0) return "Nothing was changed.";
     await save(caller, Object.fromEntries(changes) as Partial<Record<Name, number>>);
@@ -156,9 +156,20 @@ export function TopicLimits({ name: topic, label = "Change limits" }: LimitsProp
           range: [limits.minTopicRetentionMs, limits.maxTopicRetentionMs],
           unit: 1000,
         },
+        dedupe_window: {
+          label: "Dedupe window in seconds",
+          value: stats.dedupe_window_ms ?? 0,
+          range: [0, limits.maxDedupeWindowMs],
+          unit: 1000,
+        },
       }}
-      save={(caller, changes) =>
-        caller.call("topics.configure", { topic, ...changes, retention: seconds(changes.retention) })
+      save={(caller, { max_bytes, retention, dedupe_window: window }) =>
+        caller.call("topics.configure", {
+          topic,
+          max_bytes,
+          retention: seconds(retention),
+          dedupe_window: seconds(window),
+        })
       }
     />
   );

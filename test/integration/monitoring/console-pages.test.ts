@@ -82,6 +82,19 @@ describe.if(has("chromium"))("the dashboard's lists and lookups", () => {
     await expectBothLooksAccessible();
   });
 
+  test("the groups follow new failures while a retention keeps their number the same", async () => {
+    const fail = async (reason: string): Promise<void> => {
+      await client.call("jobs.add", { queue: "capped", data: 1, remove_on_fail: 1 });
+      const [job] = (await client.call("jobs.claim", { queue: "capped" })).jobs;
+      await client.call("jobs.fail", { queue: "capped", id: job!.id, token: job!.token, reason });
+    };
+    await fail("The disk is full");
+    await open({ page: "jobs", name: "capped" });
+    await shows(card(page, "Failures by error"), "The disk is full");
+    await fail("The font is missing");
+    await shows(card(page, "Failures by error"), "The font is missing");
+  });
+
   test("Back returns to the same page of a search, and closes a dialog", async () => {
     await search("example.com");
     await shows(main(), "containing “example.com”");
@@ -207,6 +220,16 @@ describe.if(has("chromium"))("the dashboard's lists and lookups", () => {
     await expectBothLooksAccessible();
     await page.getByRole("link", { name: "bull:orders" }).press("Enter");
     await tab("Failed").waitFor();
+  });
+
+  test("a topic shows its dedupe window, which can be changed", async () => {
+    await client.call("topics.publish", { topic: "refunds", data: 1 });
+    await open({ page: "topics", name: "refunds" });
+    await button("Change limits").press("Enter");
+    await page.getByLabel("Dedupe window in seconds").fill("16.1");
+    await confirm("Save", "Changed the limits");
+    expect((await client.call("topics.stats", { topic: "refunds" })).dedupe_window_ms).toBe(16_100);
+    await shows(main().locator(".stats"), /dedupe window is 16,?100 ms/);
   });
 
   test("a topic shows which subscription groups by key, and a message leads back to its topic", async () => {

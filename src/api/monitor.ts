@@ -177,6 +177,17 @@ export const nodeObstacles = operation({
     ),
     /** The queues with a schedule that has skipped several ticks in a row. */
     skipping_queues: z.array(z.string()),
+    /** The job schedulers that have no next job, although they have not reached an end. */
+    stopped_schedulers: z.array(
+      z.strictObject({
+        queue: z.string(),
+        scheduler: z.string(),
+        /** The time since its last job was due. */
+        stopped_ms: z.int(),
+      }),
+    ),
+    /** The largest job queue of each shard that has no room for jobs. BullMQ's adds are not among the refusals. */
+    full_job_shards: z.array(z.string()),
   }),
   errors: ["not_found"],
   // The reply leaves out the names that the token may not see.

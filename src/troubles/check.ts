@@ -30,7 +30,12 @@ export interface CheckDependencies {
 
 export interface Checked<Row> extends Listing<Row> {
   readonly troubles: readonly Trouble[];
+  /** The number of rows whose further facts were not read. A cause, a stuck flow or a skipping schedule may be missing. */
+  readonly uninspected: number;
 }
+
+/** The result for a subsystem that the cluster lacks, or that the token may not see. */
+export const NOTHING = { rows: [], troubles: [], isTruncated: false, uninspected: 0 } as const;
 
 /** The children of one job, and the generations, that the search for a stuck flow reads. */
 const FLOW_SEARCH = { children: 3, depth: 5 };
@@ -81,7 +86,7 @@ export async function inspectQueue(
 
 export async function checkJobQueues(deps: CheckDependencies): Promise<Checked<JobQueue>> {
   return checkRows(deps, "jobs", await listJobQueues(deps.call), {
-    judge: jobQueueTroubles,
+    judge: (queue) => jobQueueTroubles(queue, deps),
     needsMore: (queue, found) => has(found, "backlog", "full") || queue.waiting_children > 0,
     inspect: (queue) => inspectJobQueue(deps, queue),
   });
@@ -93,7 +98,7 @@ export async function inspectJobQueue(deps: CheckDependencies, figures: JobQueue
     has(jobQueueTroubles(figures), "backlog", "full") ? deps.call("jobs.stats", { queue }) : undefined,
     figures.waiting_children > 0 ? findStuckFlow(deps, queue) : undefined,
   ]);
-  return jobQueueTroubles(figures, { stats, flow });
+  return jobQueueTroubles(figures, { obstacles: deps.obstacles, stats, flow });
 }
 
 /** Looks only at the parent that has waited longest. Once the others have gone on, a stuck parent is that one. */
@@ -159,7 +164,7 @@ export async function checkLocks({
   const listing = await listClaims(call);
   const cycles = findCycles(listing.rows, obstacles);
   const troubles = [...lockTroubles(listing.rows, obstacles, cycles), ...refusalTroubles(obstacles, "locks")];
-  return { ...listing, troubles, cycles };
+  return { ...listing, troubles, cycles, uninspected: 0 };
 }
 
 interface RowRules<Row> {
@@ -181,8 +186,15 @@ async function checkRows<Row>(
   const wanted = judged
     .filter(({ row, found }) => needsMore(row, found))
     .sort(({ found: [a] }, { found: [b] }) => (a && b ? byUrgency(a, b) : Number(!a) - Number(!b)));
-  await Promise.all(wanted.slice(0, limits.maxInspected).map(async (each) => (each.found = await inspect(each.row))));
-  return { ...listing, troubles: [...judged.flatMap(({ found }) => found), ...refusalTroubles(obstacles, subsystem)] };
+  // A failed read must not hide the troubles that the listing has shown.
+  const reads = await Promise.allSettled(
+    wanted.slice(0, limits.maxInspected).map(async (each) => (each.found = await inspect(each.row))),
+  );
+  return {
+    ...listing,
+    troubles: [...judged.flatMap(({ found }) => found), ...refusalTroubles(obstacles, subsystem)],
+    uninspected: wanted.length - reads.filter(({ status }) => status === "fulfilled").length,
+  };
 }
 
 function has(found: readonly Trouble[], ...kinds: readonly Kind[]): boolean {

@@ -1,5 +1,6 @@
 import type { Output } from "../library/client/operations.ts";
 import { bytes, count, duration, exact, plural } from "../api/text/figures.ts";
+import type { Obstacles } from "./obstacles.ts";
 import { describeBacklog, OLD_BACKLOG_MS, sentences, type Trouble } from "./trouble.ts";
 
 export type JobQueue = Output<"jobs.list">["queues"][number];
@@ -13,11 +14,15 @@ export interface StuckFlow {
 }
 
 export interface JobQueueFacts {
+  readonly obstacles?: Obstacles;
   readonly stats?: Output<"jobs.stats"> | undefined;
   readonly flow?: StuckFlow | undefined;
 }
 
-export function jobQueueTroubles(queue: JobQueue, { stats, flow }: JobQueueFacts = {}): Trouble[] {
+const FULL_SHARD =
+  "Its shard is at a fixed limit on jobs, and refuses new ones for all its queues. This queue is the largest, so remove its finished jobs.";
+
+export function jobQueueTroubles(queue: JobQueue, { obstacles, stats, flow }: JobQueueFacts = {}): Trouble[] {
   const { queue: name, waiting, active, failed, oldest_waiting_ms: oldestMs } = queue;
   const found: Trouble[] = [];
   const add = (
@@ -31,11 +36,20 @@ export function jobQueueTroubles(queue: JobQueue, { stats, flow }: JobQueueFacts
   const state = waiting > 0 ? "waiting" : active > 0 && oldestMs === 0 ? "active" : "delayed";
   const backlog = describeBacklog(waiting, "job", oldestMs);
   if (queue.full) add("full", "all", 0, sentences("New jobs are refused.", stats && describeSize(stats)));
+  if (obstacles?.full_job_shards.includes(name)) add("refused", "all", 0, FULL_SHARD);
   if (flow)
     add("stuck_flow", "waiting_children", queue.waiting_children, describeFlow(flow), {
       id: flow.parent,
       failedChild: flow.hasFailed ? flow.child : undefined,
     });
+  const [stopped, ...others] = obstacles?.stopped_schedulers.filter((each) => each.queue === name) ?? [];
+  if (stopped) {
+    const detail = sentences(
+      `Scheduler ${stopped.scheduler} has no next job. Its last one was due ${duration(stopped.stopped_ms)} ago.`,
+      others.length > 0 && `The same holds for ${plural(others.length, "other scheduler")}.`,
+    );
+    add("stopped_scheduler", "all", stopped.stopped_ms, detail);
+  }
   if (failed > 0) add("failed", "failed", failed, `${plural(failed, "job")} failed.`);
   if (queue.paused) add("paused", "waiting", waiting, backlog);
   else if (queue.no_worker)

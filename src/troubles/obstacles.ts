@@ -1,4 +1,4 @@
-/** What single nodes have seen, and no listing shows: refused requests, blocked groups and skipping schedules. */
+/** What single nodes have seen, and no listing shows: refused requests, blocked groups and stuck schedules. */
 import type { Output } from "../library/client/operations.ts";
 import { duration, plural } from "../api/text/figures.ts";
 import type { Subsystem, Trouble } from "./trouble.ts";
@@ -16,6 +16,7 @@ export function mergeObstacles(reports: readonly Obstacles[]): Obstacles {
     ({ subsystem, reason, name }) => `${subsystem} ${reason} ${name}`,
   );
   const groups = new Map(reports.flatMap((report) => report.blocked_groups).map((each) => [each.queue, each]));
+  const stopped = reports.flatMap((report) => report.stopped_schedulers);
   return {
     refusals: [...refusals.values()].map((series) =>
       series.reduce((a, b) => ({
@@ -26,6 +27,10 @@ export function mergeObstacles(reports: readonly Obstacles[]): Obstacles {
     ),
     blocked_groups: [...groups.values()],
     skipping_queues: [...new Set(reports.flatMap((report) => report.skipping_queues))],
+    full_job_shards: [...new Set(reports.flatMap((report) => report.full_job_shards))],
+    stopped_schedulers: [
+      ...new Map(stopped.map((each) => [JSON.stringify([each.queue, each.scheduler]), each])).values(),
+    ],
   };
 }
 

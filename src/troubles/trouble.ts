@@ -25,6 +25,7 @@ export const TROUBLES = {
   webhook: ["Webhook down", "bad"],
   no_worker: ["No worker", "bad"],
   stuck_flow: ["Stuck flow", "bad"],
+  stopped_scheduler: ["Scheduler stopped", "bad"],
   failed: ["Failed jobs", "bad"],
   dead: ["Dead letters", "bad"],
   backlog: ["Old backlog", "warn"],

@@ -173,7 +173,7 @@ const FEATURES: Readonly<Record<string, readonly string[]>> = {
   audit: ["ledger"],
   backup: ["ledger", "audit"],
   metrics: [],
-  monitor: ["queues", "cache", "ledger"],
+  monitor: ["queues", "jobs", "cache", "ledger"],
   pages: [],
 };
 

@@ -2,12 +2,25 @@ import { answer } from "./answer.ts";
 import type { AnswerOf, JobQuery } from "./queries.ts";
 import type { JobTable } from "./table.ts";
 
+/** A shard seldom reaches a limit exactly, because it refuses a batch as a whole. */
+const FULL = 0.999;
+
 /** The events of one job queue. The difference of two events' numbers is the bytes between them. */
 export interface EventRing {
   /** `PREFIX:QUEUE`. */
   readonly queue: string;
   readonly last: number;
   countAfter(number: number): number;
+}
+
+export interface IdleScheduler {
+  /** `PREFIX:QUEUE`. */
+  readonly queue: string;
+  readonly id: string;
+  /** When its latest job was due, in wall time. */
+  readonly dueMs: number;
+  readonly iterations: number;
+  readonly details: Uint8Array;
 }
 
 /** Reads the jobs of a shard as of the last applied entry. Do not keep it, because a restore replaces the table. */
@@ -51,6 +64,40 @@ export class JobReader {
       lockEndMs: jobs.firstScore({ scope, list: "active" }) ?? Infinity,
       windowEndMs: groups.firstScore({ scope, list: "ready", minScore: nowMs + 1 }) ?? Infinity,
     }));
+  }
+
+  /** The name of the largest job queue, if the shard's own limits leave no room for a batch of jobs. */
+  largestOfFullShard(): string | undefined {
+    if (this.table.shardFill < FULL) return undefined;
+    const { queues, jobs } = this.table.tables;
+    const all = queues.range({ scope: 0 }, { limit: Infinity });
+    const mostBytes = jobs.largestScopeBytes;
+    return all.find(({ head }) => jobs.bytesOf(head.serial) === mostBytes)?.id;
+  }
+
+  /**
+   * The schedulers that will add no further job, because their latest one has finished or is gone.
+   *
+   * @param beforeMs only schedulers whose latest job was due by this wall time count
+   * @param limit the most schedulers to examine
+   */
+  idleSchedulers(beforeMs: number, limit: number): IdleScheduler[] {
+    const { queues, jobs, schedulers } = this.table.tables;
+    if (schedulers.size === 0) return [];
+    let left = limit;
+    return queues.range({ scope: 0 }, { limit: Infinity }).flatMap(({ id: queue, head: { serial: scope } }) => {
+      const rows = schedulers.range({ scope, list: "all", maxScore: beforeMs }, { limit: left, reverse: true });
+      left -= rows.length;
+      return rows
+        .filter(({ head }) => ["completed", "failed", undefined].includes(jobs.get(scope, head.jobId)?.list))
+        .map(({ id, score, head }) => ({
+          queue,
+          id,
+          dueMs: score,
+          iterations: head.iterations,
+          details: head.details,
+        }));
+    });
   }
 
   /** The job queues whose events take more than `bytes`. */

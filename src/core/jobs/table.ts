@@ -179,15 +179,15 @@ export class JobTable {
     this.scheduleTask(`litter:${scope}`, { type: "litter", scope }, 0);
   }
 
-  /**
-   * How full the table is: the highest used fraction of the shard's limits on jobs, records and bytes, and of any job
-   * queue's size limit.
-   */
+  /** How full the table is: the higher of `shardFill`, and the used fraction of any job queue's size limit. */
   get fill(): number {
+    return Math.max(this.shardFill, this.tables.jobs.largestScopeBytes / (this.deps.jobBoundBytes || Infinity));
+  }
+
+  /** The highest used fraction of the shard's limits on jobs, records and bytes. */
+  get shardFill(): number {
     const { maxJobs, maxJobRecords, maxKeptJobBytes } = this.deps.limits;
-    const { jobs } = this.tables;
-    const ofBound = jobs.largestScopeBytes / (this.deps.jobBoundBytes || Infinity);
-    return Math.max(jobs.size / maxJobs, this.records / maxJobRecords, this.store.bytes / maxKeptJobBytes, ofBound);
+    return Math.max(this.tables.jobs.size / maxJobs, this.records / maxJobRecords, this.store.bytes / maxKeptJobBytes);
   }
 
   private get records(): number {

@@ -442,7 +442,10 @@ export const limits = {
   stuckMs: 30_000,
   /** How long a node remembers a refused write, or a wait for a lock that has timed out. */
   refusalKeepMs: 60_000,
-  /** The refusals, and the queues with blocked groups or skipping schedules, that a node reports. */
+  /**
+   * The refusals, and the queues with blocked groups or skipping schedules, that a node reports. Also the overdue job
+   * schedulers of a shard that it examines.
+   */
   maxObstacles: 1_000,
   /** The queues, topics or stores of one listing for which the dashboard and `mufakat status` read further facts. */
   maxInspected: 20,

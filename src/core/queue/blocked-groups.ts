@@ -1,3 +1,4 @@
+import { limits } from "../kernel/limits.ts";
 import type { Steps } from "../kernel/steps.ts";
 import type { Queue } from "./queue.ts";
 import type { Message } from "./records.ts";
@@ -22,12 +23,14 @@ const REPEATED_ATTEMPT = 3;
 export const GROUPS_PER_STEP = 10_000;
 
 /**
- * A group counts if its first message waits for a retry or is in its third delivery. A group whose first message is
- * merely being handled makes progress. The queues may change between the steps.
+ * A group counts if its first message has had three deliveries, or waits for a distant retry. A group whose first
+ * message is being handled, or is soon tried again, makes progress, however long a busy queue has made it wait. The
+ * queues may change between the steps.
  *
  * @param beforeMs only groups in which a message has waited since this wall time count
+ * @param nowMs lease time
  */
-export function* blockedGroupsOf(queues: readonly Queue[], beforeMs: number): Steps<BlockedGroups[]> {
+export function* blockedGroupsOf(queues: readonly Queue[], beforeMs: number, nowMs: number): Steps<BlockedGroups[]> {
   const found: BlockedGroups[] = [];
   let examined = 0;
   for (const queue of queues) {
@@ -37,7 +40,7 @@ export function* blockedGroupsOf(queues: readonly Queue[], beforeMs: number): St
     // The iterator also visits the groups that arrive meanwhile, so a busy producer could keep it going.
     for (const { key: group, head, waiting: behind } of queue.groups.values().take(queue.groups.size)) {
       const sinceMs = behind.first?.publishedAtMs ?? Number.POSITIVE_INFINITY;
-      if (head !== undefined && sinceMs <= beforeMs && isFailing(head)) {
+      if (head !== undefined && sinceMs <= beforeMs && isFailing(head, nowMs)) {
         groups += 1;
         waiting += behind.size;
         const { number, state, attempt, reason } = head;
@@ -51,6 +54,7 @@ export function* blockedGroupsOf(queues: readonly Queue[], beforeMs: number): St
   return found;
 }
 
-function isFailing({ state, attempt }: Message): boolean {
-  return attempt >= (state === "delayed" ? 1 : REPEATED_ATTEMPT);
+function isFailing({ state, attempt, deadlineMs }: Message, nowMs: number): boolean {
+  const isRetryDistant = state === "delayed" && deadlineMs - nowMs >= limits.stuckMs;
+  return attempt >= (isRetryDistant ? 1 : REPEATED_ATTEMPT);
 }

@@ -173,7 +173,7 @@ export class QueueReader {
   /** See {@link blockedGroupsOf}. */
   blockedGroups(beforeMs: number): Steps<BlockedGroups[]> {
     const grouped = [...this.state.queues.values()].filter((queue) => queue.grouped > 0);
-    return blockedGroupsOf(grouped, beforeMs);
+    return blockedGroupsOf(grouped, beforeMs, this.state.nowMs);
   }
 
   /** The schedules of all queues, for the leader to fire. */

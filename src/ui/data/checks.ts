@@ -8,6 +8,7 @@ import type { Subsystem, Trouble } from "../../troubles/trouble.ts";
 import { HISTORY_READ, POLL } from "./feed.ts";
 import { useInterval, useView } from "./hooks.ts";
 import { TICK_MS, type View } from "./live.ts";
+import type { Rest } from "./rest.ts";
 import { type Scan, useSlowReading } from "./scan.ts";
 
 const CHECK_MS = 2_000;
@@ -31,8 +32,8 @@ function obstaclesOf({ members, token }: View): Promise<Obstacles> {
 export function useCheck<Value>(check: (deps: CheckDependencies) => Promise<Value>, subject: unknown): Scan<Value> {
   const view = useView();
   const mayRead: CheckDependencies["mayRead"] = (subsystem, name) => isGranted(view.token, subsystem, name);
-  const read = async (caller: Caller): Promise<Value> =>
-    check({ call: callOf(caller), obstacles: await obstaclesOf(view), mayRead });
+  const read = async (caller: Caller, rest: Rest): Promise<Value> =>
+    check({ call: rest.byPage(callOf(caller)), obstacles: await obstaclesOf(view), mayRead });
   return useSlowReading(read, { subject, revision: useInterval(CHECK_MS) });
 }
 

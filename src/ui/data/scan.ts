@@ -8,7 +8,7 @@ import { Rest } from "./rest.ts";
 const RETRY_DELAY_MS = 2_000;
 
 /** A long read that yields its result so far after each request. */
-export type Scanner<Value> = (caller: Caller) => AsyncIterable<Value>;
+export type Scanner<Value> = (caller: Caller, rest: Rest) => AsyncIterable<Value>;
 
 export interface Scan<Value> extends Reading<Value> {
   /** The value is not complete yet. */
@@ -51,12 +51,12 @@ export function useScan<Value>(scanner: Scanner<Value>, triggers: ScanTriggers):
       const showsProgress = before.scan.key !== key || before.scan.isRunning;
       if (showsProgress) freshness.atMs = undefined;
       const startMs = Date.now();
-      const rest = new Rest(performance.now());
+      const rest = new Rest(() => performance.now());
       let result: Outcome<Value> = {};
       try {
-        for await (const value of before.scanner(own.caller)) {
+        for await (const value of before.scanner(own.caller, rest)) {
           if (running !== own) return;
-          rest.step(performance.now());
+          rest.step();
           result = { value };
           if (showsProgress) setScan({ value, isRunning: true, key });
         }
@@ -92,8 +92,11 @@ export function useScan<Value>(scanner: Scanner<Value>, triggers: ScanTriggers):
 }
 
 /** Like {@link useScan}, for a read that has no partial results. */
-export function useSlowReading<Value>(read: (caller: Caller) => Promise<Value>, triggers: ScanTriggers): Scan<Value> {
-  return useScan(async function* (caller) {
-    yield await read(caller);
+export function useSlowReading<Value>(
+  read: (caller: Caller, rest: Rest) => Promise<Value>,
+  triggers: ScanTriggers,
+): Scan<Value> {
+  return useScan(async function* (caller, rest) {
+    yield await read(caller, rest);
   }, triggers);
 }

@@ -48,15 +48,15 @@ export function JobsPage({ place }: { place: Place }): VNode {
  */
 function JobQueueList({ place }: { place: Place }): VNode {
   const { after, buttons } = usePaging("queues");
-  const listing = useSlowReading((caller) => listJobQueues(callOf(caller)), {
+  const listing = useSlowReading((caller, rest) => listJobQueues(rest.byPage(callOf(caller))), {
     subject: "jobs",
     revision: useInterval(TICK_MS),
   });
   const wanted = searchedName(place.q).toLowerCase();
-  const rest = (listing.value?.rows ?? []).filter(
+  const later = (listing.value?.rows ?? []).filter(
     ({ queue }) => queue > (after ?? "") && queue.toLowerCase().includes(wanted),
   );
-  const shown = rest.slice(0, limits.overviewRows);
+  const shown = later.slice(0, limits.overviewRows);
   const empty = wanted
     ? "No job queue has such a name."
     : "There are no job queues yet. Try: mufakat jobs add mail '{}'";
@@ -72,7 +72,7 @@ function JobQueueList({ place }: { place: Place }): VNode {
       {listing.value?.isTruncated && (
         <Notice tone="warn">Only the first {count(MAX_LISTED)} job queues by name are listed and searched.</Notice>
       )}
-      {buttons(rest.length > shown.length ? shown.at(-1)?.queue : undefined)}
+      {buttons(later.length > shown.length ? shown.at(-1)?.queue : undefined)}
     </Card>
   );
 }

@@ -15,8 +15,6 @@ import { TroubleList } from "../parts/troubles.tsx";
 
 type Check<Row> = (deps: checks.CheckDependencies) => Promise<checks.Checked<Row>>;
 
-const NOTHING = { rows: [], troubles: [], isTruncated: false } as const;
-
 export function OverviewPage(): VNode {
   const view = useView();
   const jobs = useListing("jobs", checks.checkJobQueues);
@@ -32,7 +30,7 @@ export function OverviewPage(): VNode {
     locks: claims,
   });
   const troubles = [...view.faults, ...listings.flatMap(([, { value }]) => value?.troubles ?? [])];
-  const isComplete = listings.every(([, { value }]) => value?.isTruncated === false);
+  const isComplete = listings.every(([, { value }]) => value?.isTruncated === false && value.uninspected === 0);
   const total = <Row,>({ value }: Scan<Listing<Row>>, read: (row: Row) => number): number | undefined =>
     value && sum(value.rows, read);
   const within = ({ value }: Scan<Listing<unknown>>, noun: string): string =>
@@ -73,14 +71,15 @@ export function OverviewPage(): VNode {
 function useListing<Row>(subsystem: Subsystem, check: Check<Row>): Scan<checks.Checked<Row>> {
   const { figures, token } = useView();
   const isWanted = checks.hasSubsystem(figures.cluster, subsystem) && isGranted(token, subsystem);
-  return useCheck(async (deps) => (isWanted ? check(deps) : NOTHING), isWanted);
+  return useCheck(async (deps) => (isWanted ? check(deps) : checks.NOTHING), isWanted);
 }
 
 /** An outage fails all listings alike, so each error is shown once. */
-function Unchecked({ listings }: { listings: readonly [what: string, Scan<Listing<unknown>>][] }): VNode {
+function Unchecked({ listings }: { listings: readonly [what: string, Scan<checks.Checked<unknown>>][] }): VNode {
   const names = (some: typeof listings): string => new Intl.ListFormat("en").format(some.map(([what]) => what));
   const failures = [...Map.groupBy(listings, ([, { error }]) => error)];
   const truncated = listings.filter(([, { value }]) => value?.isTruncated);
+  const partial = listings.filter(([, { value }]) => value?.uninspected);
   return (
     <>
       {failures.map(
@@ -94,6 +93,13 @@ function Unchecked({ listings }: { listings: readonly [what: string, Scan<Listin
       {truncated.length > 0 && (
         <Notice tone="warn">
           Only the first {count(MAX_LISTED)} {names(truncated)} by name are checked.
+        </Notice>
+      )}
+      {partial.length > 0 && (
+        <Notice tone="plain">
+          Causes, flows and schedules were not read for{" "}
+          {count(sum(partial, ([, { value }]) => value?.uninspected ?? 0))} of the {names(partial)}. Each one's own page
+          checks them.
         </Notice>
       )}
     </>

@@ -21,6 +21,7 @@ const REMEDIES: Readonly<Partial<Record<`${Trouble["subsystem"]} ${Kind}`, strin
   "jobs full": "Raise the size limit, or remove finished jobs.",
   "jobs backlog": "Add workers, or raise the limit that holds them back.",
   "jobs no_worker": "Start a worker, or check its cluster, queue name and prefix.",
+  "jobs stopped_scheduler": "Set it again, as an application does at its start. Remove it if it was meant to end.",
   "topics full": "Raise the limits of that queue or of the topic. Dropping the backlog loses its events.",
   "topics nearly_full": "Raise the limits of that queue or of the topic.",
   "topics backlog": "The backlog drains once that queue has room.",

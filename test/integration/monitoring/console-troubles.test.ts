@@ -370,6 +370,26 @@ describe.if(has("chromium"))("stuck work", () => {
     await expectRepaired("skipping", "reports");
   });
 
+  test("a job scheduler that has stopped goes on once it is set again", async () => {
+    const set = (cron: string) => client.call("jobs.setScheduler", { queue: "digests", scheduler: "daily", cron });
+    const runNow = async (): Promise<void> => {
+      const [job] = (await client.call("jobs.browse", { queue: "digests", state: "delayed" })).jobs;
+      await client.call("jobs.promote", { queue: "digests", id: job!.id });
+      await client.call("jobs.complete", await claimJob("digests"));
+    };
+    // Set again after two early runs, the scheduler finds that the id of its next job but one is taken.
+    await set("0 6 * * *");
+    await runNow();
+    await runNow();
+    await set("0 6 * * *");
+    await runNow();
+    await passMinutes(25 * 60);
+    await find("stopped_scheduler", "bull:digests", /Scheduler daily has no next job/);
+    await shows(main().getByRole("status"), "Set it again");
+    await set("0 7 * * *");
+    await expectRepaired("stopped_scheduler", "bull:digests");
+  });
+
   test("a list that is held still says how old it is", async () => {
     await client.call("queues.publish", { queue: "mail", data: 2 });
     await visit(page, "queues?name=mail&state=ready");

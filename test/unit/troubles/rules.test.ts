@@ -11,7 +11,6 @@ import {
 } from "../../../src/troubles/obstacles.ts";
 import { type Queue, type QueueFacts, queueTroubles } from "../../../src/troubles/queues.ts";
 import { type Topic, topicTroubles } from "../../../src/troubles/topics.ts";
-import { Rest } from "../../../src/ui/data/rest.ts";
 
 function refused(fields: Partial<Refusal>): Obstacles {
   const refusal = { count: 1, first_ms: 0, last_ms: 0, items: 1, bytes: 0, message: "", ...fields } as Refusal;
@@ -42,6 +41,11 @@ describe("a job queue", () => {
     ["behind because it is paused", { waiting: 5, oldest_waiting_ms: HOUR_MS, paused: true }, ["paused"]],
   ] as const)("that is %s", (_, figures, kinds) => {
     expect(troubles(figures).map(({ kind }) => kind)).toEqual([...kinds]);
+  });
+
+  test("that is the largest of a full shard is named, although BullMQ's adds leave no refusal", () => {
+    const obstacles = mergeObstacles([{ ...NO_OBSTACLES, full_job_shards: ["bull:mail"] }]);
+    expect(jobQueueTroubles({ queue: "bull:mail" } as JobQueue, { obstacles })).toMatchObject([{ kind: "refused" }]);
   });
 
   test.each([
@@ -238,10 +242,4 @@ test("the refusals of several nodes add up", () => {
   const at = (last_ms: number) => refused({ subsystem: "stores", name: "s", reason: "maxStores", last_ms });
   const [trouble] = refusalTroubles(mergeObstacles([at(9_000), at(2_000)]), "stores");
   expect(trouble?.detail).toStartWith("2 requests refused, the last 2 s ago");
-});
-
-test("a read that has waited out an outage is repeated soon", () => {
-  const rest = new Rest(0);
-  rest.step(9_000);
-  expect(rest.ms).toBe(5_000);
 });

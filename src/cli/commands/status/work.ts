@@ -22,7 +22,6 @@ export interface Work {
 }
 
 const NOUNS = { jobs: "job queue", queues: "queue", topics: "topic", stores: "store", locks: "lock", cluster: "node" };
-const NOTHING = { rows: [], troubles: [], isTruncated: false } as const;
 
 export async function checkWork(answering: readonly AnsweringNode[]): Promise<Work> {
   // A listing would wait for a leader until it times out. A node that is cut off knows of none, so prefer another.
@@ -40,16 +39,18 @@ export async function checkWork(answering: readonly AnsweringNode[]): Promise<Wo
   const deps: checks.CheckDependencies = { call, obstacles, mayRead: (...grant) => isGranted(token, ...grant) };
   const unchecked: Work["unchecked"][number][] = [];
   const run = async <Row>(subsystem: Subsystem, check: (given: typeof deps) => Promise<checks.Checked<Row>>) => {
-    if (!checks.hasSubsystem(status, subsystem) || !isGranted(token, subsystem)) return NOTHING;
+    if (!checks.hasSubsystem(status, subsystem) || !isGranted(token, subsystem)) return checks.NOTHING;
     const isInRedis = subsystem === "queues" && !checks.hasSubsystem(status, "jobs");
     const groups = status.groups.slice(0, subsystem === "locks" || isInRedis ? 1 : undefined);
     if (!canListShards({ groups })) {
       unchecked.push({ subsystem, reason: "a leader is missing" });
-      return NOTHING;
+      return checks.NOTHING;
     }
     try {
       const checked = await check(deps);
       if (checked.isTruncated) unchecked.push({ subsystem, reason: `those beyond the first ${MAX_LISTED}` });
+      if (checked.uninspected > 0)
+        unchecked.push({ subsystem, reason: `the causes, flows and schedules of ${checked.uninspected} of them` });
       return checked;
     } catch (error) {
       unchecked.push({ subsystem, reason: messageOf(error) });
@@ -99,6 +100,7 @@ function nextStep({ kind, subsystem, name, id }: Trouble): string {
   if (kind === "failed" || kind === "dead") return see(`${group} errors ${word}`);
   if (id !== undefined) return see(`${group} show ${word} ${shellWord(id)}`);
   if (kind === "webhook") return see(`queue push show ${word}`);
+  if (kind === "stopped_scheduler") return see(`jobs schedulers ls ${word}`);
   if (kind === "skipping") return see(`queue schedule ls ${word}`);
   const isFull = kind === "full" || kind === "nearly_full";
   switch (subsystem) {

@@ -355,6 +355,8 @@ export interface ClusterOperations {
         reason?: string;
       }[];
       skipping_queues: readonly string[];
+      stopped_schedulers: readonly { queue: string; scheduler: string; stopped_ms: number }[];
+      full_job_shards: readonly string[];
     };
   };
   /** Get the role and grants of the request's own token, or null if it needed none. */

@@ -16,7 +16,8 @@ interface Series extends Omit<Refusal, "first_ms" | "last_ms"> {
 const CAPACITY_LIMITS: ReadonlySet<unknown> = new Set([
   ...["maxLocks", "maxHolds", "maxFences"],
   ...["queueMaxMessages", "queueMaxBytes", "maxQueues", "maxMessages", "maxQueuedBytes", "maxDedupeIds"],
-  ...["maxJobs", "maxKeptJobBytes", "maxJobRecords", "maxJobQueues"],
+  // A full job queue or shard shows in the replicas. The error `maxKeptJobBytes` does not even tell the two apart.
+  "maxJobQueues",
   ...["topicMaxBytes", "maxTopics", "maxShardTopicBytes", "maxTopicBatches"],
   ...["maxStores", "maxShardStoreKeys", "maxShardStoreBytes", "maxLanes", "blockedTarget"],
 ]);

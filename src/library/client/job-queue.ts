@@ -88,7 +88,7 @@ export function jobQueueMethods(caller: Caller): JobQueueMethods {
 
 function callOf(caller: Caller, queue?: () => string): Call {
   return (verb, options, fields) => {
-    const input = Object.assign(toFields(options), fields, queue && { queue: queue() });
+    const input = Object.assign(toFields(options), queue && { queue: queue() }, fields);
     const { signal, timeoutMs } = options;
     return caller.call(`jobs.${verb}`, input as Input<`jobs.${typeof verb}`>, { signal, timeoutMs });
   };
@@ -242,10 +242,12 @@ function readChange<Options extends JobChangeOptions>(
   return options;
 }
 
-function idOf(job: JobRef): { id: string } {
+/** A flow's child names its own queue. In its parent's queue, the same id can belong to another job. */
+function idOf(job: JobRef): { id: string; queue?: string } {
+  const { id, queue } = Object(job) as Partial<JobChild>;
   // An id may be an object too, such as a database's.
-  const id = typeof job === "object" && job !== null && "id" in job && typeof job.id === "string" ? job.id : job;
-  return { id: readText(id, "The job's id") };
+  const ref = { id: readText(typeof id === "string" ? id : job, "The job's id") };
+  return typeof queue === "string" ? { ...ref, queue } : ref;
 }
 
 function ifFound<Found>(reply: Promise<Found>): Promise<Found | undefined> {

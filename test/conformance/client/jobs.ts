@@ -176,6 +176,18 @@ function describeChanges(subject: Pick<ClientSubject, "connect">): void {
     expect((await books.get(flow))?.state).toBe("waiting");
   });
 
+  test("a listed child is changed in its own queue, although its parent has the same id", async () => {
+    await using cluster = subject.connect();
+    const [shipping, payments] = [cluster.jobQueue(uniqueName()), cluster.jobQueue(uniqueName())];
+    const job = { id: "order-7", data: {} };
+    await shipping.addFlow({ ...job, name: "ship", children: [{ ...job, name: "charge", queue: payments.name }] });
+    const [child] = await shipping.children(job, { kind: "unprocessed" });
+    expect((await shipping.get(child!))?.name).toBe("charge");
+    await shipping.remove(child!, { letParentRun: true });
+    expect(await payments.get(job)).toBeUndefined();
+    expect((await shipping.get(job))?.state).toBe("waiting");
+  });
+
   test("a flow that contains itself is refused", async () => {
     await using cluster = subject.connect();
     const flow = { name: "a", data: {}, children: [] as FlowChild[] };

@@ -33,7 +33,7 @@ export interface AddedFlow extends AddedJob {
   readonly ids: readonly string[];
 }
 
-/** A job's id, or what `add`, `get` or `search` has returned. */
+/** A job's id, or what `add`, `get`, `search` or `children` has returned. A child is found in its own queue. */
 export type JobRef = string | { readonly id: string };
 
 export interface JobChangeOptions extends RequestOptions {

@@ -1,3 +1,4 @@
+import { capability } from "../kernel/feature-level.ts";
 import { countId, insert, payloadBytes } from "./add.ts";
 import type { CommandOf } from "./commands.ts";
 import { MAX_MS, type NewJob } from "./fields.ts";
@@ -81,7 +82,17 @@ export function advanceScheduler(queue: Queue, command: CommandOf<"advanceSchedu
   if (scheduler?.head.jobId !== command.producer) return counted(0);
   const { name, everyMs, offsetMs = 0, iterations } = scheduler.head;
   const nextMs = everyMs === undefined ? command.nextMs : laterDue(scheduler.score, wallMs, everyMs, offsetMs);
-  const jobId = iterationId(id, nextMs);
+  let jobId = iterationId(id, nextMs);
+  // If `setScheduler` has passed over the id of a promoted job, the following times may have been promoted too. Any
+  // other collision ends the scheduler, as BullMQ's tests demand.
+  if (
+    command.producer !== iterationId(id, scheduler.score) &&
+    queue.table.supports(capability.schedulersPassTakenIds)
+  ) {
+    for (let tries = 1; tries <= MAX_SLOTS && queue.job(jobId) !== undefined; tries++) {
+      jobId = iterationId(id, nextMs + tries);
+    }
+  }
   if (queue.job(jobId) !== undefined) {
     queue.emit({ event: "duplicated", jobId });
     return counted(0);

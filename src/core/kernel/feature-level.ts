@@ -34,6 +34,8 @@ export const capability = {
   finalCancellations: 18,
   /** `retryJobs` and `promoteJobs` keep the priorities of their jobs. */
   prioritizedSweeps: 18,
+  /** A cron scheduler that is set again goes on, although several of its jobs have been promoted. */
+  schedulersPassTakenIds: 18,
   /** An add of the JSON API reports its duplicates, and can add a flow. */
   reportedJobAdds: 18,
   /** A message can be dropped on the condition that it is in a given state. */

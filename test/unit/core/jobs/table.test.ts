@@ -1,4 +1,5 @@
 import { describe, expect, spyOn, test } from "bun:test";
+import { BASE_LEVEL, FEATURE_LEVEL } from "../../../../src/core/kernel/feature-level.ts";
 import type { CommandOf, JobCommand } from "../../../../src/core/jobs/commands.ts";
 import { jobEvent } from "../../../../src/core/jobs/events.ts";
 import type { GroupLimits, NewJob } from "../../../../src/core/jobs/fields.ts";
@@ -503,6 +504,26 @@ test("a scheduler that is replaced while its promoted job runs keeps that job, a
   expect(jobs.run(set)).toEqual({ type: "scheduled", id: second, delayMs: 10 });
   expect([jobs.ids("active"), jobs.ids("delayed")]).toEqual([[first], [second]]);
   expect(jobs.run({ type: "remove", queue, id: second, what: "job" })).toEqual(refuse("belongsToScheduler"));
+});
+
+test.each([
+  [FEATURE_LEVEL, [`repeat:s:${WALL_MS + 21}`]],
+  [BASE_LEVEL, []],
+])("at level %d, a cron scheduler that is set again after two promotions goes on with %j", (level, delayed) => {
+  const jobs = new TestTable({}, level);
+  const set = { type: "setScheduler", ...ITERATION, ...TEMPLATE, everyMs: undefined, nextMs: WALL_MS + 10 } as const;
+  const runNow = (idMs: number, nextMs: number): void => {
+    const producer = `repeat:s:${WALL_MS + idMs}`;
+    jobs.run({ type: "promote", queue, id: producer });
+    jobs.claim(1);
+    jobs.run({ type: "advanceScheduler", ...ITERATION, nextMs: WALL_MS + nextMs, producer });
+  };
+  jobs.run(set);
+  runNow(10, 20);
+  runNow(20, 30);
+  jobs.run(set);
+  runNow(11, 20);
+  expect(jobs.ids("delayed")).toEqual(delayed);
 });
 
 test("the figures of one queue, and the empty page that greets a shard, need no look at the others", () => {

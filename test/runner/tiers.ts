@@ -115,6 +115,11 @@ const GATE_FILES = [
   "test/unit/core/wal/snapshot-crashes.test.ts",
   "test/unit/core/wal/snapshot-store.test.ts",
   "test/unit/ui/bulk-on-cluster.test.ts",
+  "test/unit/node/server/push/rules.test.ts",
+  "test/unit/node/engine/replay-budget.test.ts",
+  "test/unit/core/jobs/search.test.ts",
+  "test/unit/job-queue/search.test.ts",
+  "test/unit/library/bullmq/batches.test.ts",
 ];
 
 /** Each of these takes more than about two seconds of processor time, or needs the releases or a responsive machine. */

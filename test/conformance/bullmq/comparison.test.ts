@@ -44,8 +44,8 @@ describe.if(has("redis-server")).each(VERSIONS)("Redis and mufakat with the %s B
 
   if (version === "oldest") return;
   test.each(PLANTS)("differ if a backend %s", async (_, plant, place) => {
-    const factory: BackendFactory<IQueueBackend, unknown> = (...inputs) => {
-      const backend = stores.ours.factory!(...inputs);
+    const factory: BackendFactory<IQueueBackend, unknown> = function (this: unknown, ...inputs) {
+      const backend = stores.ours.factory!.apply(this, inputs);
       plant(backend);
       return backend;
     };

@@ -137,9 +137,10 @@ export class Trial implements AsyncDisposable {
 
   private open<Made extends Closable>(options: object, create: (all: Pick<Store, "connection">) => Made): Made {
     const { connection, factory: plain = this.bullmq.createRedisBackend } = this.store;
-    const factory: Store["factory"] = (...inputs) => {
-      const backend = plain(...(inputs as [string, never]));
-      this.backends.push(backend);
+    const { backends } = this;
+    const factory: Store["factory"] = function (this: unknown, ...inputs) {
+      const backend = (plain as NonNullable<Store["factory"]>).apply(this, inputs);
+      backends.push(backend);
       return backend;
     };
     const made = onStore(this.bullmq, { connection, factory }, () => create({ connection, ...options }));

@@ -297,7 +297,9 @@ test("users' text cannot control the terminal or forge a line", async () => {
   await cluster.call("jobs.fail", { queue, id: "a", token, reason: text, stack: text });
   for (const line of ["show Q a", "search Q", "errors Q", "logs Q a", "wait Q a"]) {
     const { stdout, stderr } = await run(line);
-    expect(stdout + stderr).toContain("\ufffd[31ma");
+    // The name of an error's group leaves out its colours.
+    expect(stdout + stderr).toContain(line === "errors Q" ? " a" : "\ufffd[31ma");
+    expect(stdout + stderr).not.toContain(ESCAPE);
     expect(stdout + stderr).not.toMatch(/^forged/m);
   }
 });

@@ -355,6 +355,16 @@ describe("group errors", () => {
       { reasons: ["no leader is known"] },
     ]);
   });
+
+  test.each([
+    [0, /^the node is catching up/],
+    [60_000, /restore a backup/],
+  ])("a node that is below the base level %d ms after its start says %p", async (uptimeMs, reason) => {
+    const group = new ScriptedControlGroup();
+    group.nodeStatus = { ...group.nodeStatus, ready: false, featureLevel: 1, startedAtMs: Date.now() - uptimeMs };
+    const { body } = await ask(group, "GET", "/readyz");
+    expect(body.error.details).toEqual({ reasons: [expect.stringMatching(reason)] });
+  });
 });
 
 test("an unexpected error is logged and hidden from the client", async () => {

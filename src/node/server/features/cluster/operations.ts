@@ -5,6 +5,7 @@ import type { TransferResult } from "../../../engine/consensus/transfers.ts";
 import type { RedisHealth } from "../../../io/redis/health.ts";
 import { unreachable } from "../../../../core/kernel/assert.ts";
 import { BASE_LEVEL, isServed, WAYS_FORWARD } from "../../../../core/kernel/feature-level.ts";
+import { limits } from "../../../../core/kernel/limits.ts";
 import { NO_SECURITY } from "../../plumbing/base/configuration.ts";
 import { redisStatus } from "../../plumbing/redis/redis-health.ts";
 import { describeBehind } from "../../plumbing/groups/catch-up.ts";
@@ -78,11 +79,15 @@ export function clusterOperations(
   });
 }
 
-function whyNotReady({ leader, repair, shortfall, initialWait, behind = [], featureLevel }: NodeStatus): string[] {
+function whyNotReady(status: NodeStatus): string[] {
+  const { leader, repair, shortfall, initialWait, behind = [], featureLevel, startedAtMs } = status;
   if (initialWait !== undefined) return [initialWait];
   const reasons: string[] = [];
   if (repair !== undefined) reasons.push("the node is repairing its damaged log from the other nodes");
   if (leader === undefined) reasons.push("no leader is known");
+  // A node without a snapshot replays its log from the first level at every start.
+  else if (!isServed(featureLevel) && Date.now() - startedAtMs < limits.stuckMs)
+    reasons.push("the node is catching up with the leader");
   else if (!isServed(featureLevel))
     reasons.push(
       `the node has not reached feature level ${BASE_LEVEL}. If the cluster stays below it: ${WAYS_FORWARD}`,

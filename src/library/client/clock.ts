@@ -20,6 +20,9 @@ export interface Clock {
   random(): number;
 }
 
+/** The clock of the client that has made a topic's listener. */
+export const listenerClocks = new WeakMap<object, Clock>();
+
 let { setImmediate: immediately } = globalThis as { setImmediate?: (run: () => void) => unknown };
 
 export const systemClock: Clock = {

@@ -1,7 +1,7 @@
 import type { Context } from "./types.ts";
 import { onAbort } from "../abort.ts";
 import { limits } from "../api/limits.ts";
-import { systemClock } from "../clock.ts";
+import { type Clock, listenerClocks, systemClock } from "../clock.ts";
 import { inRange, MufakatError } from "../errors.ts";
 import { type OptionReaders, readOptions } from "../options.ts";
 import { isPermanent } from "../retries.ts";
@@ -109,8 +109,11 @@ class EventStream {
   /** Set while the listener waits for room in the buffer. */
   private onRoom: (() => void) | undefined;
   private stopTimer: (() => void) | undefined;
+  private stopIdleTimer: (() => void) | undefined;
   private stalledHeartbeats = 0;
-  private activeAtMs = systemClock.monotonicMs();
+  /** Measures `idleMs`. Heartbeats concern the connection, so they stay on real time when a test advances this clock. */
+  private clock: Clock = systemClock;
+  private activeAtMs = 0;
 
   constructor(private readonly options: StreamTopicOptions) {
     this.idleMs = inRange("idleMs", options.idleMs ?? Infinity, 1, Infinity);
@@ -131,15 +134,17 @@ class EventStream {
 
   /** Sends the first heartbeat, so that the browser has a position before the first event. */
   open(listener: Listener): void {
-    this.activeAtMs = systemClock.monotonicMs();
+    this.clock = listenerClocks.get(listener) ?? systemClock;
+    this.activeAtMs = this.clock.monotonicMs();
     this.beat(listener);
+    if (this.idleMs < Infinity) this.endIfIdle();
   }
 
   sendEvent({ position, key, publishedAtMs, raw }: TopicEvent): Promise<void> | undefined {
     const head = JSON.stringify({ position, key, publishedAtMs }).slice(0, -1);
     // A line break would end the field. In JSON it can only be white space.
     const data = `${head},"data":${raw.replaceAll(/[\r\n]/g, " ")}}`;
-    this.activeAtMs = systemClock.monotonicMs();
+    this.activeAtMs = this.clock.monotonicMs();
     if (key === undefined || key !== this.options.endKey) return this.send(`id: ${position}\ndata: ${data}\n\n`);
     this.end("end", data);
     return undefined;
@@ -156,20 +161,28 @@ class EventStream {
     this.controller?.close();
     this.controller = undefined;
     this.stopTimer?.();
+    this.stopIdleTimer?.();
     this.stop.abort();
     this.resume();
   };
 
   /** A heartbeat carries the listener's position, which advances in a quiet topic too. An old one would cause a gap. */
   private beat(listener: Listener): void {
-    const leftMs = this.activeAtMs + this.idleMs - systemClock.monotonicMs();
-    const isFull = (this.controller?.desiredSize ?? 0) <= 0;
-    if (isFull && ++this.stalledHeartbeats >= STALLED_HEARTBEATS) this.close();
-    else if (!isFull && leftMs <= 0) this.end("idle", "{}");
-    else if (!isFull) this.write(`event: heartbeat\nid: ${listener.position}\ndata: {}\n\n`);
+    if (!this.isFull) this.write(`event: heartbeat\nid: ${listener.position}\ndata: {}\n\n`);
+    else if (++this.stalledHeartbeats >= STALLED_HEARTBEATS) this.close();
+    if (!this.signal.aborted) this.stopTimer = systemClock.after(this.heartbeatMs, () => this.beat(listener));
+  }
+
+  /** While the buffer is full, events may be waiting behind it. */
+  private endIfIdle(): void {
+    const leftMs = this.isFull ? this.heartbeatMs : this.activeAtMs + this.idleMs - this.clock.monotonicMs();
+    if (leftMs <= 0) this.end("idle", "{}");
     if (this.signal.aborted) return;
-    const delayMs = isFull ? this.heartbeatMs : Math.min(this.heartbeatMs, Math.ceil(leftMs));
-    this.stopTimer = systemClock.after(delayMs, () => this.beat(listener));
+    this.stopIdleTimer = this.clock.after(Math.min(Math.ceil(leftMs), limits.maxWaitMs), () => this.endIfIdle());
+  }
+
+  private get isFull(): boolean {
+    return (this.controller?.desiredSize ?? 0) <= 0;
   }
 
   private end(type: "end" | "idle", data: string): void {
@@ -184,7 +197,7 @@ class EventStream {
   private resume(): void {
     this.stalledHeartbeats = 0;
     // The time that the browser has kept the listener waiting does not count as idle.
-    if (this.onRoom !== undefined) this.activeAtMs = systemClock.monotonicMs();
+    if (this.onRoom !== undefined) this.activeAtMs = this.clock.monotonicMs();
     this.onRoom?.();
     this.onRoom = undefined;
   }

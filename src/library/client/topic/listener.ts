@@ -1,4 +1,5 @@
 import type { Caller, RequestOptions } from "../caller.ts";
+import { listenerClocks } from "../clock.ts";
 import { bindContext } from "../context.ts";
 import { closedError, MufakatError } from "../errors.ts";
 import type { Output } from "../operations.ts";
@@ -99,6 +100,7 @@ class TopicListener<Data> extends PollingListener implements Listener {
     first: Page,
   ) {
     super(caller, "topic", request.onError);
+    listenerClocks.set(this, caller.clock);
     const { after } = request;
     this.position = typeof after === "number" ? after : (first.events[0]?.position ?? first.next + 1) - 1;
     this.closed = this.start(request.signal, () => this.run(first));

@@ -107,7 +107,9 @@ test("the event with endKey ends the stream, and a reconnect is told to stop", a
 
 test("a stream without events ends after idleMs", async () => {
   await using cluster = memoryCluster();
-  expect(await take(await serve(cluster, { idleMs: 5 }).open())).toMatchObject([{ event: "idle" }]);
+  const response = await serve(cluster, { idleMs: 3_600_000 }).open();
+  await cluster.advance(3_600_000);
+  expect(await take(response)).toMatchObject([{ event: "idle" }]);
 });
 
 test("a slow browser holds no events, and gets a gap where the topic has dropped some", async () => {

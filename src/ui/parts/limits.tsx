@@ -38,7 +38,8 @@ interface FormProps<Name extends string> {
 
 function LimitsForm<Name extends string>({ fields, save, grant, ...text }: FormProps<Name>): VNode {
   const entries = Object.entries<Field>(fields);
-  const shown = ({ value, unit = 1 }: Field): number => (unit === 1 ? value : Number((value / unit).toPrecision(7)));
+  const shown = ({ value, unit = 1 }: Field): number =>
+    Number((value / unit).toFixed(3)) || Number((value / unit).toPrecision(1));
   const input = ([name, field]: [string, Field]): VNode => {
     const { label, range, unit = 1 } = field;
     const bounds = { min: range[0] / unit, max: range[1] / unit, step: unit === 1 ? 1 : "any" };

@@ -14,7 +14,12 @@ import {
   retryJob,
   setJobData,
 } from "../src/api/job-queue/jobs.ts";
-import { listJobSchedulers, removeJobScheduler, setJobScheduler } from "../src/api/job-queue/schedulers.ts";
+import {
+  listJobSchedulers,
+  removeJobScheduler,
+  restartJobScheduler,
+  setJobScheduler,
+} from "../src/api/job-queue/schedulers.ts";
 import {
   browseJobs,
   groupJobErrors,
@@ -78,6 +83,7 @@ export const jobRoutes: readonly Route[] = [
 
   route("GET", "/job-queue/:queue/schedulers", listJobSchedulers, ["queue"]),
   route("PUT", "/job-queue/:queue/schedulers/:id", setJobScheduler, ["queue", "scheduler"]),
+  route("POST", "/job-queue/:queue/schedulers/:id/restart", restartJobScheduler, ["queue", "scheduler"]),
   route("DELETE", "/job-queue/:queue/schedulers/:id", removeJobScheduler, ["queue", "scheduler"]),
 ];
 

@@ -11,7 +11,13 @@ import {
 } from "../src/api/queues/control.ts";
 import { publishBatch, publishMessage, receiveBatch, receiveMessage, subscribe } from "../src/api/queues/messages.ts";
 import { readPush, setPush, stopPush } from "../src/api/queues/push.ts";
-import { dropMessage, redriveMessage, showMessage } from "../src/api/queues/single-messages.ts";
+import {
+  deadLetterMessage,
+  dropMessage,
+  promoteMessage,
+  redriveMessage,
+  showMessage,
+} from "../src/api/queues/single-messages.ts";
 import { listSchedules, removeSchedule, setSchedule } from "../src/api/queues/schedules.ts";
 import { dropMatches, groupErrors, redriveMatches, searchMessages } from "../src/api/queues/search.ts";
 import { ackMessages, extendMessages, nackMessages } from "../src/api/queues/settlements.ts";
@@ -76,6 +82,8 @@ export const queueRoutes: readonly Route[] = [
   route("GET", "/queue/:name/messages/:id", showMessage, ["queue", "id"]),
   route("DELETE", "/queue/:name/messages/:id", dropMessage, ["queue", "id"]),
   route("POST", "/queue/:name/messages/:id/redrive", redriveMessage, ["queue", "id"]),
+  route("POST", "/queue/:name/messages/:id/promote", promoteMessage, ["queue", "id"]),
+  route("POST", "/queue/:name/messages/:id/dead-letter", deadLetterMessage, ["queue", "id"]),
 ];
 
 export function queueRouter(front: Front): Router {

@@ -86,7 +86,7 @@ export const errorCodes = {
   message_in_flight: {
     status: 409,
     outcome: "definite",
-    message: "The message is in flight: drop it after the delivery has ended.",
+    message: "The message is in flight: try again after the delivery has ended.",
   },
   out_of_range: {
     status: 409,

@@ -175,6 +175,8 @@ export const nodeObstacles = operation({
         reason: z.string().optional(),
       }),
     ),
+    /** The queues with ready messages that have lately had a consumer, which may now be between two receives. */
+    attended_queues: z.array(z.string()),
     /** The queues with a schedule that has skipped several ticks in a row. */
     skipping_queues: z.array(z.string()),
     /** The job schedulers that have no next job, although they have not reached an end. */

@@ -48,7 +48,7 @@ export function jobQueueTroubles(queue: JobQueue, { obstacles, stats, flow }: Jo
       `Scheduler ${stopped.scheduler} has no next job. Its last one was due ${duration(stopped.stopped_ms)} ago.`,
       others.length > 0 && `The same holds for ${plural(others.length, "other scheduler")}.`,
     );
-    add("stopped_scheduler", "all", stopped.stopped_ms, detail);
+    add("stopped_scheduler", "all", stopped.stopped_ms, detail, { scheduler: stopped.scheduler });
   }
   if (failed > 0) add("failed", "failed", failed, `${plural(failed, "job")} failed.`);
   if (queue.paused) add("paused", "waiting", waiting, backlog);

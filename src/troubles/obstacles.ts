@@ -26,6 +26,7 @@ export function mergeObstacles(reports: readonly Obstacles[]): Obstacles {
       })),
     ),
     blocked_groups: [...groups.values()],
+    attended_queues: [...new Set(reports.flatMap((report) => report.attended_queues))],
     skipping_queues: [...new Set(reports.flatMap((report) => report.skipping_queues))],
     full_job_shards: [...new Set(reports.flatMap((report) => report.full_job_shards))],
     stopped_schedulers: [

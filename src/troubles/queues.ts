@@ -73,7 +73,8 @@ function standstill(queue: Queue, facts: QueueFacts): Finding | undefined {
     return { kind: "blocked_groups", state, id, weight: waitingMs, detail };
   }
   const isUnattended = push === undefined && queue.receivers === 0 && queue.in_flight === 0;
-  if (isUnattended && oldestMs >= limits.stuckMs) return { ...found, kind: "no_worker", detail: backlog };
+  if (isUnattended && oldestMs >= limits.stuckMs && !facts.obstacles.attended_queues.includes(queue.queue))
+    return { ...found, kind: "no_worker", detail: backlog };
   if (oldestMs < OLD_BACKLOG_MS) return undefined;
   return { ...found, kind: "backlog", detail: sentences(backlog, backlogCause(queue, facts)) };
 }

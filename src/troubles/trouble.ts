@@ -50,6 +50,8 @@ export interface Trouble {
   readonly id?: string | undefined;
   /** The job whose retry lets a stuck flow go on. */
   readonly failedChild?: { readonly queue: string; readonly id: string } | undefined;
+  /** The job scheduler that has stopped. */
+  readonly scheduler?: string | undefined;
   /** Orders the troubles of one kind: the largest weight comes first. */
   readonly weight: number;
 }

@@ -186,6 +186,7 @@ def test_a_scheduler_runs_until_it_is_removed(cluster, name, work):
     work(cluster, lambda job: seen.append((job.scheduler, job.data)))
     eventually(lambda: len(seen) >= 3)
     assert set(seen) == {("tick", 5)}
+    assert not queue.restart_scheduler("tick")
     assert queue.remove_scheduler("tick")
     assert not queue.remove_scheduler("tick")
 
@@ -532,3 +533,13 @@ def test_a_bulk_removal_spares_what_has_arrived_since_its_dry_run(operated, jobs
     late = jobs.add("a", {})
     assert operated.remove_matches(name="a", after=counted.start).count == counted.count == 1200
     assert [job.id for job in jobs.search()] == [late.id]
+
+
+def test_a_job_is_found_in_its_own_queue(other, name):
+    own, wrong = other.job_queue(name), other.job_queue(f"{name}-2")
+    wrong.add("wrong", {}, id="a")
+    added = own.add("own", {}, id="a")
+    assert [wrong.get(job).name for job in (added, own.get("a"), *own.search())] == ["own"] * 3
+    assert wrong.remove(added)
+    assert own.get("a") is None
+    assert wrong.get("a").name == "wrong"

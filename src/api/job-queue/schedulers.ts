@@ -40,6 +40,15 @@ export const setJobScheduler = operation({
   payload: { member: "data" },
 });
 
+export const restartJobScheduler = operation({
+  ...jobChange,
+  name: "jobs.restartScheduler",
+  summary: "Add the next job of a scheduler that has stopped. A scheduler that has a next job stays as it is.",
+  input: z.strictObject({ ...oneScheduler, ...numbered }),
+  output: z.strictObject({ queue: z.string(), scheduler: z.string(), restarted: z.boolean(), next_at_ms: z.int() }),
+  errors: ["not_found", "wrong_job_state", ...jobChange.errors],
+});
+
 export const removeJobScheduler = operation({
   ...jobChange,
   name: "jobs.removeScheduler",

@@ -53,3 +53,29 @@ export const redriveMessage = operation({
   overwrites: true,
   audit: false,
 });
+
+const repair = {
+  input: input.extend(numbered),
+  errors: ["not_found", "message_in_flight", ...numberedErrors],
+  retry: "request_id",
+  overwrites: true,
+} as const;
+
+export const promoteMessage = operation({
+  ...repair,
+  name: "queues.promoteMessage",
+  summary: "End one message's delay, or its wait for a retry. It needs the embedded queue store.",
+  output: z.strictObject({ status: z.literal("ready"), ...confirmed, id: z.string() }),
+  access: { role: "writer", scope: "queues", names: ({ queue }) => [queue] },
+  audit: false,
+});
+
+export const deadLetterMessage = operation({
+  ...repair,
+  name: "queues.deadLetterMessage",
+  summary:
+    "Make one ready or delayed message a dead letter, so that its group goes on. It keeps its last failure's reason. It needs the embedded queue store.",
+  output: z.strictObject({ status: z.literal("dead"), ...confirmed, id: z.string() }),
+  access: { role: "operator", scope: "queues", names: ({ queue }) => [queue] },
+  audit: ["queue", "id", "status"],
+});

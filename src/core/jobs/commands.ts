@@ -224,6 +224,8 @@ export const jobCommand = union([
   onQueue(29, "setScheduler", { ...iterationFields, ...schedulerFields }),
   // → `scheduled`, or `count` 0 if `producer` is not the scheduler's latest job or if the next job already exists.
   onQueue(30, "advanceScheduler", { ...iterationFields, producer: id }),
+  // → `scheduled`, or `count` 0 if the scheduler's latest job has yet to finish or is not the one due at `lastMs`.
+  onQueue(115, "restartScheduler", { ...iterationFields, lastMs: ms }),
   // → `count` 1 if it existed, or 0.
   onQueue(31, "removeScheduler", { id }),
 

@@ -20,7 +20,7 @@ import { type Queue, Queues } from "./queue.ts";
 import type { Job } from "./records.ts";
 import { detach } from "./remove.ts";
 import { beyond, counted, type JobResult, refuse } from "./results.ts";
-import { advanceScheduler, removeScheduler, setScheduler } from "./schedulers.ts";
+import { advanceScheduler, removeScheduler, restartScheduler, setScheduler } from "./schedulers.ts";
 import { announce, forgetDeduplication, pause, publishEvent, setMeta, throttle, trimEvents } from "./settings.ts";
 import { claimBatch } from "./claim-batch.ts";
 import { actOnMatches, obliterate, sweep } from "./sweep.ts";
@@ -84,6 +84,7 @@ const handlers: { readonly [Type in Exclude<JobCommand["type"], "add">]: Handler
   announce: creating(announce),
   setScheduler: creating(setScheduler),
   advanceScheduler,
+  restartScheduler,
   removeScheduler,
   transfer,
   beginMove: () => counted(0),

@@ -14,7 +14,8 @@ import { beyond, BOUND_LIMIT, counted, type JobResult, refuse } from "./results.
 /** A scheduled job's id contains its due time. If that id is taken, this many later times are tried. */
 const MAX_SLOTS = 32;
 
-type Iteration = CommandOf<"setScheduler"> | CommandOf<"advanceScheduler">;
+type Iteration = CommandOf<"setScheduler" | "advanceScheduler" | "restartScheduler">;
+type Scheduler = NonNullable<ReturnType<Queue["tables"]["schedulers"]["get"]>>;
 
 export function setScheduler(queue: Queue, command: CommandOf<"setScheduler">): JobResult {
   const { id, name, data, details, everyMs, startMs } = command;
@@ -77,10 +78,9 @@ function isReplaceable(queue: Queue, { list }: Job): boolean {
 
 export function advanceScheduler(queue: Queue, command: CommandOf<"advanceScheduler">): JobResult {
   const { id, wallMs } = command;
-  const { schedulers } = queue.tables;
-  const scheduler = schedulers.get(queue.scope, id);
+  const scheduler = queue.tables.schedulers.get(queue.scope, id);
   if (scheduler?.head.jobId !== command.producer) return counted(0);
-  const { name, everyMs, offsetMs = 0, iterations } = scheduler.head;
+  const { everyMs, offsetMs = 0 } = scheduler.head;
   const nextMs = everyMs === undefined ? command.nextMs : laterDue(scheduler.score, wallMs, everyMs, offsetMs);
   let jobId = iterationId(id, nextMs);
   // If `setScheduler` has passed over the id of a promoted job, the following times may have been promoted too. Any
@@ -97,6 +97,31 @@ export function advanceScheduler(queue: Queue, command: CommandOf<"advanceSchedu
     queue.emit({ event: "duplicated", jobId });
     return counted(0);
   }
+  return addNext(queue, scheduler, command, jobId, nextMs);
+}
+
+/** Intervals whose jobs exist, because they were run early, are passed over. For a pattern, the sender does that. */
+export function restartScheduler(queue: Queue, command: CommandOf<"restartScheduler">): JobResult {
+  const { id, wallMs } = command;
+  const scheduler = queue.tables.schedulers.get(queue.scope, id);
+  if (scheduler?.score !== command.lastMs || !hasFinished(queue.job(scheduler.head.jobId))) return counted(0);
+  const { everyMs, offsetMs = 0 } = scheduler.head;
+  let nextMs = everyMs === undefined ? command.nextMs : laterDue(scheduler.score, wallMs, everyMs, offsetMs);
+  for (let tries = 1; queue.job(iterationId(id, nextMs)) !== undefined; tries++) {
+    if (everyMs === undefined || tries > MAX_SLOTS) return refuse("schedulerSlotsBusy");
+    nextMs = Math.min(nextMs + everyMs, MAX_MS);
+  }
+  return addNext(queue, scheduler, command, iterationId(id, nextMs), nextMs);
+}
+
+function hasFinished(job: Job | undefined): boolean {
+  return job === undefined || job.list === "completed" || job.list === "failed";
+}
+
+function addNext(queue: Queue, scheduler: Scheduler, command: Iteration, jobId: string, nextMs: number): JobResult {
+  const { id } = command;
+  const { schedulers } = queue.tables;
+  const { name, iterations } = scheduler.head;
   const data = schedulers.body(scheduler);
   const bytes = payloadBytes({ name, data, options: command.options });
   // Allow some slack: a later job's options are a little longer than those of the first job, which met the exact limit.

@@ -40,6 +40,8 @@ export const capability = {
   reportedJobAdds: 18,
   /** A message can be dropped on the condition that it is in a given state. */
   guardedDrops: 18,
+  /** Shard commands 57 and 58: an operator ends a message's delay, or makes it a dead letter. */
+  messageRepairs: 18,
   /** A redrive or a drop of a search's matches takes effect once for each idempotency key. */
   keyedMatchChanges: 18,
   /** A redrive restarts a message's retention period. */

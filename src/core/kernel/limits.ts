@@ -447,6 +447,8 @@ export const limits = {
    * schedulers of a shard that it examines.
    */
   maxObstacles: 1_000,
+  /** The queues that a node names as having both ready messages and a consumer. */
+  maxAttendedQueues: 10_000,
   /** The queues, topics or stores of one listing for which the dashboard and `mufakat status` read further facts. */
   maxInspected: 20,
   /** How much of a cached value the dashboard shows. */

@@ -213,6 +213,12 @@ export function deadLetter(state: QueueState, message: Message, reason: DeadReas
     takeOut(queue, message);
     queue.liveBytes -= message.body.length;
   }
+  addDeadLetter(state, message, reason);
+}
+
+/** The caller has removed the message from its container, and from that container's count of bytes. */
+export function addDeadLetter(state: QueueState, message: Message, reason: DeadReason): void {
+  const { queue } = message;
   advanceGroup(state, message);
   noteMove(state, message, "dead");
   setState(message, "dead");

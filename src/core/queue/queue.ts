@@ -107,6 +107,11 @@ export class Queue implements Hashed<Queue>, Timed, Linked<Queue> {
   readonly dead: PagedList;
   readonly bodies: Bodies;
   readonly receivers = new LinkedList<Receiver>();
+  /**
+   * The lease time at which a consumer last received, waited or settled. Only monitoring reads it: snapshots omit it, so
+   * replicas may disagree on it.
+   */
+  attendedAtMs: number | undefined = undefined;
   readonly subscriptions = new Map<number, Subscription>();
   readonly dedupe = new Map<string, DedupeRecord>();
   /** The log index of the last purge of the live messages and of the dead letters, or 0. */

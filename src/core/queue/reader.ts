@@ -176,6 +176,15 @@ export class QueueReader {
     return blockedGroupsOf(grouped, beforeMs, this.state.nowMs);
   }
 
+  /** The queues with ready messages that have had a consumer since a wall time. An idle shard's `nowMs` is old. */
+  attendedSince(wallMs: number): string[] {
+    const isAttended = ({ attendedAtMs: atMs, receivers }: Queue): boolean =>
+      receivers.size > 0 || (atMs !== undefined && wallTimeAt(this.state, atMs) > wallMs);
+    return [...this.state.queues.values()]
+      .filter((queue) => queue.readyCount > 0 && isAttended(queue))
+      .map(({ key }) => key);
+  }
+
   /** The schedules of all queues, for the leader to fire. */
   *allSchedules(): Generator<{ readonly queue: string; readonly schedules: readonly ScheduleState[] }> {
     for (const queue of this.state.scheduled) yield { queue: queue.key, schedules: schedulesOf(queue) };

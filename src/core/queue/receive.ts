@@ -86,6 +86,7 @@ export function takeOrWait(
 ): Received | ShardRefusal | undefined {
   const { operation, max, visibilityMs, nonce, subscriber, takesRuns, isSqs } = parameters;
   state.touched.add(queue);
+  queue.attendedAtMs = state.nowMs;
   // Waiting receivers go first, even if their message or rate allowance is due but the log entry that would serve them
   // has not been applied yet.
   const isFirst = firstInLine(queue) === undefined;
@@ -219,6 +220,7 @@ export function finishReceiver(state: QueueState, receiver: Receiver, result: Qu
   const { queue, operation } = receiver;
   state.transitions.note(changes.receiverLeft, receiver.serial);
   queue.receivers.remove(receiver);
+  queue.attendedAtMs = state.nowMs;
   receiver.subscriber?.subscription.receivers.delete(receiver);
   state.receivers -= 1;
   state.deadlines.cancel(receiver);

@@ -114,6 +114,7 @@ export function settleOne(
   if (typeof message === "string") return message;
   const { queue } = message;
   state.touched.add(queue);
+  queue.attendedAtMs = state.nowMs;
   if (settlement.type === "ack" || (message.isHandled && settlement.type !== "extend")) {
     acknowledge(state, message);
     return "done";

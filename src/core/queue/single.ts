@@ -4,7 +4,7 @@ import { list, name, positive, struct, varint } from "../machine/fields.ts";
 import { command } from "./command.ts";
 import { noteAck } from "./dedupe.ts";
 import { type DeliveryId, messageState } from "./fields.ts";
-import { advanceGroup, discard, subtractFromTotals, takeOut } from "./messages.ts";
+import { addDeadLetter, advanceGroup, discard, makeReady, subtractFromTotals, takeOut } from "./messages.ts";
 import type { PagedMessage } from "./pages.ts";
 import { redriveOne } from "./purge.ts";
 import type { Queue } from "./queue.ts";
@@ -54,6 +54,28 @@ export const redriveMessage = command({
   execute: (state, request) => changeMessage(state, request, redrive),
 });
 
+/** Ends a message's delay. A message that is ready stays so, and a dead letter counts as not found. */
+export const promoteMessage = command({
+  type: "promoteMessage",
+  code: 57,
+  since: capability.messageRepairs,
+  keyed: true,
+  fields: { queue: name, message: positive },
+  result: single,
+  execute: (state, request) => changeMessage(state, request, promote),
+});
+
+/** Makes a ready or delayed message a dead letter, so that its group goes on. A dead letter counts as not found. */
+export const deadLetterMessage = command({
+  type: "deadLetterMessage",
+  code: 58,
+  since: capability.messageRepairs,
+  keyed: true,
+  fields: { queue: name, message: positive },
+  result: single,
+  execute: (state, request) => changeMessage(state, request, setAside),
+});
+
 /** An ack that also removes a message whose delivery has ended, unless a later delivery has begun (rule U1). */
 export const ackLate = command({
   type: "ackLate",
@@ -95,7 +117,15 @@ export const dropMoved = command({
   },
 });
 
-export const singleMessageCommands = [dropMessage, dropMessageIn, redriveMessage, ackLate, dropMoved];
+export const singleMessageCommands = [
+  dropMessage,
+  dropMessageIn,
+  redriveMessage,
+  promoteMessage,
+  deadLetterMessage,
+  ackLate,
+  dropMoved,
+];
 
 function ackOneLate(state: QueueState, key: string, receipt: DeliveryId): SettlementResult {
   const end = settleOne(state, key, receipt, { type: "ack" });
@@ -162,6 +192,29 @@ function redrive(state: QueueState, queue: Queue, number: number): RedriveResult
   const message = queue.dead.take(number);
   if (message === undefined) return findLive(state, queue, number) === undefined ? "not_found" : "not_dead";
   redriveOne(state, message);
+  return "done";
+}
+
+function promote(state: QueueState, queue: Queue, number: number): DropResult {
+  const live = findLive(state, queue, number);
+  if (live === undefined) return "not_found";
+  if (live.state === "in_flight") return "in_flight";
+  const delayed = queue.delayed.get(number);
+  if (delayed !== undefined) {
+    queue.delayed.remove(delayed);
+    makeReady(state, delayed, false);
+  }
+  return "done";
+}
+
+function setAside(state: QueueState, queue: Queue, number: number): DropResult {
+  const live = findLive(state, queue, number);
+  if (live?.state === "in_flight") return "in_flight";
+  const message = live && takeLive(queue, live.message);
+  if (message === undefined) return "not_found";
+  queue.liveBytes -= message.body.length;
+  message.reason ??= "moved to the dead letters by hand";
+  addDeadLetter(state, message, "deliveries");
   return "done";
 }
 

@@ -38,7 +38,7 @@ export type ShardCommand = CommonCommand | OwnShardCommand;
 export type ShardEnvelope = Envelope<ShardCommand>;
 export type Executable<Value extends object> = Command<TenantContext<ShardState>, Value, ShardResult>;
 
-/** Codes up to 56 are taken, 63 to 65, and 80 to 83. A duplicate code throws at startup. */
+/** Codes up to 58 are taken, 63 to 65, and 80 to 83. A duplicate code throws at startup. */
 const plain = [setClock, ...tenants.flatMap(({ commands }) => commands)] as Executable<PlainCommand>[];
 const owners = ownersOf("commands");
 

@@ -14,7 +14,7 @@ import { expected, type RemoteQueue } from "./remote-queue.ts";
 import type { BackendOptions } from "./options.ts";
 import { hasCustomStrategy, repeatStrategy, withBullmqPattern, zoneOf } from "./repeat-strategy.ts";
 
-type WithRepeat = JobsOptions & { readonly repeat?: RepeatOptions };
+type WithRepeat = JobsOptions & { readonly repeat?: RepeatOptions & { readonly hashSeed?: string } };
 type Iteration = Omit<CommandOf<"advanceScheduler">, "type" | "producer">;
 
 /** The methods of job schedulers. BullMQ computes the due times for cron patterns, and the cluster for intervals. */
@@ -40,7 +40,10 @@ export class Schedulers {
     const firstOpts = firstMs === undefined ? jobOpts : { ...jobOpts, prevMillis: firstMs };
     const iteration = this.toIteration(id, firstMs ?? nextMillis, firstOpts);
     const data = encodeText(templateData);
-    const details = encodeJson({ endDate, limit, pattern, tz, opts: unlessEmpty(stringifyOptions(templateOpts)) });
+    const opts = unlessEmpty(stringifyOptions(templateOpts));
+    // With these two, a node can restart the scheduler after its last job has been removed.
+    const { computedIn, repeat: { hashSeed } = {} } = this.withMethod(id, jobOpts);
+    const details = encodeJson({ endDate, limit, pattern, tz, opts, computedIn, hashSeed });
     if (data.length + details.length + iteration.options.length > limits.maxJobBytes) throw overLimit("maxJobBytes");
     const next = await this.queue.run(
       "scheduled",
@@ -127,7 +130,7 @@ export class Schedulers {
   }
 
   /** Adds what the job's claimer needs to keep the times of a pattern, even if it is a node in another time zone. */
-  private withMethod(id: string, opts: WithRepeat): JobsOptions {
+  private withMethod(id: string, opts: WithRepeat): WithRepeat & { readonly computedIn?: string } {
     const { repeat } = opts;
     if (!repeat?.pattern) return opts;
     const own = hasCustomStrategy(this.options)
@@ -148,6 +151,8 @@ function unlessEmpty(json: string): string | undefined {
 function toRedisFields(scheduler: AnswerOf<"schedulers">["schedulers"][number]): [string, string][] {
   const fields: Record<string, string | number | null | undefined> = {
     ...(JSON.parse(decodeText(scheduler.details)) as object),
+    computedIn: undefined,
+    hashSeed: undefined,
     name: scheduler.name,
     data: unlessEmpty(decodeText(scheduler.data)),
     every: scheduler.everyMs,

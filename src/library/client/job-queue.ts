@@ -100,19 +100,19 @@ function addMethods(caller: Caller, call: Call): Pick<JobQueue, "add" | "addBatc
       const options = readOptions("jobQueue.add", given, addOptions);
       const { signal, timeoutMs } = options;
       const job = jobInput(caller, { ...options, name, data });
-      const { id, after, duplicate } = await caller.closeAfter(call("add", { signal, timeoutMs }, job));
-      return { id, after, duplicate };
+      const { queue, id, after, duplicate } = await caller.closeAfter(call("add", { signal, timeoutMs }, job));
+      return { queue, id, after, duplicate };
     },
     async addBatch(batch, given, next?: unknown) {
       const options = read("addBatch", given, {}, next);
       const jobs = readList(batch, "jobs").map((job) => batchJobInput(caller, job));
       if (jobs.length === 0) return [];
-      const { ids, after, duplicates } = await caller.closeAfter(call("addBatch", options, { jobs }));
+      const { queue, ids, after, duplicates } = await caller.closeAfter(call("addBatch", options, { jobs }));
       const known = duplicates && new Set(duplicates);
-      return ids.map((id, at) => ({ id, after, duplicate: known?.has(at) }));
+      return ids.map((id, at) => ({ queue, id, after, duplicate: known?.has(at) }));
     },
     addFlow: async (flow, given, next?: unknown) =>
-      fieldsOf(await caller.closeAfter(call("addFlow", read("addFlow", given, {}, next), flowInput(caller, flow)))),
+      caller.closeAfter(call("addFlow", read("addFlow", given, {}, next), flowInput(caller, flow))),
   };
 }
 
@@ -122,7 +122,7 @@ function singleJobMethods(caller: Caller, call: Call): Pick<JobQueue, SingleJobM
   return {
     async get(ref, given, next?: unknown) {
       const job = await ifFound(call("get", read("get", given, {}, next), idOf(ref)));
-      return job === undefined || "removed" in job ? undefined : infoOf(caller, job);
+      return job === undefined || "removed" in job ? undefined : infoOf(caller, job.queue, job);
     },
     async children(job, given, next?: unknown) {
       const options = read("children", given, { kind: readText }, next);
@@ -162,11 +162,11 @@ function searchMethods(
       return (async function* () {
         // A job that moves during the search can appear in more than one reply.
         const seen = new Set<string>();
-        for await (const { jobs } of pages(call, "search", withJsonValue(options()))) {
+        for await (const { queue, jobs } of pages(call, "search", withJsonValue(options()))) {
           for (const job of jobs) {
             if (seen.has(job.id)) continue;
             seen.add(job.id);
-            yield infoOf(caller, job);
+            yield infoOf(caller, queue, job);
           }
         }
       })();
@@ -189,7 +189,15 @@ function searchMethods(
   };
 }
 
-type ControlMethod = "pause" | "resume" | "stats" | "history" | "setScheduler" | "schedulers" | "removeScheduler";
+type ControlMethod =
+  | "pause"
+  | "resume"
+  | "stats"
+  | "history"
+  | "setScheduler"
+  | "schedulers"
+  | "restartScheduler"
+  | "removeScheduler";
 
 function controlMethods(caller: Caller, call: Call): Pick<JobQueue, ControlMethod> {
   const schedulerOf = (id: unknown): object => ({ scheduler: readText(id, "The scheduler's id") });
@@ -214,6 +222,8 @@ function controlMethods(caller: Caller, call: Call): Pick<JobQueue, ControlMetho
         page.schedulers.map((each) => ({ ...fieldsOf(each), data: caller.parse(each.data) })),
       );
     },
+    restartScheduler: async (id, given, next?: unknown) =>
+      (await call("restartScheduler", read("restartScheduler", given, {}, next), schedulerOf(id))).restarted,
     removeScheduler: async (id, given, next?: unknown) =>
       (await ifFound(call("removeScheduler", read("removeScheduler", given, {}, next), schedulerOf(id)))) !== undefined,
   };
@@ -242,7 +252,7 @@ function readChange<Options extends JobChangeOptions>(
   return options;
 }
 
-/** A flow's child names its own queue. In its parent's queue, the same id can belong to another job. */
+/** A job that was added or read names its own queue. In another queue, the same id can belong to another job. */
 function idOf(job: JobRef): { id: string; queue?: string } {
   const { id, queue } = Object(job) as Partial<JobChild>;
   // An id may be an object too, such as a database's.
@@ -300,10 +310,11 @@ async function actOnMatches(
   }
 }
 
-function infoOf(caller: Caller, job: ShownJob): JobInfo {
+function infoOf(caller: Caller, queue: string, job: ShownJob): JobInfo {
   const { data, result, progress, options, ...others } = job;
   return {
     ...fieldsOf(others),
+    queue,
     data: caller.parse(data),
     ...(result && { result: caller.parse(result) }),
     ...(progress && { progress: progress.toJSON() }),

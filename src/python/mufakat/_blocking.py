@@ -401,6 +401,10 @@ class JobQueue(_Facade[aio.JobQueue]):
         """Lists the schedulers, the next due first."""
         return run(self._twin.schedulers())
 
+    def restart_scheduler(self, scheduler: Name) -> bool:
+        """Adds the next job of a scheduler that has stopped. Returns False if it already has a next job."""
+        return run(self._twin.restart_scheduler(scheduler))
+
     def remove_scheduler(self, scheduler: Name) -> bool:
         """Returns whether there was such a scheduler."""
         return run(self._twin.remove_scheduler(scheduler))

@@ -58,7 +58,7 @@ class JobQueue:
         """Stores a job once, however often the client has to retry."""
         fields = to_fields(NewJob, {"name": name, "data": data, **options}, self._serializer)
         reply = await self._call(routes.ADD_JOB, fields)
-        return AddedJob(reply["id"], reply["after"], reply.get("duplicate"))
+        return AddedJob(reply["id"], reply["after"], reply.get("duplicate"), reply["queue"])
 
     async def add_many(self, jobs: Iterable[NewJob]) -> list[AddedJob]:
         """Stores all of up to 1,000 jobs, or none. Each is a dict with the arguments of `add`."""
@@ -68,7 +68,7 @@ class JobQueue:
         reply = await self._call(routes.ADD_JOBS, {"jobs": batch})
         duplicates = set(reply["duplicates"]) if "duplicates" in reply else None
         return [
-            AddedJob(job_id, reply["after"], None if duplicates is None else at in duplicates)
+            AddedJob(job_id, reply["after"], None if duplicates is None else at in duplicates, reply["queue"])
             for at, job_id in enumerate(reply["ids"])
         ]
 
@@ -83,24 +83,25 @@ class JobQueue:
         fields.update(name=name, data=self._serializer.to_data(data), children=to_children(children, self._serializer))
         if (reply := await self._call_if_found(routes.ADD_FLOW, fields)) is None:
             raise MufakatError("feature_level", "Flows need nodes of version 0.8.0 or later: upgrade the cluster.")
-        return AddedFlow(reply["id"], reply["after"], reply["duplicate"], ids=tuple(reply["ids"]))
+        return AddedFlow(reply["id"], reply["after"], reply["duplicate"], reply["queue"], ids=tuple(reply["ids"]))
 
     async def get(self, job: JobRef) -> JobInfo | None:
         """Returns None if the queue has no such job."""
-        reply = await self._call_if_found(routes.GET_JOB, {"id": _id_of(job)})
-        return None if reply is None else views.to_job_info(reply, self._serializer)
+        reply = await self._call_if_found(routes.GET_JOB, _locate(job))
+        return None if reply is None else views.to_job_info(reply["queue"], reply, self._serializer)
 
     async def result(self, job: JobRef, *, wait: Duration | None = 60) -> Any:
         """Waits for a job's result. It raises `JobFailedError`, or `JobPendingError` when the wait has ended.
 
         Pass what `add` has returned, which also finds a job that is removed as it finishes. None waits indefinitely.
         """
-        job_id, end = _id_of(job), monotonic() + wait_seconds("wait", wait)
+        target, end = {"queue": self._name, **_locate(job)}, monotonic() + wait_seconds("wait", wait)
+        job_id = target["id"]
         after = job.after if isinstance(job, AddedJob) else None
-        title = f"Job {job_id} of queue {self._name!r}"
+        title = f"Job {job_id} of queue {target['queue']!r}"
         while True:
             poll = min(max(0, end - monotonic()), RESULT_POLL)
-            reply = await self._call(routes.GET_JOB, {"id": job_id, "after": after}, poll)
+            reply = await self._call(routes.GET_JOB, {**target, "after": after}, poll)
             state, after = reply["state"], reply.get("after", after)
             if state == "completed":
                 return self._serializer.to_value(reply.get("result"))
@@ -117,24 +118,25 @@ class JobQueue:
         """Yields each job that meets all conditions, once. It reads the queue in steps, as the loop proceeds."""
         fields = {**to_filter(conditions, self._serializer), "order": order}
         seen: set[str] = set()
-        async for job in self._items(routes.SEARCH_JOBS, fields, "jobs"):
-            if job["id"] not in seen:
-                seen.add(job["id"])
-                yield views.to_job_info(job, self._serializer)
+        async for page in self._client.pages(self._request(routes.SEARCH_JOBS, fields)):
+            for job in page["jobs"]:
+                if job["id"] not in seen:
+                    seen.add(job["id"])
+                    yield views.to_job_info(page["queue"], job, self._serializer)
 
     async def logs(self, job: JobRef) -> list[str]:
         """Returns a job's log, the oldest row first."""
-        return [row async for row in self._items(routes.READ_JOB_LOGS, {"id": _id_of(job)}, "rows")]
+        return [row async for row in self._items(routes.READ_JOB_LOGS, _locate(job), "rows")]
 
     async def log(self, job: JobRef, row: str) -> None:
         """Appends a row to a job's log."""
-        await self._call(routes.APPEND_JOB_LOG, {"id": _id_of(job), "row": row})
+        await self._call(routes.APPEND_JOB_LOG, {**_locate(job), "row": row})
 
     async def children(
         self, job: JobRef, *, kind: Literal["processed", "unprocessed", "ignored", "failed"] = "processed"
     ) -> list[JobChild]:
         """Lists a parent's children of one kind. The `processed` ones have completed, and have results."""
-        children = self._items(routes.LIST_JOB_CHILDREN, {"id": _id_of(job), "kind": kind}, "children")
+        children = self._items(routes.LIST_JOB_CHILDREN, {**_locate(job), "kind": kind}, "children")
         return [views.to_child(child, self._serializer) async for child in children]
 
     async def set_data(self, job: JobRef, data: Any, *, if_version: str | ANY_VERSION | None = ANY_VERSION) -> None:
@@ -231,6 +233,11 @@ class JobQueue:
         schedulers = self._items(routes.LIST_SCHEDULERS, {}, "schedulers")
         return [views.to_scheduler(scheduler, self._serializer) async for scheduler in schedulers]
 
+    async def restart_scheduler(self, scheduler: Name) -> bool:
+        """Adds the next job of a scheduler that has stopped. Returns False if it already has a next job."""
+        reply = await self._call(routes.RESTART_SCHEDULER, {"scheduler": text("scheduler", scheduler)})
+        return bool(reply["restarted"])
+
     async def remove_scheduler(self, scheduler: Name) -> bool:
         """Returns whether there was such a scheduler."""
         fields = {"scheduler": text("scheduler", scheduler)}
@@ -297,15 +304,18 @@ async def list_job_queues(client: Client, prefix: str) -> list[JobQueueSummary]:
     return [views.to_summary(queue) async for queue in client.items(call, "queues")]
 
 
-def _id_of(job: JobRef) -> str:
-    return job.id if isinstance(job, AddedJob | JobInfo) else text("The job's id", job)
+def _locate(job: JobRef) -> Fields:
+    """A job that was added or read names its own queue. In another queue, the same id can belong to another job."""
+    if not isinstance(job, AddedJob | JobInfo | JobChild):
+        return {"id": text("The job's id", job)}
+    return {"id": job.id} if job.queue is None else {"id": job.id, "queue": job.queue}
 
 
 def _target(job: JobRef, if_version: str | ANY_VERSION | None) -> Fields:
     """Refuses None. Nodes of 0.7.0 report no version, and the change would be unconditional."""
     if if_version is None:
         raise bad_request("if_version must be a job's version, not None.")
-    return {"id": _id_of(job), "if_version": None if if_version is ANY_VERSION else text("if_version", if_version)}
+    return {**_locate(job), "if_version": None if if_version is ANY_VERSION else text("if_version", if_version)}
 
 
 def _parent_rule(let_parent_run: bool) -> Fields:

@@ -22,6 +22,8 @@ class AddedJob:
     """A position in the queue's events, from which `result` finds the outcome of a job that has been removed."""
     duplicate: bool | None = None
     """The job was not added, because of its `id` or `deduplication`. None until all nodes are newer than 0.7.0."""
+    queue: str | None = None
+    """`PREFIX:NAME`"""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -72,6 +74,8 @@ class JobInfo:
     """All its options, with BullMQ's names and units."""
     version: str | None = None
     """Changes with its state, attempt or data. Pass it as `if_version`."""
+    queue: str | None = None
+    """`PREFIX:NAME`"""
 
 
 @dataclass(frozen=True)
@@ -158,15 +162,16 @@ class JobHistoryStep:
     """The node has missed a sample, or the step is not over."""
 
 
-JobRef = AddedJob | JobInfo | Name
+JobRef = AddedJob | JobInfo | JobChild | Name
 """A job, or its id."""
 
 
-def to_job_info(job: Fields, serializer: Serializer) -> JobInfo:
+def to_job_info(queue: str, job: Fields, serializer: Serializer) -> JobInfo:
     def value(name: str) -> Any:
         return serializer.to_value(job[name]) if name in job else None
 
     return JobInfo(
+        queue=queue,
         id=job["id"],
         name=job["name"],
         state=job["state"],

@@ -96,6 +96,7 @@ JOB_HISTORY = _job_route("timeSeries", "GET", "/history", "read")
 LIST_JOB_QUEUES = Route("jobs.list", "GET", "/jobs", "read")
 LIST_SCHEDULERS = _job_route("schedulers", "GET", "/schedulers", "read")
 SET_SCHEDULER = _job_route("setScheduler", "PUT", "/schedulers/{}", item="scheduler")
+RESTART_SCHEDULER = _job_route("restartScheduler", "POST", "/schedulers/{}/restart", item="scheduler")
 REMOVE_SCHEDULER = _job_route("removeScheduler", "DELETE", "/schedulers/{}", item="scheduler")
 # The worker gives each claim its own request id.
 CLAIM_JOBS = _job_route("claim", "POST", "/claim", "harmless")

@@ -1,7 +1,7 @@
 import type { VNode } from "preact";
 import { HISTORY_READ } from "../data/feed.ts";
 import { useInterval, useView } from "../data/hooks.ts";
-import { type Message, MESSAGE_STATES, messageVerbs, reasonOf, unwrap } from "../data/items/messages.ts";
+import { type Message, MESSAGE_STATES, messageVerbs, reasonOf, repairVerbs, unwrap } from "../data/items/messages.ts";
 import { TICK_MS } from "../data/live.ts";
 import { linkTo } from "../data/place.ts";
 import { isGranted } from "../data/rights.ts";
@@ -22,6 +22,7 @@ export function MessagePage({ queue, id }: { queue: string; id: string }): VNode
     { subject: [queue, id], revision: useInterval(TICK_MS) },
   );
   const found = reading.value;
+  const verbs = [...(useView().hasQueuesInRedis ? [] : repairVerbs(queue)), ...messageVerbs(queue)];
   return (
     <>
       <Breadcrumbs
@@ -30,7 +31,7 @@ export function MessagePage({ queue, id }: { queue: string; id: string }): VNode
         item={id}
         badges={found && <StateBadge {...MESSAGE_STATES[found.state]} />}
       >
-        {found && <ItemActions source={{ queue, noun: "message", verbs: messageVerbs(queue) }} item={found} />}
+        {found && <ItemActions source={{ queue, noun: "message", verbs }} item={found} />}
       </Breadcrumbs>
       <Loaded from={reading}>
         {(message) =>

@@ -4,7 +4,7 @@ import { byUrgency, FIRST_OF_KIND, type Kind, type Subsystem, type Trouble, TROU
 import { useTroublesOf } from "../data/checks.ts";
 import type { Reading } from "../data/hooks.ts";
 import { linkTo } from "../data/place.ts";
-import { count, shortName, visible } from "../format.ts";
+import { clockTime, count, shortName, visible } from "../format.ts";
 import { Action } from "./actions.tsx";
 import { Badge, Name, Notice } from "./layout.tsx";
 
@@ -17,11 +17,12 @@ const REMEDIES: Readonly<Partial<Record<`${Trouble["subsystem"]} ${Kind}`, strin
   "queues backlog": "Add consumers, or raise the limit that holds them back.",
   "queues no_worker": "Start a worker, or check its cluster and queue name.",
   "queues webhook": "The messages go on by themselves once the endpoint works.",
-  "queues blocked_groups": "Fix the handler, or lower the failures until that message is kept as a dead letter.",
+  "queues blocked_groups":
+    "Fix the handler and deliver that message now, or move it to the dead letters. Pause the queue if it stays in flight.",
   "jobs full": "Raise the size limit, or remove finished jobs.",
   "jobs backlog": "Add workers, or raise the limit that holds them back.",
   "jobs no_worker": "Start a worker, or check its cluster, queue name and prefix.",
-  "jobs stopped_scheduler": "Set it again, as an application does at its start. Remove it if it was meant to end.",
+  "jobs stopped_scheduler": "Restart it, or remove it if it was meant to end.",
   "topics full": "Raise the limits of that queue or of the topic. Dropping the backlog loses its events.",
   "topics nearly_full": "Raise the limits of that queue or of the topic.",
   "topics backlog": "The backlog drains once that queue has room.",
@@ -96,7 +97,7 @@ export function Troubles({ of, inspect }: TroublesProps): VNode {
   return <TroubleNotices from={useTroublesOf(...of, inspect)} />;
 }
 
-function TroubleNotice({ kind, subsystem: page, name, detail, id, failedChild }: Trouble): VNode {
+function TroubleNotice({ kind, subsystem: page, name, detail, id, failedChild, scheduler }: Trouble): VNode {
   const remedy = REMEDIES[`${page} ${kind}`];
   const subject = page === "locks" ? `: ${shortName(name, 100)}` : "";
   return (
@@ -111,6 +112,18 @@ function TroubleNotice({ kind, subsystem: page, name, detail, id, failedChild }:
           Open {page === "jobs" ? "job" : "message"} {shortName(id, 60)}
         </a>
       )}{" "}
+      {scheduler !== undefined && (
+        <Action
+          label="Restart the scheduler"
+          subject={`The scheduler ${scheduler} of ${name}`}
+          needs="writer"
+          consequence="It goes on from its next time. The times that it has missed get no job."
+          run={async (caller) => {
+            const { next_at_ms: atMs } = await caller.call("jobs.restartScheduler", { queue: name, scheduler });
+            return `Its next job is due at ${clockTime(atMs)}.`;
+          }}
+        />
+      )}
       {failedChild && (
         <Action
           label="Retry the failed job"

@@ -188,6 +188,18 @@ function describeChanges(subject: Pick<ClientSubject, "connect">): void {
     expect((await shipping.get(job))?.state).toBe("waiting");
   });
 
+  test("a job that was added or found is changed in its own queue, although another has the same id", async () => {
+    await using cluster = subject.connect();
+    const [own, other] = [cluster.jobQueue(uniqueName()), cluster.jobQueue(uniqueName())];
+    await other.add("other", {}, { id: "a" });
+    const added = await own.add("own", {}, { id: "a" });
+    const [found] = await Array.fromAsync(own.search());
+    for (const job of [added, found!, (await own.get("a"))!]) expect((await other.get(job))?.name).toBe("own");
+    await other.remove(added);
+    expect(await own.get("a")).toBeUndefined();
+    expect((await other.get("a"))?.name).toBe("other");
+  });
+
   test("a flow that contains itself is refused", async () => {
     await using cluster = subject.connect();
     const flow = { name: "a", data: {}, children: [] as FlowChild[] };
@@ -261,6 +273,7 @@ function describeQueue(subject: Pick<ClientSubject, "connect">): void {
     });
     expect(await jobs.schedulers()).toMatchObject([{ scheduler: "s", everyMs: 1_500, startAtMs, data: [7] }]);
     expect((await jobs.get(nextJob))?.options).toMatchObject({ backoff: { delay: 20 } });
+    expect(await jobs.restartScheduler("s")).toBe(false);
     expect(await jobs.removeScheduler("s")).toBe(true);
     expect(await jobs.removeScheduler("s")).toBe(false);
   });

@@ -15,7 +15,7 @@ const REUSED = new Set(["session", "ack_token", "fill_token", "id", "key"]);
 const PREPARATIONS = [
   [/^queues\.(n?ack|extend)/, "queues.publish", "/queue/prepared"],
   [/^queues\.(n?ack|extend)/, "queues.receive", "/queue/prepared"],
-  [/^queues\.(message|drop|redriveMessage)/, "queues.publish", "/queue/mail"],
+  [/^queues\.(message|drop|(redrive|promote|deadLetter)Message)/, "queues.publish", "/queue/mail"],
   [/^stores\.get/, "stores.set", "/store/shop/keys/order:42"],
   [/^cache\.read/, "cache.write", "/cache/user:7"],
   [/^cache\.(complete|extend)Fill/, "cache.delete", "/cache/prepared"],

@@ -438,6 +438,7 @@ const ofJobQueue: Rows<api.JobQueue> = {
     }),
     always: { everyMs: 20_000 },
   },
+  restartScheduler: onJob((jobs, { b }, options) => jobs.restartScheduler(b, options)),
   removeScheduler: onJob((jobs, { b }, options) => jobs.removeScheduler(b, options)),
   errors: onJobQueue("errors", { error: optional(name) }),
   retryMatches: onJobQueue("retryMatches", { dryRun: toggle, resetAttempts: toggle }),

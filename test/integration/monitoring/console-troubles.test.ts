@@ -242,6 +242,12 @@ describe.if(has("chromium"))("stuck work", () => {
   test("a queue without a worker gets one", async () => {
     await passMinutes(1);
     await find("no_worker", "billing", /41 messages are waiting/);
+    // A consumer that pauses between its receives is a worker too.
+    const { ack_token } = (await client.call("queues.receive", { queue: "billing" })) as { ack_token: string };
+    await client.call("queues.ack", { ack_token });
+    await expectRepaired("no_worker", "billing");
+    await passMinutes(1);
+    await find("no_worker", "billing", /40 messages are waiting/);
     const worker = client.queue("billing").work(async () => {});
     await expectRepaired("no_worker", "billing");
     await worker.stop();
@@ -330,8 +336,11 @@ describe.if(has("chromium"))("stuck work", () => {
     await find("blocked_groups", "hooks", /Group ani has waited.*answered 500/);
     await page.getByRole("link", { name: /^Open message/ }).press("Enter");
     await shows(card(page, "Data"), "poison");
-    await act("Drop", "Dropped");
+    await act("Deliver now", "Ended the delay");
+    await shows(card(page, "Details"), /Deliveries\s*2.*Failures\s*2/s);
+    await act("Move to dead letters", "Made a dead letter");
     await expectRepaired("blocked_groups", "hooks");
+    await client.call("queues.purge", { queue: "hooks", part: "dead" });
   });
 
   test("the dead letters of a failing webhook are redriven once it works", async () => {
@@ -370,23 +379,25 @@ describe.if(has("chromium"))("stuck work", () => {
     await expectRepaired("skipping", "reports");
   });
 
-  test("a job scheduler that has stopped goes on once it is set again", async () => {
+  test("a job scheduler that has stopped goes on once it is restarted", async () => {
     const set = (cron: string) => client.call("jobs.setScheduler", { queue: "digests", scheduler: "daily", cron });
-    const runNow = async (): Promise<void> => {
+    const runNow = async (): Promise<string> => {
       const [job] = (await client.call("jobs.browse", { queue: "digests", state: "delayed" })).jobs;
       await client.call("jobs.promote", { queue: "digests", id: job!.id });
       await client.call("jobs.complete", await claimJob("digests"));
+      return job!.id;
     };
-    // Set again after two early runs, the scheduler finds that the id of its next job but one is taken.
+    // Removed and set again after two early runs, the scheduler finds that the id of its next job but one is taken.
     await set("0 6 * * *");
+    const id = await runNow();
     await runNow();
-    await runNow();
+    await client.call("jobs.removeScheduler", { queue: "digests", scheduler: "daily" });
+    await client.call("jobs.remove", { queue: "digests", id });
     await set("0 6 * * *");
     await runNow();
     await passMinutes(25 * 60);
     await find("stopped_scheduler", "bull:digests", /Scheduler daily has no next job/);
-    await shows(main().getByRole("status"), "Set it again");
-    await set("0 7 * * *");
+    await act("Restart the scheduler", "Its next job is due");
     await expectRepaired("stopped_scheduler", "bull:digests");
   });
 

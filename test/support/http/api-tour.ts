@@ -92,6 +92,8 @@ const stops: readonly (readonly [string, (earlier: Outputs) => Example["input"]]
   ["queues.dropMatches", () => ({ queue: "mail", field: "to", value: "nobody@example.com" })],
   ["queues.message", ({ "queues.dead": dead }) => ({ queue: "mail", id: firstId(dead) })],
   ["queues.redriveMessage", ({ "queues.dead": dead }) => ({ queue: "mail", id: firstId(dead) })],
+  ["queues.promoteMessage", ({ "queues.dead": dead }) => ({ queue: "mail", id: firstId(dead) })],
+  ["queues.deadLetterMessage", ({ "queues.dead": dead }) => ({ queue: "mail", id: firstId(dead) })],
   ["queues.redrive", () => ({ queue: "mail" })],
   ["queues.drop", ({ "queues.dead": dead }) => ({ queue: "mail", id: firstId(dead) })],
   [
@@ -203,6 +205,7 @@ const stops: readonly (readonly [string, (earlier: Outputs) => Example["input"]]
   ["jobs.removeMatches", () => ({ queue: "pdf", field: "order", value: 8 })],
   ["jobs.setScheduler", () => ({ queue: "pdf", scheduler: "report", cron: "0 6 * * 1", zone: "Asia/Jakarta" })],
   ["jobs.schedulers", () => ({ queue: "pdf" })],
+  ["jobs.restartScheduler", () => ({ queue: "pdf", scheduler: "report" })],
   ["jobs.removeScheduler", () => ({ queue: "pdf", scheduler: "report" })],
   ["cache.write", () => ({ key: "user:7", data: { name: "Ayu" }, ttl: 300 })],
   ["cache.line", () => ({ key: "user:7" })],

@@ -290,6 +290,7 @@ export class RandomJobs {
       { type: "trimEvents", queue, keep: this.count() },
       { type: "announce", queue, id: this.id(), name: "worker", forMs: this.ms() },
       { type: "setScheduler", ...iteration, ...timing, name, data, details: data },
+      { type: "restartScheduler", ...iteration, lastMs: scheduler?.nextMs ?? 0 },
       { type: "advanceScheduler", ...iteration, producer: `repeat:s:${scheduler?.nextMs}` },
       { type: "removeScheduler", queue, id: "s" },
     ]);

@@ -33,6 +33,8 @@ export const COMMANDS: readonly ShardCommand[] = [
   { type: "settle", queue: "q", receipts, settlement: { type: "nack", delayMs: 5, reason: "no such address" } },
   { type: "dropMessage", queue: "q", message: 2 ** 52 },
   { type: "redriveMessage", queue: "q", message: 1 },
+  { type: "promoteMessage", queue: "q", message: 1 },
+  { type: "deadLetterMessage", queue: "q", message: 1 },
   { type: "correctSchedule", queue: "q", id: "nightly", firedAtMs: 1_790_000_000_000, lastMs: 0, wallMs: 1 },
   {
     type: "setSchedule",

@@ -41,6 +41,22 @@ describe("/queue/:name/messages/:id", () => {
     }
   });
 
+  test("ends the wait of a group's first message, or lets the group go on without it", async () => {
+    const { ask, take } = surface();
+    for (const data of [1, 2]) await ask("POST", "/queue/x?group=g", data);
+    const putOff = async () => ask("POST", `/queue/nack/${(await take("x")).ack_token}?delay=3600`);
+    await putOff();
+    expect(await ask("POST", "/queue/x/messages/3-1/promote")).toMatchObject({ body: { status: "ready" } });
+    await putOff();
+    expect(await ask("POST", "/queue/x/messages/3-1/dead-letter")).toMatchObject({ body: { status: "dead" } });
+    expect(await take("x")).toMatchObject({ data: 2 });
+    expect((await ask("GET", "/queue/x/messages/3-1")).body).toMatchObject({ state: "dead", attempt: 2, data: 1 });
+    for (const action of ["promote", "dead-letter"]) {
+      expect(await ask("POST", `/queue/x/messages/3-1/${action}`)).toMatchObject(coded(404, "not_found"));
+      expect(await ask("POST", `/queue/x/messages/3-2/${action}`)).toMatchObject(coded(409, "message_in_flight"));
+    }
+  });
+
   test("returns 409 for dropping a message in flight or redriving a live one", async () => {
     const { ask, take } = surface();
     await ask("POST", "/queue/x", "1");

@@ -69,3 +69,17 @@ test("a job queue at its own size limit is not taken for a fixed limit", () => {
   refusals.note(addJob, { queue: "bull:q" }, new ApiError("limit", { details: { limit: BOUND_LIMIT } }), 0, 0);
   expect(refusals.recent(0)).toEqual([]);
 });
+
+test("a queue has had a consumer until its last ack, and a timeout does not count", () => {
+  const harness = new Harness();
+  const attendedSince = (leaseMs: number) => harness.machine.queues.attendedSince(5_000 + leaseMs);
+  harness.publish("q", "1", "2", "3");
+  expect(attendedSince(-1_000)).toEqual([]);
+  const [first] = harness.receive("q", { max: 2, visibilityMs: 120_000 })!;
+  harness.pass(60_000);
+  expect(attendedSince(30_000)).toEqual([]);
+  harness.ack("q", first!);
+  expect(attendedSince(30_000)).toEqual(["q"]);
+  harness.pass(61_000);
+  expect(attendedSince(90_000)).toEqual([]);
+});

@@ -80,6 +80,11 @@ describe("a message queue", () => {
     expect(troubles(figures).map(({ kind }) => kind)).toEqual([...kinds]);
   });
 
+  test("whose consumer is between two receives has a worker", () => {
+    const obstacles = { ...NO_OBSTACLES, attended_queues: ["q"] };
+    expect(troubles({ ready: 9, oldest_ready_ms: 60_000 }, { obstacles })).toEqual([]);
+  });
+
   test("that holds the dead letters of SQS needs no worker", () => {
     expect(troubles(old, { holdsDeadLetters: true })).toMatchObject([{ kind: "dead", state: "ready" }]);
   });

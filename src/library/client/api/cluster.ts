@@ -354,6 +354,7 @@ export interface ClusterOperations {
         attempt: number;
         reason?: string;
       }[];
+      attended_queues: readonly string[];
       skipping_queues: readonly string[];
       stopped_schedulers: readonly { queue: string; scheduler: string; stopped_ms: number }[];
       full_job_shards: readonly string[];

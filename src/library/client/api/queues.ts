@@ -824,6 +824,28 @@ export interface QueueOperations {
       id: string;
     };
   };
+  /** End one message's delay, or its wait for a retry. It needs the embedded queue store. */
+  "queues.promoteMessage": {
+    input: { queue: string; id: string; request_id?: string | undefined };
+    output: {
+      status: "ready";
+      queue: string;
+      node: string;
+      durability: "majority_disk" | "redis_always" | "redis_everysec" | "redis_memory";
+      id: string;
+    };
+  };
+  /** Make one ready or delayed message a dead letter, so that its group goes on. It keeps its last failure's reason. It needs the embedded queue store. */
+  "queues.deadLetterMessage": {
+    input: { queue: string; id: string; request_id?: string | undefined };
+    output: {
+      status: "dead";
+      queue: string;
+      node: string;
+      durability: "majority_disk" | "redis_always" | "redis_everysec" | "redis_memory";
+      id: string;
+    };
+  };
   /** List job queues by `PREFIX:NAME`, with their counts, a page at a time. */
   "jobs.list": {
     input: { prefix?: string | undefined; after?: string | undefined; limit?: number | undefined };
@@ -1676,6 +1698,11 @@ export interface QueueOperations {
     };
     output: { queue: string; scheduler: string; next_job: string; next_at_ms: number };
   };
+  /** Add the next job of a scheduler that has stopped. A scheduler that has a next job stays as it is. */
+  "jobs.restartScheduler": {
+    input: { queue: string; scheduler: string; request_id?: string | undefined };
+    output: { queue: string; scheduler: string; restarted: boolean; next_at_ms: number };
+  };
   /** Remove a scheduler, and its next job if that is still delayed. */
   "jobs.removeScheduler": {
     input: { queue: string; scheduler: string; request_id?: string | undefined };
@@ -1797,6 +1824,8 @@ export const queueRoutes: Record<keyof QueueOperations, Route> = {
   "queues.message": { method: "GET", path: "/queue/{queue}/messages/{id}", isRead: true, returns: { data: true } },
   "queues.drop": { method: "DELETE", path: "/queue/{queue}/messages/{id}", takesId: true },
   "queues.redriveMessage": { method: "POST", path: "/queue/{queue}/messages/{id}/redrive", takesId: true },
+  "queues.promoteMessage": { method: "POST", path: "/queue/{queue}/messages/{id}/promote", takesId: true },
+  "queues.deadLetterMessage": { method: "POST", path: "/queue/{queue}/messages/{id}/dead-letter", takesId: true },
   "jobs.list": { method: "GET", path: "/jobs", isRead: true },
   "jobs.failures": { method: "GET", path: "/jobs/{queue}/failures", isRead: true },
   "jobs.bound": { method: "GET", path: "/job-bound", isRead: true },
@@ -1941,6 +1970,7 @@ export const queueRoutes: Record<keyof QueueOperations, Route> = {
     takesId: true,
     sends: { data: true },
   },
+  "jobs.restartScheduler": { method: "POST", path: "/job-queue/{queue}/schedulers/{scheduler}/restart", takesId: true },
   "jobs.removeScheduler": { method: "DELETE", path: "/job-queue/{queue}/schedulers/{scheduler}", takesId: true },
   "queues.overview": { method: "GET", path: "/monitor/queues", isRead: true },
   "queues.history": { method: "GET", path: "/monitor/queues/history", isRead: true },

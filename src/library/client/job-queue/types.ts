@@ -10,6 +10,8 @@ export type JobState = ShownJob["state"];
 export type JobInfo<Data = unknown, Result = unknown> = Fields<
   Omit<ShownJob, "data" | "result" | "progress" | "options">
 > & {
+  /** `PREFIX:NAME` */
+  readonly queue: string;
   readonly data: Data;
   /** Only a completed job has it. */
   readonly result?: Result;
@@ -20,6 +22,8 @@ export type JobInfo<Data = unknown, Result = unknown> = Fields<
 
 /** Plain JSON, so that another process can wait for the job. */
 export interface AddedJob {
+  /** `PREFIX:NAME`. Without it, a method looks for the job in its own queue. */
+  readonly queue?: string | undefined;
   /** For a duplicate, the id of the existing job. */
   readonly id: string;
   /** An opaque cursor with which `result` can find the outcome even if the job was removed when it finished. */
@@ -33,7 +37,7 @@ export interface AddedFlow extends AddedJob {
   readonly ids: readonly string[];
 }
 
-/** A job's id, or what `add`, `get`, `search` or `children` has returned. A child is found in its own queue. */
+/** A job's id, or what `add`, `get`, `search` or `children` has returned. The latter is found in its own queue. */
 export type JobRef = string | { readonly id: string };
 
 export interface JobChangeOptions extends RequestOptions {
@@ -387,6 +391,15 @@ export interface JobQueue<Data = unknown, Result = unknown> {
    */
   schedulers(options?: RequestOptions): Promise<JobScheduler<Data>[]>;
 
+  /**
+   * Adds the next job of a scheduler that has stopped. Resolves to false if the scheduler already has a next job.
+   *
+   * @example
+   * ```ts
+   * await cluster.jobQueue("mail").restartScheduler("digest");
+   * ```
+   */
+  restartScheduler(id: string, options?: RequestOptions): Promise<boolean>;
   /**
    * Removes a scheduler with its next job, and returns whether it existed.
    *

@@ -1,7 +1,15 @@
 import type { Input, Output } from "../../../library/client/operations.ts";
 import { count } from "../../format.ts";
 import type { Queue } from "../queue-history.ts";
-import { type Filter, type Item, type ItemSource, SEARCH_STEP, type State, type Verb } from "./source.ts";
+import {
+  type Filter,
+  type Item,
+  type ItemSource,
+  SEARCH_STEP,
+  type SingleVerb,
+  type State,
+  type Verb,
+} from "./source.ts";
 
 export type Message = Output<"queues.search">["messages"][number];
 type MessageFilter = Omit<Input<"queues.search">, "queue" | "after" | "limit" | "order">;
@@ -78,6 +86,28 @@ export function messageVerbs(queue: string): Verb[] {
     },
   };
   return [redrive, drop];
+}
+
+/** The repairs of a message that holds up its group. They need the embedded queue store. */
+export function repairVerbs(queue: string): SingleVerb[] {
+  const promote: SingleVerb = {
+    label: "Deliver now",
+    pastTense: "Ended the delay of",
+    states: ["delayed"],
+    consequence: "The message becomes ready at once, ahead of those that are still delayed.",
+    isDestructive: false,
+    one: { needs: "writer", run: (caller, { id }) => caller.call("queues.promoteMessage", { queue, id }) },
+  };
+  const deadLetter: SingleVerb = {
+    label: "Move to dead letters",
+    pastTense: "Made a dead letter of",
+    states: ["ready", "delayed"],
+    consequence:
+      "Later messages of its group are delivered without it. It can be redriven, from the SQS dead-letter queue if there is one.",
+    isDestructive: false,
+    one: { needs: "operator", run: (caller, { id }) => caller.call("queues.deadLetterMessage", { queue, id }) },
+  };
+  return [promote, deadLetter];
 }
 
 /** An expired message may also have the reason of an earlier failure. */

@@ -77,6 +77,9 @@ export interface Verb {
   };
 }
 
+/** A verb that only an item's own page offers. */
+export type SingleVerb = Omit<Verb, "matches">;
+
 export interface State {
   readonly state: string;
   readonly label: string;

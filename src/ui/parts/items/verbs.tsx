@@ -2,15 +2,15 @@
 import type { VNode } from "preact";
 import { planMatches, planSelected } from "../../data/items/bulk.ts";
 import { describeConditions } from "../../data/items/query.ts";
-import type { Filter, Item, ItemSource, Seen, Verb } from "../../data/items/source.ts";
+import type { Filter, Item, ItemSource, Seen, SingleVerb, Verb } from "../../data/items/source.ts";
 import { count, plural, shortName } from "../../format.ts";
 import { Action } from "../actions.tsx";
 
-type Owner = Pick<ItemSource, "queue" | "noun" | "verbs">;
+type Owner = Pick<ItemSource, "queue" | "noun"> & { readonly verbs: readonly SingleVerb[] };
 
 export function ItemActions({ source, item }: { source: Owner; item: Seen }): VNode {
   const { queue, noun, verbs } = source;
-  const button = ({ label, pastTense, consequence, isDestructive, one }: Verb): VNode => (
+  const button = ({ label, pastTense, consequence, isDestructive, one }: SingleVerb): VNode => (
     <Action
       key={label}
       label={label}

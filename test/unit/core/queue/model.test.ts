@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { FEATURE_LEVEL, BASE_LEVEL, isServed } from "../../../../src/core/kernel/feature-level.ts";
+import { capability, FEATURE_LEVEL, BASE_LEVEL, isServed } from "../../../../src/core/kernel/feature-level.ts";
 import {
   CONTINUITY_LEVEL,
   CORRECTIONS_LEVEL,
@@ -60,6 +60,8 @@ class RandomCommands {
     if (this.isCorrected && random.chance(0.1)) {
       // Pick a recent message, which may still be in any state.
       const message = Math.max(1, this.bodies - random.int(random.chance(0.5) ? 8 : 40));
+      if (this.level >= capability.messageRepairs && random.chance(0.4))
+        return { type: random.chance(0.5) ? "promoteMessage" : "deadLetterMessage", queue, message };
       return { type: random.chance(0.6) ? "dropMessage" : "redriveMessage", queue, message };
     }
     const draw = random.next();

@@ -185,6 +185,17 @@ export class Model {
         this.drop([message]);
         return { type: "single", end: "done" };
       }
+      case "promoteMessage":
+      case "deadLetterMessage": {
+        const message = this.find(command);
+        if (message === undefined || message.state === "dead") return { type: "single", end: "not_found" };
+        if (message.state === "in_flight") return { type: "single", end: "in_flight" };
+        if (command.type === "deadLetterMessage") {
+          message.reason ??= "moved to the dead letters by hand";
+          this.deadLetter(message);
+        } else if (message.state === "delayed") this.makeReady(message);
+        return { type: "single", end: "done" };
+      }
       case "redriveMessage": {
         const message = this.find(command);
         if (message === undefined) return { type: "single", end: "not_found" };

@@ -36,6 +36,15 @@ describe("one message of a long backlog", () => {
     expect(snapshotOf(harness.restored())).toBe(snapshotOf(harness.machine));
   });
 
+  test("becomes a dead letter from the middle of a page", () => {
+    const harness = longQueue(600);
+    for (const number of [300, 1, 600]) harness.ask({ type: "deadLetterMessage", queue: "q", message: number });
+    harness.machine = harness.restored();
+    expect(harness.bodies("q", "dead")).toEqual(["300", "1", "600"]);
+    expect(harness.bodies("q", "ready")).toHaveLength(597);
+    expect(snapshotOf(harness.restored())).toBe(snapshotOf(harness.machine));
+  });
+
   test("is redriven or dropped from the dead letters, regardless of their order", () => {
     const harness = longQueue(400);
     const random = new Prng(variedSeed(9));

@@ -137,6 +137,7 @@ const ofJobQueue: Calls<JobQueue> = {
   history: (cluster, options) => cluster.jobQueue("q").history(options),
   setScheduler: (cluster, options) => cluster.jobQueue("q").setScheduler("s", options),
   schedulers: (cluster, options) => cluster.jobQueue("q").schedulers(options),
+  restartScheduler: (cluster, options) => cluster.jobQueue("q").restartScheduler("s", options),
   removeScheduler: (cluster, options) => cluster.jobQueue("q").removeScheduler("s", options),
 };
 const ofCache: Calls<CacheKey<unknown>> = {

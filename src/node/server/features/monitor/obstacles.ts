@@ -29,6 +29,9 @@ export async function queueObstacles(shards: readonly HostedShard[], clock: Node
     .filter(({ schedules }) => schedules.some(({ skipped }) => skipped > 1));
   return {
     blocked_groups: blocked.sort((a, b) => b.waiting_ms - a.waiting_ms).slice(0, limits.maxObstacles),
+    attended_queues: replicas
+      .flatMap((shard) => shard.machine.queues.attendedSince(wallMs - limits.stuckMs))
+      .slice(0, limits.maxAttendedQueues),
     skipping_queues: skipping.slice(0, limits.maxObstacles).map(({ queue }) => queue),
     stopped_schedulers: replicas.flatMap((shard) => stoppedSchedulers(shard.machine.jobs, wallMs)),
     full_job_shards: replicas.flatMap((shard) => shard.machine.jobs.largestOfFullShard() ?? []),

@@ -55,6 +55,7 @@ export function monitorOperations(register: Register, run: Run, nodeId: string, 
     return {
       refusals: all.refusals.filter(({ subsystem, name }) => rights.allows(subsystem, name)),
       blocked_groups: all.blocked_groups.filter(({ queue }) => rights.allows("queues", queue)),
+      attended_queues: all.attended_queues.filter((queue) => rights.allows("queues", queue)),
       skipping_queues: all.skipping_queues.filter((queue) => rights.allows("queues", queue)),
       stopped_schedulers: all.stopped_schedulers.filter(({ queue }) => rights.allows("jobs", queue)),
       full_job_shards: all.full_job_shards.filter((queue) => rights.allows("jobs", queue)),

@@ -4,14 +4,20 @@
  */
 import { ApiError, badField } from "../../../../../api/errors.ts";
 import { toIntegerIfSet, toNonNegativeInteger } from "../../../../../api/job-options/numbers.ts";
-import { withHashSeed } from "../../../../../api/job-options/repeat-times.ts";
+import { BY_REPEAT_STRATEGY, withHashSeed } from "../../../../../api/job-options/repeat-times.ts";
 import { toJobGroup, toPriority } from "../../../../../api/job-options/stored.ts";
-import { listJobSchedulers, removeJobScheduler, setJobScheduler } from "../../../../../api/job-queue/schedulers.ts";
+import {
+  listJobSchedulers,
+  removeJobScheduler,
+  restartJobScheduler,
+  setJobScheduler,
+} from "../../../../../api/job-queue/schedulers.ts";
 import { shownName } from "../../../../../api/names.ts";
 import type { OperationInput, OperationOutput } from "../../../../../api/operation.ts";
 import type { CommandOf } from "../../../../../core/jobs/commands.ts";
 import type { JobView } from "../../../../../core/jobs/fields.ts";
 import type { AnswerOf } from "../../../../../core/jobs/queries.ts";
+import { capability } from "../../../../../core/kernel/feature-level.ts";
 import type { Register } from "../../../plumbing/handlers/handler.ts";
 import { intervalIn } from "../../queues/schedules/cron-spellings.ts";
 import { checkSize, type JobQueue, type OpenJobQueue, requestOf } from "./job-queue.ts";
@@ -22,6 +28,10 @@ import { showJson } from "./views.ts";
 
 type SchedulerInput = OperationInput<typeof setJobScheduler>;
 type Iteration = Omit<CommandOf<"advanceScheduler">, "type" | "queue" | "producer">;
+type StoredScheduler = AnswerOf<"schedulers">["schedulers"][number];
+
+/** The most times with an existing job that a restart passes over. */
+const MAX_PASSED_TIMES = 100;
 
 export function schedulerOperations(register: Register, open: OpenJobQueue): void {
   register(setJobScheduler, async (input, context) => {
@@ -35,15 +45,29 @@ export function schedulerOperations(register: Register, open: OpenJobQueue): voi
     return { queue: queue.key, scheduler: input.scheduler, next_job: result.id, next_at_ms: dueTimeOf(result.id) };
   });
 
+  register(restartJobScheduler, async (input, context) => {
+    const { scheduler: id } = input;
+    const queue = open(input.queue);
+    await queue.shards.awaitLevel(queue.prefix, capability.schedulersPassTakenIds);
+    const request = requestOf(restartJobScheduler, input, context);
+    const { result } = await toRestartCommand(queue, id).then(
+      (command) => queue.run(command, request),
+      // An earlier attempt of this request may have succeeded.
+      async (error: unknown) => (await queue.replay(request)) ?? Promise.reject(error),
+    );
+    if (result.type === "refused") throw cannotRestart("The jobs of its next times already exist");
+    const restarted = result.type === "scheduled";
+    const nextMs = restarted ? dueTimeOf(result.id) : (await findScheduler(queue, id)).nextMs;
+    return { queue: queue.key, scheduler: id, restarted, next_at_ms: nextMs };
+  });
+
   register(removeJobScheduler, async (input, context) => {
     const { scheduler: id } = input;
     const queue = open(input.queue);
     const { result } = await queue.run({ type: "removeScheduler", id }, requestOf(removeJobScheduler, input, context));
     if (result.type === "count" && result.count > 0)
       return { queue: queue.key, scheduler: id, status: "removed" as const };
-    throw new ApiError("not_found", {
-      message: `The job queue ${shownName(queue.key)} has no scheduler ${shownName(id)}.`,
-    });
+    throw noScheduler(queue, id);
   });
 
   register(listJobSchedulers, async ({ queue: key, after, limit }) => {
@@ -84,6 +108,52 @@ export async function advanceScheduler(queue: JobQueue, id: string, job: JobView
   return true;
 }
 
+async function findScheduler(queue: JobQueue, id: string): Promise<StoredScheduler> {
+  const [scheduler] = (await queue.query({ type: "schedulers", id, ...ranksOf(undefined, 1) })).schedulers;
+  if (scheduler === undefined) throw noScheduler(queue, id);
+  return scheduler;
+}
+
+function noScheduler(queue: JobQueue, id: string): ApiError {
+  return new ApiError("not_found", {
+    message: `The job queue ${shownName(queue.key)} has no scheduler ${shownName(id)}.`,
+  });
+}
+
+function cannotRestart(cause: string): ApiError {
+  return new ApiError("wrong_job_state", { message: `${cause}: set the scheduler again, or remove it.` });
+}
+
+/**
+ * Builds the next job from the scheduler's template, because its last job may have been removed. Times whose jobs already
+ * exist, because they were run early, are passed over.
+ *
+ * @throws {ApiError}
+ */
+async function toRestartCommand(queue: JobQueue, id: string): Promise<Omit<CommandOf<"restartScheduler">, "queue">> {
+  const scheduler = await findScheduler(queue, id);
+  const { opts = "{}", computedIn, hashSeed } = decodeObject(scheduler.details) as Record<string, string | undefined>;
+  const shown = showScheduler(scheduler);
+  const { cron: pattern, zone: tz, every_ms: every, limit, start_at_ms: startDate, end_at_ms: endDate } = shown;
+  const repeat = { pattern, tz, hashSeed, every, limit, startDate, endDate, count: scheduler.iterations + 1 };
+  const wallMs = queue.clock.wallMs();
+  const ended = "The scheduler has reached its end";
+  if (repeat.count > (limit ?? Infinity) || wallMs > (endDate || Infinity)) throw cannotRestart(ended);
+  let nextMs: number | undefined = 0;
+  if (every === undefined) {
+    if (computedIn === undefined || computedIn === BY_REPEAT_STRATEGY || !isZone(computedIn))
+      throw cannotRestart("Only its application can compute the scheduler's times");
+    nextMs = Math.max(wallMs, scheduler.nextMs);
+    for (let passed = 0; passed <= MAX_PASSED_TIMES; passed++) {
+      nextMs = nextTimeOf(repeat, computedIn, nextMs);
+      if (nextMs === undefined) throw cannotRestart(ended);
+      if ((await queue.peek({ type: "state", id: `repeat:${id}:${nextMs}` })).state === undefined) break;
+    }
+  }
+  const iteration = toIteration(id, { ...(JSON.parse(opts) as BullmqOptions), repeat, computedIn }, nextMs, wallMs);
+  return { type: "restartScheduler", ...iteration, lastMs: scheduler.nextMs };
+}
+
 /** @param nextMs the next due time. It is 0 for a scheduler with an interval, whose due times the job table computes */
 function toIteration(id: string, options: BullmqOptions, nextMs: number, wallMs: number): Iteration {
   const own = { timestamp: wallMs, prevMillis: nextMs || undefined, repeatJobKey: id };
@@ -108,7 +178,7 @@ function withStoredTimes(input: SchedulerInput): SchedulerInput {
 function toSetCommand(input: SchedulerInput, wallMs: number): Omit<CommandOf<"setScheduler">, "queue"> {
   const { cron: pattern, every, limit, start_at_ms: startDate, end_at_ms: endDate } = input;
   const tz = pattern === undefined ? undefined : (input.zone ?? "UTC");
-  const repeat = withHashSeed(
+  const repeat: Repeat = withHashSeed(
     { pattern, tz, every, limit, startDate, endDate, count: 1 },
     input.queue,
     input.scheduler,
@@ -117,7 +187,15 @@ function toSetCommand(input: SchedulerInput, wallMs: number): Omit<CommandOf<"se
   const options = { ...template, repeat, computedIn: tz };
   const iteration = toIteration(input.scheduler, options, firstTimeOf(input, repeat, wallMs), wallMs);
   const data = input.data?.bytes ?? encodeJson({});
-  const details = encodeJson({ endDate, limit, pattern, tz, opts: JSON.stringify(template) });
+  const details = encodeJson({
+    endDate,
+    limit,
+    pattern,
+    tz,
+    opts: JSON.stringify(template),
+    computedIn: tz,
+    hashSeed: repeat.hashSeed,
+  });
   checkSize("data", data.length + details.length + iteration.options.length, "maxJobBytes");
   const times = { everyMs: every, offsetMs: undefined, startMs: startDate };
   return { type: "setScheduler", ...iteration, name: input.name, data, details, ...times };
@@ -157,7 +235,7 @@ export function dueTimeOf(jobId: string): number {
 
 type ShownScheduler = OperationOutput<typeof listJobSchedulers>["schedulers"][number];
 
-function showScheduler(scheduler: AnswerOf<"schedulers">["schedulers"][number]): ShownScheduler {
+function showScheduler(scheduler: StoredScheduler): ShownScheduler {
   const { pattern, tz, limit, endDate } = decodeObject(scheduler.details);
   return {
     scheduler: scheduler.id,

@@ -1,7 +1,16 @@
 import { ApiError } from "../../../../../api/errors.ts";
 import { shownName } from "../../../../../api/names.ts";
-import { dropMessage, redriveMessage, showMessage } from "../../../../../api/queues/single-messages.ts";
-import type { Register } from "../../../plumbing/handlers/handler.ts";
+import {
+  deadLetterMessage,
+  dropMessage,
+  promoteMessage,
+  redriveMessage,
+  showMessage,
+} from "../../../../../api/queues/single-messages.ts";
+import type { OperationInput } from "../../../../../api/operation.ts";
+import * as entries from "../../../../../core/queue/single.ts";
+import type { Register, RunContext } from "../../../plumbing/handlers/handler.ts";
+import { commandsFor } from "../capabilities.ts";
 import { changeOptions, type QueueStore } from "./store.ts";
 import { messageOutput } from "./views.ts";
 
@@ -31,6 +40,33 @@ export function singleMessageOperations(register: Register, store: QueueStore): 
     if (result === "not_dead") throw new ApiError("not_dead_letter");
     return { status: "redriven" as const, queue, ...store.confirmed(), id };
   });
+
+  const repair = async (
+    type: "promoteMessage" | "deadLetterMessage",
+    { queue, id, request_id }: OperationInput<typeof promoteMessage>,
+    context: RunContext,
+  ): Promise<{ queue: string; id: string } & ReturnType<QueueStore["confirmed"]>> => {
+    const commands = commandsFor(store.backend, `queues.${type}`);
+    const message = commands.messageNumber(queue, id);
+    if (message === undefined) throw notFound(queue, id);
+    const options = changeOptions(request_id, context);
+    const { end } = await (type === "promoteMessage"
+      ? commands.execute(entries.promoteMessage, { queue, message }, options)
+      : commands.execute(entries.deadLetterMessage, { queue, message }, options));
+    if (end === "in_flight") throw new ApiError("message_in_flight");
+    if (end === "done") return { queue, ...store.confirmed(), id };
+    throw new ApiError("not_found", { message: `The message ${shownName(id)} is a dead letter, or is gone.` });
+  };
+
+  register(promoteMessage, async (input, context) => ({
+    status: "ready" as const,
+    ...(await repair("promoteMessage", input, context)),
+  }));
+
+  register(deadLetterMessage, async (input, context) => ({
+    status: "dead" as const,
+    ...(await repair("deadLetterMessage", input, context)),
+  }));
 }
 
 function notFound(queue: string, id: string): ApiError {

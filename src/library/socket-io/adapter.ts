@@ -198,6 +198,10 @@ export class TopicAdapter extends ClusterAdapter implements Receiver {
     else act();
   }
 
+  get hasClients(): boolean {
+    return this.nsp.sockets.size > 0;
+  }
+
   onGap(): void {
     for (const recovery of this.recoveries.values()) recovery.isComplete = false;
   }

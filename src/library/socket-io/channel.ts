@@ -28,6 +28,7 @@ export interface Receiver {
   /** @param position is undefined for the server's own note that it could not publish */
   receive(note: SentNote, position: number | undefined): void;
   onGap(): void;
+  readonly hasClients: boolean;
 }
 
 /** An encoded note, which later changes to the application's objects do not affect. */
@@ -201,8 +202,11 @@ export class Channel {
     const options = { signal, onError, onGap };
     while (!this.isListening && !this.isClosed) {
       try {
-        const { closed } = await this.topic.listen((_, event) => onEvent(event), options);
+        const { closed, position } = await this.topic.listen((_, event) => onEvent(event), options);
         this.isListening = true;
+        // Clients that have connected by now may have missed the packets up to this position.
+        if (position > 0 && !this.isCutOff && this.namespaces.values().some((each) => each.hasClients))
+          this.reportGap();
         // A refusal, such as that of a revoked token, ends the listener. The server goes on serving its own clients.
         closed.catch((error: unknown) => {
           this.isListening = false;
@@ -274,10 +278,14 @@ export class Channel {
 
   private onGap(): void {
     for (const namespace of this.namespaces.values()) namespace.onGap();
+    this.reportGap();
+  }
+
+  private reportGap(): void {
     const { onGap, topic } = this.settings;
     if (onGap !== undefined) return void callHook("onGap", onGap);
     warn(
-      `Socket.IO clients may have missed packets, because a server was cut off from topic ${JSON.stringify(topic)}, ` +
+      `Socket.IO clients may have missed packets, because a server was starting or cut off from topic ${JSON.stringify(topic)}, ` +
         "or the cluster was restored. Pass `onGap` to createAdapter to make them reload their state.",
     );
   }

@@ -286,6 +286,24 @@ test("a server whose listener a refusal has ended reports that, and listens agai
   await hears(visitor, "later");
 });
 
+test("a client that connects before its server listens gets a gap for what it has missed", async () => {
+  const real = cluster.connect();
+  const start = Promise.withResolvers<void>();
+  const topic = (name: string): Topic => ({
+    ...real.topic(name),
+    listen: (...given) => start.promise.then(() => real.topic(name).listen(...given)),
+  });
+  const [late, other] = [await sites.start({ ...real, topic } as Cluster), await sites.start(cluster.connect())];
+  await sites.visit(late);
+  const witness = await sites.visit(other);
+  other.io.emit("news", "missed");
+  await hears(witness, "missed");
+  start.resolve();
+  await counts(late, 2);
+  expect(late.gaps).toBe(1);
+  expect(other.gaps).toBe(0);
+});
+
 test.each(["apply", "_encode"])("a Socket.IO whose Adapter lacks the private method `%s` is refused", (name) => {
   using restore = new DisposableStack();
   restore.adopt(Reflect.get(Adapter.prototype, name), (method) => void Reflect.set(Adapter.prototype, name, method));

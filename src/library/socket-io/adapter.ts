@@ -32,6 +32,7 @@ interface Socket {
 interface Namespace {
   readonly name: string;
   readonly sockets: ReadonlyMap<string, Socket>;
+  use(middleware: (socket: Socket, next: () => void) => void): unknown;
   readonly server: { readonly _opts: { readonly connectionStateRecovery?: { maxDisconnectionDuration: number } } };
 }
 
@@ -77,6 +78,8 @@ export class TopicAdapter extends ClusterAdapter implements Receiver {
   ) {
     super(namespace);
     channel.namespaces.set(this.nsp.name, this);
+    // A client that connected before the server listens would miss the other servers' packets.
+    this.nsp.use((_, next) => void channel.started.then(next));
   }
 
   override async close(): Promise<void> {
@@ -196,10 +199,6 @@ export class TopicAdapter extends ClusterAdapter implements Receiver {
     const act = (): void => this.onMessage(note.message, offsetOf(position));
     if (note.message.type === MessageType.BROADCAST) this.channel.outboxes.bypass(act);
     else act();
-  }
-
-  get hasClients(): boolean {
-    return this.nsp.sockets.size > 0;
   }
 
   onGap(): void {

@@ -28,7 +28,6 @@ export interface Receiver {
   /** @param position is undefined for the server's own note that it could not publish */
   receive(note: SentNote, position: number | undefined): void;
   onGap(): void;
-  readonly hasClients: boolean;
 }
 
 /** An encoded note, which later changes to the application's objects do not affect. */
@@ -67,6 +66,9 @@ export class Channel {
   position = 0;
   private readonly topic: Topic;
   private readonly unechoed = new Map<number, Unechoed>();
+  private readonly start = Promise.withResolvers<void>();
+  /** Resolves once the server listens, or has given up waiting for that. */
+  readonly started: Promise<void> = this.start.promise;
   private readonly stop = new AbortController();
   private readonly warnOfFailure = failureWarning();
   private readonly stopWatchingClient: (() => void) | undefined;
@@ -147,6 +149,7 @@ export class Channel {
     const unechoed = [...this.unechoed.values()];
     this.stopWatchingClient?.();
     this.stop.abort();
+    this.start.resolve();
     this.rollCalls.close();
     if (!this.isListening) for (const sent of unechoed) this.publish(sent);
     this.closing = this.publishLast(this.owesGap ? [this.lastEvent({ kind: "gap" })] : []);
@@ -202,11 +205,9 @@ export class Channel {
     const options = { signal, onError, onGap };
     while (!this.isListening && !this.isClosed) {
       try {
-        const { closed, position } = await this.topic.listen((_, event) => onEvent(event), options);
+        const { closed } = await this.topic.listen((_, event) => onEvent(event), options);
         this.isListening = true;
-        // Clients that have connected by now may have missed the packets up to this position.
-        if (position > 0 && !this.isCutOff && this.namespaces.values().some((each) => each.hasClients))
-          this.reportGap();
+        this.start.resolve();
         // A refusal, such as that of a revoked token, ends the listener. The server goes on serving its own clients.
         closed.catch((error: unknown) => {
           this.isListening = false;
@@ -257,6 +258,7 @@ export class Channel {
     if (this.isClosed) return;
     const wasCutOff = this.isCutOff;
     this.isCutOff = true;
+    this.start.resolve();
     for (const sent of this.unechoed.values()) this.keepLocal(sent);
     // The client was closed before this adapter was created. The application must still be able to exit.
     if (cause instanceof MufakatError && cause.code === "closed") this.stop.abort();
@@ -278,14 +280,10 @@ export class Channel {
 
   private onGap(): void {
     for (const namespace of this.namespaces.values()) namespace.onGap();
-    this.reportGap();
-  }
-
-  private reportGap(): void {
     const { onGap, topic } = this.settings;
     if (onGap !== undefined) return void callHook("onGap", onGap);
     warn(
-      `Socket.IO clients may have missed packets, because a server was starting or cut off from topic ${JSON.stringify(topic)}, ` +
+      `Socket.IO clients may have missed packets, because a server was cut off from topic ${JSON.stringify(topic)}, ` +
         "or the cluster was restored. Pass `onGap` to createAdapter to make them reload their state.",
     );
   }

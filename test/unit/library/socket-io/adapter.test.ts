@@ -286,7 +286,7 @@ test("a server whose listener a refusal has ended reports that, and listens agai
   await hears(visitor, "later");
 });
 
-test("a client that connects before its server listens gets a gap for what it has missed", async () => {
+test("a client that comes before its server listens misses no packet", async () => {
   const real = cluster.connect();
   const start = Promise.withResolvers<void>();
   const topic = (name: string): Topic => ({
@@ -294,14 +294,14 @@ test("a client that connects before its server listens gets a gap for what it ha
     listen: (...given) => start.promise.then(() => real.topic(name).listen(...given)),
   });
   const [late, other] = [await sites.start({ ...real, topic } as Cluster), await sites.start(cluster.connect())];
-  await sites.visit(late);
-  const witness = await sites.visit(other);
-  other.io.emit("news", "missed");
-  await hears(witness, "missed");
+  late.io.on("connection", () => other.io.emit("news", "welcome"));
+  const opened = new Promise((resolve) => late.io.engine.once("connection", (link) => link.once("data", resolve)));
+  const visiting = sites.visit(late);
+  await opened;
+  await hears(await sites.visit(other).finally(() => other.io.emit("news", "early")), "early");
   start.resolve();
-  await counts(late, 2);
-  expect(late.gaps).toBe(1);
-  expect(other.gaps).toBe(0);
+  await hears(await visiting, "welcome");
+  expect(late.gaps).toBe(0);
 });
 
 test.each(["apply", "_encode"])("a Socket.IO whose Adapter lacks the private method `%s` is refused", (name) => {

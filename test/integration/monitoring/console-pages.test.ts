@@ -96,6 +96,7 @@ describe.if(has("chromium"))("the dashboard's lists and lookups", () => {
   });
 
   test("Back returns to the same page of a search, and closes a dialog", async () => {
+    await open({ page: "jobs", name: "orders" });
     await search("example.com");
     await shows(main(), "containing “example.com”");
     await button("Next").press("Enter");

@@ -32,7 +32,7 @@ interface Socket {
 interface Namespace {
   readonly name: string;
   readonly sockets: ReadonlyMap<string, Socket>;
-  use(middleware: (socket: Socket, next: () => void) => void): unknown;
+  use(middleware: (socket: Socket, next: () => void) => unknown): unknown;
   readonly server: { readonly _opts: { readonly connectionStateRecovery?: { maxDisconnectionDuration: number } } };
 }
 
@@ -79,7 +79,10 @@ export class TopicAdapter extends ClusterAdapter implements Receiver {
     super(namespace);
     channel.namespaces.set(this.nsp.name, this);
     // A client that connected before the server listens would miss the other servers' packets.
-    this.nsp.use((_, next) => void channel.started.then(next));
+    this.nsp.use(async (_, next) => {
+      await channel.started;
+      next();
+    });
   }
 
   override async close(): Promise<void> {

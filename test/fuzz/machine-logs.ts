@@ -1,5 +1,5 @@
 /* Valid logs for both state machines, at each feature level. */
-import { FEATURE_LEVEL } from "../../src/core/kernel/feature-level.ts";
+import { capability, FEATURE_LEVEL } from "../../src/core/kernel/feature-level.ts";
 import {
   CORRECTIONS_LEVEL,
   LEVEL_0_2,
@@ -21,6 +21,7 @@ import {
   COMMANDS,
   MOVE_COMMANDS,
   RECEIVE_SQS,
+  REPAIR_COMMANDS,
   SET_JOB_BOUND,
   SQS_COMMANDS,
 } from "../support/queues/queue-commands.ts";
@@ -104,6 +105,7 @@ export function queueRun(level: number, seed: number, length: number = LENGTH): 
     ...(level >= LEVEL_0_4 ? MOVE_COMMANDS : []),
     ...(level >= LEVEL_0_5 ? [...BOUNDS_COMMANDS, RECEIVE_SQS] : []),
     ...(level >= LEVEL_0_6 ? [SET_JOB_BOUND] : []),
+    ...(level >= capability.messageRepairs ? REPAIR_COMMANDS : []),
   ];
   while (harness.index < length) {
     const isFixed = level >= CORRECTIONS_LEVEL && random.chance(0.2);

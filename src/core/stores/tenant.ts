@@ -3,7 +3,7 @@ import { hashText } from "../kernel/hash-table.ts";
 import { limits } from "../kernel/limits.ts";
 import type { BlockReader } from "../kernel/snapshot-blocks.ts";
 import type { Steps } from "../kernel/steps.ts";
-import { list, optional, string, varint } from "../machine/fields.ts";
+import { list, name, optional, string, varint } from "../machine/fields.ts";
 import { variant, type VariantValue } from "../machine/variants.ts";
 import { usualShape } from "../tenant/shape.ts";
 import type { Tenant } from "../tenant/tenant.ts";
@@ -28,7 +28,7 @@ const queries = [
   }),
   variant({ type: "storePage", code: 81, since, fields: listRequest }),
   variant({ type: "storeChanges", code: 82, since, fields: changesRequest }),
-  variant({ type: "store", code: 83, since, fields: { store: string } }),
+  variant({ type: "store", code: 83, since, fields: { store: name } }),
   variant({ type: "stores", code: 84, since, fields: storeListing }),
 ] as const;
 

@@ -33,8 +33,6 @@ export const COMMANDS: readonly ShardCommand[] = [
   { type: "settle", queue: "q", receipts, settlement: { type: "nack", delayMs: 5, reason: "no such address" } },
   { type: "dropMessage", queue: "q", message: 2 ** 52 },
   { type: "redriveMessage", queue: "q", message: 1 },
-  { type: "promoteMessage", queue: "q", message: 1 },
-  { type: "deadLetterMessage", queue: "q", message: 1 },
   { type: "correctSchedule", queue: "q", id: "nightly", firedAtMs: 1_790_000_000_000, lastMs: 0, wallMs: 1 },
   {
     type: "setSchedule",
@@ -47,6 +45,11 @@ export const COMMANDS: readonly ShardCommand[] = [
 ];
 
 /** Those of `SQS_LEVEL`. */
+export const REPAIR_COMMANDS: readonly ShardCommand[] = [
+  { type: "promoteMessage", queue: "q", message: 1 },
+  { type: "deadLetterMessage", queue: "q", message: 1 },
+];
+
 export const SQS_COMMANDS: readonly ShardCommand[] = [
   {
     type: "setRecord",

@@ -44,12 +44,13 @@ export const COMMANDS: readonly ShardCommand[] = [
   { type: "fireSchedule", queue: "q", id: "s", instantMs: 5 },
 ];
 
-/** Those of `SQS_LEVEL`. */
+/** Those of `capability.messageRepairs`. */
 export const REPAIR_COMMANDS: readonly ShardCommand[] = [
   { type: "promoteMessage", queue: "q", message: 1 },
   { type: "deadLetterMessage", queue: "q", message: 1 },
 ];
 
+/** Those of `SQS_LEVEL`. */
 export const SQS_COMMANDS: readonly ShardCommand[] = [
   {
     type: "setRecord",

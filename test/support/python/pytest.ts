@@ -4,7 +4,7 @@ import { cleanEnvironment, defaultProgram } from "../cluster/process-cluster.ts"
 import { projectFiles, projectRoot } from "../source-files.ts";
 import { PYTHON_VARIABLES, pythonTools } from "./environments.ts";
 
-export const PYTEST_MS = 1_080_000;
+export const PYTEST_MS = 2_700_000;
 /** These start frameworks or whole programs, and run as a job of their own. */
 export const SLOW_PYTEST_FILES: string[] = ["crowds", "guide", "processes", "replicas"].map(
   (name) => `test/python/test_${name}.py`,

@@ -4,11 +4,15 @@ export interface Data {
   readonly pad: string;
 }
 
-/** Each is in another shard. Listeners of `prices` fall behind its retention, and those of `sales` behind its size. */
+/**
+ * The first three are in different shards. Listeners of `prices` fall behind its retention, and those of `sales` behind
+ * its size. On a slow machine the full queue's backlog keeps all events of both, so `ticks` has no subscription.
+ */
 export const TOPICS = [
   { topic: "news", retentionMs: 86_400_000, maxBytes: 2 ** 30, padBytes: 0 },
   { topic: "prices", retentionMs: 2_000, maxBytes: 2 ** 30, padBytes: 0 },
   { topic: "sales", retentionMs: 86_400_000, maxBytes: 2 ** 16, padBytes: 500 },
+  { topic: "ticks", retentionMs: 2_000, maxBytes: 2 ** 30, padBytes: 0 },
 ] as const;
 
 /** An event with the empty key has none. */

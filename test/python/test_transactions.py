@@ -257,7 +257,7 @@ def test_a_paused_worker_cannot_commit_after_another_has(python, other, name):
         cluster = mufakat.connect()
         def handle(job):
             print("handling")
-            os.kill(os.getpid(), signal.SIGSTOP)
+            signal.raise_signal(signal.SIGSTOP)
             cluster.store(NAME).transaction().ack(job).increment("runs").commit()
         cluster.queue(NAME).worker(handle, visibility=2).run()
     """)

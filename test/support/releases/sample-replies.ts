@@ -28,7 +28,9 @@ async function send(client: Cluster, { name, client: number }: Omit<SampleReplie
     byRequestId: await client.call("jobs.claim", { ...claim, request_id: `${number}:1:1` }),
     published: await client.call("topics.publish", { topic: name, data: "once" }, keyed("publish")),
   };
-  return releasedPart(replies);
+  // After a rollback, the reply lacks `duplicate`. The position shows whether the publish has run again.
+  const { topic, position } = replies.published;
+  return releasedPart({ ...replies, published: { topic, position } });
 }
 
 function claimAndForget(client: Cluster, queue: string) {

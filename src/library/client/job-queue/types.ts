@@ -396,7 +396,9 @@ export interface JobQueue<Data = unknown, Result = unknown> {
    *
    * @example
    * ```ts
-   * await cluster.jobQueue("mail").restartScheduler("digest");
+   * const mail = cluster.jobQueue("mail");
+   * await mail.setScheduler("digest", { cron: "0 6 * * 1" });
+   * await mail.restartScheduler("digest");
    * ```
    */
   restartScheduler(id: string, options?: RequestOptions): Promise<boolean>;

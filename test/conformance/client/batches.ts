@@ -150,12 +150,15 @@ export function describeArea(subject: Pick<ClientSubject, "connect">): void {
     [500, 2],
   ] as const) {
     queueTest(`a backlog fills ${concurrency} batches of ${size} to 90 %, despite failures`, async (queue) => {
-      // The last few batches are small, because they have only the retries.
       const count = Math.max(1_000, size * (size < 500 ? 30 : 10));
       const sizes: number[] = [];
+      let [backlog, batches] = [count, 0];
       await fill(queue, count);
       const handler = async (batch: BatchDelivery<number>[]): Promise<void> => {
-        if (sizes.push(batch.length) % 3 === 1 && batch.length > 1) batch[0]!.fail(retryNow());
+        // Once the backlog cannot fill every slot, timing decides how many batches share the rest.
+        if (backlog >= size * concurrency) sizes.push(batch.length);
+        backlog -= batch.filter(({ failures }) => failures === 0).length;
+        if (batches++ % 3 === 0 && batch.length > 1) batch[0]!.fail(retryNow());
       };
       queue.workBatch(handler, { size, concurrency, onError() {} });
       await acked(queue, count);

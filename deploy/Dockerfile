@@ -13,7 +13,7 @@ FROM scratch
 ARG VERSION
 ARG COMMIT
 LABEL org.opencontainers.image.title="mufakat" \
-  org.opencontainers.image.description="Locks, queues, a coherent cache and a ledger in one cluster" \
+  org.opencontainers.image.description="Locks, queues, jobs, stores, a coherent cache and a ledger in one cluster" \
   org.opencontainers.image.licenses="MIT" \
   org.opencontainers.image.version="${VERSION}" \
   org.opencontainers.image.revision="${COMMIT}"

@@ -26,7 +26,7 @@ export function packClient(destination: string): Promise<string> {
     name: "@mufakat/client",
     ...library,
     ...entryFields(clientEntries),
-    description: "The client of a mufakat cluster: locks, queues, a coherent cache and a ledger.",
+    description: "The client of a mufakat cluster: locks, queues, jobs, stores, a coherent cache and a ledger.",
   };
   return pack(destination, manifest, async (folder) => {
     await buildLibrary(folder, clientEntries);

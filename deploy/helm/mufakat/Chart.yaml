@@ -1,6 +1,6 @@
 apiVersion: v2
 name: mufakat
-description: Locks, queues, a coherent cache and a ledger in one cluster
+description: Locks, queues, jobs, stores, a coherent cache and a ledger in one cluster
 type: application
 version: 0.8.0
 appVersion: 0.8.0

@@ -1,13 +1,19 @@
 /** Runs clusters in containers and injects faults through Docker. */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
 import { buildImage } from "../../../deploy/build/build-image.ts";
 import packageJson from "../../../package.json" with { type: "json" };
 import { answered } from "../../support/answered.ts";
+import { runCommand } from "../../support/cli/run-command.ts";
 import { ContainerCluster } from "../../support/containers/container-cluster.ts";
-import { baseImage, removeImage } from "../../support/containers/docker.ts";
+import { baseImage, configureTestcontainers, removeImage } from "../../support/containers/docker.ts";
+import { readPage } from "../../support/docs/manual.ts";
 import { eventually } from "../../support/eventually.ts";
 import { success } from "../../support/cluster/node-client.ts";
 import { has } from "../../support/needs.ts";
+import { buildPackageCopy } from "../../support/package-copy.ts";
+import { temporaryDirectory } from "../../support/temporary-directory.ts";
 
 const available = has("docker");
 
@@ -83,7 +89,29 @@ describe.skipIf(!available)("the image", () => {
   });
 });
 
+/** Preloaded, so that the recipe's node, which has no access tokens, is published on loopback only. */
+const ON_LOOPBACK = `import { GenericContainer } from "testcontainers";
+process.env.TESTCONTAINERS_HOST_OVERRIDE = "127.0.0.1";
+const { start } = GenericContainer.prototype;
+GenericContainer.prototype.start = function () {
+  for (const [binding] of Object.values(this.hostConfig.PortBindings)) binding.HostIp = "127.0.0.1";
+  return start.call(this);
+};`;
+
 describe.skipIf(!available)("in containers", () => {
+  test("the testing guide's recipe for testcontainers passes under Node", async () => {
+    configureTestcontainers();
+    using folder = temporaryDirectory();
+    await buildPackageCopy(folder.path);
+    const [, recipe = ""] = /```mjs\n(.*?)```/s.exec(readPage("docs/guides/testing.md")) ?? [];
+    writeFileSync(join(folder.path, "recipe.test.mjs"), recipe.replace("mufakat:latest", IMAGE));
+    writeFileSync(join(folder.path, "loopback.mjs"), ON_LOOPBACK);
+    const node = ["node", "--import=./loopback.mjs", "--test-reporter=tap", "recipe.test.mjs"];
+    const { code, stdout, stderr } = await runCommand(["env", "-C", folder.path, ...node], 120_000);
+    expect(code, stdout + stderr).toBe(0);
+    expect(stdout).toContain("# pass 1\n");
+  }, 180_000);
+
   test("three nodes keep a lock when the leader's container is killed", async () => {
     await using cluster = await ContainerCluster.start(IMAGE, 3);
     const leader = await cluster.leader();

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
-import { errorCodes } from "../../../src/api/errors.ts";
+import { type ErrorCode, errorCodes } from "../../../src/api/errors.ts";
 import type { CliContext } from "../../../src/cli/context.ts";
 import { limits } from "../../../src/core/kernel/limits.ts";
 import { cli, TestSignals } from "../../support/cli/cli-context.ts";
@@ -20,6 +20,11 @@ const run = (inputs: readonly string[], parts: Partial<CliContext> = {}) =>
   cli(["queue", ...inputs], { environment: { MUFAKAT_URL: node.url }, ...parts });
 const queue = (...inputs: string[]) => run(inputs);
 const input = (text: string): Partial<CliContext> => ({ input: () => new Blob([text]).stream() });
+
+function refusal(code: ErrorCode): Response {
+  const { status, message } = errorCodes[code];
+  return Response.json({ detail: message, error: { code, message } }, { status });
+}
 
 async function bodies(name: string): Promise<string[]> {
   const messages = await node.queues.browse(name, { state: "ready", after: undefined, limit: 10_000 });
@@ -71,9 +76,7 @@ describe("queue publish", () => {
     let asked = 0;
     node.intercept = (request) => {
       if (request.method !== "POST") return undefined;
-      const code = ++asked === 1 ? "outcome_unknown" : "no_leader";
-      const { status, message } = errorCodes[code];
-      return Promise.resolve(Response.json({ detail: message, error: { code, message } }, { status }));
+      return refusal(++asked === 1 ? "outcome_unknown" : "no_leader");
     };
     const { code, stderr } = await queue("publish", "x", "1", "--json");
     expect([asked > 1, code]).toEqual([true, 69]);
@@ -89,6 +92,8 @@ describe("queue publish", () => {
     [["publish", "ack", "1"], 64, "usage"],
     [["publish", "..", "1"], 64, "usage"],
     [["publish", "x", "1", "--ndjson"], 64, "usage"],
+    [["publish", "x", "1", "--resume", "2"], 64, "usage"],
+    [["publish", "x", "--ndjson", "--resume", "2-5"], 64, "usage"],
     [["publish", "x", "1", "--priority", "11"], 64, "usage"],
     [["publish", "x", "1", "--delay", "-1"], 64, "usage"],
   ])("refuses %p", async (inputs, exit, error) => {
@@ -139,17 +144,59 @@ describe("queue publish --ndjson", () => {
     expect((await node.queues.statistics("x")).ready).toBe(2_505);
   });
 
-  test("can be rerun after a partial failure without creating duplicates", async () => {
-    const lines = Array.from({ length: 1_500 }, (_, i) => `${i}\n`).join("");
+  test("gives the lines dedupe ids only with --dedupe-id, which makes a rerun safe", async () => {
+    const requests: Promise<string>[] = [];
+    node.intercept = (request) => void (request.method === "POST" && requests.push(request.clone().text()));
+    await publish("1\n");
+    expect(await requests[0]).not.toContain("dedupe_id");
+    await publish("2\n", "--dedupe-id", "d");
+    const again = await publish("2\n3\n", "--dedupe-id", "d");
+    expect(again.stdout).toBe("published 2 messages to x, of which 1 were duplicates\n");
+    expect(await bodies("x")).toEqual(["1", "2", "3"]);
+  });
+
+  test("says at which line to go on after a partial failure, and counts blank lines", async () => {
+    const numbers = Array.from({ length: 1_500 }, (_, i) => String(i));
+    const lines = `\n${numbers.join("\n")}\n`;
     const failed = await publish(`${lines}oops\n`);
     expect(failed.code).toBe(65);
-    expect(failed.stderr).toMatch(
-      /^mufakat: 1000 messages were published, then the input is not JSON: line 1501, column 1: .*--dedupe-id/,
-    );
-    const prefix = /--dedupe-id (\S+),/.exec(failed.stderr)![1]!;
-    const again = await publish(lines, "--dedupe-id", prefix);
-    expect(again.stdout).toBe("published 1500 messages to x, of which 1000 were duplicates\n");
-    expect(await bodies("x")).toHaveLength(1_500);
+    expect(failed.stderr).toMatch(/line 1502, column 1: .* 1000 messages were published .* --resume 1002\.\n$/);
+    expect((await publish(lines, "--resume", "1002")).stdout).toBe("published 500 messages to x\n");
+    expect(await bodies("x")).toEqual(numbers);
+  });
+
+  test("repeats a batch of unknown outcome as one request, and only with the same lines", async () => {
+    // The first attempt is stored but loses its reply. Its retry is refused for good.
+    let posts = 0;
+    node.intercept = (request) => {
+      if (request.method !== "POST" || ++posts === 2) return undefined;
+      return posts === 1 ? fetch(request).then(() => refusal("outcome_unknown")) : refusal("unauthorized");
+    };
+    const { details } = JSON.parse((await publish("1\n2\n", "--json")).stderr).error;
+    expect(details).toMatchObject({ published: 0, resume: expect.stringMatching(/^1-2:/) });
+    node.intercept = () => undefined;
+
+    for (const other of ["1\n", "1\n9\n", "1\n\n3\n"]) {
+      expect((await publish(other, "--resume", details.resume)).stderr).toContain("--resume needs the whole input");
+    }
+    const signals = new TestSignals();
+    const interrupted = run(["publish", "x", "--ndjson", "--resume", details.resume], {
+      input: () => new ReadableStream({ start: (writer) => writer.enqueue(Buffer.from("1\n")) }),
+      signals,
+    });
+    await eventually(() => signals.subscribed, { what: "the start" });
+    signals.send("SIGTERM");
+    expect((await interrupted).stderr).toContain("a signal has stopped");
+
+    expect((await publish("1\n2\n3\n", "--resume", details.resume)).code).toBe(0);
+    expect(await bodies("x")).toEqual(["1", "2", "3"]);
+  });
+
+  test("measures each line's request exactly, as the dedupe ids grow longer", async () => {
+    const fitting = limits.maxBodyBytes - '{"messages":[{"data":"","dedupe_id":"d-9"}]}'.length;
+    const line = `"${"x".repeat(fitting)}"\n`;
+    const { stderr } = await publish(`${"1\n".repeat(8)}${line}${line}`, "--dedupe-id", "d");
+    expect(stderr).toContain("line 10 exceeds");
   });
 
   test("shows progress only on a terminal", async () => {

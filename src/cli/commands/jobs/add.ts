@@ -3,13 +3,13 @@ import { Deduplication } from "../../../api/job-queue/fields.ts";
 import { addJob } from "../../../api/job-queue/jobs.ts";
 import { limits } from "../../../core/kernel/limits.ts";
 import type { Input } from "../../../library/client/operations.ts";
-import { CliError, withProgress } from "../../support/cli-error.ts";
+import { CliError } from "../../support/cli-error.ts";
 import { checkJobQueueName, createFlag } from "../../support/cluster/unknown-queues.ts";
 import { clientCommand, type ClientContext } from "../../support/definition/client-command.ts";
 import type { FlagValues } from "../../support/definition/command.ts";
 import { fieldFlag, numberFlag, switchFlag } from "../../support/definition/flags.ts";
-import { BATCHES_HELP, batchesOf } from "../../support/streams/json-lines.ts";
-import { plain, progressBar } from "../../support/streams/output.ts";
+import { checkResume, LOAD_HELP, loadLines, resumeFlag } from "../../support/streams/load-lines.ts";
+import { plain } from "../../support/streams/output.ts";
 import { dataArgument, dataFileFlag, jobFields, jobFlags, openData, readData, requireFlag } from "./job-flags.ts";
 import { callJobs, countOfJobs, queueArgument } from "./requests.ts";
 
@@ -18,6 +18,7 @@ const dedupe = z.object({ dedupe_id: Deduplication.shape.id, dedupe_ttl: Dedupli
 const addFlags = {
   file: dataFileFlag,
   ndjson: switchFlag("Add a job for each line of the input"),
+  resume: resumeFlag,
   id: fieldFlag(addJob.input, "id", "The job's id; while a job has it, another one is not added", "ID"),
   delay: numberFlag(addJob.input, "delay", "Seconds until the job is due", "SECONDS"),
   ...jobFlags,
@@ -35,7 +36,7 @@ export const addCommand = clientCommand({
   brief: "Add jobs to a job queue",
   details: [
     "Prints the job's id. The data is stored byte for byte. The defaultJobOptions of a BullMQ program do not apply.",
-    BATCHES_HELP,
+    LOAD_HELP,
     "Automatic retries are safe. Set --id to make rerunning the command safe too: with --ndjson, line N gets ID-N.",
   ],
   exitCodes: "0 added, 1 refused, 65 invalid JSON, 69 cluster unavailable",
@@ -49,6 +50,7 @@ export const addCommand = clientCommand({
     if (ndjson && dedupeId !== undefined) {
       throw new CliError("usage", "--dedupe-id would make all lines of --ndjson duplicates of the first: use --id.");
     }
+    checkResume(context.flags);
     const job = newJob(context.flags);
     const data = ndjson ? undefined : await readData(context, argument);
     await checkJobQueueName(context, queue, { expects: "new", create: context.flags.create });
@@ -67,25 +69,14 @@ function newJob(flags: AddContext["flags"]): NewJob {
 }
 
 async function addLines(context: AddContext, queue: string, job: NewJob): Promise<void> {
-  const batches = batchesOf(openData(context), {
+  const added = await loadLines(context, {
     noun: "job",
-    signals: context.signals,
+    input: openData(context),
+    totalBytes: context.flags.file === undefined ? context.inputBytes : undefined,
     maxItems: limits.maxFlowJobs,
     toItem: (data, line) => ({ ...job, data, id: job.id && `${job.id}-${line}` }),
+    send: async (jobs, options) => void (await context.call("jobs.addBatch", { queue, jobs }, options)),
   });
-  const totalBytes = context.flags.file === undefined ? context.inputBytes : undefined;
-  const bar = progressBar(context.process.stderr, "bytes", totalBytes !== undefined);
-  let added = 0;
-  try {
-    for await (const { items, inputBytes } of batches) {
-      added += (await callJobs(context, "jobs.addBatch", { queue, jobs: items })).ids.length;
-      bar.update("adding", inputBytes, totalBytes ?? inputBytes);
-    }
-  } catch (error) {
-    throw added === 0 ? error : withProgress(error, `The first ${countOfJobs(added)} were added.`, { added });
-  } finally {
-    bar.end();
-  }
   const note = job.id === undefined ? "" : ", including any that it already had";
   context.print({ queue, added }, plain`added ${countOfJobs(added)} to ${queue}${note}\n`);
 }

@@ -3,8 +3,8 @@ import { limits } from "../../../core/kernel/limits.ts";
 import { CliError } from "../../support/cli-error.ts";
 import { fieldFlag, switchFlag } from "../../support/definition/flags.ts";
 import { jsonOf, readAll } from "../../support/streams/input.ts";
-import { BATCHES_HELP, batchesOf } from "../../support/streams/json-lines.ts";
-import { plain, progressBar } from "../../support/streams/output.ts";
+import { checkResume, LOAD_HELP, loadLines, resumeFlag } from "../../support/streams/load-lines.ts";
+import { plain } from "../../support/streams/output.ts";
 import { validName } from "../../support/definition/names.ts";
 import { checkQueueName, createFlag } from "../../support/cluster/unknown-queues.ts";
 import { checkExpiry, messageFields, messageFlags, queueParameter } from "./queue-flags.ts";
@@ -20,6 +20,7 @@ const publishFlags = {
     "ID",
   ),
   ndjson: switchFlag("Publish each line of standard input as a message"),
+  resume: resumeFlag,
   create: createFlag,
 };
 
@@ -28,9 +29,8 @@ type PublishContext = ClientContext<FlagValues<typeof publishFlags>>;
 export const publishCommand = clientCommand({
   brief: "Publish messages to a queue",
   details: [
-    `Messages are JSON and are stored byte for byte. ${BATCHES_HELP}`,
-    "Each message gets a dedupe id, so automatic retries are safe. Set --dedupe-id to make rerunning the " +
-      "command safe too: with --ndjson, line N gets ID-N.",
+    `Messages are JSON and are stored byte for byte. ${LOAD_HELP}`,
+    "Automatic retries are safe. Set --dedupe-id to make rerunning the command safe too: with --ndjson, line N gets ID-N.",
   ],
   exitCodes: "0 published, 1 refused, 65 invalid JSON, 69 cluster unavailable",
   args: [
@@ -42,6 +42,7 @@ export const publishCommand = clientCommand({
     if (context.flags.ndjson && message !== undefined) {
       throw new CliError("usage", "with --ndjson the messages come from standard input, not from the command line.");
     }
+    checkResume(context.flags);
     checkExpiry(context.flags);
     await (context.flags.ndjson ? publishLines(context, queue) : publishOne(context, queue, message));
   },
@@ -63,32 +64,20 @@ async function publishOne(context: PublishContext, queue: string, message: strin
 }
 
 async function publishLines(context: PublishContext, queue: string) {
-  const { dedupeId: dedupePrefix = crypto.randomUUID() } = context.flags;
+  const { dedupeId } = context.flags;
   await checkQueueName(context, queue, { expects: "new", create: context.flags.create });
-  const bar = progressBar(context.process.stderr, "bytes", context.inputBytes !== undefined);
-  const done = { published: 0, duplicates: 0 };
   const fields = messageFields(context.flags);
-  const batches = batchesOf(context.input(), {
+  let duplicates = 0;
+  const published = await loadLines(context, {
     noun: "message",
-    signals: context.signals,
+    input: context.input(),
+    totalBytes: context.inputBytes,
     maxItems: limits.maxPublishMessages,
-    // Line N gets the dedupe id PREFIX-N, so resending a batch or the whole input creates no duplicates.
-    toItem: (data, line) => ({ data, dedupe_id: `${dedupePrefix}-${line}`, ...fields }),
+    toItem: (data, line) => ({ data, dedupe_id: dedupeId && `${dedupeId}-${line}`, ...fields }),
+    async send(messages, options) {
+      duplicates += (await context.call("queues.publishBatch", { queue, messages }, options)).duplicates.length;
+    },
   });
-  try {
-    for await (const batch of batches) {
-      const input = { queue, messages: batch.items };
-      const { ids, duplicates } = await context.call("queues.publishBatch", input, { repeatable: true });
-      done.published += ids.length;
-      done.duplicates += duplicates.length;
-      bar.update("publishing", batch.inputBytes, context.inputBytes ?? batch.inputBytes);
-    }
-  } catch (error) {
-    throw withProgress(error, done.published, dedupePrefix);
-  } finally {
-    bar.end();
-  }
-  const { published, duplicates } = done;
   const note = duplicates === 0 ? "" : `, of which ${duplicates} were duplicates`;
   context.print({ queue, published, duplicates }, plain`published ${published} messages to ${queue}${note}\n`);
 }
@@ -99,14 +88,4 @@ function withRetryAdvice(error: unknown, dedupeId: string): unknown {
   const { code, message, exitCode } = error;
   const advice = `Retry with --dedupe-id ${dedupeId} to avoid duplicates.`;
   return new CliError(code, `${message} ${advice}`, { details: { dedupe_id: dedupeId }, exitCode });
-}
-
-/** Adds how many messages were published, and how to resume without duplicates. */
-function withProgress(error: unknown, published: number, dedupePrefix: string): unknown {
-  if (!(error instanceof CliError) || published === 0) return withRetryAdvice(error, dedupePrefix);
-  const advice = `send the same input from its first line with --dedupe-id ${dedupePrefix}, which skips the published messages`;
-  return new CliError(error.code, `${published} messages were published, then ${error.message} To resume, ${advice}.`, {
-    details: { published, dedupe_id: dedupePrefix, cause: error.details },
-    exitCode: error.exitCode,
-  });
 }

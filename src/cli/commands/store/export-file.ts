@@ -65,10 +65,9 @@ export async function readEntries(
   let isEmpty = true;
   /** The number of keys since the first line of an export that has not ended yet. */
   let keys: number | undefined;
-  for await (const line of linesOf(withPauses(input, signals), "value")) {
-    if (line === PAUSE) continue;
+  const read = (line: Uint8Array): void => {
     number += 1;
-    if (isBlank(line)) continue;
+    if (isBlank(line)) return;
     isEmpty = false;
     const fields = fieldsOf(line, number);
     if ("key" in fields || !("export" in fields || "end" in fields)) {
@@ -86,7 +85,8 @@ export async function readEntries(
       checkEnd(End.safeParse(fields["end"]).data?.keys, keys, number);
       keys = undefined;
     }
-  }
+  };
+  for await (const lines of linesOf(withPauses(input, signals), "value")) if (lines !== PAUSE) lines.forEach(read);
   if (isEmpty) throw new CliError("not_an_export", "the input is empty: check the command that wrote it.");
   if (keys !== undefined) throw badLine(number, `is the last, so the export was cut short: export again. ${IF_EDITED}`);
 }

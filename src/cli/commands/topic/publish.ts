@@ -3,17 +3,30 @@ import { limits } from "../../../core/kernel/limits.ts";
 import { CliError } from "../../support/cli-error.ts";
 import { once } from "../../support/cluster/cluster-client.ts";
 import { clientCommand, type ClientContext } from "../../support/definition/client-command.ts";
+import type { FlagValues } from "../../support/definition/command.ts";
 import { fieldFlag, switchFlag } from "../../support/definition/flags.ts";
 import { validName } from "../../support/definition/names.ts";
 import { jsonOf, readAll } from "../../support/streams/input.ts";
-import { BATCHES_HELP, batchesOf } from "../../support/streams/json-lines.ts";
+import { checkResume, LOAD_HELP, loadLines, resumeFlag } from "../../support/streams/load-lines.ts";
 import { plain } from "../../support/streams/output.ts";
 import { callTopics, topicParameter } from "./requests.ts";
+
+const publishFlags = {
+  key: fieldFlag(publishEvent.input, "key", "Key that the filters of listeners and subscriptions match", "KEY"),
+  dedupeId: fieldFlag(
+    publishEvent.input,
+    "dedupe_id",
+    "Publish at most once per id within the topic's dedupe window",
+    "ID",
+  ),
+  ndjson: switchFlag("Publish each line of standard input as an event"),
+  resume: resumeFlag,
+};
 
 export const publishCommand = clientCommand({
   brief: "Publish events to a topic",
   details: [
-    `Prints the event's position. Events are JSON and are stored byte for byte. ${BATCHES_HELP}`,
+    `Prints the event's position. Events are JSON and are stored byte for byte. ${LOAD_HELP}`,
     "Automatic retries add no second event, but rerunning the command does, unless it has --dedupe-id. With --ndjson, line N gets the id ID-N.",
   ],
   exitCodes: "0 published, 1 refused, 65 invalid JSON, 69 cluster unavailable",
@@ -21,23 +34,15 @@ export const publishCommand = clientCommand({
     topicParameter,
     { brief: "The event, as JSON (default: standard input)", placeholder: "JSON", optional: true },
   ],
-  flags: {
-    key: fieldFlag(publishEvent.input, "key", "Key that the filters of listeners and subscriptions match", "KEY"),
-    dedupeId: fieldFlag(
-      publishEvent.input,
-      "dedupe_id",
-      "Publish at most once per id within the topic's dedupe window",
-      "ID",
-    ),
-    ndjson: switchFlag("Publish each line of standard input as an event"),
-  },
+  flags: publishFlags,
   async run(context, topic, event) {
     const { key, dedupeId, ndjson } = context.flags;
     if (ndjson && event !== undefined) {
       throw new CliError("usage", "with --ndjson the events come from standard input, not from the command line.");
     }
+    checkResume(context.flags);
     validName("topic", topic);
-    if (ndjson) return publishLines(context, topic, key, dedupeId);
+    if (ndjson) return publishLines(context, topic);
     const given = event === undefined ? await readAll(context.input(), "the event") : new TextEncoder().encode(event);
     const input = { topic, key, dedupe_id: dedupeId, data: jsonOf(given, "the event") };
     const published = await callTopics(context, "topics.publish", input, once());
@@ -45,15 +50,13 @@ export const publishCommand = clientCommand({
   },
 });
 
-async function publishLines(
-  context: ClientContext,
-  topic: string,
-  key: string | undefined,
-  dedupePrefix: string | undefined,
-): Promise<void> {
-  const batches = batchesOf(context.input(), {
+async function publishLines(context: ClientContext<FlagValues<typeof publishFlags>>, topic: string): Promise<void> {
+  const { key, dedupeId: dedupePrefix } = context.flags;
+  let duplicates = 0;
+  const published = await loadLines(context, {
     noun: "event",
-    signals: context.signals,
+    input: context.input(),
+    totalBytes: context.inputBytes,
     maxItems: limits.maxPublishMessages,
     toItem(data, line) {
       // The node would name the event's place in its batch, and not its line.
@@ -62,22 +65,11 @@ async function publishLines(
       }
       return { data, key, dedupe_id: dedupePrefix && `${dedupePrefix}-${line}` };
     },
-  });
-  let published = 0;
-  let duplicates = 0;
-  try {
-    for await (const { items: events } of batches) {
-      const reply = await callTopics(context, "topics.publishBatch", { topic, events }, once());
+    async send(events, options) {
+      const reply = await callTopics(context, "topics.publishBatch", { topic, events }, options);
       if (dedupePrefix !== undefined) duplicates += reply.duplicates.length;
-      published += events.length;
-    }
-  } catch (error) {
-    if (!(error instanceof CliError) || published === 0) throw error;
-    throw new CliError(error.code, `${published} events were published, then ${error.message}`, {
-      details: { published, cause: error.details },
-      exitCode: error.exitCode,
-    });
-  }
+    },
+  });
   const note = duplicates === 0 ? "" : `, of which ${duplicates} were duplicates`;
   context.print({ topic, published, duplicates }, plain`published ${published} events to ${topic}${note}\n`);
 }

@@ -100,9 +100,13 @@ export function commandError(error: MufakatError): CliError {
   const code = nodeCode(error);
   if (isRefusal(error)) {
     // The CLI built the request, so `bad_request` can only mean an invalid flag or argument.
-    return new CliError(code, message, { details, ...(code === "bad_request" && { exitCode: exitCode.usage }) });
+    return new CliError(code, message, {
+      details,
+      cause: error,
+      ...(code === "bad_request" && { exitCode: exitCode.usage }),
+    });
   }
-  const unavailable = { exitCode: exitCode.unavailable };
+  const unavailable = { cause: error, exitCode: exitCode.unavailable };
   if (outcome === "definite") return new CliError(code, failureText(error), { ...unavailable, details });
   const warning = message.includes("may have taken effect") ? "" : " The request may have taken effect, or still may.";
   return new CliError("outcome_unknown", failureText(error) + warning, unavailable);

@@ -7,6 +7,8 @@ import { readFault, STANDARD_STREAM } from "../../../api/text/read-file.ts";
 import { CliError } from "../cli-error.ts";
 import type { CliContext } from "../../context.ts";
 
+const decoder = new TextDecoder();
+
 /** Streams a file, or standard input for `-`. @param flag the flag that names the file, unless it is an argument */
 export function openInput(context: CliContext, file: string, flag?: string): AsyncIterable<Uint8Array> {
   if (file === STANDARD_STREAM) return context.input(flag);
@@ -23,7 +25,7 @@ export function openInput(context: CliContext, file: string, flag?: string): Asy
  */
 export function jsonOf(bytes: Uint8Array, what: string, { from = 1, remedy = "" } = {}): RawJson {
   try {
-    return new RawJson(new TextDecoder().decode(checkJson(bytes, from)));
+    return new RawJson(decoder.decode(checkJson(bytes, from)));
   } catch (error) {
     if (!(error instanceof TextError)) throw error;
     throw new CliError("not_json", `${what} ${error.message}.${remedy === "" ? "" : ` ${remedy}`}`);

@@ -2,7 +2,7 @@ import { readEntry } from "../../src/api/cache/entries.ts";
 import { greet, RequestOptions, SUBPROTOCOL } from "../../src/api/connection.ts";
 import { upgradeConnection } from "../../src/api/documents.ts";
 import { ApiError, throwIfRefused } from "../../src/api/errors.ts";
-import type { Operation } from "../../src/api/operation.ts";
+import { minimal, type Operation } from "../../src/api/operation.ts";
 import { nodeLimits } from "../../src/node/limits.ts";
 import { FairPool } from "../../src/node/server/plumbing/access/addresses.ts";
 import { checkConnections, GREETING_DISPLACED } from "../../src/node/admission.ts";
@@ -77,6 +77,12 @@ export class Connections implements ConnectionDependencies {
     const endpoints = new Map(
       offered.map(({ operation, segments }) => [operation.name, endpointOf(operation, segments)]),
     );
+    for (const endpoint of Array.from(endpoints.values())) {
+      const { name, echo } = endpoint.operation;
+      if (echo === undefined) continue;
+      const print: CallEndpoint["print"] = (output, isBinary) => endpoint.print(minimal(output, echo), isBinary);
+      endpoints.set(`${name}.minimal`, { ...endpoint, print });
+    }
     const reads = endpoints.get(readEntry.name);
     if (reads !== undefined && options.cache !== undefined) {
       endpoints.set(readEntry.name, { ...reads, ...entryReads(options.cache) });

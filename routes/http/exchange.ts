@@ -1,7 +1,7 @@
 import { upgradeConnection } from "../../src/api/documents.ts";
 import { ApiError, throwIfRefused } from "../../src/api/errors.ts";
 import { printJson } from "../../src/api/json-text.ts";
-import { type Operation, waitMsOf } from "../../src/api/operation.ts";
+import { minimal, type Operation, waitMsOf } from "../../src/api/operation.ts";
 import { assert } from "../../src/core/kernel/assert.ts";
 import { type CancelSignal, Interrupt, type Sender } from "../../src/core/kernel/interrupt.ts";
 import { limits } from "../../src/core/kernel/limits.ts";
@@ -26,6 +26,7 @@ import {
   refuseInQuery,
   shownPattern,
 } from "./input.ts";
+import { prefersMinimal } from "./prefer.ts";
 import { closeIfSurplus, errorResponse, NO_STORE } from "./replies.ts";
 import type { Controls, Route } from "./route.ts";
 import { Upload } from "./upload.ts";
@@ -252,7 +253,9 @@ export class HttpExchange implements Exchange<Response> {
 
   succeed(output: unknown): Response {
     const { operation, isPublic, print, init } = this.endpoint;
-    const response = output instanceof Response ? output : new Response(print(output), init);
+    const { echo } = operation;
+    const shown = echo !== undefined && prefersMinimal(this.request) ? minimal(output, echo) : output;
+    const response = output instanceof Response ? output : new Response(print(shown), init);
     return isPublic && operation !== upgradeConnection ? this.limitSockets(response) : response;
   }
 

@@ -49,7 +49,7 @@ const errorBody = {
 /** Builds the OpenAPI 3.1 document from the operations' definitions. @param routes one for each operation */
 export function openApi(routes: readonly Route[]) {
   const paths: Record<string, Record<string, unknown>> = {};
-  const schemas = new SharedSchemas(routes.map(({ operation }) => schemaOf(operation.output)));
+  const schemas = new SharedSchemas(routes.map(({ operation }) => replySchema(operation)));
   const components: Components = { schemas, responses: {} };
   for (const route of routes) {
     for (const [path, description] of describedPaths(route, components))
@@ -111,7 +111,7 @@ function described(route: Route, components: Components, path: string, without?:
   const { method, otherReply } = route;
   const operation = route.variant ?? route.operation;
   const input = schemaOf(operation.input);
-  const output = components.schemas.share(schemaOf(operation.output), operation.name);
+  const output = components.schemas.share(replySchema(operation), operation.name);
   const example = examples[operation.name];
   const given = Object.entries(input.properties ?? {}).filter(([name]) => name !== without);
   const inPath = (name: string): boolean => path.includes(`{${name}}`);
@@ -131,11 +131,13 @@ function described(route: Route, components: Components, path: string, without?:
       schema,
       ...(example?.input[name] === undefined ? {} : { example: example.input[name] }),
     }));
-  const headers = Object.entries(route.headers?.known ?? {}).map(([name, description]) => {
+  const { echo } = operation;
+  const prefer = echo !== undefined && { Prefer: `\`return=minimal\` leaves \`${echo}\` out of the reply (RFC 7240)` };
+  const headers = Object.entries({ ...route.headers?.known, ...prefer }).map(([name, description]) => {
     return { name, in: "header", description, schema: { type: "string" } };
   });
   const unchanged =
-    method === "GET" && headers.length > 0 ? { 304: { description: "The client's copy is current." } } : {};
+    method === "GET" && route.headers !== undefined ? { 304: { description: "The client's copy is current." } } : {};
   return {
     ...heading(operation),
     ...(parameters.length + headers.length === 0 ? {} : { parameters: [...parameters, ...headers] }),
@@ -149,6 +151,16 @@ function described(route: Route, components: Components, path: string, without?:
       ...refusals(operation, components),
     },
   };
+}
+
+/** The schema of a reply, whose echo is optional because a client can decline it. */
+function replySchema({ output, echo }: Operation): Schema {
+  const relaxed = (schema: Schema): Schema => ({
+    ...schema,
+    ...(schema.required && { required: schema.required.filter((name) => name !== echo) }),
+    ...(Array.isArray(schema["oneOf"]) && { oneOf: schema["oneOf"].map(relaxed) }),
+  });
+  return relaxed(schemaOf(output));
 }
 
 /** Describes an operation whose reply is not one JSON value. */

@@ -53,6 +53,8 @@ export interface Operation<
   readonly payload?: Payload<FieldOf<Fields>>;
   /** The reply holds the client's own data as `JsonText`, which every transport sends byte for byte. */
   readonly returnsPayload?: true;
+  /** A field of the reply that only repeats data for legacy clients. A client can decline it: see {@link minimal}. */
+  readonly echo?: FieldOf<Reply>;
   /** The base64 fields of the input and of the reply that a binary frame may carry as raw bytes instead. */
   readonly attaches?: readonly [input: string, output: string];
 }
@@ -129,6 +131,14 @@ export function operation<Input extends z.ZodType, Output extends z.ZodType>(
 ): Operation<Input, Output> {
   // The dispatcher handles all operations through one type, so the cast erases the field names after they are checked.
   return definition as unknown as Operation<Input, Output>;
+}
+
+/**
+ * The reply without its echo, ready to be printed. A client asks for it with `Prefer: return=minimal` over HTTP, and
+ * with the suffix `.minimal` after the operation's name over a WebSocket.
+ */
+export function minimal(output: unknown, echo: string): object {
+  return { ...(output as object), [echo]: undefined };
 }
 
 /**

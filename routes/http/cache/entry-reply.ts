@@ -84,18 +84,18 @@ function entryText(key: string, hit: CacheHit): string | Uint8Array<ArrayBuffer>
 
 const JSON_TYPE = { headers: new Headers({ "Content-Type": "application/json" }) };
 
-/** Like {@link entryText}, for `writeEntry`. @param data the written value as received */
+/** Like {@link entryText}, for `writeEntry`. @param data the written value as received, if it is echoed */
 export function writtenReply(
   key: string,
   { lineState, version }: Written,
   { durability }: ReturnType<CacheApi["confirmed"]>,
-  data: Uint8Array,
+  data: Uint8Array | undefined,
 ): Response {
   const confirmed = durability === undefined ? "" : `,"durability":"${durability}"`;
   const head =
     `{"status":"data updated","key":${JSON.stringify(key)},"cache_state":"${cacheStateOf(lineState)}",` +
-    `"version":"${version}"${confirmed},"new_data":`;
-  return new Response(textAround(head, data, "}"), JSON_TYPE);
+    `"version":"${version}"${confirmed}`;
+  return new Response(data === undefined ? `${head}}` : textAround(`${head},"new_data":`, data, "}"), JSON_TYPE);
 }
 
 /** Up to this size, joining strings is faster than joining bytes. At 20 kB it is three times slower. */

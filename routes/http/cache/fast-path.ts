@@ -9,6 +9,7 @@ import type { RawInput } from "../../../src/node/server/plumbing/dispatch/valida
 import { type HttpEndpoint, HttpExchange } from "../exchange.ts";
 import { bearerToken, hasTls } from "../guard.ts";
 import { addAll, bodyFields } from "../input.ts";
+import { prefersMinimal } from "../prefer.ts";
 import type { Controls } from "../route.ts";
 import { type CacheHit, entryReply, readyReply, rememberReply, type Written, writtenReply } from "./entry-reply.ts";
 
@@ -144,7 +145,8 @@ class PlainWrite extends Shortcut {
 
   override succeed(output: unknown): Response {
     const { cache, key, data } = this;
-    return data === undefined ? super.succeed(output) : writtenReply(key, output as Written, cache.confirmed(), data);
+    if (data === undefined) return super.succeed(output);
+    return writtenReply(key, output as Written, cache.confirmed(), prefersMinimal(this.request) ? undefined : data);
   }
 
   private parse(body: Uint8Array): RawInput {

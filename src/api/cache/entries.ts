@@ -49,6 +49,7 @@ export const writeEntry = operation({
   stores: true,
   payload: { member: "data" },
   returnsPayload: true,
+  echo: "new_data",
 });
 
 export const writeContent = operation({

@@ -134,6 +134,7 @@ export const receiveMessage = operation({
   retry: "unsafe",
   audit: false,
   returnsPayload: true,
+  echo: "message",
 });
 
 export const receiveBatch = operation({

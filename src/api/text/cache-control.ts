@@ -11,7 +11,7 @@ const directive = /^([^\s="]+)(?:=(?:"((?:[^"\\]|\\.)*)"|([^\s"]+)))?$/;
  */
 export function cacheDirectives(field: string): Map<string, string | undefined> {
   const found = new Map<string, string | undefined>();
-  for (const part of parts(field)) {
+  for (const part of listMembers(field)) {
     const [, name, quoted, token] = directive.exec(part) ?? [];
     const known = (name ?? part.replace(/[\s="].*$/s, "")).toLowerCase();
     if (known === "" || found.has(known)) continue;
@@ -25,8 +25,8 @@ export function deltaSeconds(text: string | undefined): number | undefined {
   return text !== undefined && /^\d+$/.test(text) ? Math.min(Number(text), MAX_DELTA_SECONDS) : undefined;
 }
 
-/** Splits at commas outside quotes. */
-function parts(field: string): string[] {
+/** Splits a header field at the commas outside quotes. */
+export function listMembers(field: string): string[] {
   const found: string[] = [];
   let start = 0;
   let isQuoted = false;

@@ -4,10 +4,10 @@ import type { Loader } from "./cache/fill.ts";
 import { readLastOptions } from "./cache/last-options.ts";
 import { type LoadOptions, loadOptions, Loads } from "./cache/loads.ts";
 import { CacheBreaker } from "./cache/breaker.ts";
-import { requireJsonValue, unlessMiss } from "./cache/replies.ts";
+import { minimalWrite, requireJsonValue, unlessMiss } from "./cache/replies.ts";
 import type { Caller, RequestOptions } from "./caller.ts";
 import { inRange, type MufakatError } from "./errors.ts";
-import { RawJson, SCAN_LENGTH } from "./json.ts";
+import { RawJson } from "./json.ts";
 import { type CacheNamespace, cacheNamespace } from "./namespace.ts";
 import { Cells } from "./namespace/cells.ts";
 import { NearHits } from "./namespace/near-hits.ts";
@@ -143,11 +143,10 @@ const deleteOptions: OptionReaders<CacheDeleteOptions> = {
 };
 
 /**
- * Route variants that return the value already parsed with the rest of the reply, instead of as `RawJson`. That saves
+ * A route variant that returns the value already parsed with the rest of the reply, instead of as `RawJson`. That saves
  * locating the value's text within the reply.
  */
 const parsedRead = { ...cacheRoutes["cache.read"], returns: undefined, short: "cache.value" };
-const parsedWrite = { ...cacheRoutes["cache.write"], returns: undefined };
 
 export function cacheMethods(caller: Caller, options?: NearCacheOptions): CacheMethods {
   const breaker = new CacheBreaker(caller);
@@ -204,9 +203,7 @@ function cacheKey<T>(caller: Caller, loads: Loads, key: string): CacheKey<T> {
       // twice.
       const { signal, timeoutMs } = options;
       const input = { key, data: caller.stringify(value), ttl: ttlOf(options), if_version: options.ifVersion };
-      // The reply echoes the value, which is not needed. For a short value, parsing it is faster than scanning past it.
-      const route = input.data.text.length < SCAN_LENGTH ? parsedWrite : undefined;
-      return { version: (await caller.call("cache.write", input, { signal, timeoutMs, route })).version };
+      return { version: (await caller.call("cache.write", input, { signal, timeoutMs, route: minimalWrite })).version };
     },
     async delete(given, surplus?: unknown) {
       const options = readLastOptions("cache.delete", given, deleteOptions, surplus);

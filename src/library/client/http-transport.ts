@@ -130,6 +130,7 @@ function requestOf({ route, input, idempotencyKey, traceparent, tracestate }: Ht
   if (idempotencyKey !== undefined) headers["idempotency-key"] = idempotencyKey;
   if (traceparent !== undefined) headers["traceparent"] = traceparent;
   if (tracestate !== undefined) headers["tracestate"] = tracestate;
+  if (route.isMinimal) headers["prefer"] = "return=minimal";
   const hasQuery = route.body !== undefined || method === "GET" || method === "DELETE";
   let body: Uint8Array<ArrayBuffer> | null = null;
   if (route.body === "content") {

@@ -7,7 +7,7 @@ import { describeValue, isPromise, wrongValue } from "./values.ts";
 
 const BYTE_ORDER_MARK = 0xfeff;
 /** From about this length, scanning JSON is faster than parsing it and dropping the result. */
-export const SCAN_LENGTH = 1024;
+const SCAN_LENGTH = 1024;
 
 /**
  * JSON that the client sends and returns exactly as written, so that integers beyond 2⁵³ survive.

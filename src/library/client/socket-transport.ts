@@ -158,11 +158,12 @@ class SocketLink implements Link {
         ? ""
         : `,${JSON.stringify({ idempotencyKey, traceparent, tracestate })}`;
     const isShort = route.short && !options && this.offered.has(route.short);
+    const fullName = route.isMinimal && this.offered.has(`${name}.minimal`) ? `${name}.minimal` : name;
     const attached = this.usesBinaryFrames && route.attaches ? input[route.attaches[0]] : undefined;
     const attachment = isAttachment(attached) ? attached.bytes : undefined;
     const fields = attachment && route.attaches ? { ...input, [route.attaches[0]]: undefined } : input;
     const rest = attachment ? `${options || ",null"},${attachment.length}` : options;
-    const request = `,"${isShort ? route.short : name}",${printJson(isShort ? input["key"] : fields, route.sends)}${rest}]`;
+    const request = `,"${isShort ? route.short : fullName}",${printJson(isShort ? input["key"] : fields, route.sends)}${rest}]`;
     // An oversized frame would close the connection under all other requests.
     const maxBytes = limits.maxRequestFrameBytes - MAX_ID_BYTES - (attachment?.length ?? 0);
     if (3 * request.length > maxBytes && byteLength(request) > maxBytes) throw tooLarge();

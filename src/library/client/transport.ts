@@ -18,6 +18,8 @@ export interface Route {
   readonly takesKey?: boolean;
   /** The name of a variant of the operation that a WebSocket may offer, whose input is the cache key alone. */
   readonly short?: string;
+  /** Asks for the reply without its echo of the data. An older node sends the echo anyway. */
+  readonly isMinimal?: boolean;
   readonly sends?: JsonPlaces;
   readonly returns?: JsonPlaces | undefined;
   /** The base64 fields of the input and of the reply that a binary frame may carry as attachments. */

@@ -70,6 +70,26 @@ describe("POST /cache/:key", () => {
     expect((await ask("GET", "/cache/x")).text).toContain('"data":[1.0, "ü"]');
   });
 
+  test.each([
+    ["return=minimal", false],
+    ['respond-async, RETURN = "minimal"; note="a, b", wait=5', false],
+    ["return=minimal, return=representation", false],
+    ["return=representation, return=minimal", true],
+    ['note="a, return=minimal"', true],
+    ["wait=5; return=minimal", true],
+    ["return=minimally", true],
+    ["", true],
+  ])("with Prefer: %s, the reply to a write has the echo: %p", async (prefer, hasEcho) => {
+    const { ask } = new CacheSurface();
+    const reply = { status: "data updated", key: "x", cache_state: "M", version: VERSION };
+    // Through the fast path, through its fallback, and through the router.
+    for (const [path, ttl] of [["/cache/x"], ["/cache/x", 60], ["/cache/%78"]] as const) {
+      const { body } = await ask("POST", path, { data: [7], ttl }, { Prefer: prefer });
+      expect(body).toEqual(hasEcho ? { ...reply, new_data: [7] } : reply);
+    }
+    expect((await ask("GET", "/cache/x", undefined, { Prefer: prefer })).body).toMatchObject({ data: [7] });
+  });
+
   test.each(['{"data":1,"color":"red"}', '{"data":1,"__proto__":2}', "[1]", "1", "{", "", '{"data":'])(
     "rejects %p the same way on the fast path and the route",
     async (body) => {

@@ -37,6 +37,16 @@ describe("POST /queue/:name", () => {
     expect(received.text).toEndWith(`"message":${sent}}`);
   });
 
+  test("is received with only one copy of its body under Prefer: return=minimal", async () => {
+    const surface = new QueueSurface();
+    const receive = () => surface.ask("GET", "/queue/x", undefined, { headers: { Prefer: "return=minimal" } });
+    await surface.ask("POST", "/queue/x", "[1.0]");
+    const { text, body } = await receive();
+    expect(text).toContain('"data":[1.0],');
+    expect(body).not.toHaveProperty("message");
+    expect((await receive()).body).toMatchObject({ status: "empty" });
+  });
+
   test("skips a byte order mark", async () => {
     const surface = new QueueSurface();
     const published = await surface.ask("POST", "/queue/x", "\ufeff12345678901234567890");

@@ -1,13 +1,13 @@
 import { ChurnMap } from "../../../core/kernel/churn.ts";
 import { limits } from "../api/limits.ts";
 import type { CacheBreaker, Keys } from "../cache/breaker.ts";
-import { requireJsonValue, unlessMiss } from "../cache/replies.ts";
+import { minimalWrite, requireJsonValue, unlessMiss } from "../cache/replies.ts";
 import type { Caller, CallOptions } from "../caller.ts";
 import { settles } from "../clock.ts";
 import type { MufakatError } from "../errors.ts";
 import type { RawJson } from "../json.ts";
 import type { NearCache } from "../near-cache.ts";
-import type { Output } from "../operations.ts";
+import type { Input, Output } from "../operations.ts";
 
 /** The signal and time limits that all requests of one call share. */
 export interface Budget {
@@ -90,7 +90,7 @@ export class Cells {
 
   /** Writes without retrying after an unknown outcome, because a retry could overwrite another client's later write. */
   async store({ key, data, ttl }: Write, budget: Budget): Promise<void> {
-    await this.send(key, budget, (options) => this.caller.call("cache.write", { key, data, ttl }, options), false);
+    await this.send(key, budget, (options) => this.put({ key, data, ttl }, options), false);
   }
 
   /** @returns whether there was a value */
@@ -178,8 +178,12 @@ export class Cells {
     const written =
       result?.status === "data updated"
         ? result
-        : await this.send(key, budget, (options) => caller.call("cache.write", input, options)).catch(unlessMismatch);
+        : await this.send(key, budget, (options) => this.put(input, options)).catch(unlessMismatch);
     return written && { text: step.data.text, version: written.version, expiresInMs: undefined };
+  }
+
+  private put(input: Input<"cache.write">, options: CallOptions): Promise<{ readonly version: string }> {
+    return this.caller.call("cache.write", input, { ...options, route: minimalWrite });
   }
 
   private send<Reply>(

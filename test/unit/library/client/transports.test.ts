@@ -37,6 +37,7 @@ describe("a failure of fetch", () => {
 /** A socket whose node welcomes the client, and then is silent. */
 class SilentSocket extends EventTarget {
   static last: SilentSocket;
+  static abilities = ["cache.read", "cache.write"];
   readonly ends: string[] = [];
   readonly requests: unknown[] = [];
   isBroken = false;
@@ -50,7 +51,7 @@ class SilentSocket extends EventTarget {
       node_id: "n",
       members: [],
       groups: [],
-      abilities: ["cache.read", "cache.write"],
+      abilities: SilentSocket.abilities,
     };
     queueMicrotask(() => this.deliver(welcome));
   }
@@ -86,6 +87,22 @@ describe("the connection", () => {
     await expect(write).rejects.toThrow("The socket is closed.");
   });
 
+  test.each([
+    ["cache.write.minimal", {}],
+    ["cache.write", { new_data: 1 }],
+  ])("sets a value with %s if that is the shortest form that the node offers", async (name, echo) => {
+    const { abilities } = SilentSocket;
+    using restore = new DisposableStack();
+    restore.defer(() => void (SilentSocket.abilities = abilities));
+    SilentSocket.abilities = [...abilities, name];
+    await using cluster = connect("http://node:1", options);
+    const written = cluster.cache("a").set(1);
+    await eventually(() => SilentSocket.last.requests.length === 1, { what: "a frame" });
+    SilentSocket.last.deliver([[1, 200, { version: "v", ...echo }]]);
+    expect(SilentSocket.last.requests).toEqual([[1, name, { key: "a", data: 1 }]]);
+    expect(await written).toEqual({ version: "v" });
+  });
+
   test("reuses an id only after its final reply, and sends no short form that the node does not offer", async () => {
     await using cluster = connect("http://node:1", options);
     const sent = (count: number) => eventually(() => SilentSocket.last.requests.length === count, { what: "a frame" });
@@ -118,4 +135,18 @@ describe("the connection", () => {
     await eventually(() => ends.length === 2, { what: "the socket's end" });
     expect(ends).toEqual(["close 1000", "terminate"]);
   });
+});
+
+test("HTTP declines the echo of a cache write, unless the caller gets the whole reply", async () => {
+  const preferences: (string | null)[] = [];
+  const fetch = async (url: unknown, init?: RequestInit): Promise<Response> => {
+    if (!String(url).includes("/cache/"))
+      return Response.json({ cluster_id: "c", node_id: "n", members: [], groups: [] });
+    preferences.push(new Headers(init?.headers).get("prefer"));
+    return Response.json({ version: "v" });
+  };
+  await using cluster = connect("http://node:1", { transport: "http", fetch });
+  await cluster.cache("a").set(1);
+  await cluster.call("cache.write", { key: "a", data: 1 });
+  expect(preferences).toEqual(["return=minimal", null]);
 });

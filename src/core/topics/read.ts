@@ -6,12 +6,13 @@ import { batchAfter } from "./retention.ts";
 import type { TopicHead, TopicTable } from "./table.ts";
 
 export type ReadRequest = Values<typeof readRequest>;
+type UnfilteredRequest = Omit<ReadRequest, "keys">;
 
 interface Span {
   readonly after: number;
   /** The last position to read. It must not be in the middle of a batch. */
   readonly through: number;
-  readonly keys: readonly string[];
+  readonly matches: (key: string) => boolean;
   readonly limit: number;
 }
 
@@ -20,6 +21,11 @@ interface Span {
  * log up to the event position `after`.
  */
 export function readEvents(table: TopicTable, request: ReadRequest): EventPage {
+  return readMatching(table, request, (key) => matchesKey(request.keys, key));
+}
+
+/** Like {@link readEvents}, with a function in place of the key filters. */
+export function readMatching(table: TopicTable, request: UnfilteredRequest, matches: Span["matches"]): EventPage {
   const { lastPosition, resumedAt } = table;
   const head = table.find(request.topic);
   const start = startOf(table, head, request);
@@ -32,13 +38,13 @@ export function readEvents(table: TopicTable, request: ReadRequest): EventPage {
   const endsEarly =
     after < resumedAt && head !== undefined && (batchAfter(table, head, after)?.score ?? Infinity) < resumedAt;
   const through = endsEarly ? resumedAt - 1 : lastPosition;
-  const { keys, limit } = request;
+  const { limit } = request;
   const { events, next } =
-    head === undefined ? { events: [], next: through } : scan(table, head, { after, through, keys, limit });
+    head === undefined ? { events: [], next: through } : scan(table, head, { after, through, matches, limit });
   return { events, next, hasGap: start < floor || (start < resumedAt && !endsEarly), isLast: next === lastPosition };
 }
 
-function startOf(table: TopicTable, head: TopicHead | undefined, { from, after }: ReadRequest): number {
+function startOf(table: TopicTable, head: TopicHead | undefined, { from, after }: UnfilteredRequest): number {
   if (from === "position") return after;
   const oldest = from === "start" && head !== undefined ? batchAfter(table, head, head.floor) : undefined;
   return oldest === undefined ? table.lastPosition : oldest.score - oldest.head.size.events;
@@ -59,7 +65,7 @@ export function scan(table: TopicTable, head: TopicHead, span: Span): { events: 
       if (++position <= next) continue;
       if (events.length === span.limit || foundBytes >= limits.maxEventPageBytes) return { events, next };
       next = position;
-      if (!matchesKey(span.keys, key)) continue;
+      if (!span.matches(key)) continue;
       events.push({ position, key, body, publishedAtMs: wallMs });
       foundBytes += body.length + key.length;
     }

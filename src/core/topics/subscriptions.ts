@@ -8,7 +8,7 @@
  * any delay. Only the first step adds to the latency from a publish to a worker.
  */
 import { limits } from "../kernel/limits.ts";
-import { NEVER, type StoredEvent } from "./fields.ts";
+import { matchesKey, NEVER, type StoredEvent } from "./fields.ts";
 import { scan } from "./read.ts";
 import { openTopic, saveTopic } from "./retention.ts";
 import type { Period, SubscriptionHead, TopicHead, TopicLimit, TopicTable } from "./table.ts";
@@ -149,7 +149,8 @@ export function nextDelivery(
   const period = periods.find(({ through }) => through > done);
   if (period === undefined || done >= head.last) return undefined;
   const span = { after: Math.max(done, period.after), through: Math.min(period.through, head.last) };
-  return scan(table, head, { ...span, keys: period.keys, limit: limits.maxPublishMessages });
+  const matches = (key: string): boolean => matchesKey(period.keys, key);
+  return scan(table, head, { ...span, matches, limit: limits.maxPublishMessages });
 }
 
 function endedAt(periods: readonly Period[], position: number): Period[] {

@@ -37,6 +37,15 @@ export interface WaitingRead<Page extends PositionedPage> {
   isEmpty(page: Page): boolean;
   /** The position of the name's latest news in the local replica. */
   lastPosition(): number;
+  /** Spares the read the news that does not concern it. @returns undefined if all news of the name must wake it */
+  watch?(after: number): NarrowWatch | undefined;
+}
+
+export interface NarrowWatch {
+  /** The name under which {@link WaitingReader.changed} reports news for this read alone. */
+  readonly name: string;
+  /** Ends the watch. @returns the position up to which the read has missed nothing */
+  end(): number;
 }
 
 /** Serves long polls. A waiting read is woken when this node applies a log entry for its name. */
@@ -73,23 +82,29 @@ export class WaitingReader {
     waitMs: number,
     signal: CancelSignal | undefined,
   ): Promise<Page> {
-    const { shard, name, after } = read;
+    const { shard, after } = read;
     const untilMs = this.clock.monotonicMs() + waitMs;
     const isContinued = waitMs > 0 && after !== undefined;
     let page = (isContinued ? readLocally(read, after) : undefined) ?? (await this.readCurrent(read, after));
     let confirmAtMs = this.clock.monotonicMs() + CONFIRM_MS;
     while (read.isEmpty(page) && !page.hasGap && !this.isClosed && this.clock.monotonicMs() < untilMs) {
-      const { next } = page;
       // An entry may have been applied after the page was read but before this read began to observe the name. Nothing
       // would wake the read for it.
-      const isBehind = !page.isLast || (!shard.isElsewhere() && read.lastPosition() > next);
+      const isBehind = !page.isLast || (!shard.isElsewhere() && read.lastPosition() > page.next);
       if (isBehind) await new Promise<void>((resolve) => this.clock.defer(resolve));
       else {
         const pollAtMs = shard.isElsewhere() ? this.clock.monotonicMs() + POLL_MS : Infinity;
         const restMs = Math.ceil(Math.min(untilMs, confirmAtMs, pollAtMs) - this.clock.monotonicMs());
-        await this.observers.wait(name, { after: this.revisionOf(name), waitMs: restMs, signal });
+        const watch = shard.isElsewhere() ? undefined : read.watch?.(page.next);
+        const name = watch?.name ?? read.name;
+        try {
+          await this.observers.wait(name, { after: this.revisionOf(name), waitMs: restMs, signal });
+        } finally {
+          if (watch !== undefined) page = { ...page, next: watch.end() };
+        }
       }
       if (this.isClosed) break;
+      const { next } = page;
       const isUnconfirmed = this.clock.monotonicMs() >= Math.min(confirmAtMs, untilMs);
       page = (isUnconfirmed ? undefined : readLocally(read, next)) ?? (await this.readCurrent(read, next));
       if (isUnconfirmed) confirmAtMs = this.clock.monotonicMs() + CONFIRM_MS;

@@ -38,6 +38,8 @@ const OUTCOME = 4;
 /** The types of signed statements. */
 const COMMIT = 3;
 const EXECUTED = 4;
+/** Room for the validators of several ledgers, and for the clients that sign their requests. */
+const MAX_IMPORTED_KEYS = 256;
 
 /** Parses and checks the genesis. A runtime without Ed25519 fails here, so that it does not look like a forgery. */
 export async function readGenesis(given: Genesis | FileContents): Promise<Genesis> {
@@ -176,10 +178,11 @@ async function checkVotes(
     batch,
     digest,
   );
-  for (const vote of signatures) {
+  const checks = signatures.map(async (vote) => {
     const { node, signature } = exactly(2, vote);
     await checkSignature(validators[replicaOf(set, node)]?.public_key, signature, signed);
-  }
+  });
+  await Promise.all(checks);
   return set;
 }
 
@@ -189,8 +192,17 @@ function replicaOf({ validators }: ValidatorSet, name: string): number {
   return replica;
 }
 
-function importKey(key: string | undefined): ReturnType<typeof crypto.subtle.importKey> {
-  return crypto.subtle.importKey("raw", fromHex(key), "Ed25519", false, ["verify"]);
+type PublicKey = Awaited<ReturnType<typeof crypto.subtle.importKey>>;
+/** Keyed by the key's own text. An entry says nothing about whose key it is, or whether to trust it. */
+const importedKeys = new Map<string | undefined, PublicKey>();
+
+async function importKey(key: string | undefined): Promise<PublicKey> {
+  const known = importedKeys.get(key);
+  if (known !== undefined) return known;
+  const imported = await crypto.subtle.importKey("raw", fromHex(key), "Ed25519", false, ["verify"]);
+  if (importedKeys.size >= MAX_IMPORTED_KEYS) importedKeys.clear();
+  importedKeys.set(key, imported);
+  return imported;
 }
 
 async function checkSignature(key: string | undefined, signature: string | undefined, signed: Bytes): Promise<void> {

@@ -1,4 +1,6 @@
+import { concatBytes } from "../concat-bytes.ts";
 import { encoder } from "../json.ts";
+import { builtin, isServerRuntime } from "../runtime.ts";
 
 // The ledger's signed encoding (docs/internals/ledger-protocol.md). The client cannot reuse the node's code, which
 // needs synchronous hashes that WebCrypto lacks. Every value is checked as it is encoded, so that no two JSON values
@@ -30,22 +32,30 @@ export function utf8(text: string): Bytes {
 }
 
 export function join(...parts: Part[]): Bytes {
+  return concatBytes(parts.map((part) => (part instanceof Uint8Array ? part : varint(part))));
+}
+
+function varint(value: number): Bytes {
   const bytes: number[] = [];
-  for (const part of parts) {
-    if (part instanceof Uint8Array) for (const byte of part) bytes.push(byte);
-    else {
-      let rest = count(part);
-      for (; rest >= 128; rest = Math.floor(rest / 128)) bytes.push(128 + (rest % 128));
-      bytes.push(rest);
-    }
-  }
-  return Uint8Array.from(bytes);
+  let rest = count(value);
+  for (; rest >= 128; rest = Math.floor(rest / 128)) bytes.push(128 + (rest % 128));
+  bytes.push(rest);
+  return new Uint8Array(bytes);
 }
 
 export function sized(bytes: Bytes): Bytes {
   return join(bytes.length, bytes);
 }
 
+interface NodeCrypto {
+  readonly hash?: (algorithm: string, data: Bytes, encoding: "buffer") => Bytes;
+}
+/** Loaded on first use, so that other programs do not pay for the module. */
+let nodeCrypto: NodeCrypto | undefined;
+
+/** Prefers `node:crypto`. WebCrypto sends each digest to another thread, which costs many times the hash itself. */
 export async function sha256(...parts: Part[]): Promise<Bytes> {
-  return new Uint8Array(await crypto.subtle.digest("SHA-256", join(...parts)));
+  const bytes = join(...parts);
+  nodeCrypto ??= (isServerRuntime ? builtin("node:crypto") : undefined) ?? {};
+  return new Uint8Array(nodeCrypto.hash?.("sha256", bytes, "buffer") ?? (await crypto.subtle.digest("SHA-256", bytes)));
 }

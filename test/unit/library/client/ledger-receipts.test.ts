@@ -1,4 +1,4 @@
-import { expect, test } from "bun:test";
+import { expect, spyOn, test } from "bun:test";
 import type { MufakatError } from "../../../../src/library/client/errors.ts";
 import type { Certificate } from "../../../../src/library/client/ledger/certificate.ts";
 import { receiptOf, verifyReceipt } from "../../../../src/library/client/ledger/receipt.ts";
@@ -126,6 +126,25 @@ test("a foreign genesis, a changed genesis and a missing certificate are each na
   const shortened = { ...genesisFile, validators: genesisFile.validators.slice(0, 1) };
   expect(await failure(receipts[0]!, shortened)).toContain("cluster_id does not match");
   for (const text of ["null", "7", "{}"]) expect(await failure(text, genesisFile)).toContain("no complete certificate");
+});
+
+test("a further receipt costs WebCrypto only its signature checks", async () => {
+  await verifyReceipt(receipts[0]!, hosts.genesisFile);
+  using imports = spyOn(crypto.subtle, "importKey");
+  using digests = spyOn(crypto.subtle, "digest");
+  using checks = spyOn(crypto.subtle, "verify");
+  await verifyReceipt(receipts[0]!, structuredClone(hosts.genesisFile));
+  const { commit, executed } = certificates[0]!;
+  expect(checks).toHaveBeenCalledTimes(commit.signatures.length + executed.signatures.length);
+  expect(imports).not.toHaveBeenCalled();
+  expect(digests).not.toHaveBeenCalled();
+});
+
+test("a genesis object that has passed once is refused after a change", async () => {
+  const genesis = structuredClone(hosts.genesisFile);
+  await verifyReceipt(receipts[0]!, genesis);
+  Object.assign(genesis.validators[0]!, { public_key: keys.publicKey.toHex() });
+  await expect(verifyReceipt(receipts[0]!, genesis)).rejects.toMatchObject({ code: "bad_request" });
 });
 
 test("client and node agree on a signature whose R has small order, which WebCrypto refuses", async () => {

@@ -85,7 +85,7 @@ describe("POST /cache/:key", () => {
     // Through the fast path, through its fallback, and through the router.
     for (const [path, ttl] of [["/cache/x"], ["/cache/x", 60], ["/cache/%78"]] as const) {
       const { body } = await ask("POST", path, { data: [7], ttl }, { Prefer: prefer });
-      expect(body).toEqual(hasEcho ? { ...reply, new_data: [7] } : reply);
+      expect<object>(body).toEqual(hasEcho ? { ...reply, new_data: [7] } : reply);
     }
     expect((await ask("GET", "/cache/x", undefined, { Prefer: prefer })).body).toMatchObject({ data: [7] });
   });

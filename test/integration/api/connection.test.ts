@@ -71,19 +71,11 @@ describe.concurrent("the connection", () => {
 
   test("leaves the echo out of the reply to an operation's minimal form", async () => {
     using client = await greet();
-    const succeeding = (name: string, input: object) =>
-      eventually(
-        async () => {
-          const [status, reply] = await client.call(name, input);
-          return status === 200 ? reply : undefined;
-        },
-        { what: name },
-      );
-    const written = await succeeding("cache.write.minimal", { key: "minimal", data: [7] });
+    const [, written] = await client.call("cache.write.minimal", { key: "minimal", data: [7] });
     expect(written).toMatchObject({ status: "data updated", version: expect.any(String) });
     expect(written).not.toHaveProperty("new_data");
-    await succeeding("queues.publish", { queue: "minimal", data: [7] });
-    const received = await succeeding("queues.receive.minimal", { queue: "minimal" });
+    await client.call("queues.publish", { queue: "minimal", data: [7] });
+    const [, received] = await client.call("queues.receive.minimal", { queue: "minimal" });
     expect(received).toMatchObject({ data: [7] });
     expect(received).not.toHaveProperty("message");
   });

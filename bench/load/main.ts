@@ -1,6 +1,7 @@
 import { compare, jobs, python, serverless, stores, tags, topics } from "./commands/compare.ts";
 import { costs } from "./commands/costs.ts";
 import { growth } from "./commands/growth.ts";
+import { interfaces } from "./commands/interfaces.ts";
 import { USAGE, UsageError } from "./commands/options.ts";
 import { sizing } from "./commands/sizing.ts";
 import { versions } from "./commands/versions.ts";
@@ -13,6 +14,7 @@ const COMMANDS = new Map([
   ["topics", topics],
   ["stores", stores],
   ["python", python],
+  ["interfaces", interfaces],
   ["versions", versions],
   ["costs", costs],
   ["sizing", sizing],

@@ -1,6 +1,7 @@
 /** Runs the drivers of `../drivers/` in processes of their own, and merges what they have measured. */
 import { existsSync, mkdirSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
+import { PYTHON_VARIABLES, pythonTools } from "../../../test/support/python/environments.ts";
 import { UsageError } from "../commands/options.ts";
 import type { Stage } from "../rounds/stage.ts";
 import type { Load, Sample } from "../rounds/workload.ts";
@@ -16,7 +17,7 @@ const PACKAGES_STAY_IMPORTS: Bun.BunPlugin = {
   setup: (build) => void build.onResolve({ filter: /^[^./]/ }, ({ path }) => ({ path, external: true })),
 };
 
-/** A file of `../drivers/` and the function that it exports, or "go" and a function of the Go program. */
+/** A file of `../drivers/` and the function that it exports, "go" and a function of the Go program, or "python" and a system. */
 export type DriverName = `${string}.${string}`;
 
 export interface Drive<Setup> {
@@ -34,13 +35,15 @@ export interface Drive<Setup> {
 export function driven<Setup>(drive: Drive<Setup>): Load {
   return async (stage, seconds) => {
     const [file = "", name] = drive.driver.split(".");
-    const command = await stage.once(`the driver ${file}`, () =>
-      file === "go" ? buildGo(stage) : bundle(stage, file),
-    );
+    const command = await stage.once(`the driver ${file}`, () => commandOf(stage, file));
     const setup = await drive.setup(stage);
     const start = (index: number): Promise<LineClient<Tally>> =>
       stage.once(`process ${index} of ${file}, ${drive.variant}`, async () =>
-        startLineClient(stage, command, profiling(stage, `client-${file}-${drive.variant ?? "main"}`)),
+        startLineClient(
+          stage,
+          command,
+          file === "python" ? pythonVariables(stage) : profiling(stage, `client-${file}-${drive.variant ?? "main"}`),
+        ),
       );
     const clients = await Promise.all(Array.from({ length: drive.processes ?? 1 }, (_, index) => start(index)));
     // All connect first, so that they begin the turn together.
@@ -52,6 +55,16 @@ export function driven<Setup>(drive: Drive<Setup>): Load {
     const hasRested = tallies.some((tally) => tally.hasRested === true);
     return { ...(drive.sample?.(tallies) ?? rateOf(tallies)), clientCpuSeconds, hasRested };
   };
+}
+
+async function commandOf(stage: Stage, file: string): Promise<string[]> {
+  if (file === "python") return [pythonTools.program("python"), join(DRIVERS, "calls.py")];
+  return file === "go" ? buildGo(stage) : bundle(stage, file);
+}
+
+/** Python imports the client of the stage's checkout. */
+function pythonVariables({ checkout }: Stage): Record<string, string> {
+  return { ...PYTHON_VARIABLES, PYTHONPATH: join(checkout, "src/python") };
 }
 
 function profiling({ profiles }: Stage, name: string): Record<string, string> {

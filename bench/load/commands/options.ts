@@ -11,15 +11,16 @@ export const USAGE = `npm run bench:load -- COMMAND [FLAGS]
   topics [--write]             topics beside JetStream, a Redis stream and Redis pub/sub
   stores [--write]             stores beside etcd, NATS KV and Redis, and their growth
   python [--write]             the Python client beside the JavaScript one and redis-py
+  interfaces                   every feature through every interface beside its peer, worst first; also takes --before
   versions --before CHECKOUT   this checkout beside another one; build both first
   costs                        CPU time per operation beside the last release; build first
   sizing [--write]             memory, disk and restart time of a node
   growth [--write]             what three, five and seven nodes with their own cores can carry
 
-  --only A,B    the workloads to run, or "all"
+  --only A,B    the workloads to run, or "all"; for interfaces, any features, interfaces, and "small" or "large"
   --rounds N    turns of each contender (not for sizing)
   --seconds S   length of a turn
-  --warm S      time limit of a contender's warm-up (for sizing, its length)
+  --warm S      time limit of a contender's warm-up (for sizing and interfaces, its length)
   --disk-ms MS  delay added to every server's syncs, like a cloud volume
   --mb MB       the size of the backlogs of 10 kB messages (only for sizing; default 5000)
   --quick       a smoke test, whose figures mean nothing

@@ -82,7 +82,10 @@ export function builtExecutable(checkout: string): string {
   return executable;
 }
 
-export function reasonOfAge({ since }: Contender, olderBuild: string): string | undefined {
+export function reasonOfAge(
+  { since }: { readonly since?: string | undefined },
+  olderBuild: string,
+): string | undefined {
   const [version = ""] = olderBuild.split(" ");
   return since !== undefined && Bun.semver.order(version, since) < 0 ? `it needs mufakat ${since}` : undefined;
 }

@@ -10,7 +10,7 @@ interface Lock {
   release(): Promise<unknown>;
 }
 
-interface Locker {
+export interface Locker {
   acquire(names: string[], ttlMs: number): Promise<Lock>;
 }
 

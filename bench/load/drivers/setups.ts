@@ -46,3 +46,39 @@ export async function openClients<Client>(
   const clients = await Promise.all(Array.from({ length: count }, async (_, index) => open(index)));
   return (caller) => clients[caller % count] as Client;
 }
+
+export type InterfaceName = "javascript" | "function" | "python" | "asyncio" | "http" | "command";
+
+/** One operation of the table of interfaces, for any client of any system. */
+export interface CallSetup extends Servers {
+  readonly operation: OperationName;
+  readonly via: InterfaceName;
+  /** The name of the queue, topic or store. A caller's own lock or key is NAME-CALLER. */
+  readonly name: string;
+  readonly data: Order;
+  readonly callers: number;
+  /** If set, one step handles this many waiting items, up to `callers` at once. */
+  readonly backlog?: number;
+  /** Only for etcd: the lease of all locks. */
+  readonly lease?: string;
+  /** Only for mufakat's ledger: the text of genesis.json. */
+  readonly genesis?: string;
+  /** Only for Redis: the Lua scripts that its clients in both languages run. */
+  readonly scripts?: Readonly<Record<"acquire" | "take", string>>;
+}
+
+export type OperationName =
+  | "lock"
+  | "acquire"
+  | "take"
+  | "publish"
+  | "consume"
+  | "addJob"
+  | "runJobs"
+  | "emit"
+  | "listen"
+  | "cacheSet"
+  | "cacheGet"
+  | "submit"
+  | "storeSet"
+  | "storeGet";

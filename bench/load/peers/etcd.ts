@@ -15,9 +15,9 @@ export interface Etcd {
   readonly connect: ConnectLocks;
 }
 
-/** Three nodes with etcd's defaults, including fsync, except for the given flags. */
-export function sharedEtcd(stage: Stage, flags: readonly string[] = []): Promise<Etcd> {
-  const system: System = {
+/** etcd with its defaults, including fsync, except for the given flags. */
+export function etcdSystem(stage: Stage, flags: readonly string[] = []): System {
+  return {
     start: ({ name, directory, clientPort, peerPort }, all) =>
       stage.spawn([
         "etcd",
@@ -37,8 +37,12 @@ export function sharedEtcd(stage: Stage, flags: readonly string[] = []): Promise
       return { id: status.header.member_id, leader: status.leader };
     },
   };
+}
+
+/** Three nodes that the stage's workloads share. */
+export function sharedEtcd(stage: Stage, flags: readonly string[] = []): Promise<Etcd> {
   return stage.once(`etcd ${flags.join(" ")}`, async () => {
-    const cluster = await Cluster.start(stage, system, 3);
+    const cluster = await Cluster.start(stage, etcdSystem(stage, flags), 3);
     const grant = { method: "POST", body: JSON.stringify({ TTL: LEASE_TTL_SECONDS }) };
     const granted = (): Promise<{ ID: string }> => fetchStatus(cluster.ports[0] ?? 0, "/v3/lease/grant", grant);
     const { ID: lease } = await eventually(granted, { what: "a lease of etcd" });
@@ -47,7 +51,7 @@ export function sharedEtcd(stage: Stage, flags: readonly string[] = []): Promise
 }
 
 /** A minimal lock: creates the key if it is absent, then deletes it if this client owns it. */
-async function connectGateway(port: number, lease: string): Promise<LockClient> {
+export async function connectGateway(port: number, lease: string): Promise<LockClient> {
   const connection = await HttpConnection.open(HOST, port);
   const transact = async (condition: string, action: string): Promise<void> => {
     const reply = await connection.call("POST", "/v3/kv/txn", `{"compare":[${condition}],"success":[${action}]}`);

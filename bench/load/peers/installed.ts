@@ -8,6 +8,7 @@ import { ELASTICMQ_JAR } from "./elasticmq.ts";
 /** Figures need the `current` version, since an old peer would flatter mufakat. A smoke test needs a `working` one. */
 const PEERS = [
   { program: "etcd", name: "etcd", current: "3.7", working: "3.4", clients: ["@grpc/grpc-js"] },
+  { program: "etcdctl", name: "etcdctl", current: "3.7", working: "3.4", clients: [] },
   { program: "go", name: "the Go clients of etcd and NATS", current: "1.27", working: "1.27", clients: [] },
   {
     program: "redis-server",
@@ -16,6 +17,8 @@ const PEERS = [
     working: "6.2",
     clients: ["redlock", "bullmq"],
   },
+  { program: "redis-cli", name: "redis-cli", current: "7.0", working: "6.2", clients: [] },
+  { program: "curl", name: "curl", current: "7.82", working: "7.82", clients: [] },
   { program: "nats-server", name: "NATS", current: "2.15", working: "2.12", clients: ["@nats-io/jetstream"] },
   { program: "cometbft", name: "CometBFT", current: "0.38", working: "0.38", clients: [] },
   { program: "cc", name: "the slow disk", current: "0", working: "0", clients: [] },
@@ -70,5 +73,7 @@ function installedVersion(program: string): string | undefined {
     return /\smod\s+\S+\s+v([\d.]+)/.exec(built)?.[1] ?? /[\d.]+/.exec(commandOutput([program, "version"]))?.[0];
   }
   const path = program === "postgres" ? join(postgresFolder() ?? "", program) : program;
-  return /\d+\.\d+(\.\d+)?/.exec(commandOutput([path, program === "go" ? "version" : "--version"]))?.[0];
+  return /\d+\.\d+(\.\d+)?/.exec(
+    commandOutput([path, ["go", "etcdctl"].includes(program) ? "version" : "--version"]),
+  )?.[0];
 }

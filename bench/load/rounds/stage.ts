@@ -34,7 +34,7 @@ export class Stage implements AsyncDisposable {
    * @param profiles a folder in which nodes and clients leave their CPU profiles
    */
   constructor(
-    private readonly program: Program,
+    readonly program: Program,
     private disk: readonly string[],
     private readonly isQuick: boolean,
     readonly checkout: string = projectRoot,

@@ -19,14 +19,13 @@ type Flags = (member: Member, all: readonly Member[]) => readonly string[];
 /** Returns the HOST:PORT at which the others dial a node. */
 type PeerAddress = (member: Member, all: readonly Member[]) => string;
 
-/** Starts mufakat with its defaults, and waits until it has all its features. */
-export async function startMufakat(
+/** mufakat with its defaults. */
+export function mufakatSystem(
   stage: Stage,
-  size: number,
   flags: Flags = () => [],
   peerAddress: PeerAddress = ({ peerPort }) => `${HOST}:${peerPort}`,
-): Promise<Cluster> {
-  const system: System = {
+): System {
+  return {
     start(member, all) {
       const peers = all.map((each) => `${each.name}=${peerAddress(each, all)}`);
       return stage.serve([
@@ -44,7 +43,16 @@ export async function startMufakat(
       return { id: root.node_id, leader: root.leader ?? undefined };
     },
   };
-  const cluster = await Cluster.start(stage, system, size);
+}
+
+/** Starts mufakat, and waits until it has all its features. */
+export async function startMufakat(
+  stage: Stage,
+  size: number,
+  flags?: Flags,
+  peerAddress?: PeerAddress,
+): Promise<Cluster> {
+  const cluster = await Cluster.start(stage, mufakatSystem(stage, flags, peerAddress), size);
   // A new cluster raises its first feature level in one step.
   const isRaised = async (): Promise<boolean> =>
     !/^mufakat_feature_level\{.*\} [01]$/m.test(await scrapeMetrics(cluster));

@@ -17,10 +17,19 @@ const OUTSTANDING = 256;
 const PATH = "/pbft/request";
 const BODY = jsonBodyOfSize(128);
 
+function keysFolder(stage: Stage): Promise<string> {
+  return stage.once("the validators' keys", async () => stage.newDirectory());
+}
+
+/** The genesis file of {@link sharedValidators}, once they have started. */
+export async function genesisOf(stage: Stage): Promise<string> {
+  return Bun.file(join(await keysFolder(stage), GENESIS_FILE)).text();
+}
+
 /** Four nodes, the fewest that tolerate a faulty one. */
 export function sharedValidators(stage: Stage): Promise<Cluster> {
   return stage.once("validators", async () => {
-    const keys = stage.newDirectory();
+    const keys = await keysFolder(stage);
     const genesis = join(keys, GENESIS_FILE);
     let hasKeys = false;
     const cluster = await startMufakat(stage, 4, ({ name }, all) => {

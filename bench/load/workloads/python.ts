@@ -1,40 +1,27 @@
-import { join } from "node:path";
-import { PYTHON_VARIABLES, pythonTools } from "../../../test/support/python/environments.ts";
-import { summarizeLatencies } from "../clients/closed-loop.ts";
-import { driven } from "../clients/driven.ts";
-import { type LineClient, startLineClient } from "../clients/line-client.ts";
-import type { LockSetup } from "../drivers/setups.ts";
-import { startRedis } from "../peers/redis.ts";
+import { structuredBody } from "../clients/body.ts";
+import { driven, type DriverName } from "../clients/driven.ts";
+import type { CallSetup, InterfaceName, LockSetup } from "../drivers/setups.ts";
+import { redisPorts } from "../peers/redis.ts";
 import type { Stage } from "../rounds/stage.ts";
 import { type Load, ours, peer, type Workload } from "../rounds/workload.ts";
-import { HOST, loopbackUrl } from "../servers/loopback.ts";
 import { threeNodes } from "../servers/mufakat.ts";
 
-/** Starts Python with the client of the stage's checkout. */
-async function startPython(stage: Stage): Promise<LineClient<number[]>> {
-  const command = [pythonTools.program("python"), join(import.meta.dir, "../drivers/pairs.py")];
-  return startLineClient(stage, command, { ...PYTHON_VARIABLES, PYTHONPATH: join(stage.checkout, "src/python") });
-}
+const nodePorts = async (stage: Stage): Promise<number[]> => (await threeNodes(stage)).ports;
 
-function inPython(load: string, addressOf: (stage: Stage) => Promise<string>): Load {
-  return async (stage, seconds) => {
-    const client = await stage.once("Python", () => startPython(stage));
-    const latencies = await client.ask([load, await addressOf(stage), seconds]);
-    return summarizeLatencies(latencies, latencies.reduce((sum, each) => sum + each, 0) / 1000);
-  };
+function inPython(driver: DriverName, via: InterfaceName, portsOf = nodePorts): Load {
+  const call = { operation: "lock", via, name: "bench", callers: 1, data: structuredBody(100) } as const;
+  return driven<CallSetup>({ driver, setup: async (stage) => ({ ...call, ports: await portsOf(stage) }) });
 }
-
-const nodeUrls = async (stage: Stage): Promise<string> => (await threeNodes(stage)).ports.map(loopbackUrl).join();
-const redisUrl = async (stage: Stage): Promise<string> =>
-  `redis://${HOST}:${await stage.once("Redis for Python", () => startRedis(stage, "always"))}`;
 
 const onNode = driven<LockSetup>({
   driver: "mufakat.locks",
-  setup: async (stage) => ({ ports: (await threeNodes(stage)).ports, clients: 1, callers: 1, transport: "http" }),
+  setup: async (stage) => ({ ports: await nodePorts(stage), clients: 1, callers: 1, transport: "http" }),
 });
 
+const onRedis = inPython("python.redis", "python", (stage) => redisPorts(stage, "always"));
+
 const python = { needs: ["python3"] } as const;
-const blocking = ours("Python", inPython("blocking", nodeUrls), python);
+const blocking = ours("Python", inPython("python.mufakat", "python"), python);
 
 export const pythonWorkload: Workload = {
   name: "python-lock",
@@ -43,9 +30,9 @@ export const pythonWorkload: Workload = {
   warmOperations: 1_500,
   contenders: [
     blocking,
-    ours("Python with asyncio", inPython("asyncio", nodeUrls), python),
+    ours("Python with asyncio", inPython("python.mufakat", "asyncio"), python),
     ours("Node over HTTP", onNode, { ...python, against: blocking.name }),
-    peer("redis-py, one Redis with appendfsync always", inPython("redis", redisUrl), {
+    peer("redis-py, one Redis with appendfsync always", onRedis, {
       needs: ["python3", "redis-server"],
     }),
   ],

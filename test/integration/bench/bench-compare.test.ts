@@ -4,10 +4,12 @@ import { dirname, join } from "node:path";
 import { afterAll, expect, test } from "bun:test";
 import { driven } from "../../../bench/load/clients/driven.ts";
 import { growthLoads } from "../../../bench/load/growth/loads.ts";
+import { CELLS } from "../../../bench/load/interfaces/cells.ts";
 import type { Changes } from "../../../bench/load/report/changes.ts";
 import type { Comparison } from "../../../bench/load/report/comparison.ts";
 import type { Costs } from "../../../bench/load/report/costs.ts";
 import type { Growth } from "../../../bench/load/report/growth.ts";
+import type { Interfaces } from "../../../bench/load/report/interfaces.ts";
 import type { Sizes } from "../../../bench/load/report/sizes.ts";
 import { hasRisen } from "../../../bench/load/rounds/costs.ts";
 import { Stage } from "../../../bench/load/rounds/stage.ts";
@@ -90,6 +92,36 @@ test.if(has("linux"))(
     for (const { result, workload } of rows) expect(result.median, workload).toBeGreaterThan(0);
     expect(new Set(outcomes.map(({ workload }) => workload))).toEqual(new Set(workloads.map(({ title }) => title)));
     if (skipped.length === 0) expect(outcomes.filter(({ ratio }) => ratio === undefined)).toEqual([]);
+  },
+  DEADLINE_MS,
+);
+
+test.if(has("linux"))(
+  "interfaces measures each cell, or names what it lacks",
+  async () => {
+    const { rows } = await smoke<Interfaces>("interfaces");
+    expect(rows).toHaveLength(CELLS.length);
+    for (const { feature, operation, via, ours, peer } of rows) {
+      for (const cost of peer === undefined ? [ours] : [ours, peer]) {
+        if (typeof cost === "string") expect(cost).toMatch(/^(does not exist|it needs)/);
+        else expect(cost.time, `${feature}, ${operation}, ${via}`).toBeGreaterThan(0);
+      }
+    }
+  },
+  DEADLINE_MS,
+);
+
+test.if(has("linux") && existsSync(join(root, "dist/mufakat")))(
+  "interfaces also measures another checkout",
+  async () => {
+    const { rows } = await smoke<Interfaces>(
+      "interfaces",
+      "--before",
+      root,
+      "--only",
+      "locks,javascript,command,small",
+    );
+    expect(rows.map(({ before }) => typeof before)).toEqual(["object", "object"]);
   },
   DEADLINE_MS,
 );
@@ -208,6 +240,7 @@ test.each([
   ["compare --disk-ms slow", '--disk-ms: "slow" is not a number'],
   ["compare --only locks --write", "cannot be used with --only"],
   ["stores --profile dist --write", "cannot be used with --profile"],
+  ["interfaces --only go", '"go" is not one of locks'],
   ["versions --write", "has no --write"],
   ["versions --before docs", "run `npm run build` in"],
 ])("%s is refused with the cause", async (line, cause) => {

@@ -15,7 +15,7 @@ export const STORE = "bench";
 export const SINCE = { since: "0.8.0" };
 export const KEYS = 100_000;
 /** etcd keeps every revision, since nothing compacts them here, and a fast machine would reach the default of 2 GiB. */
-const ETCD_QUOTA = `--quota-backend-bytes=${8 * 2 ** 30}`;
+export const ETCD_QUOTA = `--quota-backend-bytes=${8 * 2 ** 30}`;
 /** The longest wait for the last turn's snapshot, compaction or rewrite, which would slow down the next contender. */
 const SETTLE_SECONDS = 3;
 
